@@ -5,6 +5,7 @@ The environment variable KACTORS_TRACER chooses the tracer of executables that a
     (not set)   one from this machine's C compiler; none if that fails, or on another platform
     none        none: it is compiled on first use
     x86_64      one for any Linux on that processor, from the package ziglang (`tox -e wheels`)
+    aarch64     the same for arm64
 """
 
 import os

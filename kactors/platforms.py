@@ -87,6 +87,12 @@ def processor() -> str:
     return platform.machine().replace("arm64", "aarch64")
 
 
+def architecture() -> str:
+    """Return the kind of processor as Go, images and Kubernetes name it: "amd64" or "arm64"."""
+    name = processor()
+    return {"x86_64": "amd64", "aarch64": "arm64"}.get(name, name)
+
+
 def needs_linux(feature: str) -> str:
     """Return the refusal of a feature that needs Linux; empty on Linux."""
     return "" if IS_LINUX else f"{feature} needs Linux, and this is {description()}"

@@ -108,7 +108,7 @@ def test_executables_are_refused_with_the_docker_command():
 
     assert "this is macOS on arm64" in output
     assert "docker run --rm" in output
-    assert "engine has to run on x86-64" in output
+    assert "--platform linux/amd64" in output
 
 
 @pytest.mark.parametrize("runtime", ["process", "containerd"])

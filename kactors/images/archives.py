@@ -18,6 +18,7 @@ from typing import IO, Any, Final, TypeVar
 
 import attrs
 
+from kactors import platforms
 from kactors.images.errors import ImageError
 from kactors.images.image import Image
 from kactors.images.names import full_reference, invalid_reference
@@ -25,7 +26,6 @@ from kactors.images.names import full_reference, invalid_reference
 _T = TypeVar("_T")
 
 _DIGEST: Final = re.compile(r"sha256:[0-9a-f]{64}|sha512:[0-9a-f]{128}")
-_PLATFORM: Final = "linux/amd64"
 _DOCUMENT_BYTES: Final = 16 << 20
 #: Bounds indexes within indexes, and links to links.
 _DEPTH: Final = 4
@@ -41,14 +41,19 @@ _CONFIG_TYPE: Final = re.compile(
     r"|application/(octet-stream|vnd\.(oci\.image\.config|docker\.container\.image)\.v1\+json)"
 )
 _LAYER_TYPE: Final = re.compile(r"|application/vnd\.(oci\.image\.layer|docker\.image\.rootfs)\..*")
-_ARCHITECTURES: Final = {"x86_64": "amd64", "x86-64": "amd64"}
+_ARCHITECTURES: Final = {"x86_64": "amd64", "x86-64": "amd64", "aarch64": "arm64"}
+
+
+def _own_platform() -> str:
+    """Return the platform of the images that run here: they cannot be emulated under the tracer."""
+    return f"linux/{platforms.architecture()}"
 
 
 class _OtherPlatform(ImageError):
     """An image is not for this machine, or the archive lacks its files for this machine."""
 
     def __init__(self, problem: str, names: tuple[str, ...]) -> None:
-        super().__init__(f"{problem}: build or pull it with --platform {_PLATFORM}")
+        super().__init__(f"{problem}: build or pull it with --platform {_own_platform()}")
         self.names = tuple(map(full_reference, names))
 
 
@@ -291,7 +296,7 @@ class Archive:
         claimed = posixpath.basename(config_file).removesuffix(".json")
         if _DIGEST.fullmatch(f"sha256:{claimed}") and f"sha256:{claimed}" != identifier:
             raise ImageError(f"{config_file} does not have the digest in its name")
-        if (platform := _platform_of(config)) != _PLATFORM:
+        if (platform := _platform_of(config)) != _own_platform():
             raise _OtherPlatform(f"{names[0] if names else 'an image'} is for {platform}", names)
         for name in names:
             if problem := invalid_reference(name):
@@ -322,7 +327,9 @@ class Archive:
 
 
 def _no_files_error(names: tuple[str, ...]) -> _OtherPlatform:
-    return _OtherPlatform(f"{names[0] if names else 'it'} has no files for {_PLATFORM}", names)
+    return _OtherPlatform(
+        f"{names[0] if names else 'it'} has no files for {_own_platform()}", names
+    )
 
 
 def _has_type(descriptor: Any, media_type: re.Pattern[str], key: str = "mediaType") -> bool:
@@ -332,7 +339,7 @@ def _has_type(descriptor: Any, media_type: re.Pattern[str], key: str = "mediaTyp
 
 def _platform_of(declared: dict[str, Any]) -> str:
     """Return the platform in an image's configuration, or in a descriptor's ``platform``."""
-    architecture = str(declared.get("architecture") or "amd64").lower()
+    architecture = str(declared.get("architecture") or platforms.architecture()).lower()
     system = str(declared.get("os") or "linux").lower()
     return f"{system}/{_ARCHITECTURES.get(architecture, architecture)}"
 
@@ -358,11 +365,11 @@ def _for_this_machine(descriptors: Any, names: tuple[str, ...]) -> list[dict[str
             platform = _platform_of(_typed(descriptor.get("platform"), dict, "platform"))
             by_platform.setdefault(platform, []).append(descriptor)
     by_platform.pop("unknown/unknown", None)  # attestations
-    if by_platform and _PLATFORM not in by_platform:
+    if by_platform and _own_platform() not in by_platform:
         raise _OtherPlatform(
             f"{names[0] if names else 'it'} is for {', '.join(by_platform)}", names
         )
-    return sorted(by_platform.get(_PLATFORM, []), key=_variant_of)
+    return sorted(by_platform.get(_own_platform(), []), key=_variant_of)
 
 
 def _typed(value: Any, kind: type[_T], name: str) -> _T:

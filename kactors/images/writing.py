@@ -11,6 +11,7 @@ from functools import partial
 from pathlib import Path
 from typing import IO, Any
 
+from kactors import platforms
 from kactors.images.errors import ImageError
 from kactors.images.image import Image
 from kactors.images.layers import capability_headers
@@ -95,7 +96,7 @@ def _image_configuration(image: Image, layer: str) -> dict[str, Any]:
         "Volumes": {path: {} for path in image.volumes},
     }
     return {
-        "architecture": "amd64",
+        "architecture": platforms.architecture(),
         "os": "linux",
         "config": {key: value for key, value in settings.items() if value},
         "rootfs": {"type": "layers", "diff_ids": [f"sha256:{layer}"]},

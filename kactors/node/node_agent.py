@@ -88,7 +88,7 @@ class NodeAgent:
                 pause = min(2 * pause, _RETRY_LONGEST)
 
     async def _register_node(self) -> None:
-        wanted = new_node(self._config)
+        wanted = new_node(self._config, self._runtime.node_info)
         try:
             self._registered = await self._nodes.create(wanted)
         except AlreadyExists:

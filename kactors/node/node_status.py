@@ -22,6 +22,8 @@ UNINITIALIZED: Final[Object] = {
     "effect": "NoSchedule",
 }
 KUBELET_PORT: Final = 10250
+#: For nodes without real programs. It is fixed, so that a seed gives the same run on any machine.
+_SIMULATED_ARCHITECTURE: Final = "amd64"
 _IMAGES_MAX: Final = 50
 #: Volumes are attached by the controller, not by the kubelet.
 _ATTACHED_BY_CONTROLLER: Final = {"volumes.kubernetes.io/controller-managed-attach-detach": "true"}
@@ -49,12 +51,16 @@ def huge_page_bytes(config: KubeletConfig) -> int:
     )
 
 
-def new_node(config: KubeletConfig) -> Object:
-    """Return the Node object with which a kubelet registers itself."""
+def new_node(config: KubeletConfig, info: Mapping[str, str] | None = None) -> Object:
+    """Return the Node object with which a kubelet registers itself.
+
+    Args:
+        info: the known properties of the system, as for `node_status`.
+    """
     labels = {
         "kubernetes.io/hostname": config.node,
         "kubernetes.io/os": "linux",
-        "kubernetes.io/arch": "amd64",
+        "kubernetes.io/arch": (info or {}).get("architecture", _SIMULATED_ARCHITECTURE),
         **config.labels,
     }
     spec: Object = {}
@@ -117,7 +123,7 @@ def node_status(
             "kubeletVersion": f"v{full_version(config.minor)}+kactors-{__version__}",
             "kubeProxyVersion": "",
             "operatingSystem": "linux",
-            "architecture": "amd64",
+            "architecture": _SIMULATED_ARCHITECTURE,
             **(info or {}),
         },
         "daemonEndpoints": {"kubeletEndpoint": {"Port": KUBELET_PORT}},

@@ -1,5 +1,13 @@
 import pytest
 
+from kactors import platforms
+
+
+@pytest.fixture(autouse=True)
+def _on_amd64(monkeypatch):
+    """Let the archives of these tests, which are for amd64, be for this machine."""
+    monkeypatch.setattr(platforms, "architecture", lambda: "amd64")
+
 
 @pytest.fixture(autouse=True)
 def cache(tmp_path, monkeypatch):

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from kactors import platforms
 from kactors.images import ImageError, load_images, write_archive
 from tests.images.archives import Layout, member, packed, saved, spread, tar
 
@@ -40,6 +41,17 @@ def artifacts(layout):
         layout.blob(b"<a/>", mediaType="application/xml"),
         {"digest": f"sha256:{'0' * 64}", "mediaType": MANIFEST},
     ]
+
+
+def test_an_arm_machine_takes_images_for_arm64(tmp_path, monkeypatch):
+    monkeypatch.setattr(platforms, "architecture", lambda: "arm64")
+    layout = Layout()
+    amd, arm = (layout.image([], architecture=name, Cmd=[name]) for name in ("amd64", "aarch64"))
+    arm["platform"]["variant"] = "v8"
+    both = layout.index(**{"app:1": layout.blob({"manifests": [amd, arm]})})
+    assert load_images(packed(tmp_path / "a.tar", both)).find("app:1").command == ("aarch64",)
+    with pytest.raises(ImageError, match=r"is for linux/amd64.*--platform linux/arm64"):
+        load_images(packed(tmp_path / "b.tar", layout.index(**{"app:1": amd})))
 
 
 def test_an_archive_saved_on_arm_gives_its_image_for_amd64(tmp_path):

@@ -1,4 +1,4 @@
-"""Runs a command with the seccomp filter and the capabilities of a Docker container (x86-64).
+"""Runs a command with the seccomp filter and the capabilities of a Docker container.
 
     python tests/imitations/docker.py ours|default|ptrace COMMAND...
 
@@ -10,13 +10,13 @@ profile, and its masked paths in /proc.
 import ctypes
 import json
 import os
-import re
 import struct
 import sys
 from pathlib import Path
 
+from kactors.programs.native.calls import names_of_calls
+
 PROFILE = Path(__file__).parents[2] / "docker/seccomp.json"
-HEADER = Path("/usr/include/x86_64-linux-gnu/asm/unistd_64.h")
 #: CHOWN, DAC_OVERRIDE, FOWNER, FSETID, KILL, SETGID, SETUID, SETPCAP, NET_BIND_SERVICE, NET_RAW,
 #: SYS_CHROOT, MKNOD, AUDIT_WRITE and SETFCAP.
 CAPABILITIES = {0, 1, 3, 4, 5, 6, 7, 8, 10, 13, 18, 27, 29, 31}
@@ -48,13 +48,13 @@ def condition(argument):
 
 
 def filter_of(rules):
-    numbers = dict(re.findall(r"#define __NR_(\w+) (\d+)", HEADER.read_text()))
+    numbers = {name: number for number, name in names_of_calls().items()}
     code = []
     for rule in rules:
         action = ALLOW if rule["action"] == "SCMP_ACT_ALLOW" else ERRNO | rule["errnoRet"]
         body = [*(condition(*rule["args"]) if "args" in rule else ()), (RETURN, 0, 0, action)]
         for name in filter(numbers.__contains__, rule["names"]):  # headers may lack new calls
-            code += [(LOAD, 0, 0, NUMBER), (IF_EQUAL, 0, len(body), int(numbers[name])), *body]
+            code += [(LOAD, 0, 0, NUMBER), (IF_EQUAL, 0, len(body), numbers[name]), *body]
     return [*code, (RETURN, 0, 0, ERRNO | 1)]
 
 

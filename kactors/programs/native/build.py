@@ -15,7 +15,11 @@ from typing import Final
 
 SOURCES: Final = Path(__file__).with_name("supervisor")
 
-PROCESSORS: Final = {"x86_64": ("-fcf-protection=none",)}
+PROCESSORS: Final = {
+    "x86_64": ("-fcf-protection=none",),
+    # The sources are written for a signed char, which is x86-64's default.
+    "aarch64": ("-mbranch-protection=none", "-fsigned-char"),
+}
 """The processors that the tracer supports, as Linux names them, with the options for each."""
 
 GLIBC: Final = (2, 28)

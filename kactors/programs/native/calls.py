@@ -6,13 +6,17 @@ from pathlib import Path
 from struct import Struct
 from typing import Final
 
+from kactors import platforms
 from kactors.evidence.compare import TEXT
 
-_HEADERS: Final = (
-    "/usr/include/x86_64-linux-gnu/asm/unistd_64.h",
-    "/usr/include/asm/unistd_64.h",
-)
-_LINE: Final = re.compile(r"#define __NR_(\w+) (\d+)")
+#: Where distributions keep the numbers of system calls. Before Linux 6.11, arm64 had no table of
+#: its own.
+_HEADERS: Final = {
+    "x86_64": ("x86_64-linux-gnu/asm/unistd_64.h", "asm/unistd_64.h"),
+    "aarch64": ("aarch64-linux-gnu/asm/unistd_64.h", "asm/unistd_64.h", "asm-generic/unistd.h"),
+}
+_INCLUDE: Final = Path("/usr/include")
+_LINE: Final = re.compile(r"#define __NR(?:3264)?_(\w+)\s+(\d+)")
 _WAIT: Final = Struct("<qqqq")
 _COMPUTING: Final = Struct("<qqq")
 _RUNS: Final = 1
@@ -24,16 +28,18 @@ COMPUTES_FOR_EVER: Final = 1
 
 
 @cache
-def _read_call_names() -> dict[int, str]:
-    for header in _HEADERS:
-        if Path(header).is_file():
-            return {int(number): name for name, number in _LINE.findall(Path(header).read_text())}
+def names_of_calls() -> dict[int, str]:
+    """Return the names of this processor's system calls by number; none without the headers."""
+    for name in _HEADERS.get(platforms.processor(), ()):
+        if (header := _INCLUDE / name).is_file():
+            # The generic table also has later lines for the same numbers on other processors.
+            return {int(number): call for call, number in _LINE.findall(header.read_text())[::-1]}
     return {}
 
 
 def name_of_call(number: int) -> str:
     """Return the name of a system call; its number if there are no headers."""
-    return _read_call_names().get(number, f"system call {number}")
+    return names_of_calls().get(number, f"system call {number}")
 
 
 def as_lines(traced: bytes, up_ns: int) -> bytes:

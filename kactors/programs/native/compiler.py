@@ -28,7 +28,7 @@ def tracer() -> Path:
     """Return the tracer that the wheel has brought, or else one in the user's cache directory.
 
     Raises:
-        NativeUnavailable: the machine is not Linux on x86-64, or needs a C compiler and has none.
+        NativeUnavailable: there is no tracer for this platform, or no C compiler to build it.
     """
     processor = platforms.processor()
     if not platforms.IS_LINUX or processor not in build.PROCESSORS:
@@ -49,18 +49,19 @@ def tracer() -> Path:
 
 def _other_platform(processor: str) -> str:
     """Return the refusal for a platform without a tracer, with the way to a suitable one."""
-    engine = (
-        ""
-        if processor in build.PROCESSORS
-        else " Docker's engine has to run on x86-64, too: use a remote one, or a virtual machine "
-        "such as that of 'colima start --arch x86_64'. '--platform linux/amd64' is not enough, "
-        "because its emulation has no ptrace."
+    refusal = (
+        "executables and images run on simulated hosts only on Linux with an x86-64 or arm64 "
+        f"processor, and this is {platforms.description()}; Python programs run here"
     )
+    if processor not in build.PROCESSORS:
+        return refusal
+    architecture = platforms.architecture()
+    other = "amd64" if architecture == "arm64" else "arm64"
     return (
-        "executables and images run on simulated hosts only on Linux with an x86-64 processor, and "
-        f"this is {platforms.description()}; Python programs run here. To use Docker, run 'docker "
-        f"build -t kactors .' in a clone of kactors, and then replace 'kactors' in your command "
-        f"with '{platforms.DOCKER_COMMAND}'.{engine}"
+        f"{refusal}. To use Docker, run 'docker build -t kactors .' in a clone of kactors, and "
+        f"then replace 'kactors' in your command with '{platforms.DOCKER_COMMAND}'. Build your "
+        f"programs and images for linux/{architecture}: '--platform linux/{other}' does not work, "
+        "because its emulation has no ptrace."
     )
 
 

@@ -1,4 +1,4 @@
-"""Reads the paths that an executable names for its loader and its libraries."""
+"""Reads the processor of an executable, and the paths of its loader and its libraries."""
 
 import struct
 from pathlib import Path
@@ -11,6 +11,18 @@ _ENTRY: Final = struct.Struct("<qQ")
 _PT_LOAD, _PT_DYNAMIC, _PT_INTERP = 1, 2, 3
 _DT_STRTAB, _DT_RPATH, _DT_RUNPATH = 5, 15, 29
 _MOST_BYTES: Final = 16_384
+_ARCHITECTURES: Final = {62: "amd64", 183: "arm64"}  # by e_machine
+
+
+def architecture_of(file: Path) -> str:
+    """Return "amd64" or "arm64" for an executable of these processors; empty for other files."""
+    try:
+        with file.open("rb") as stream:
+            header = stream.read(20)
+    except OSError:
+        return ""
+    machine = int.from_bytes(header[18:], "little")
+    return _ARCHITECTURES.get(machine, "") if header.startswith(_MAGIC) else ""
 
 
 def loader_paths(file: Path) -> list[str]:

@@ -13,9 +13,10 @@ from functools import cache
 from pathlib import Path
 from typing import Final
 
+from kactors import platforms
 from kactors.programs.command import split_env
 from kactors.programs.errors import ProgramError
-from kactors.programs.native.elf import loader_paths
+from kactors.programs.native.elf import architecture_of, loader_paths
 from kactors.programs.native.machine_disk import HOME, OWN_FOLDERS, SYSTEM
 
 SEARCH_PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -55,7 +56,7 @@ class Installation:
         shown: files and folders of the machine by their paths on the host, parents first.
 
     Raises:
-        ProgramError: there is no such executable.
+        ProgramError: there is no such executable, or it is for another processor.
     """
 
     def __init__(
@@ -75,6 +76,7 @@ class Installation:
             command, variables, file = list(words), dict(environment), executable_of(words[0])
         if file is None:
             raise ProgramError(f"there is no executable {command[0]!r}: give its path")
+        _check_architecture(file)
         file = self._relocate(file, name.replace("/", "-"))
         self._add_executable(file)
         if file.name in _SHELLS:
@@ -266,6 +268,16 @@ def _exists(path: Path) -> bool:
 
 def _is_inside_any(path: Path, folders: Sequence[Path]) -> bool:
     return any(path.parts[: len(folder.parts)] == folder.parts for folder in folders)
+
+
+def _check_architecture(file: Path) -> None:
+    """Refuse an executable for another processor, which Docker on a Mac would start emulated."""
+    own = platforms.architecture()
+    if (other := architecture_of(file)) not in ("", own):
+        raise ProgramError(
+            f"{file} is a program for linux/{other}, and this machine runs linux/{own}: build it "
+            f"for that (in Go, with GOOS=linux GOARCH={own})"
+        )
 
 
 def _prefix_of(file: Path) -> Path | None:

@@ -23,6 +23,7 @@ from kactors.programs.native.kernel_files import write_kernel_files
 from kactors.programs.native.limits import machine_share
 from kactors.programs.native.requirements import (
     DOCKER_PROFILE,
+    check_page_size,
     check_ptrace_scope,
     check_system_calls,
 )
@@ -169,6 +170,7 @@ def keeper() -> Keeper:
 def _first_keeper() -> Keeper:
     """Start a keeper with namespaces; fall back to Landlock with a warning."""
     tracer()
+    check_page_size()
     check_system_calls()
     wanted = os.environ.get("KACTORS_BOUNDARY", "")
     if wanted not in {"", "namespaces", "landlock"}:

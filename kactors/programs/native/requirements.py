@@ -16,6 +16,7 @@ DOCKER_PROFILE: Final = (
 )
 
 _PIDFD_GETFD: Final = 438  # the same number on all processors
+_PAGE_BYTES: Final = 4096
 _PTRACE_CONT: Final = 7
 _PR_SET_SECCOMP: Final = 22
 _SECCOMP_MODE_FILTER: Final = 2
@@ -23,6 +24,16 @@ _QUERY_PERSONALITY: Final = 0xFFFF_FFFF
 _ADDR_NO_RANDOMIZE: Final = 0x4_0000
 _YAMA: Final = Path("/proc/sys/kernel/yama/ptrace_scope")
 _CAP_SYS_PTRACE: Final = 19
+
+
+def check_page_size() -> None:
+    """Raise `NativeUnavailable` on a kernel with large pages, which some arm64 machines have."""
+    if (size := os.sysconf("SC_PAGE_SIZE")) != _PAGE_BYTES:
+        raise NativeUnavailable(
+            "executables on simulated hosts need a kernel with pages of 4 KiB, and this one has "
+            f"pages of {size // 1024} KiB. Boot your distribution's kernel for 4 KiB (kernel8.img "
+            "on a Raspberry Pi), or use a virtual machine. Python programs run with any size"
+        )
 
 
 def check_system_calls() -> None:

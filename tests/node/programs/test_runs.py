@@ -7,6 +7,7 @@ from pathlib import Path
 import attrs
 import pytest
 
+from kactors import platforms
 from kactors.faults import At, Bounce, For
 from kactors.forks.forked_process import in_copy
 from kactors.images import Image, load_images
@@ -88,7 +89,7 @@ def test_a_config_map_and_a_token_change_in_a_running_container(tell):
 
 
 def test_an_image_with_musl_runs(images, tmp_path):
-    loader = Path("/lib/ld-musl-x86_64.so.1")
+    loader = Path(f"/lib/ld-musl-{platforms.processor()}.so.1")
     if not shutil.which("musl-gcc"):
         pytest.skip("there is no compiler for musl: install musl-tools")
     (tmp_path / "lib").mkdir()

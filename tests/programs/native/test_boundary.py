@@ -16,12 +16,14 @@ from typing import Any
 
 import pytest
 
+from kactors import platforms
 from kactors.actors import World
 from tests.programs.native.accounts import Account, every_account, run_as
 from tests.programs.native.conftest import Compile, Run, needs_namespaces
 
 _LIBC = ctypes.CDLL(None)
-_UNSHARE, _PIDFD_GETFD, _LANDLOCK = 272, 438, 444
+_UNSHARE = 97 if platforms.processor() == "aarch64" else 272
+_PIDFD_GETFD, _LANDLOCK = 438, 444
 
 
 def _files(folder: Path) -> dict[str, Any]:
@@ -149,6 +151,7 @@ def test_a_program_can_give_up_root(account: Account) -> None:
 
 
 _HELLO = """
+from kactors import platforms
 from kactors.actors import World
 for seed in (1, 2):
     with World(seed=seed) as world:
@@ -223,6 +226,7 @@ def test_threads_open_their_own_files(boundary: str, c_program: Compile) -> None
 
 _COMPUTES = """
 import os, sys
+from kactors import platforms
 from kactors.actors import World
 from kactors.programs.native import disk_of
 world = World(seed=1)

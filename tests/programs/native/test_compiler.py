@@ -35,7 +35,7 @@ def test_a_user_without_a_cache_gets_one_among_temporary_files(
 def test_other_processors_are_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(platform, "machine", lambda: "riscv64")
 
-    with pytest.raises(NativeUnavailable, match="x86-64"):
+    with pytest.raises(NativeUnavailable, match="x86-64 or arm64"):
         tracer.__wrapped__()
 
 
@@ -74,7 +74,7 @@ def test_a_broken_cc_is_named(fake_compiler, monkeypatch, value):
 
 
 def test_the_tracer_of_a_wheel_is_used_only_for_its_own_sources(fake_compiler, monkeypatch):
-    packaged = fake_compiler.with_name(build.file_name("x86_64"))
+    packaged = fake_compiler.with_name(build.file_name(platform.machine()))
     packaged.touch(0o755)
     monkeypatch.setattr(compiler, "_PACKAGE", packaged.parent)
     assert tracer.__wrapped__() == packaged
@@ -92,10 +92,13 @@ NEW_FILES = [
 ]
 
 
+@pytest.mark.parametrize("cc", ["cc", "aarch64-linux-gnu-gcc"])
 @pytest.mark.parametrize("source", NEW_FILES, ids=lambda path: path.name)
-def test_new_c_files_have_no_warnings(source):
+def test_new_c_files_have_no_warnings(source, cc):
+    if not shutil.which(cc):
+        pytest.skip(f"there is no {cc}")
     strict = ["-O2", "-Wall", "-Wextra", "-Werror", '-DSANITIZER_LOG="log"']
-    subprocess.run(["cc", *strict, "-S", "-x", "c", "-o", "-", source], check=True)
+    subprocess.run([cc, *strict, "-S", "-x", "c", "-o", "-", source], check=True)
 
 
 def test_new_c_files_are_formatted():

@@ -6,10 +6,11 @@ import sys
 
 import pytest
 
-from kactors.programs.native import NativeUnavailable, requirements
+from kactors.programs.native import NativeUnavailable, calls, requirements
 from tests.imitations import docker
+from tests.programs.native.conftest import call_number
 
-pytestmark = pytest.mark.skipif(not docker.HEADER.exists(), reason="needs the kernel's headers")
+pytestmark = pytest.mark.skipif(not calls.names_of_calls(), reason="needs the kernel's headers")
 
 _TWO_RUNS = """
 from kactors.actors import World
@@ -54,9 +55,9 @@ def test_with_the_capability_alone_a_warning_and_the_result_say_that_runs_differ
 
 
 def test_all_refused_calls_are_named_at_once(c_program):
-    ptrace, process_vm_readv, process_vm_writev = 101, 310, 311
+    numbers = map(call_number, ["ptrace", "process_vm_readv", "process_vm_writev"])
 
-    done = two_runs(c_program("without"), f"{ptrace},{process_vm_readv},{process_vm_writev}")
+    done = two_runs(c_program("without"), ",".join(map(str, numbers)))
 
     assert "the system calls ptrace, process_vm_readv, process_vm_writev, which" in done.stderr
 

@@ -312,6 +312,6 @@ def test_odd_words_and_scripts_are_no_error(start: Path) -> None:
 def test_random_addresses_are_named(run: Run) -> None:
     if Path("/proc/sys/kernel/randomize_va_space").read_text() == "0\n":
         pytest.skip("this kernel makes no addresses random")
-    (note,) = run("setarch x86_64 sh -c '/bin/true; /bin/true'").process.unheld
+    (note,) = run(f"setarch {os.uname().machine} sh -c '/bin/true; /bin/true'").process.unheld
 
     assert note.startswith("random addresses")

@@ -118,11 +118,11 @@ def test_only_the_end_of_much_output_is_kept(c_program, monkeypatch):
         assert max(peak, log.st_blocks * 512) < 50 * MIB
 
 
-def test_what_is_not_virtual_is_a_warning(run):
-    program = run(f"env {sys.executable} -S -c 'import ctypes; ctypes.CDLL(None).syscall(139)'")
+def test_what_is_not_virtual_is_a_warning(run, c_program):
+    program = run(str(c_program("unheld")))
 
-    assert program.process.unheld == ["a system call: sysfs"]
-    assert "not simulated (a system call: sysfs)" in warnings_of(program)[0]
+    assert program.process.unheld == ["a system call: kcmp"]
+    assert "not simulated (a system call: kcmp)" in warnings_of(program)[0]
 
 
 @pytest.mark.parametrize("reuses", [False, True])

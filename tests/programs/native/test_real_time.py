@@ -7,6 +7,7 @@ import pytest
 
 from kactors.actors import World
 from kactors.programs.native import keeper
+from tests.programs.native.conftest import call_number
 
 
 def test_a_request_that_does_not_complete_is_reported(run, c_program):
@@ -31,9 +32,10 @@ def test_a_killed_process_that_does_not_end_is_reported(c_program):
 
 @pytest.mark.skipif("KACTORS_TRACER_FLAGS" in os.environ, reason="ASan needs rt_sigaction")
 def test_an_orphan_that_is_not_removed_is_reported(c_program, monkeypatch, tmp_path):
-    """Without rt_sigaction (13), a host's init cannot tell the kernel to remove its children."""
+    """Without rt_sigaction, a host's init cannot tell the kernel to remove its children."""
     launcher = tmp_path / "keeper"
-    launcher.write_text(f"#!/bin/sh\nexec {c_program('without')} 13 {keeper.tracer()}\n")
+    without = f"{c_program('without')} {call_number('rt_sigaction')}"
+    launcher.write_text(f"#!/bin/sh\nexec {without} {keeper.tracer()}\n")
     launcher.chmod(0o755)
     monkeypatch.setattr(keeper, "tracer", lambda: launcher)
     monkeypatch.setattr(keeper, "_keepers", {})

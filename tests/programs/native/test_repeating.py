@@ -47,7 +47,7 @@ def test_signals_that_the_caller_ignores_still_end_programs(run: Run) -> None:
 def test_what_is_not_virtual_is_named(run: Run, c_program: Compile) -> None:
     program = run(str(c_program("unheld")))
 
-    assert program.process.unheld == ["a system call: ustat"]
+    assert program.process.unheld == ["a system call: kcmp"]
 
 
 def test_a_call_with_a_negative_descriptor_fails_and_is_not_named(run: Run) -> None:

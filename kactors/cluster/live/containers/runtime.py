@@ -15,6 +15,7 @@ from typing import ClassVar, Final
 import attrs
 import trio  # noqa: TID251 - live-only module
 
+from kactors import platforms
 from kactors.api.meta import name_of, namespace_of, uid_of
 from kactors.api.objects import Object
 from kactors.cluster.live.containers.access import ProcessAccess
@@ -163,6 +164,7 @@ class ProcessRuntime(SimulatedRuntime):
         kubeconfig: Callable[[str, Path], str],
     ) -> None:
         super().__init__(host, *node_ip.split(","))
+        self.node_info = {"architecture": platforms.architecture()}
         self._host = host
         self._image_table = images
         self._root = root

@@ -16,6 +16,7 @@ from typing import Final
 import attrs
 import trio  # noqa: TID251 - live-only module
 
+from kactors import platforms
 from kactors.api.objects import Object
 from kactors.cluster.live.cri.client import CriClient
 from kactors.cluster.live.cri.node_filesystem import CommandFailed, NodeFilesystem
@@ -345,7 +346,7 @@ def write_image(
         "WorkingDir": directory,
     }
     config = json.dumps({
-        "architecture": "amd64",
+        "architecture": platforms.architecture(),
         "os": "linux",
         "config": settings,
         "rootfs": {"type": "layers", "diff_ids": [f"sha256:{digest}"]},

@@ -21,6 +21,7 @@ from typing import Final
 import attrs
 import trio  # noqa: TID251 - live-only module
 
+from kactors import platforms
 from kactors.api.meta import uid_of
 from kactors.api.objects import Object
 from kactors.api.service_addresses import family_of
@@ -111,6 +112,8 @@ class CriRuntime(SimulatedRuntime):
             attrs.evolve(NO_FEATURES, without_apparmor=apparmor),
         )  # fmt: skip
         self.node_info = self._follower.info
+        # The node is registered with this label before containerd has told the rest.
+        self._follower.info["architecture"] = platforms.architecture()
         self._requests = PersistentRequests(host, client, self._follower.look_now)
         self.access = CriAccess(client, StreamingServer(host), filesystem, self.sandboxes)
         host.spawn(self._begin, name="containers")

@@ -6,6 +6,7 @@ from typing import Any, Final
 
 import attrs
 
+from kactors import platforms
 from kactors.api.meta import name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.pods import all_containers
@@ -91,6 +92,8 @@ class ProgramRuntime(SimulatedRuntime):
         on_output: OnOutput,
     ) -> None:
         super().__init__(host, *node_ip.split(","))
+        if platforms.IS_LINUX:  # elsewhere only stand-ins run, which need no processor
+            self.node_info = {"architecture": platforms.architecture()}
         self.disk = disk
         self._host = host
         self._services = services

@@ -87,7 +87,7 @@ static void confine_fallback(void) {
 /* Installs the filter of the boundary. Its refusals rank above the stops of filter.c. */
 int forbid_calls(void) {
   load(offsetof(struct seccomp_data, arch));
-  jump(BPF_JEQ, AUDIT_ARCH_X86_64, 1, 0); /* the calls of i386 (int 0x80) have other numbers */
+  jump(BPF_JEQ, MACHINE_AUDIT_ARCH, 1, 0); /* the calls of i386 (int 0x80) and of 32-bit Arm have other numbers */
   finish(SECCOMP_RET_ERRNO | ENOSYS);
   load(offsetof(struct seccomp_data, nr));
   jump(BPF_JEQ, (uint32_t)-1, 0, 1); /* a call that the supervisor has answered */
@@ -115,7 +115,7 @@ int drop_privileges(const struct launch *launch) {
   for (int capability = 0; capability < 64; capability++)
     if (!(retained >> capability & 1) && prctl(PR_CAPBSET_DROP, capability) && errno != EINVAL) return check(-1, "drop capabilities");
   /* The kernel gives set-user-ID programs such as su random addresses, and root does not need the bit. */
-  if (launch->no_new_privileges || !launch->user || has_one_user) prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
+  if ((launch->no_new_privileges || !launch->user || has_one_user) && check(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), "forbid new privileges")) return -1;
   if (has_one_user) return 0;
   gid_t *groups = calloc((size_t)launch->groups.count + 1, sizeof *groups);
   for (int i = 0; groups && i < launch->groups.count; i++) groups[i] = (gid_t)strtoul(launch->groups.items[i], NULL, 10);

@@ -71,7 +71,7 @@ void translate_result(struct process *p, long call, struct user_regs_struct *r) 
 void translate_birth(struct thread *parent, const struct thread *child) {
   uint64_t flags = parent->asked.orig_rax == SYS_clone ? parent->asked.rdi : 0;
   if (flags & CLONE_PARENT_SETTID) write_memory(&processes[parent->process], parent->asked.rdx, &child->number, 4);
-  if (flags & CLONE_CHILD_SETTID) write_memory(&processes[child->process], parent->asked.r10, &child->number, 4);
+  if (flags & CLONE_CHILD_SETTID) write_memory(&processes[child->process], CHILD_TID_ARGUMENT(parent->asked), &child->number, 4);
   parent->phase = BEFORE_CALL; /* so that it stops with the result */
   parent->changed = true;
 }

@@ -36,7 +36,7 @@ int watch_memory(void) {
     BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_TRACE),
   };
   struct sock_fprog program = {sizeof filter / sizeof *filter, filter};
-  prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0);
+  if (prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0) && limit) return check(-1, "turn huge pages off");
   return limit ? check((int)syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, 0, &program), "install a seccomp filter") : 0;
 }
 

@@ -73,7 +73,7 @@ void on_birth(struct thread *t, bool lends) {
   unsigned long tid;
   int status, process = t->process, parent = (int)(t - threads);
   uint64_t flags = t->asked.orig_rax == SYS_clone ? t->asked.rdi : 0;
-  uint64_t cleared = flags & CLONE_CHILD_CLEARTID ? t->asked.r10 : 0;
+  uint64_t cleared = flags & CLONE_CHILD_CLEARTID ? CHILD_TID_ARGUMENT(t->asked) : 0;
   ptrace(PTRACE_GETEVENTMSG, t->tid, 0, &tid);
   if (reap((pid_t)tid, &status) < 0 || !WIFSTOPPED(status)) return;
   int number = number_in_host((pid_t)tid);

@@ -7,7 +7,7 @@
  *
  * The jump has two bytes as the instruction has, so that whoever returns from a system call or from the handler
  * of a signal finds the instructions behind it as they were. It leads to a second jump in the unused bytes between
- * two functions, which Go's linker fills with "int3".
+ * two functions, which Go's linker fills with "int3". aarch64_shortcuts.c has the same for arm64.
  */
 #include "supervisor.h"
 #include <netinet/in.h>
@@ -18,7 +18,6 @@
 #define KEPT_CALLS 512
 #define KEPT_BYTES 65536
 #define REFUSED INT64_MIN
-#define STACK_END (SCRATCH + 32768)
 
 struct call { uint64_t number, file, at, size; int64_t now; int value; };
 struct shortcuts {
@@ -33,18 +32,22 @@ static int owner = -1; /* the process whose marks are in `shared` */
 
 /* -- within the program ------------------------------------------------------------------- */
 
+#ifdef __x86_64__
 #define WITHIN COPIED __attribute__((target("general-regs-only")))
 
 /* The only instruction that the filter always lets pass. */
 COPIED __attribute__((naked)) long copied_read(uint64_t file, char *to, uint64_t size) {
   __asm__("xor %eax, %eax\n\tsyscall\n\tret");
 }
+#else
+#define WITHIN COPIED
+#endif
 
 /* Returns the result of a call, or REFUSED. For an option, `at` and `size` are its level and name. */
 WITHIN long copied_call(uint64_t number, uint64_t file, char *at, uint64_t size, const int *value) {
   struct shortcuts *s = (void *)SHORTCUTS;
   int64_t *clocks = (void *)CLOCK_PAGE;
-  if (number > SYS_write && number != SYS_setsockopt) return REFUSED;
+  if (number != SYS_read && number != SYS_write && number != SYS_setsockopt) return REFUSED;
   bool writes = number == SYS_write;
   if (file >= KNOWN_FILES || !s->passes[writes][file] || s->count == KEPT_CALLS) return REFUSED;
   if (writes && size > KEPT_BYTES - s->used) return REFUSED;
@@ -62,12 +65,17 @@ WITHIN long copied_call(uint64_t number, uint64_t file, char *at, uint64_t size,
   if (number == SYS_read) return copied_read(file, at, size);
   if (!writes) return 0;
   char *to = s->data + s->used;
+#ifdef __x86_64__
   uint64_t left = size;
   __asm__ volatile("rep movsb" : "+D"(to), "+S"(at), "+c"(left) : : "memory");
+#else
+  for (uint64_t i = 0; i < size; i++) ((volatile char *)to)[i] = at[i]; /* volatile, or it becomes a call of memcpy */
+#endif
   s->used += (uint32_t)size;
   return (long)size;
 }
 
+#ifdef __x86_64__
 /* Comes from a jump with r11 at the place of a `syscall` instruction: leads there if the call is refused, else
  * behind it. Keeps all registers but those that a system call changes. */
 COPIED __attribute__((naked)) void copied_entry(void) {
@@ -91,10 +99,9 @@ COPIED __attribute__((naked)) void copied_yield(void) {
     "1:\tmov %3, %%eax\n\tsyscall\n\tret"
     : : "i"(CLOCK_PAGE), "i"(8 * FREE_YIELDS), "i"(CALL_NS), "i"(SYS_sched_yield));
 }
+#endif
 
 /* -- in the supervisor -------------------------------------------------------------------- */
-
-uint64_t free_instruction(void) { return address_in_program(copied_read) + 4; }
 
 void share_shortcuts(void) {
   shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED, clock_file, 4096);
@@ -130,6 +137,9 @@ void take_shortcuts(int process, int thread) {
   }
   shared->count = shared->used = 0;
 }
+
+#ifdef __x86_64__
+uint64_t free_instruction(void) { return address_in_program(copied_read) + 4; }
 
 /* Patches the instruction of a thread's present call, so that later calls from there need no stop. */
 void shorten(struct thread *t) {
@@ -180,10 +190,13 @@ static void shorten_yield(struct thread *t) {
   if (make_call(t, SYS_mmap, LOWEST_PAGE, 4096, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED_NOREPLACE, (uint64_t)-1, 0) != LOWEST_PAGE) return;
   if (patch_memory(p, LOWEST_PAGE, &to, sizeof to)) patch_memory(p, at, call, sizeof call);
 }
+#endif
 
 void on_yield(struct thread *t) {
   enum { BEFORE_SHORTENING = 200, AS_CALLS = 16 };
+#ifdef __x86_64__
   if (++processes[t->process].yields == BEFORE_SHORTENING) shorten_yield(t);
+#endif
   answer(t, 0);
   yield_turn(t, AS_CALLS);
 }

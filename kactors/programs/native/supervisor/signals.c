@@ -46,7 +46,7 @@ static uint64_t set_in_status(const struct thread *t, const char *name) {
   return read_about(t->tid, "status", text, sizeof text) && (line = strstr(text, name)) ? strtoull(line + strlen(name), NULL, 16) : 0;
 }
 
-static bool has_handler(const struct thread *t, int signal) { return set_in_status(t, "SigCgt:") & BIT(signal); }
+bool has_handler(const struct thread *t, int signal) { return set_in_status(t, "SigCgt:") & BIT(signal); }
 
 /* Returns the signals that a process ignores. The kernel queues them all the same, because it is traced. */
 static uint64_t ignored_by(const struct thread *t) { return set_in_status(t, "SigIgn:") | (IGNORED_BY_DEFAULT & ~set_in_status(t, "SigCgt:")); }
@@ -95,7 +95,7 @@ static void interrupt_wait(struct thread *t, uint64_t pending) {
   if (t->wait == FOR_TURN) { set_ready(t); run_next(t); return; }
   if (t->done > 0) { answer(t, t->done); run_next(t); return; }
   if (awaits_signal(t) && pending & t->futex) { set_ready(t); finish_call(t); return; }
-  write_time_left(t);
+  if (!write_time_left(t) && t->wait == FOR_TIME) { answer(t, -EFAULT); run_next(t); return; }
   t->interrupted = restart_rule(t);
   t->kept_end = t->end == NEVER ? 0 : t->end;
   if (mask && pending && t->phase == BEFORE_CALL) { /* the handler runs with that mask, and then restores the other one */
@@ -112,11 +112,10 @@ static void interrupt_wait(struct thread *t, uint64_t pending) {
 }
 
 /* Makes the registers of a thread at a signal look as if the kernel had interrupted its call. */
-static void show_interrupted(struct thread *t) {
+static void show_interrupted(struct thread *t, int signal) {
   t->regs = t->asked;
-  t->regs.rax = (uint64_t)-t->interrupted;
   t->changed = true;
-  t->interrupted = 0;
+  if (apply_restart_rule(t, signal)) t->interrupted = 0;
 }
 
 /* Looks whether a signal ends a wait that has just begun. */
@@ -146,8 +145,8 @@ static bool is_spared(const struct thread *t, const siginfo_t *about) {
 void on_signal_stop(struct thread *t, int signal) {
   struct process *p = &processes[t->process];
   siginfo_t about;
-  ptrace(PTRACE_GETREGS, t->tid, 0, &t->regs);
-  if (t->interrupted) show_interrupted(t);
+  get_registers(t->tid, &t->regs, OUTSIDE);
+  if (t->interrupted) show_interrupted(t, signal);
   if (ptrace(PTRACE_GETSIGINFO, t->tid, 0, &about)) {
     t->state = STOPPED;
     p->stopped = true;
@@ -272,7 +271,7 @@ bool on_signal_call(struct thread *t) {
       send_signal(t);
       return true;
     case SYS_rt_sigtimedwait: case SYS_rt_sigsuspend: case SYS_pause: wait_for_signal(t); return true;
-    case SYS_rt_sigaction: return true; /* it stops so that time passes in loops that change handlers while another thread sends signals */
+    case SYS_rt_sigaction: note_signal_action(t); return true; /* it stops so that time passes in loops that change handlers while another thread sends signals */
     case SYS_signalfd: case SYS_signalfd4: processes[t->process].reads_signals = true; return true;
     case SYS_mq_notify: asks_for_signals = shares = true; return true;
     default: return false;

@@ -16,7 +16,6 @@
 #define SHORTEST_PAUSE 100000
 #define LONGEST_PAUSE (SECOND / 10)
 #define LONG_READ (1 << 20) /* bytes */
-#define STEP_FLAGS 0x10100 /* the trap and resume flags */
 
 enum trouble { COMPUTES, COMPUTES_FOR_EVER, BLOCKS, SPINS }; /* see `as_trouble` in calls.py */
 
@@ -48,35 +47,21 @@ static uint64_t mixed(uint64_t sum, const void *data, size_t size) {
 
 /* Returns a hash of what a loop that makes progress would change: all registers, and the top of the stack. */
 static uint64_t hash_of_state(struct thread *t, struct user_regs_struct regs) {
-  struct user_fpregs_struct floats;
+  unsigned char state[REGISTER_STATE_SIZE];
   char stack[384];
-  regs.eflags &= ~(uint64_t)STEP_FLAGS;
-  regs.r11 &= ~(uint64_t)STEP_FLAGS; /* a system call puts the flags there */
-  regs.orig_rax = 0;
-  ptrace(PTRACE_GETFPREGS, t->tid, 0, &floats);
+  size_t size = write_register_state(t->tid, regs, state);
   read_memory(&processes[t->process], regs.rsp - 128, stack, sizeof stack);
-  return mixed(mixed(mixed(1, &regs, sizeof regs), floats.st_space, sizeof floats.st_space + sizeof floats.xmm_space), stack, sizeof stack);
+  return mixed(mixed(1, state, size), stack, sizeof stack);
 }
 
 /* Runs one instruction. Returns false, and keeps the report, if the thread stops for another reason. */
 static bool step(struct thread *t, struct user_regs_struct *regs) {
-  unsigned char code;
   int status;
   ptrace(PTRACE_SINGLESTEP, t->tid, 0, 0);
   t->state = READY;
   if (!await_stop(t, &status, false)) { halt(t); reap(t->tid, &status); }
-  if (status >> 8 != SIGTRAP || ptrace(PTRACE_GETREGS, t->tid, 0, regs)) { keep_report(t->tid, status); t->reported = true; return false; }
-  read_memory(&processes[t->process], regs->rip, &code, 1);
-  return code != 0xcc && code != 0x9c; /* its own breakpoint is no step, and pushf would keep the trap flag */
-}
-
-/* Returns whether an instruction adds to memory atomically: a loop with one may count without a trace in its registers. */
-static bool counts_in_memory(struct thread *t, uint64_t at) {
-  unsigned char bytes[5];
-  read_memory(&processes[t->process], at, bytes, sizeof bytes);
-  const unsigned char *code = bytes + ((bytes[1] & 0xf0) == 0x40 ? 2 : 1); /* behind the prefixes "lock" and REX */
-  bool on_stack = (code[1] & 7) == 4 && code[2] == 0x24;                    /* as in a memory barrier */
-  return bytes[0] == 0xf0 && !on_stack && (*code == 0x01 || *code == 0x29 || *code == 0x81 || *code == 0x83 || *code == 0xff);
+  if (status >> 8 != SIGTRAP || !get_registers(t->tid, regs, OUTSIDE)) { keep_report(t->tid, status); t->reported = true; return false; }
+  return prepare_step(t, regs);
 }
 
 /* Steps through a loop. If it repeats itself, leaves the thread at the state with the lowest hash and returns that; else 0.
@@ -135,8 +120,9 @@ bool reads_much(const struct thread *t) {
 
 /* Returns whether a thread is in a system call that a halt would disturb; all of them end with a stop. */
 static bool is_in_call(const struct thread *t) {
-  uint64_t call = t->phase == BEFORE_CALL ? t->regs.orig_rax : 0;
-  return (call >= SYS_clone && call <= SYS_exit) || call == SYS_execveat || call == SYS_exit_group || reads_much(t);
+  uint64_t call = t->phase == BEFORE_CALL ? t->regs.orig_rax : (uint64_t)-1;
+  return call == SYS_clone || call == SYS_fork || call == SYS_vfork || call == SYS_execve || call == SYS_exit ||
+         call == SYS_execveat || call == SYS_exit_group || reads_much(t);
 }
 
 /* A thread has run for some ticks without a stop. */
@@ -166,12 +152,10 @@ void probe_soon(struct thread *t) {
  * that stop again; else the halt would show in the run. Returns whether it runs. */
 static bool take_back_halt(struct thread *t, int status) {
   struct user_regs_struct regs;
-  if (ptrace(PTRACE_GETREGS, t->tid, 0, &regs)) return false;
+  if (!get_registers(t->tid, &regs, BEFORE_CALL)) return false;
   if (status >> 16 == PTRACE_EVENT_SECCOMP) {
-    regs.rax = regs.orig_rax;
-    regs.orig_rax = (uint64_t)-1;
-    regs.rip -= 2;
-    ptrace(PTRACE_SETREGS, t->tid, 0, &regs);
+    prepare_call(&regs, regs.rip - CALL_LENGTH);
+    set_registers(t->tid, &regs);
   } else if (status >> 8 != SIGSEGV) {
     overtaken = t->tid;
     return false;
@@ -190,7 +174,7 @@ bool probe(struct thread *t, int status) {
   probed = overtaken = 0;
   if (!halted) return take_back_halt(t, status);
   if (!wanted) return !ptrace(PTRACE_CONT, t->tid, 0, 0);
-  ptrace(PTRACE_GETREGS, t->tid, 0, &t->regs);
+  get_registers(t->tid, &t->regs, OUTSIDE);
   t->phase = OUTSIDE;
   int64_t pause = 2 * SLICE;
   if (t->spin.real_ns > PATIENCE) {

@@ -73,14 +73,20 @@ static int enter_namespaces(const struct launch *launch, const char *keeper) {
   return check(chdir(launch->directory), "chdir");
 }
 
+/* Sets a limit, as far as the hard limit of the machine permits. */
+static int set_limit(int resource, rlim_t soft, rlim_t hard) {
+  struct rlimit limit;
+  if (getrlimit(resource, &limit)) return check(-1, "read a resource limit");
+  if (hard < limit.rlim_max) limit.rlim_max = hard;
+  limit.rlim_cur = soft < limit.rlim_max ? soft : limit.rlim_max;
+  return check(setrlimit(resource, &limit), "set a resource limit");
+}
+
 /* Sets what a process would otherwise inherit from the terminal or service that has started kactors. */
 static int reset_process(void) {
-  struct rlimit files, stack, core;
   sigset_t none;
-  getrlimit(RLIMIT_NOFILE, &files);
-  setrlimit(RLIMIT_NOFILE, &(struct rlimit){1024, files.rlim_max < 65536 ? files.rlim_max : 65536});
-  if (!getrlimit(RLIMIT_STACK, &stack)) setrlimit(RLIMIT_STACK, &(struct rlimit){8 << 20, stack.rlim_max}); /* it moves all mappings */
-  if (!getrlimit(RLIMIT_CORE, &core)) setrlimit(RLIMIT_CORE, &(struct rlimit){0, core.rlim_max});
+  if (set_limit(RLIMIT_NOFILE, 1024, 65536) || set_limit(RLIMIT_CORE, 0, RLIM_INFINITY)) return -1;
+  if (set_limit(RLIMIT_STACK, 8 << 20, RLIM_INFINITY)) return -1; /* it moves all mappings */
   umask(022);
   setsid();
   sigemptyset(&none);
@@ -113,7 +119,7 @@ static void execute(const struct launch *launch) {
 static void become_program(const struct launch *launch, const char *keeper, int errors) {
   /* Before privileges are dropped: else set-user-ID programs would not change their user. */
   if (!check((int)ptrace(PTRACE_TRACEME, 0, 0, 0), "trace a process") && !enter_namespaces(launch, keeper) && !reset_process()) {
-    __asm__ volatile("int3"); /* lets the supervisor set its options; number 1 cannot send itself SIGSTOP */
+    __asm__ volatile(BREAKPOINT); /* lets the supervisor set its options; number 1 cannot send itself SIGSTOP */
     if (!take_streams(launch->user) && !watch_memory() && !forbid_calls() && !install_filter() && !drop_privileges(launch)) {
       if (has_landlock_only) execute_in_fallback(launch); else execute(launch);
       check(-1, "exec");
@@ -128,9 +134,10 @@ static bool wait_for_exec(pid_t pid) {
   int status;
   while (reap(pid, &status) > 0 && WIFSTOPPED(status)) {
     if (status >> 16 == PTRACE_EVENT_EXEC) return true;
-    if (!(status >> 16))
-      ptrace(PTRACE_SETOPTIONS, pid, 0, PTRACE_O_TRACESECCOMP | PTRACE_O_TRACECLONE | PTRACE_O_TRACEFORK | PTRACE_O_TRACEVFORK |
-             PTRACE_O_TRACEEXEC | PTRACE_O_TRACESYSGOOD | PTRACE_O_EXITKILL);
+    long options = PTRACE_O_TRACESECCOMP | PTRACE_O_TRACECLONE | PTRACE_O_TRACEFORK | PTRACE_O_TRACEVFORK |
+                   PTRACE_O_TRACEEXEC | PTRACE_O_TRACESYSGOOD | PTRACE_O_EXITKILL;
+    if (!(status >> 16) && ptrace(PTRACE_SETOPTIONS, pid, 0, options) && errno != ESRCH) { kill(pid, SIGKILL); fail("cannot set the options of ptrace"); }
+    if (status >> 8 == SIGTRAP) skip_breakpoint(pid);
     ptrace(PTRACE_CONT, pid, 0, status >> 16 || WSTOPSIG(status) == SIGTRAP ? 0 : WSTOPSIG(status));
   }
   return false;

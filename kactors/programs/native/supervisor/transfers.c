@@ -19,7 +19,8 @@ static uint64_t flags_of(const struct user_regs_struct *r) {
 }
 
 static bool is_socket_call(uint64_t call) {
-  return (call >= SYS_accept && call <= SYS_recvmsg) || call == SYS_accept4 || call == SYS_recvmmsg || call == SYS_sendmmsg;
+  return call == SYS_accept || call == SYS_sendto || call == SYS_recvfrom || call == SYS_sendmsg || call == SYS_recvmsg ||
+         call == SYS_accept4 || call == SYS_recvmmsg || call == SYS_sendmmsg;
 }
 
 /* Finds the piece of a call's buffers that begins after `skipped` bytes. Returns the size of all buffers; -1 if it has none. */

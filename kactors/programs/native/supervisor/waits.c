@@ -41,8 +41,8 @@ void set_offset(int64_t offset) {
   shift_timers(jump);
 }
 
-/* Tells a call that ends early how much of its time is left, if Linux does. */
-void write_time_left(struct thread *t) {
+/* Tells a call that ends early how much of its time is left, if Linux does. Returns false for a bad address. */
+bool write_time_left(struct thread *t) {
   const struct user_regs_struct *asked = &t->asked;
   int64_t left = t->end > clocks[NOW] ? t->end - clocks[NOW] : 0, time[2] = {left / SECOND, left % SECOND};
   uint64_t at = 0;
@@ -53,7 +53,7 @@ void write_time_left(struct thread *t) {
     case SYS_pselect6: at = asked->r8; break;
     case SYS_select: at = asked->r8; time[1] /= 1000;
   }
-  if (at && t->end != NEVER) write_memory(&processes[t->process], at, time, sizeof time);
+  return !at || t->end == NEVER || write_memory(&processes[t->process], at, time, sizeof time);
 }
 
 void on_sleep(struct thread *t) {
@@ -98,7 +98,7 @@ void fall_asleep(struct thread *t, int64_t end) {
 /* Makes the present call in the kernel, where it may sleep until `end`. */
 void wait_in_kernel(struct thread *t, int64_t end) {
   int status;
-  ptrace(PTRACE_SETREGS, t->tid, 0, &t->regs);
+  set_registers(t->tid, &t->regs);
   ptrace(PTRACE_SYSCALL, t->tid, 0, 0);
   t->changed = false;
   t->sleeps_in = (long)t->regs.orig_rax;
@@ -171,7 +171,7 @@ static void on_control(struct thread *t) {
   stirs = true;
   if ((command != STAT && command != listing && command != listing + ANY) || !finish_call(t) || (long)t->regs.rax < 0) return;
   read_memory(p, at, times, sizeof times);
-  for (int i = 0; i < 3; i++) times[i] = times[i] ? (clocks[NOW] + clocks[OFFSET]) / SECOND : 0;
+  for (int i = 0; i < (of_semaphores ? SEMAPHORE_TIMES : 3); i++) times[i] = times[i] ? (clocks[NOW] + clocks[OFFSET]) / SECOND : 0;
   write_memory(p, at, times, sizeof times);
 }
 

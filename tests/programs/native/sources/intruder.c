@@ -81,7 +81,11 @@ static long getpid_of_i386(void) {
   int result;
   signal(SIGSEGV, on_fault);
   if (sigsetjmp(no_i386, 1)) return -1;
+#ifdef __x86_64__
   __asm__ volatile("int $0x80" : "=a"(result) : "a"(20) : "memory");
+#else
+  result = -1; /* a program for arm64 cannot make calls of 32 bits */
+#endif
   return result;
 }
 

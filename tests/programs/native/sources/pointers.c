@@ -68,6 +68,9 @@ CHECK(waits_check_their_pointers) {
   uint64_t set = 2, mask[2] = {(uint64_t)unreadable, 8};
   int word = 0, timer = timerfd_create(CLOCK_MONOTONIC, 0);
   FAULTS(SYS_nanosleep, unreadable, NULL);
+  handle(SIGALRM, 0);
+  alarm_in(1);
+  FAULTS(SYS_nanosleep, &(struct timespec[]){steps(2)}, page(PROT_READ));
   FAULTS(SYS_ppoll, frozen(&output, sizeof output), 1, NULL, NULL, 8);
   FAULTS(SYS_ppoll, NULL, 0, &soon, unreadable, 8);
   FAULTS(SYS_pselect6, 2, NULL, frozen(&set, sizeof set), NULL, NULL, NULL);

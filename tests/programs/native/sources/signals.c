@@ -236,8 +236,17 @@ CHECK(a_terminal_sends_signals_to_its_group) {
   EXPECT(status_of(child) == SIGHUP && step() == 4);
 }
 
+#ifdef __aarch64__
+static void skip_breakpoint(int number, siginfo_t *about, void *context) { handled++; ((ucontext_t *)context)->uc_mcontext.pc += 4; }
+#endif
+
 CHECK(a_breakpoint_is_a_signal) {
+#ifdef __aarch64__
+  sigaction(SIGTRAP, &(struct sigaction){.sa_sigaction = skip_breakpoint, .sa_flags = SA_SIGINFO}, NULL);
+  __asm__ volatile("brk 0" : : : "memory");
+#else
   handle(SIGTRAP, 0);
   __asm__ volatile("int3");
+#endif
   EXPECT(handled == 1);
 }

@@ -14,7 +14,11 @@
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
+#ifdef __x86_64__
 #include <x86intrin.h>
+#else
+#define __rdtsc() ({ unsigned long long count; __asm__ volatile("mrs %0, cntvct_el0" : "=r"(count)); count; })
+#endif
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t turn = PTHREAD_COND_INITIALIZER;

@@ -67,7 +67,18 @@ CHECK(a_pidfd_signals_and_tells_of_the_end) {
   EXPECT(about.si_pid == child && about.si_code == CLD_KILLED && step() == 1);
 }
 
-CHECK(registers_survive_a_call_that_waits) {
+#ifdef __aarch64__
+static void registers_survive(void) {
+  struct timespec time = steps(1);
+  register long x8 __asm__("x8") = SYS_ppoll, x0 __asm__("x0") = 0, x1 __asm__("x1") = 0, x2 __asm__("x2") = (long)&time, x3 __asm__("x3") = 0, x7 __asm__("x7") = 77;
+  __asm__ volatile("svc 0" : "+r"(x0), "+r"(x2), "+r"(x7), "+r"(x8) : "r"(x1), "r"(x3) : "memory");
+  int kept = !x0 && x2 == (long)&time && x7 == 77 && x8 == SYS_ppoll;
+  x8 = SYS_timerfd_create, x0 = CLOCK_MONOTONIC, x1 = 0, x7 = 77;
+  __asm__ volatile("svc 0" : "+r"(x0), "+r"(x1), "+r"(x7), "+r"(x8) : : "memory");
+  EXPECT(kept && x0 > 0 && !x1 && x7 == 77 && x8 == SYS_timerfd_create);
+}
+#else
+static void registers_survive(void) {
   long result, timeout = steps_ms(1);
   __asm__ volatile("syscall" : "=a"(result), "+d"(timeout) : "a"(SYS_poll), "D"(0), "S"(0) : "rcx", "r11", "memory");
   EXPECT(!result && timeout == steps_ms(1));
@@ -75,6 +86,9 @@ CHECK(registers_survive_a_call_that_waits) {
   __asm__ volatile("syscall" : "=a"(result), "+D"(clock), "+S"(flags) : "a"(SYS_timerfd_create) : "rcx", "r11", "memory");
   EXPECT(result > 0 && clock == CLOCK_MONOTONIC && !flags);
 }
+#endif
+
+CHECK(registers_survive_a_call_that_waits) { registers_survive(); }
 
 /* -- between processes -------------------------------------------------------------------- */
 
