@@ -3,8 +3,10 @@
 import gc
 import inspect
 import os
+import re
 from collections.abc import Generator
 from multiprocessing import forkserver
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -13,6 +15,11 @@ from hypothesis import HealthCheck, settings
 from kactors.forks.forked_process import in_copy
 
 WORLD_KINDS = ("sim", "trio", "asyncio")
+#: The folders whose tests get the marker ``unit``.
+UNIT_FOLDERS = frozenset({
+    "actors", "api", "checking", "client", "controllers", "evidence", "faults", "raft",
+    "replication", "runtime", "scheduler", "storage", "transport", "wire",
+})  # fmt: skip
 
 # A busy machine is no failure. Examples are new each time: what one run misses the next may find.
 settings.register_profile(
@@ -48,6 +55,27 @@ def pytest_configure() -> None:
         ["kactors.cli.shrinking", "kactors.testing.raft", "kactors.scenario.campaigns.planted_bugs"]
     )
     forkserver.set_forkserver_preload = lambda _names: None
+
+
+def _is_unit(path: Path) -> bool:
+    tests = Path(__file__).parent
+    return path.is_relative_to(tests) and any(
+        name in UNIT_FOLDERS for name in path.relative_to(tests).parts[:1]
+    )
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Do not import the other folders if only unit tests are selected, because that is slow."""
+    selection = config.option.markexpr
+    only_units = re.fullmatch(r"unit( and not \w+)*", selection)
+    is_folder_of_tests = collection_path.parent == Path(__file__).parent
+    return True if only_units and is_folder_of_tests and not _is_unit(collection_path) else None
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """Mark the tests of `UNIT_FOLDERS`."""
+    if _is_unit(item.path):
+        item.add_marker(pytest.mark.unit)
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:

@@ -113,6 +113,7 @@ def check(storm: Storm) -> Ledger:
     return ledger
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("deadly", [False, True])
 def test_seeded_storms(deadly: bool) -> None:
     """The broad search; it meets every way in which a request can end."""
@@ -133,6 +134,7 @@ def storms(draw: st.DrawFn) -> Storm:
     return draw_storm(below, deadly=draw(st.booleans()))
 
 
+@pytest.mark.thorough
 @settings(max_examples=50, deadline=None)
 @given(storms())
 def test_any_storm(storm: Storm) -> None:

@@ -9,6 +9,8 @@ import pytest
 
 from tests.client.determinism_program import run
 
+pytestmark = pytest.mark.thorough
+
 ROOT = Path(__file__).parents[2]
 
 

@@ -11,6 +11,8 @@ from contextlib import suppress
 from functools import cache, partial
 from typing import Any
 
+import pytest
+
 from kactors.actors import Address
 from kactors.actors.requester import HostRequester
 from kactors.api.errors import AlreadyExists, ApiError, NotFound
@@ -29,6 +31,8 @@ from kactors.transport.link import LinkRule
 from tests.apiserver.cluster import ADMIN, CLIENT, Api, config_map
 from tests.client.ledger import Lists, Watched, Witness, judge
 from tests.seeds import for_seeds
+
+pytestmark = pytest.mark.thorough
 
 SEEDS = range(int(os.environ.get("KACTORS_INFORMER_SEEDS", "10")))
 CUT = LinkRule(cut=True)

@@ -265,6 +265,7 @@ def disturb(cluster: FakeCluster, witness: Witness, chance: Random) -> None:
         rules.set(name, name, ANY, CUT)
 
 
+@pytest.mark.thorough
 @for_seeds(range(20))
 def test_never_two_leaders(seed: int) -> None:
     """Clocks that are up to 15 % wrong (a ratio of 1.35 of 1.5 allowed), and everything else.

@@ -23,6 +23,8 @@ from kactors.runtime import current_time, open_nursery, sleep, stream
 from tests.apiserver.cluster import ADMIN, Api, Cluster, config_map, pod, service_account
 from tests.client.replica_sets import ReplicaSets, replica_set
 
+pytestmark = pytest.mark.thorough
+
 
 def config(cluster: Cluster, page_size: int = 500) -> ClientConfig:
     """Return what an administrator's client is configured with."""

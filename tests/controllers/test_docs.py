@@ -1,9 +1,12 @@
 """The manual's page on the controllers says what is so."""
 
+import pytest
 from sybil import Sybil
 from sybil.parsers.markdown import PythonCodeBlockParser
 
 from tests.guides.programs import ROOT
+
+pytestmark = pytest.mark.thorough
 
 
 def test_every_block_of_the_page_runs() -> None:

@@ -12,6 +12,8 @@ import pytest
 
 from tests.raft.storm import Storm
 
+pytestmark = pytest.mark.thorough
+
 
 @pytest.mark.parametrize("first", range(0, 450, 30))
 def test_storms_are_survived(first: int) -> None:

@@ -2,8 +2,11 @@
 
 from pathlib import Path
 
+import pytest
 from sybil import Sybil
 from sybil.parsers.markdown import PythonCodeBlockParser
+
+pytestmark = pytest.mark.thorough
 
 CHAPTER = Path(__file__).parents[2] / "docs" / "scheduler.md"
 

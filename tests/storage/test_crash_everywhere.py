@@ -44,6 +44,8 @@ from tests.storage.crash_story import (
     Violation,
 )
 
+pytestmark = pytest.mark.thorough
+
 #: A prime, so that the sample does not follow the period of the faults or of the outcomes.
 STRIDE = int(os.environ.get("KACTORS_CRASH_STRIDE", "7"))
 

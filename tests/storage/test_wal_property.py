@@ -1,5 +1,6 @@
 """A log against a list, under whatever comes to Hypothesis' mind."""
 
+import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
@@ -12,6 +13,8 @@ from kactors.storage.segment import TYPE_MAX, Record
 from kactors.storage.sim_disk import SimDisk
 from kactors.storage.wal import Wal
 from tests.storage.driver import drive, immediate
+
+pytestmark = pytest.mark.thorough
 
 ALWAYS = 1_000_000
 CARRIED = (1, 2, TYPE_MAX)

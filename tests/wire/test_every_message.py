@@ -4,11 +4,14 @@ import importlib
 import pkgutil
 from typing import Any
 
+import pytest
 from hypothesis import HealthCheck, given, settings
 
 import kactors
 from kactors.wire import REGISTRY
 from tests.wire.strategies import as_data, instances
+
+pytestmark = pytest.mark.thorough
 
 
 def _declared() -> list[type]:

@@ -19,6 +19,8 @@ from kactors.wire import (
 from tests.wire.strategies import messages, plain_values
 from tests.wire.zoo import ZOO, Place, Tree
 
+pytestmark = pytest.mark.thorough
+
 #: What hypothesis draws seldom: lengths that promise gigabytes, timestamps, half a character.
 NASTY = [
     b"",

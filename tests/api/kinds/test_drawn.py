@@ -15,6 +15,8 @@ from kactors.runtime.random import stream
 from tests.api.kinds.drawn import drawn
 from tests.seeds import for_seeds
 
+pytestmark = pytest.mark.thorough
+
 EVERY = pytest.mark.parametrize("resource", tuple(REGISTRY), ids=lambda resource: resource.plural)
 
 

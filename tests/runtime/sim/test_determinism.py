@@ -6,6 +6,8 @@ import sys
 
 import pytest
 
+pytestmark = pytest.mark.thorough
+
 PROGRAM = """
 import hashlib
 from kactors.runtime import current_host, current_time_ns, move_on_after, open_channel

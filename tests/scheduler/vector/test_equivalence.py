@@ -16,6 +16,7 @@ from tests.scheduler.vector.twins import ALL_STEPS, STEPS, Twins
 from tests.seeds import for_seeds
 
 
+@pytest.mark.thorough
 @for_seeds(range(12))
 def test_storms(seed: int) -> None:
     """Hundreds of pods of all shapes go to the same nodes, while nodes and pods come and go."""
@@ -85,6 +86,7 @@ PROFILES = {
 }
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("name", PROFILES)
 @pytest.mark.parametrize("seed", range(3))
 def test_storms_under_other_profiles(seed: int, name: str) -> None:
@@ -277,6 +279,7 @@ def test_a_scan_that_stops_early() -> None:
     assert len(twins.placed) > 50
 
 
+@pytest.mark.thorough
 @for_seeds(range(10))
 def test_storms_with_volumes_and_devices(seed: int) -> None:
     """Claims, volumes, limits and devices mean the same to both forms, as they come and go."""

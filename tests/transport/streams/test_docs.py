@@ -1,9 +1,12 @@
 """The example of the page on streams runs."""
 
+import pytest
 from sybil import Sybil
 from sybil.parsers.markdown import PythonCodeBlockParser
 
 from tests.guides.programs import ROOT
+
+pytestmark = pytest.mark.thorough
 
 
 def test_the_example_of_the_page_runs() -> None:
