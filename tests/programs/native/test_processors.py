@@ -1,4 +1,4 @@
-"""What differs between x86-64 and arm64. `tox -e arm64` runs these tests on the second."""
+"""Executables on each processor. `tox -e arm64` runs these tests on arm64."""
 
 import os
 import re
