@@ -89,7 +89,7 @@ class _Source(str):
 def _default_as_source(default: object) -> object:
     if default is inspect.Parameter.empty:
         return default
-    if isinstance(default, Enum):
+    if isinstance(default, Enum) and _is_ours(default):
         return _Source(f"{type(default).__name__}.{default.name}")
     is_literal = default in (None, ()) or isinstance(default, str | bytes | int | float)
     is_short = is_literal and len(repr(default)) <= _DEFAULT_LONGEST

@@ -43,7 +43,7 @@ class GaveUpError(ActorError):
 
 
 class KilledError(ActorError):
-    """This life of the actor was ended on request."""
+    """This instance of the actor was killed on request."""
 
 
 class MailboxFullError(ActorError):
@@ -51,7 +51,7 @@ class MailboxFullError(ActorError):
 
 
 class RequestError(ActorError):
-    """A request has no answer. Whether it was carried out is unknown, unless it says so."""
+    """A request got no response. Unless the subclass says otherwise, it may have been executed."""
 
 
 class UnreadableAnswerError(RequestError):
@@ -106,7 +106,7 @@ class NoSuchActorError(RequestError):
 
 @remote_error("kactors.not-running")
 class NotRunningError(RequestError):
-    """The actor is between two lives, or ending; nothing was carried out."""
+    """The actor is restarting or stopping; the request was not executed."""
 
     address: str
     state: str
@@ -206,7 +206,7 @@ class ActorFailedError(RequestError):
 
 @remote_error("kactors.actor-stopped")
 class ActorStoppedError(RequestError):
-    """The actor's life ended, for another reason, while it served the request."""
+    """The actor was stopped, without having failed, while it served the request."""
 
     address: str
 

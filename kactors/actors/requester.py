@@ -17,7 +17,7 @@ class HostRequester:
 
     Args:
         system: the actor system of the host.
-        name: keeps the chance of several requesters on one host apart.
+        name: gives each requester on a host its own random number generator.
     """
 
     def __init__(self, system: System, name: str = "client") -> None:

@@ -20,7 +20,7 @@ class WatchActor(StreamRequest[Down]):
 
 @message("kactors.actor-report")
 class ActorReport:
-    """One actor as its system sees it.
+    """The state of one actor, as part of a `SystemReport`.
 
     Attributes:
         state: the present state in the life cycle.
@@ -44,7 +44,7 @@ class ActorReport:
 
 @message("kactors.dead-letter")
 class DeadLetter:
-    """A message that no actor has taken.
+    """A message that could not be delivered to an actor.
 
     Attributes:
         reason: the cause.

@@ -258,7 +258,7 @@ class PodControl:
     Args:
         client: sends the requests.
         recorder: writes the Events.
-        random: a stream of chance of its own, for names.
+        random: its own random number generator, for names.
     """
 
     def __init__(self, client: Client, recorder: EventRecorder, random: Random) -> None:

@@ -117,7 +117,7 @@ class SharedInformer:
     """A cache of selected objects of one resource, shared within a process.
 
     Args:
-        random: a stream of chance of its own.
+        random: its own random number generator.
         indexes: the indexes of its store, besides that by namespace.
 
     Attributes:

@@ -144,7 +144,7 @@ class Backoff:
     """A pause that doubles from ``first`` to ``longest`` seconds, with random jitter.
 
     Args:
-        random: a stream of chance of its own.
+        random: its own random number generator.
         first: the shortest pause, seconds.
         longest: the longest pause, seconds, before it is stretched.
         jitter: a pause is stretched by up to this share of itself.

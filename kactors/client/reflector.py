@@ -99,7 +99,7 @@ class Reflector:
 
     Args:
         store: the store that is kept up to date.
-        random: a stream of chance of its own.
+        random: its own random number generator.
 
     Attributes:
         revision: the revision up to which the store contains all changes; 0 before the first list.

@@ -38,7 +38,7 @@ class CloudFaults:
 
     Attributes:
         seconds: the shortest and the longest time that a call takes.
-        failure: probability that a call fails, nothing done.
+        failure: probability that a call fails without an effect.
         silence: probability that a call is done and never answered.
         calls_per_minute: the rate limit, above which calls are refused; ``None`` for no limit.
         load_balancers, routes: the maximum numbers of load balancers and routes.

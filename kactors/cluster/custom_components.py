@@ -21,7 +21,7 @@ class CustomPlugin:
     """A scheduler plugin of a user, which is enabled in every profile.
 
     Attributes:
-        factory: the plugin's class, whose instances are made of nothing or of ``(args, handle)``.
+        factory: the plugin's class, whose constructor takes no arguments or ``(args, handle)``.
         weight: the weight of its score.
         args: the arguments from the configuration.
     """

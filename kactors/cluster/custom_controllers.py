@@ -44,8 +44,8 @@ class CustomController:
             small letters with dashes unless given.
         replicas: the number of replicas; several ones run on hosts NAME-1, NAME-2, ..., and elect a
             leader.
-        service_account: ``namespace/name`` of that whose rights it has; it is an administrator
-            unless given.
+        service_account: ``namespace/name`` of the service account whose permissions it has. By
+            default it is an administrator.
     """
 
     factory: Callable[[ControllerContext], Controller]

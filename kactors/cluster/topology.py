@@ -55,7 +55,7 @@ def _minimum_validator(least: float) -> Any:
 
 @attrs.frozen(kw_only=True)
 class Machine:
-    """The size of a simulated master, whose components share its processor and its memory.
+    """The size of a simulated control plane node, whose components share its CPU and memory.
 
     Attributes:
         cores: the number of cores; may be a fraction, like the CPU limit of a container.
@@ -137,29 +137,29 @@ def _to_ip_families(families: Iterable[str]) -> tuple[str, ...]:
 
 @attrs.frozen(kw_only=True, repr=False)
 class Topology:
-    """The description of a cluster: its masters, nodes, zones and settings.
+    """The description of a cluster: its control plane nodes, worker nodes, zones and settings.
 
     Attributes:
         kubernetes: the release, from ``"1.16"`` on, whose groups and versions the API serves; the
             newest by default. The last two releases also have their own fields and behaviour.
-        masters: hosts of the control plane; an odd number bears the most losses.
+        masters: the number of control plane nodes; an odd number tolerates the most failures.
         pools: the pools of worker nodes, in the order of their numbers.
-        zones: failure domains; masters and nodes are dealt out to them in turn.
+        zones: the availability zones, to which all nodes are assigned round-robin.
         dns_replicas: the number of replicas of CoreDNS, which runs in pods; 0 for a cluster without
-            names, as there are
-            without nodes.
+            DNS, which is always so without worker nodes.
         cloud: whether, or in which cloud, nodes are instances, with routes and load balancers kept
-            by a cloud controller manager; otherwise they are machines with wires between them.
+            by a cloud controller manager; otherwise the cluster has no cloud provider.
         knobs: settings of components by name, such as ``{"etcd.tick_seconds": 0.05}``; see
             `kactors.cluster.knobs`.
-        without: components of `OPTIONAL` that masters do not run, such as ``kube-scheduler``.
-        controller_manager, scheduler: programs that masters run in the place of the built-in
-            components, each a command line such as ``./kube-controller-manager``.
-        etcd_clients: whether each master also serves clients of etcd, over gRPC at port 2379; or
-            where, as one URL for each master.
+        without: components of `OPTIONAL` that the control plane does not run, such as
+            ``kube-scheduler``.
+        controller_manager, scheduler: programs that run instead of the built-in components, each a
+            command line such as ``./kube-controller-manager``.
+        etcd_clients: whether etcd also serves gRPC clients, at port 2379; or one URL for each
+            control plane node, at which it does.
         ip_families: families of the addresses of nodes, pods and Services: IPv4, IPv6, or both,
             the main one first.
-        master_machine: the cores and the memory of each master in the simulated world.
+        master_machine: the cores and the memory of each simulated control plane node.
         stands_for: how many objects each object of a resource stands for in the cost of lists and
             caches. With ``{"pods": 500}``, ten pods load the API servers like 5,000.
         detail: the level of detail in the simulated world. ``exact`` sends every message. ``fast``
@@ -292,7 +292,7 @@ class Topology:
 
     @property
     def etcd_client_urls(self) -> tuple[str, ...]:
-        """The URL of each master for clients of etcd; empty if that is disabled."""
+        """The client URL of each member of etcd; empty if that is disabled."""
         if isinstance(self.etcd_clients, bool):
             names = self.master_names if self.etcd_clients else ()
             return tuple([f"http://{name}:2379" for name in names])
@@ -300,7 +300,7 @@ class Topology:
 
     @property
     def master_names(self) -> tuple[str, ...]:
-        """The names of the masters: ``m1``, ``m2``, ..."""
+        """The names of the control plane nodes: ``m1``, ``m2``, ..."""
         return tuple(f"m{number}" for number in range(1, self.masters + 1))
 
     @property
@@ -309,7 +309,7 @@ class Topology:
         return tuple(f"n{number}" for number in range(1, self.nodes + 1))
 
     def hosts_in(self, zone: str) -> tuple[str, ...]:
-        """Return the masters and nodes of a zone, masters first."""
+        """Return the hosts of a zone, beginning with its control plane nodes."""
         return tuple(
             name
             for names in (self.master_names, self.node_names)
@@ -318,7 +318,7 @@ class Topology:
         )
 
     def zone(self, number: int) -> str:
-        """Return the zone of a master or node by its number, from 1."""
+        """Return the zone of a control plane node or worker node by its number, from 1."""
         return self.zones[(number - 1) % len(self.zones)]
 
     def each_node(self) -> Iterator[tuple[int, NodePool]]:

@@ -102,7 +102,7 @@ class OperationFault(DiskFault):
     """A fault that affects a share of one kind of disk operations.
 
     Attributes:
-        probability: the share of operations that meet the fault.
+        probability: the share of operations that the fault affects.
     """
 
     probability: float = attrs.field(default=1.0, validator=check_probability)

@@ -24,7 +24,7 @@ class UnknownHostError(FaultError, LookupError):
 
 
 class SchemaError(FaultError, ValueError):
-    """A text is not a fault plan.
+    """A JSON or YAML document is not a valid fault plan.
 
     Attributes:
         path: the position in the document, such as ``faults[2].start``; empty for the whole

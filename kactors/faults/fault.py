@@ -265,7 +265,7 @@ def _check_end(instance: object, field: Field, value: object) -> None:
 
 @attrs.frozen(repr=False)
 class Fault:
-    """Something that is done to the world.
+    """The base class of faults: failures that kactors injects, such as a crash or a partition.
 
     Attributes:
         start: when it begins.

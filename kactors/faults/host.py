@@ -351,7 +351,7 @@ class ClockDrift(HostFault):
     """A host's clocks run too fast, or too slow if ``ppm`` is negative.
 
     Attributes:
-        ppm: parts per million on top of what the clock drifts anyway.
+        ppm: parts per million, in addition to the clock's normal drift.
     """
 
     live = True

@@ -159,7 +159,7 @@ class PodReorder(PodNetworkFault):
 @kind_of_fault
 @attrs.frozen(repr=False)
 class PodThrottle(PodNetworkFault):
-    """The network of each of some pods has a limited bandwidth.
+    """The network bandwidth of each of the selected pods is limited.
 
     Attributes:
         bytes_per_second: the bandwidth.

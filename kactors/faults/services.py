@@ -76,7 +76,7 @@ class VolumeFault(ServiceFault):
     """A fault of one volume.
 
     Attributes:
-        claim: the claim that is bound to it, as ``namespace/name``; ``*`` matches any text.
+        claim: the PVC that is bound to the volume, as ``namespace/name``; ``*`` matches any text.
     """
 
     claim: str = attrs.field(validator=check_text)
@@ -150,7 +150,7 @@ class ConflictingWrites(ServiceFault):
 @kind_of_fault
 @attrs.frozen(repr=False)
 class StaleCaches(ServiceFault):
-    """A client that starts meanwhile reads from an apiserver whose cache stands still.
+    """A client that starts during this fault reads from an API server whose cache is frozen.
 
     Its informers list the objects as they were at the beginning of the fault, and hear of no change
     until its end. Open watches go on, so the past comes back only after a restart of the client.
@@ -200,7 +200,7 @@ class KillContainers(ServiceFault):
 @kind_of_fault
 @attrs.frozen(repr=False)
 class KillProcess(ServiceFault):
-    """One process in each of some containers gets a signal; the seed chooses it.
+    """A randomly chosen process in each of the selected containers gets a signal.
 
     A container that is not a real program has a single process, which only signal 9 affects.
 

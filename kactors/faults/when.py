@@ -67,7 +67,7 @@ class Messages:
 
 @attrs.frozen(repr=False)
 class Sent(Messages):
-    """A message is sent, whatever becomes of it."""
+    """A message is sent, whether or not it is delivered."""
 
 
 @attrs.frozen(repr=False)
@@ -84,7 +84,7 @@ class Delivered(Messages):
 
 @attrs.frozen(repr=False)
 class ProbeHit:
-    """A `sometimes` probe holds or a `buggify` site fires.
+    """A coverage point (`sometimes`) or a fault injection point (`buggify`) is triggered.
 
     Attributes:
         name: the name of the probe; ``*``, ``?`` and ``[...]`` match as in file names.
@@ -191,7 +191,7 @@ _NS = 1e9
 
 @attrs.frozen(repr=False)
 class At:
-    """So many seconds after the plan was started, by true time."""
+    """Starts a fault this many seconds after the plan was started, ignoring clock faults."""
 
     seconds: float = attrs.field(validator=check_seconds)
 
@@ -212,7 +212,7 @@ def _check_trigger(instance: object, field: Field, value: object) -> None:
 
 @attrs.frozen(repr=False)
 class When:
-    """The n-th time that something happens, or a while later.
+    """Starts or ends a fault at the n-th occurrence of an event, or a given delay after it.
 
     If this is the end of a fault, only events after its beginning count.
 
@@ -237,7 +237,7 @@ class When:
 
 @attrs.frozen(repr=False)
 class For:
-    """So many seconds after the fault began."""
+    """Ends a fault this many seconds after it began."""
 
     seconds: float = attrs.field(validator=check_seconds)
 
@@ -252,7 +252,7 @@ class For:
 
 @attrs.frozen(repr=False)
 class Until:
-    """So many seconds after the plan was started."""
+    """Ends a fault this many seconds after the plan was started."""
 
     seconds: float = attrs.field(validator=check_seconds)
 

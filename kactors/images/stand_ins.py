@@ -18,7 +18,7 @@ _METHODS: Final = ("answer", "serve", "execute")
 
 @attrs.frozen
 class HttpCall:
-    """An HTTP request to a stand-in.
+    """An HTTP request to a `StandIn`, the stub for a container.
 
     Attributes:
         target: the path and the query, as they were sent.
@@ -45,7 +45,7 @@ class HttpCall:
 
 
 class StandIn:
-    """Answers for one run of a container; a subclass sets `image`, and defines some methods.
+    """A stub that answers in place of a container; a subclass sets `image` and some methods.
 
     These are `answer` for HTTP, `serve` for other protocols, and `execute` for commands.
 

@@ -35,10 +35,10 @@ class KubeletConfig:
         pod_cidr: range of pod addresses, or one of each family with a comma between them; by
             default the Node's ``spec.podCIDRs`` are waited for.
         taints: that the Node is registered with.
-        lease_seconds: for how long the Node's Lease is good; it is renewed four times in that.
-        status_seconds: between two looks at the Node's own status.
-        report_seconds: it is reported at least this often, changed or not.
-        sync_seconds: after which what pods mount is read again.
+        lease_seconds: the duration of the Node's Lease, which is renewed four times in that period.
+        status_seconds: the time between two computations of the Node's status.
+        report_seconds: the Node's status is reported at least this often, even if unchanged.
+        sync_seconds: the period at which mounted ConfigMaps and Secrets are read again.
         events: whether the course of pods is reported as Events.
         pending_seconds: the time for which a starting pod's status is not reported.
         detailed_events: whether Events also report that an image was pulled and that a container

@@ -36,7 +36,7 @@ class KubeProxyConfig:
     Attributes:
         node: the name of the node.
         client: how to reach the apiservers, as ``system:kube-proxy``.
-        min_sync_seconds: between two changes of the table at least.
+        min_sync_seconds: the minimum time between two updates of the Service rules.
     """
 
     node: str

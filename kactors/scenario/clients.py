@@ -43,10 +43,10 @@ class Calls:
 
     Attributes:
         service: the name of the Service as programs use it, such as ``web`` or ``web.default``.
-        hosts: the nodes on which they are; one on each unless given.
+        hosts: the nodes on which the clients run; by default there is one on each node.
         port: the port of the Service. If that is 80, and the Service has only another one, that
             one is called.
-        period_s: between two calls of each, drawn from half to one and a half of it.
+        period_s: the mean time between two calls of a client; it varies by up to 50%.
         timeout_s: the timeout of a call.
         path: the path of an HTTP GET, such as ``/health``: a call is then served only with a status
             below 400. Without it, a call only connects.
@@ -99,7 +99,7 @@ class ApiClients:
     Attributes:
         count: the number of clients.
         keys: the number of ConfigMaps that they share.
-        period_s: between two operations of each, drawn from half to one and a half of it.
+        period_s: the mean time between two operations of a client; it varies by up to 50%.
         timeout_s: the timeout of a request.
     """
 

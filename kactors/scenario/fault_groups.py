@@ -40,7 +40,7 @@ def expired_certificate(host: str, *, start: Start, end: End) -> tuple[Fault, ..
     watches still receive events, as on real connections.
 
     Args:
-        host: a master or a node.
+        host: a control plane node or a worker node.
         start: the time of the expiry.
         end: the time of the renewal.
     """

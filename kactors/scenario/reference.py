@@ -197,7 +197,7 @@ def _knob_entry(knob: Knob) -> ReferenceEntry:
 #: Topic -> its title in the manual, and the function that returns its entries.
 TOPICS: Final[Mapping[str, tuple[str, Callable[[], tuple[ReferenceEntry, ...]]]]] = {
     "goals": (
-        "Goals: what must hold",
+        "Goals: the assertions of a scenario",
         lambda: _entries_for(_public_by_name("Always",
             "Eventually")) + _entries_for(public_subclasses(Predicate)),
     ),
@@ -238,7 +238,7 @@ TOPICS: Final[Mapping[str, tuple[str, Callable[[], tuple[ReferenceEntry, ...]]]]
     ),
     "knobs": ("Knobs: settings of components", lambda: tuple(map(_knob_entry, KNOBS.values()))),
     "oracles": (
-        "Oracles, which check every run",
+        "Oracles: invariants that are checked in every run",
         lambda: tuple(ReferenceEntry(oracle.name, summary_of(oracle)) for oracle in ORACLES),
     ),
     "words": ("Words", lambda: tuple(ReferenceEntry(word, text) for word, text in WORDS.items())),
@@ -286,7 +286,7 @@ def as_markdown() -> str:
         topic_entries = entries(topic)
         if common := shared(topic):
             lines += [
-                "All of them have",
+                "All entries in this table also have these parameters:",
                 "",
                 *(f"- {phrase(parameter)}" for parameter in common),
                 "",

@@ -138,7 +138,7 @@ class Scenario:
     """A scenario: a cluster, the events of its run, and the goals that must hold.
 
     A run has four phases: the cluster starts with its workload; chaos, from scenario time 0 on; the
-    end of all faults that affect the core; and convergence, in which the core must settle. All
+        end of the faults; and convergence, in which the healed part of the cluster must settle. All
     times are seconds of scenario time.
 
     Attributes:
@@ -164,9 +164,9 @@ class Scenario:
             objects. Containers of these images are the real programs; ``--images`` replaces them.
         come_up_s: how long the cluster and its workload may take until time 0.
         chaos_s: when faults end.
-        converge_s: how long the core may take to settle afterwards.
+        converge_s: how long the healed part of the cluster may take to settle afterwards.
         budget: ``recoverable``, or ``beyond``: liveness is then not judged, only safety.
-        core: ``everything``, or ``random``: the rest stays broken for good.
+        core: the part that is healed: ``everything``, or a ``random`` quorum with some nodes.
         later_seeds: whole seconds, each with the seed that replaces the previous one from then on;
             a storm draws the faults that begin later from it, too.
         is_drawn: whether a storm has drawn the faults; `drawn` sets it.

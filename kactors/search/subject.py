@@ -52,7 +52,7 @@ class Subject(ABC, Generic[ScheduleT, OutcomeT]):
         sums: names of an outcome's numbers that are added up over all runs.
         together: the number of schedules that one process runs, to save the cost of its start.
         returns_outcomes: campaigns see the outcomes of all runs, not only those of failures.
-        limit_s: CPU seconds after which a run is taken for an endless loop.
+        limit_s: CPU seconds after which a run is assumed to be in an endless loop.
         patience: shrinking ends after this many runs in a row without a smaller `size`; None to
             try everything.
     """

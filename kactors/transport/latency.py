@@ -77,7 +77,7 @@ class Distribution(ABC):
 
 @attrs.frozen
 class Constant(Distribution):
-    """The same for every message."""
+    """A latency that is the same for every message."""
 
     seconds: float = attrs.field(validator=check_seconds)
 
@@ -94,7 +94,7 @@ class Constant(Distribution):
 
 @attrs.frozen
 class Uniform(Distribution):
-    """Anything between two bounds, equally likely."""
+    """A latency that is uniformly distributed between two bounds."""
 
     low: float = attrs.field(validator=check_seconds)
     high: float = attrs.field(validator=check_seconds)
@@ -112,7 +112,7 @@ class Uniform(Distribution):
 
 @attrs.frozen
 class Exponential(Distribution):
-    """A minimum, and on top of it the waiting time of a Poisson process.
+    """A latency that is a minimum plus an exponentially distributed delay.
 
     Attributes:
         mean: the mean of the latency as a whole, minimum included.
@@ -136,7 +136,7 @@ class Exponential(Distribution):
 
 @attrs.frozen
 class Bimodal(Distribution):
-    """Nearly always fast, now and then slow; uniform within both.
+    """A latency that is usually short and occasionally long, and uniform within each range.
 
     The defaults are FoundationDB's: 99.9 % in 0.1-0.8 ms, the rest up to 100 ms.
 
@@ -144,9 +144,9 @@ class Bimodal(Distribution):
 
     Attributes:
         low: the shortest.
-        high: the longest of the fast ones.
-        tail: the longest of the slow ones.
-        slow: the probability of a slow one.
+        high: the upper bound of the short latencies.
+        tail: the upper bound of the long latencies.
+        slow: the probability of a long latency.
     """
 
     low: float = attrs.field(default=0.0001, validator=check_seconds)
@@ -173,13 +173,13 @@ class Bimodal(Distribution):
 
 @attrs.frozen
 class LogNormal(Distribution):
-    """Latencies whose logarithm is normal: what wide-area paths look like.
+    """A latency with a log-normal distribution, which is typical of wide-area networks.
 
     Attributes:
         median: half of the messages are faster.
         sigma: standard deviation of the logarithm; at 0.5, one in forty takes more
             than 2.7 times the median.
-        minimum: added to every one: the speed of light.
+        minimum: a constant that is added to every latency.
     """
 
     median: float = attrs.field(validator=check_seconds)

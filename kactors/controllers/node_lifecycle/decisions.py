@@ -36,7 +36,7 @@ class Grace:
 
     Attributes:
         startup: the time for a node without any heartbeat yet.
-        monitor: since its last heartbeat.
+        monitor: the time without a heartbeat after which a node is marked as not ready.
     """
 
     startup: float = 60.0

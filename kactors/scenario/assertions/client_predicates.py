@@ -31,7 +31,7 @@ class Served(Predicate):
         service: as in `Calls`.
         share: the minimum share of served calls, from 0 to 1.
         over_s: the length of the examined period until now.
-        least: so many calls there must be in that time.
+        least: the minimum number of calls in that time.
     """
 
     service: str
@@ -177,7 +177,7 @@ class ApiAnswers(Predicate):
     """Clients of the API got answers recently.
 
     Attributes:
-        least: so many times.
+        least: the minimum number of answers.
         over_s: the length of the examined period until now.
         writes: count only writes.
     """

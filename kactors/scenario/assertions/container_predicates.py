@@ -19,10 +19,10 @@ _LINE_SHOWN = 200
 
 @attrs.frozen(repr=False)
 class Logged(Predicate):
-    """A container or program has printed a matching line since the goal is judged.
+    """A container or program has printed a matching line during the goal's period.
 
-    A goal that is judged from time 0 also sees the lines that were printed while the cluster came
-    up. Use `Not` to forbid a line.
+    A goal that begins at time 0 also sees the lines that were printed while the cluster booted. Use
+    `Not` to forbid a line.
 
     Attributes:
         prefix: the beginning of the names of the pods, or the name of a program or client.
@@ -90,7 +90,7 @@ class Logged(Predicate):
 
 @attrs.frozen(repr=False)
 class Restarts(Predicate):
-    """Containers have been restarted at most a number of times since the goal is judged.
+    """Containers have been restarted at most a number of times during the goal's period.
 
     The restarts of all the pods are added up. A pod that replaces a deleted one is no restart.
 

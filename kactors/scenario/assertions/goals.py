@@ -34,7 +34,7 @@ class Always(_Goal):
         name: the name in reports.
         predicate: the condition.
         after: the time from which it must hold.
-        until: up to when; the end of the run unless given.
+        until: the time until which it must hold; by default the end of the run.
     """
 
     after: float = 0.0
@@ -59,7 +59,7 @@ class Eventually(_Goal):
     Attributes:
         name: the name in reports.
         predicate: the condition.
-        within: so many seconds after ``after``; until the end of the run unless given.
+        within: the deadline, in seconds after ``after``; by default the end of the run.
         after: the time from which on it is evaluated.
     """
 

@@ -64,7 +64,7 @@ class ApiFasterThan(Predicate):
 
 @attrs.frozen(repr=False)
 class NoOutOfMemory(Predicate):
-    """No process of a master was killed for lack of memory since the goal is judged."""
+    """No control plane process was killed for lack of memory during the goal's period."""
 
     def missing(self, view: View) -> str:
         """Describe the first process that was killed."""
@@ -75,7 +75,7 @@ class NoOutOfMemory(Predicate):
 
 @attrs.frozen(repr=False)
 class LoadServed(Predicate):
-    """The latest request of a share of a load's clients has succeeded.
+    """For a share of the clients that generate API load, the latest request has succeeded.
 
     A watcher counts as served while its watch is open.
 

@@ -63,7 +63,7 @@ class Predicate(ABC):
 
 
 class Undecided(str):
-    """A text for a predicate that cannot be decided yet."""
+    """The result of a predicate that is neither true nor false yet, with the reason."""
 
     __slots__ = ()
 
@@ -203,10 +203,10 @@ class Ready(Predicate):
 
 @attrs.frozen(repr=False)
 class Pending(Predicate):
-    """Pods have not started. A cluster settles without those that a lasting `Always` expects so.
+    """Pods have not started. In `Always` without `until`, the run does not wait for them.
 
     Attributes:
-        prefix: with which the names of the pods begin.
+        prefix: the beginning of the names of the pods.
         pods: the minimum number of pods.
         because: a part of the scheduler's message, such as ``Insufficient cpu``; any by default.
     """
@@ -254,7 +254,7 @@ class Waiting(Predicate):
     """A container waits for a reason, such as ``ImagePullBackOff`` or ``CrashLoopBackOff``.
 
     Attributes:
-        prefix: with which the names of the pods begin.
+        prefix: the beginning of the names of the pods.
         reason: as ``kubectl get pods`` shows it.
         pods: the minimum number of pods.
     """
@@ -320,10 +320,10 @@ class RolloutFailed(Predicate):
 
 @attrs.frozen(repr=False)
 class Running(Predicate):
-    """A number of pods really run, whatever the API says of them.
+    """A number of pods are really running, regardless of their status in the API.
 
     Attributes:
-        prefix: with which their names begin.
+        prefix: the beginning of the names of the pods.
         pods: the minimum number of pods.
     """
 
@@ -353,7 +353,7 @@ class OnePodEach(Predicate):
     """No two pods run under one name at the same time.
 
     Attributes:
-        prefix: with which their names begin.
+        prefix: the beginning of the names of the pods.
     """
 
     prefix: str
@@ -380,7 +380,7 @@ class NoPodsDeleted(Predicate):
     """No pod that existed at scenario time 0 has been deleted.
 
     Attributes:
-        prefix: with which their names begin.
+        prefix: the beginning of the names of the pods.
     """
 
     prefix: str = ""

@@ -38,9 +38,9 @@ def _ignored_field(text: str, *silent: str) -> Use:
 #: Reasons that many fields share.
 _CHANCE: Final = _ignored_field("each message is drawn by itself", "0")
 _DEVICE: Final = _ignored_field("a host has one device", "eth0")
-_HOST_WIDE: Final = _ignored_field("all containers of the node are struck")
+_HOST_WIDE: Final = _ignored_field("all containers of the node are affected")
 _ELSEWHERE: Final = _ignored_field(
-    "the experiment is for another cluster, so it strikes nothing here"
+    "the experiment is for another cluster, so it affects nothing here"
 )
 _HELPERS: Final = _ignored_field("no programs in the cluster inject the faults or look after them")
 
@@ -115,8 +115,8 @@ CHAOS_MESH: Final[Mapping[str, Mapping[str, Use]]] = {
         "percent": Use("share of the operations of `fault` and `mistake`; with `latency` all"),
         "mistake": Use("`BitRot`: reads find a wrong bit"),
         "attr": _ignored_field("files have no attributes that change"),
-        "volumePath": _ignored_field("the whole disk of the node is struck"),
-        "path": _ignored_field("the whole disk of the node is struck"),
+        "volumePath": _ignored_field("the whole disk of the node is affected"),
+        "path": _ignored_field("the whole disk of the node is affected"),
         "containerNames": _HOST_WIDE,
     },
     "BlockChaos": {
@@ -125,7 +125,7 @@ CHAOS_MESH: Final[Mapping[str, Mapping[str, Use]]] = {
         "delay.latency": Use("`SlowDisk`: an operation takes so much longer"),
         "delay.jitter": _ignored_field("each operation takes equally longer", "0ms", "0s", "0"),
         "delay.correlation": _CHANCE,
-        "volumeName": _ignored_field("the whole disk of the node is struck"),
+        "volumeName": _ignored_field("the whole disk of the node is affected"),
         "containerNames": _HOST_WIDE,
     },
     "Schedule": {
@@ -154,7 +154,7 @@ CHAOS_MESH: Final[Mapping[str, Mapping[str, Use]]] = {
 
 #: Fields of the ``spec`` of a ``ChaosEngine``.
 LITMUS: Final[Mapping[str, Use]] = {
-    "engineState": Use("`active`; with `stop` nothing strikes"),
+    "engineState": Use("`active`; with `stop` nothing is injected"),
     "appinfo.appns": Use("namespace of the pods; the engine's own unless given"),
     "appinfo.applabel": Use("labels of the pods, of which each has one at the least"),
     "appinfo.appkind": Use("kind of the pods' workload"),
@@ -177,11 +177,11 @@ _PERCENT: Final = Use("share of them, rounded down, but one at the least; one un
 LITMUS_VARIABLES: Final[Mapping[str, Use]] = {
     "TOTAL_CHAOS_DURATION": Use("seconds; each experiment has the default of its chart"),
     "RAMP_TIME": Use("seconds to wait before and after"),
-    "TARGET_PODS": Use("names of pods, all of which are struck"),
+    "TARGET_PODS": Use("names of pods, all of which are affected"),
     "PODS_AFFECTED_PERC": _PERCENT,
     "NODE_LABEL": Use("label of the nodes, or of the nodes with the pods"),
     "TARGET_NODE": Use("name of the node"),
-    "TARGET_NODES": Use("names of the nodes, all of which are struck"),
+    "TARGET_NODES": Use("names of the nodes, all of which are affected"),
     "NODES_AFFECTED_PERC": _PERCENT,
     "NETWORK_LATENCY": Use("milliseconds, 2000 unless given: `PodDelay`"),
     "JITTER": Use("milliseconds"),
@@ -192,21 +192,21 @@ LITMUS_VARIABLES: Final[Mapping[str, Use]] = {
     "LIMIT": Use("bytes that may wait, 2mb unless given"),
     "DESTINATION_HOSTS": Use("Services such as `db.shop.svc.cluster.local`: the pods behind them"),
     "POLICY_TYPES": Use("`ingress`, `egress` or `all`"),
-    "CHAOS_INTERVAL": Use("seconds between two strikes of `pod-delete` and `container-kill`"),
+    "CHAOS_INTERVAL": Use("seconds between two rounds of `pod-delete` and `container-kill`"),
     "FORCE": Use("`true` unless given: pods get no time to end"),
     "TARGET_CONTAINER": Use("that `container-kill` kills; left out elsewhere"),
     "FILL_PERCENTAGE": Use("share of the node's disk, 80 unless given: `DiskFull`"),
     "EPHEMERAL_STORAGE_MEBIBYTES": Use("of the node's disk that are filled"),
     "NUMBER_OF_WORKERS": Use("programs that share the disk, 4 unless given: `SlowDisk`"),
-    "SEQUENCE": _ignored_field("all are struck at the same time", "parallel"),
+    "SEQUENCE": _ignored_field("all are affected at the same time", "parallel"),
     "DESTINATION_IPS": _ignored_field(
         "addresses are those of another cluster: give DESTINATION_HOSTS"
     ),
-    "DESTINATION_PORTS": _ignored_field("traffic to all ports is struck"),
-    "SOURCE_PORTS": _ignored_field("traffic from all ports is struck"),
-    "PORTS": _ignored_field("traffic to all ports is struck"),
-    "POD_SELECTOR": _ignored_field("traffic with all pods is struck"),
-    "NAMESPACE_SELECTOR": _ignored_field("traffic with all namespaces is struck"),
+    "DESTINATION_PORTS": _ignored_field("traffic to all ports is affected"),
+    "SOURCE_PORTS": _ignored_field("traffic from all ports is affected"),
+    "PORTS": _ignored_field("traffic to all ports is affected"),
+    "POD_SELECTOR": _ignored_field("traffic with all pods is affected"),
+    "NAMESPACE_SELECTOR": _ignored_field("traffic with all namespaces is affected"),
     "CORRELATION": _CHANCE,
     "BURST": _ignored_field("a link allows no bursts above its rate", "32kb"),
     "MIN_BURST": _ignored_field("a link allows no bursts above its rate"),
@@ -216,11 +216,11 @@ LITMUS_VARIABLES: Final[Mapping[str, Use]] = {
     "POD_TERMINATION_ORDER": _ignored_field(
         "pods are taken in the order of their names", "alphabetical"
     ),
-    "INTER_POD_KILL_INTERVAL_SECONDS": _ignored_field("all are struck at the same time", "0"),
+    "INTER_POD_KILL_INTERVAL_SECONDS": _ignored_field("all are affected at the same time", "0"),
     "DATA_BLOCK_SIZE": _DISK_SPACE,
     "FILESYSTEM_UTILIZATION_PERCENTAGE": _DISK_SPACE,
     "FILESYSTEM_UTILIZATION_BYTES": _DISK_SPACE,
-    "VOLUME_MOUNT_PATH": _ignored_field("the whole disk of the node is struck"),
+    "VOLUME_MOUNT_PATH": _ignored_field("the whole disk of the node is affected"),
     "CPU": _ignored_field("only the disk is loaded"),
     "CPU_CORES": _ignored_field("only the disk is loaded", "0"),
     "VM_WORKERS": _ignored_field("only the disk is loaded"),

@@ -47,7 +47,7 @@ class Load:
 
     Attributes:
         name: the name in reports, and of the clients' service account in the namespace
-            ``default``, which has all rights.
+            `default`, which has all permissions.
         count: the number of clients; with ``pods_of``, for each pod.
         pods_of: the label ``app`` of pods. The clients then run as long as these pods do, on
             their nodes.
@@ -56,8 +56,8 @@ class Load:
         ramp_s: each client begins after a random delay up to this long.
         timeout_s: the timeout of a request.
         retry_s: the pause after a failed request.
-        backoff_s: the longest pause, if pauses are to double with each failure and to vary by
-            chance, as those of client-go do up to 30 s.
+        backoff_s: the longest pause, if pauses are to double with each failure and to vary at
+            random, as those of client-go do up to 30 s.
         admin: whether the clients are administrators, whom priority and fairness never holds back.
     """
 

@@ -42,7 +42,7 @@ class _OfMember(EtcdStep):
     """A step for the member on one master.
 
     Attributes:
-        host: name of the master.
+        host: the name of the control plane node.
     """
 
     host: str

@@ -257,7 +257,7 @@ class SetImage(_OfObject):
 
 @attrs.frozen(repr=False)
 class RollBack(Step):
-    """``kubectl rollout undo`` of a Deployment: back to the template before the latest."""
+    """``kubectl rollout undo`` of a Deployment: return to the previous pod template."""
 
     name: str
     namespace: str = attrs.field(default="default", kw_only=True)
@@ -308,7 +308,7 @@ class _OfNode(Step):
 
 @attrs.frozen(repr=False)
 class Cordon(_OfNode):
-    """``kubectl cordon``: no further pods on a node."""
+    """``kubectl cordon``: mark a node as unschedulable."""
 
     async def perform(self, client: Client) -> None:
         """Mark the node as unschedulable."""
@@ -317,7 +317,7 @@ class Cordon(_OfNode):
 
 @attrs.frozen(repr=False)
 class Uncordon(_OfNode):
-    """``kubectl uncordon``: pods may come again."""
+    """``kubectl uncordon``: make a node schedulable again."""
 
     async def perform(self, client: Client) -> None:
         """Mark the node as schedulable."""

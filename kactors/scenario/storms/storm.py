@@ -79,7 +79,7 @@ class Storm:
             ``kill-process``, ``out-of-memory``, ``volume-full``, ``stop``, ``deaf``, ``mute``,
             ``clock-back``, ``disk-error``, ``bounce-majority`` and ``bounce-all``.
         most: the largest number of patterns.
-        knobs: whether settings of the components may be turned, too.
+        knobs: whether settings of the components are randomized, too.
     """
 
     patterns: tuple[str, ...] = attrs.field(

@@ -72,7 +72,7 @@ _ELECTION_MOMENTS: Final = (Moment.ELECTION, Moment.VOTE, Moment.CAMPAIGN, Momen
 def aimed_storm(
     rng: Rng, capabilities: frozenset[Capability], traits: frozenset[Trait] = frozenset()
 ) -> Schedule:
-    """Return a random schedule of episodes for an implementation with these abilities."""
+    """Return a random schedule whose faults are triggered by events of the protocol."""
     knobs = _draw_knobs(rng, capabilities)
     timeout_ms = knobs.election_ticks * knobs.tick_ms
     episodes = _Episodes(rng, offered_kinds(capabilities, traits), knobs)

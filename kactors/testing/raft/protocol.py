@@ -40,7 +40,7 @@ from kactors.testing.raft.traits import Trait
 
 
 class Rng(Protocol):
-    """A random stream, the only source of chance for generators and implementations."""
+    """A random number generator, the only source of randomness in a test of Raft."""
 
     def below(self, bound: int) -> int:
         """Draw an integer in ``[0, bound)``."""

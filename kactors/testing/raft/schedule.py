@@ -148,7 +148,7 @@ class Target(_Named):
 
 
 class Moment(_Named):
-    """An event that a fault can wait for, because it lasts too briefly to be hit by chance."""
+    """An event that a fault can wait for, because it lasts too briefly to be hit at random."""
 
     #: The latest leader ticks, and has committed its whole log.
     STEADY = "steady"
@@ -194,7 +194,7 @@ class Fault:
     """A fault with its time, target and duration.
 
     Attributes:
-        kind, target: the kind of fault, and the member that it strikes.
+        kind, target: the kind of fault, and the member that it affects.
         after_ms: since the fault before.
         span_ms: the duration, for faults that have one.
         pick: chooses among what the kind leaves open; 0 is the plainest.

@@ -59,13 +59,13 @@ class Scope:
 
 #: All schedules that storms draw.
 EVERYTHING: Final = Scope()
-#: Storms and aimed storms in turn, which find the most.
+#: Alternates between random and event-triggered faults, which finds the most bugs.
 AIMED: Final = Scope(aimed=True)
 
 
 @attrs.define
 class Hunt(AnyHunt[RaftOutcome]):
-    """The totals of a hunt.
+    """The totals of a search over many random schedules.
 
     Attributes:
         virtual_ns, steps, acknowledged, served: sums over all runs.
@@ -137,7 +137,7 @@ def nth_schedule(
     implementation: Implementation | type[Any] = OURS,
     scope: Scope = EVERYTHING,
 ) -> Schedule:
-    """Return schedule ``number`` of the hunt with ``seed``: a storm, or an aimed one."""
+    """Return schedule ``number`` of the search with ``seed``."""
     tested, dice = implementation_of(implementation), Dice(seed, 0x40A7, number)
     if scope.aims(number):
         return scope.limit(aimed_storm(dice, tested.capabilities, traits_of(tested)))

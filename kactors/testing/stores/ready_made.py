@@ -143,7 +143,7 @@ def _redis_commands(name: str) -> list[str]:
 
 
 _ETCD: Final = {name: _etcd_command(name) for name in _MEMBERS}
-#: The stores by their names on the command line.
+#: The built-in stores, such as etcd, by their names in ``kactors store``.
 READY_MADE: Final = {
     "etcd": Store(members=_ETCD, client=EtcdClient),
     "etcd-serializable": Store(members=_ETCD, client=StaleEtcdClient),

@@ -74,7 +74,7 @@ class Listener(Protocol):
 
     @property
     def port(self) -> int:
-        """The bound port, also if port 0 was requested."""
+        """The bound port, even if port 0 was requested."""
         ...
 
     async def accept(self) -> ByteStream:
