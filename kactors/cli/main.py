@@ -12,6 +12,7 @@ import click
 from kactors import __version__, platforms
 from kactors.cli.interrupts import no_lost_ctrl_c, sigterm_as_ctrl_c
 from kactors.cli.loading import loading_modules
+from kactors.errors import KactorsError
 from kactors.evidence.supervision_log import quiet_supervisors
 
 #: The commands, grouped as ``kactors --help`` shows them.
@@ -95,7 +96,15 @@ class LazyGroup(click.Group):
     def invoke(self, ctx: click.Context) -> Any:
         """Call a command; SIGTERM ends it as Ctrl-C does."""
         with sigterm_as_ctrl_c(), no_lost_ctrl_c(), quiet_supervisors():
-            return super().invoke(ctx)
+            try:
+                return super().invoke(ctx)
+            except KactorsError as problem:
+                from kactors.programs import ProgramError  # slow, and most commands need none of it
+
+                if not isinstance(problem, ProgramError):
+                    raise
+                click.echo(f"Error: {problem}", err=True)  # it says what the machine lacks
+                ctx.exit(click.UsageError.exit_code)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Write a line for each command without importing its module, which would be slow."""

@@ -135,7 +135,10 @@ class RunEnvironment:
             digest=digest,
             probes=Probes(beginning, buggify=False),
         )
-        self._observe(scenario, seed, cluster, GroundTruth(cluster), oracles)
+        with ExitStack() as on_error:  # such as a refused program: nobody else would close it
+            on_error.push(cluster)
+            self._observe(scenario, seed, cluster, GroundTruth(cluster), oracles)
+            on_error.pop_all()
         self.keep_going, self._paranoid, self._each_second = keep_going, paranoid, each_second
         self._restarter = ProcessRestarter(self.world)
         self.logs.follow(cluster, self.truth)

@@ -46,6 +46,19 @@ def test_with_the_default_profile_the_message_names_ours():
     assert "--security-opt seccomp=docker/seccomp.json" in done.stderr
 
 
+def test_perturb_ends_with_that_message_and_no_traceback_or_warning():
+    samples = docker.PROFILE.parents[1] / "docs/guides/operators/ci"
+    command = [sys.executable, docker.__file__, "default", sys.executable, "-Wdefault", "-m"]
+    command += ["kactors", "perturb", "--program", "/bin/true"]
+    command += ["--samples", samples / "deploy", "--samples", samples / "examples"]
+
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+
+    assert done.returncode == 2
+    assert done.stderr.splitlines()[-1].startswith("Error: executables on simulated hosts need")
+    assert "Traceback" not in done.stderr
+
+
 def test_with_the_capability_alone_a_warning_and_the_result_say_that_runs_differ():
     done = two_runs(sys.executable, docker.__file__, "ptrace")
 
