@@ -21,7 +21,8 @@ _ERROR_MAX: Final = 300
 #: Operators go on with other objects while they hold these back for their database.
 _WORKLOADS: Final = ("daemonsets", "deployments", "pods", "statefulsets")
 _HTTP: Final = re.compile(r"(GET|HEAD|POST|PUT|PATCH|DELETE) (/[^?]*)")
-_UNFINISHED: Final = re.compile(
+#: Phases in which an operator is not done with a resource.
+UNFINISHED: Final = re.compile(
     r"(?i)pending|progress|creating|initiali[sz]ing|reconciling|wait|starting|fail|error|not.?ready"
 )
 _TLS: Final = "\x16\x03"
@@ -134,7 +135,7 @@ def unfinished_state(resource: Object) -> str:
     """Return the part of a status which says that the operator is still waiting; empty if none."""
     status = stable_status(resource.get("status"))
     for key in ("phase", "state"):
-        if _UNFINISHED.search(str(status.get(key, ""))):
+        if UNFINISHED.search(str(status.get(key, ""))):
             return f"the {key} {status[key]}"
     conditions = (
         field(resource, "status", "conditions") if isinstance(resource.get("status"), dict) else ()

@@ -297,6 +297,6 @@ def other_numbers(key: str, schema: Object, present: Any, number: int) -> Iterat
     if key.lower().endswith("port"):
         yield 31_000 + number % 1000  # valid as a node port, too
     else:
-        yield int(present) + 1 if isinstance(present, int | float) else 1
+        yield int(present) + 1 if isinstance(present, int | float) else 2  # 1 is often the default
     if present != 0 and (present is not None or schema.get("default")):
         yield 0

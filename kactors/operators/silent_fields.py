@@ -19,9 +19,10 @@ from kactors.scenario.manifest_files import leaves_of
 
 #: Fields whose name alone says that they belong into a pod or its metadata.
 _PLAIN_NAMES: Final = frozenset((
-    "affinity", "annotations", "env", "imagePullSecrets", "labels", "nodeSelector",
-    "podAnnotations", "podLabels", "podSecurityContext", "priorityClassName", "resources",
-    "securityContext", "tolerations", "topologySpreadConstraints",
+    "affinity", "annotations", "containerSecurityContext", "env", "hostAliases",
+    "imagePullSecrets", "labels", "nodeSelector", "podAnnotations", "podLabels",
+    "podSecurityContext", "priorityClassName", "resources", "securityContext", "tolerations",
+    "topologySpreadConstraints",
 ))  # fmt: skip
 #: Two parts of a spec are twins if they have this share of their fields in common.
 _COMMON_MIN: Final = 0.8

@@ -289,7 +289,8 @@ class SpecCampaign:
             first = self.ledger.findings[index]
             also = first.also
             # One line for each difference, so that many ways to one do not crowd out the others.
-            if suspicion.rule == "crashes" or not any(suspicion.text in line for line in also):
+            known = (first.outcome.violations[0].text, *also)
+            if suspicion.rule == "crashes" or not any(suspicion.text in line for line in known):
                 also = (*also, f"{suspicion.description}: {suspicion.text}")[:_ALSO_MAX]
             self.ledger.findings[index] = attrs.evolve(first, count=first.count + 1, also=also)
         return None
@@ -347,6 +348,8 @@ class SpecCampaign:
         about = suspicion.wrongs[0].fact.title if suspicion.wrongs else ""
         evidence = attrs.evolve(evidence_of(perturbed, trial, sample.observed, about), usual=())
         text = _INTRODUCTIONS.get(suspicion.rule, "") + suspicion.text
+        if (suspicion.rule, suspicion.probe.mode) == ("not applied", "in new part"):
+            text = f"The change only has an effect if it comes with its part: {suspicion.text}"
         if suspicion.rule == "crashes":
             panics = (line for _, line in evidence.log if PANIC.search(line))
             text = f"{text}: {next(panics, violation.text)[:300]}"

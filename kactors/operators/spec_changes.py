@@ -137,8 +137,8 @@ class SpecChange:
             for theirs in other.edits
         )
 
-    def applied_to(self, spec: Object) -> Object:
-        """Return a spec with the edits."""
+    def applied_to(self, spec: Object, *, only_parts: bool = False) -> Object:
+        """Return a spec with the edits, or only with the parts that they add or switch on."""
         changed: Object = deep_copy(spec)
         for edit in self.edits:
             for path, value in edit.parents:
@@ -146,7 +146,8 @@ class SpecChange:
                     _put(changed, path, deep_copy(value))
             for path in edit.switches:
                 _put(changed, path, value=True)
-            _put(changed, edit.path, deep_copy(edit.value))
+            if not only_parts:
+                _put(changed, edit.path, deep_copy(edit.value))
         return changed
 
 

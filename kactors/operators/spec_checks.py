@@ -24,8 +24,10 @@ from kactors.operators.spec_rules import (
     arrived,
     by_area,
     left_over,
+    lost_readiness,
     markers_of,
     missed,
+    missed_in_part,
     not_applied,
 )
 from kactors.operators.spec_runs import Baseline, Reaction
@@ -135,6 +137,8 @@ class SpecChecks:
             self._learn_creation(probe, first)
         elif probe.mode == "corrected":
             self._learn_correction(probe, reactions)
+        elif probe.mode == "in new part":
+            self._learn_change_in_part(probe, reactions)
         elif probe.mode == "deleted":
             self._learn_deletion(probe, first)
         elif not (first.objection or first.waiting):
@@ -168,6 +172,11 @@ class SpecChecks:
             is_promising = sort in {"switched", "removed"} or (silent and sort != "text")
             delay = 0 if probe.is_part else 0.8 if is_promising else 1.4
             self.queue.append(Probe("created", (change,), probe.priority + delay))
+        # The change has only shown how the objects of its part are created, not how they change.
+        new_kinds = {fact.kind for fact in forward.added if fact.path == EXISTS}
+        is_inside = any(edit.parents or edit.switches for edit in change.edits)
+        if is_inside and new_kinds & ACTIVE_KINDS and not probe.is_part:
+            self.queue.append(Probe("in new part", (change,), probe.priority + 0.5))
         # Operators that compare only some fields update all others together with one of these.
         for edit in effects if len(effects) - len(silent) > 1 else ():
             if edit not in silent:
@@ -200,6 +209,15 @@ class SpecChecks:
             wrongs = missed(probe.change, forward, direct, reaction, asked=asked)
         rule: Rule = "stays" if probe.mode == "at once" else "not applied"
         self._suspect_facts(rule, probe, [reaction], wrongs, self._restored if asked else None)
+
+    def _learn_change_in_part(self, probe: Probe, reactions: Sequence[Reaction]) -> None:
+        change, steps = probe.change, reactions[:3]
+        if len(steps) < 3 or any(one.has_failed for one in steps) or change.edits[0].may_stay:
+            return
+        asked = self.asks or any(one.asked for one in steps)
+        lacking, stayed = missed_in_part(change, self._forward[change], steps, asked=asked)
+        self._suspect_facts("not applied", probe, steps[:2], lacking)
+        self._suspect_facts("stays", probe, steps, stayed)
 
     def _learn_correction(self, probe: Probe, reactions: Sequence[Reaction]) -> None:
         bad, corrected = reactions
@@ -243,13 +261,8 @@ class SpecChecks:
                 text = f"{back.waiting}, although the template is valid again"
                 self._suspect("no recovery", "pods", probe, reactions, text)
             return
-        failed = [
-            fact
-            for fact in sorted(forward.removed & back.removed)
-            if fact.path.startswith("status.")
-        ]
-        if failed and forward.objection and not (asked or back.waiting):
-            self._suspect_facts("no recovery", probe, reactions, [Wrong(failed[0], is_wanted=True)])
+        if not (asked or back.waiting):
+            self._suspect_facts("no recovery", probe, reactions, lost_readiness(forward, back))
         if not (back.objection or back.waiting or probe.change.edits[0].may_stay):
             # Of all objects, operators hold back workloads until their database is well.
             got_far = any(part.endswith(" template") for part in undone)

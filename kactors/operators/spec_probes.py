@@ -1,6 +1,7 @@
 """The experiments with a sample's spec, their steps, and the suspicions that they raise."""
 
 from collections.abc import Callable, Sequence
+from itertools import pairwise
 from typing import Final, Literal
 
 import attrs
@@ -18,7 +19,9 @@ from kactors.operators.spec_runs import Experiment, Reaction
 from kactors.scenario.assertions.predicates import Predicate
 from kactors.scenario.script.steps import Apply, Delete, Patch, Step
 
-Mode = Literal["there and back", "at once", "deleted", "created", "during creation", "corrected"]
+Mode = Literal[
+    "there and back", "at once", "in new part", "deleted", "created", "during creation", "corrected"
+]
 
 _AT_ONCE_S: Final = 0.3
 _EARLY_S: Final = 2
@@ -27,6 +30,7 @@ _PROVIDED_S: Final = 1
 _MEANINGS: Final[dict[Mode, str]] = {
     "there and back": "{}, and then this is taken back",
     "at once": "{}, and this is taken back at once",
+    "in new part": "an optional part is added, and only then {}",
     "created": "the resource is created, where {}",
     "during creation": "{} while the resource is being created",
     "corrected": "the resource is created, where {}, and then this is corrected",
@@ -127,11 +131,14 @@ class Steps:
         """Return the step that makes a change, or takes it back."""
         specs = [self.stored.get("spec") or {}]
         specs.insert(0 if back else 1, change.applied_to(specs[0]))
+        return self._patch_between(specs[0], specs[1], at_s)
+
+    def _patch_between(self, old: Object, new: Object, at_s: float = 0) -> Patch:
         return Patch(
             name_of(self.stored),
             kind=self.resource,
             namespace=namespace_of(self.stored),
-            patch={"spec": create_merge_patch(*specs)},
+            patch={"spec": create_merge_patch(old, new)},
             content_type=MERGE_PATCH,
             at_s=at_s,
         )
@@ -172,6 +179,11 @@ class Steps:
             return Experiment(steps, is_bad=change.edits[0].sort == "bad")
         if probe.mode == "at once":
             return Experiment(((self.patch(change, 0), self.patch(change, _AT_ONCE_S, back=True)),))
+        if probe.mode == "in new part":
+            spec = self.stored.get("spec") or {}
+            with_part = change.applied_to(spec, only_parts=True)
+            specs = (spec, with_part, change.applied_to(spec), with_part, spec)
+            return Experiment(tuple((self._patch_between(*pair),) for pair in pairwise(specs)))
         creation: tuple[Step, ...] = (self._creation(change),)
         if probe.mode == "corrected":
             correction = (self.patch(change, 0, back=True),)

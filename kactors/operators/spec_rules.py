@@ -15,6 +15,7 @@ from typing import Final, Literal
 
 import attrs
 
+from kactors.operators.diagnosis import UNFINISHED
 from kactors.operators.snapshots import EXISTS, Fact, Snapshot
 from kactors.operators.spec_changes import SpecChange
 from kactors.operators.spec_runs import Reaction
@@ -38,6 +39,8 @@ _IMMUTABLE: Final = re.compile(
 _MAY_REMEMBER: Final = re.compile(r"labels\.|annotations\.|\.env\[|\.args\[|\.command\[|nodePort$")
 #: Changes that operators make only when their database agrees.
 _NEEDS_DATABASE: Final = re.compile(r"spec\.replicas$|\.image$|updateStrategy|spec\.selector")
+_STATES: Final = ("status.phase", "status.state")
+_HEALTHY: Final = ("status.conditions.Available", "status.conditions.Ready")
 _NAMES: Final = re.compile(r"\[[^\]]*\]|probe\d{4}")
 #: A creation that has made less than this share of the usual facts has stopped halfway.
 _COMPLETE: Final = 0.7
@@ -166,6 +169,41 @@ def missed(
     ]
     wrongs = (wrong for wrong in (*lacking, *stayed) if wrong.fact.kind != _CLAIM)
     return _telling(wrongs, change, asked=asked)
+
+
+def missed_in_part(
+    change: SpecChange, forward: Reaction, reactions: Sequence[Reaction], *, asked: bool
+) -> tuple[list[Wrong], list[Wrong]]:
+    """Return what a change lacks if its part is there already, and what stays when it is undone.
+
+    Args:
+        forward: the reaction to the change together with its part.
+        reactions: those to the part alone, to the change, and to taking the change back.
+    """
+    part, changed, back = (reaction.added for reaction in reactions)
+    lacking = [Wrong(fact, is_wanted=True) for fact in forward.added - part - changed]
+    stayed = [Wrong(fact, is_wanted=False) for fact in (changed - part) & back]
+    # An operator that has just created a workload may still hold back its changes.
+    judged = (
+        [one for one in side if not (asked and one.fact.is_of_pods)] for side in (lacking, stayed)
+    )
+    first, second = (_telling(wrongs, change, asked=asked) for wrongs in judged)
+    return first, [wrong for wrong in second if wrong.fact.kind != _CLAIM]
+
+
+def lost_readiness(forward: Reaction, back: Reaction) -> list[Wrong]:
+    """Return the part of a healthy status that a change has removed for good."""
+    lost = sorted(
+        fact for fact in forward.removed & back.removed if fact.path.startswith("status.")
+    )
+    is_unfinished = any(
+        fact.path in _STATES and UNFINISHED.search(fact.value) for fact in back.added
+    )
+    return [
+        Wrong(fact, is_wanted=True)
+        for fact in lost
+        if forward.objection or fact.path in _HEALTHY or (is_unfinished and fact.path in _STATES)
+    ][:1]
 
 
 def by_area(wrongs: Iterable[Wrong]) -> Iterator[list[Wrong]]:

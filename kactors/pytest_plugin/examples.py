@@ -10,7 +10,8 @@ import pytest
 from kactors.forks.forked_process import Death, in_copy
 
 if TYPE_CHECKING:
-    from kactors.pytest_plugin.run import Facts, Running
+    from kactors.operators.scripted.records import Facts
+    from kactors.pytest_plugin.run import Running
 
 
 def has_examples(item: pytest.Item) -> bool:

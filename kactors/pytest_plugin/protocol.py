@@ -1,46 +1,33 @@
-"""Runs a marked test: all seeds, then shrinking of a failure, then its reports."""
+"""Runs a marked test with `kactors.operators.scripted.seed_search`, and reports it to pytest."""
 
 import gc
 import signal
-import sys
-from collections.abc import Callable, Generator
-from contextlib import contextmanager, suppress
-from functools import partial, reduce
-from multiprocessing import Pipe
-from multiprocessing.connection import Connection, wait
+from collections.abc import Generator
+from contextlib import contextmanager
 from pathlib import Path
 from threading import current_thread, main_thread  # noqa: TID251 - pytest's own process is real
 from time import perf_counter  # noqa: TID251 - how long a test takes, which nothing in it sees
 from typing import Any, Final
 
-import attrs
 import pytest
 from _pytest.runner import runtestprotocol
 from _pytest.skipping import evaluate_skip_marks
 
 from kactors.errors import KactorsError
-from kactors.evidence.verdict import Coverage, judge
-from kactors.forks.forked_process import Copy, Death
+from kactors.evidence.verdict import judge
 from kactors.operators.scripted import prepared
 from kactors.operators.scripted.options import Options, options_of
+from kactors.operators.scripted.records import Run
 from kactors.operators.scripted.schedule import Aim, Replay
+from kactors.operators.scripted.seed_search import SeedSearch
 from kactors.pytest_plugin.examples import has_examples
 from kactors.pytest_plugin.progress import Progress, say_first
 from kactors.pytest_plugin.regression_test import regression_test
-from kactors.pytest_plugin.run import Run, replay_command, run_once
-from kactors.pytest_plugin.runs import (
-    first_failure,
-    in_fresh_copy,
-    leave_signals_to_parent,
-    result_of,
-)
+from kactors.pytest_plugin.run import replay_command, run_once
+from kactors.pytest_plugin.runs import capture_separately, prepare_for_copies, reserved_cores
 from kactors.pytest_plugin.verdicts import mark_reports
-from kactors.search import Subject, items_of, shrink
 
 _SEEDS: Final = 20
-_SHRINKING_RUNS_MAX: Final = 60
-#: Lives of programs in one run that find their modules imported.
-_STOCKED: Final = 3
 _LIVE: Final = (
     "This test ran against a live cluster, in real time: the order of messages, names, and the\n"
     "moments at which faults meet a program differ each time, so nothing is shrunk or replayed."
@@ -81,8 +68,8 @@ def run_item(item: pytest.Item, nextitem: pytest.Item | None, marker: pytest.Mar
     progress.end(interrupted)
     if interrupted:
         if interim:
-            campaign = _Campaign(item, options_of(marker.args, dict(marker.kwargs)), progress)
-            log_reports(campaign.failed(interim[-1], interrupted, interim[-1]))
+            test = _MarkedTest(item, options_of(marker.args, dict(marker.kwargs)), progress, [])
+            log_reports(test.failed(interim[-1], interrupted, interim[-1]))
         raise KeyboardInterrupt(interrupted)  # a new one, as pytest describes all frames of it
     if call.excinfo is None:
         assert call.result is not None, "there is a result unless something was raised"
@@ -133,18 +120,18 @@ def _reports(
                 report.longrepr.addsection("kactors", _LIVE)
         return reports
     progress("a cluster starts")
-    campaign = _Campaign(item, options, progress)
-    campaign.prepare()
+    test = _MarkedTest(item, options, progress, interim)
+    test.prepare()
     option = item.config.getoption("--kactors-replay")
     if option is None:
-        return campaign.all_seeds(interim)
+        return test.all_seeds()
     replay = Replay.parse(option)
     if item.config.getoption("usepdb", False):
-        run = campaign.run_here(replay)  # a debugger needs the terminal
+        run = test.run_here(replay)  # a debugger needs the terminal
     else:
-        run = campaign.repeat(replay)
+        run = test.repeat(replay)
         if run.signature:
-            return campaign.failed(run, f"seed {replay.seed}, as asked for")
+            return test.failed(run, f"seed {replay.seed}, as asked for")
         missing = [position for position in replay.kept or () if position not in run.facts.faults]
         if missing and not run.ended:
             raise KactorsError(
@@ -152,7 +139,7 @@ def _reports(
                 f"{len(replay.kept or ())} faults never struck. The test or the program does other "
                 "things than when this was printed: run all seeds again"
             )
-    return campaign.plain_reports(run)
+    return test.plain_reports(run)
 
 
 def _cache_key(item: pytest.Item) -> str:
@@ -160,99 +147,79 @@ def _cache_key(item: pytest.Item) -> str:
     return f"kactors/{item.nodeid.replace('/', '-').replace(':', '-')}"
 
 
-@attrs.frozen
-class _MarkedTest(Subject[Replay, Run]):
-    """A test as a subject of the engine, which shrinks its faults."""
+class _MarkedTest:
+    """A marked test with its runs.
 
-    _run: Callable[[Replay], Run]
+    Args:
+        interim: a list to which failures are added as they are found, the smallest last.
+    """
 
-    parts = (items_of("kept"),)
-
-    def draw(self, seed: int, number: int) -> Replay:
-        """Return the run of a seed."""
-        return Replay(seed + number)
-
-    def run(self, schedule: Replay) -> Run:
-        """Execute a run."""
-        return self._run(schedule)
-
-    def signature(self, outcome: Run) -> str | None:
-        """Return the signature of a failure."""
-        return outcome.signature or None
-
-
-class _Campaign:
-    """All runs of one test."""
-
-    def __init__(self, item: pytest.Item, options: Options, progress: Progress) -> None:
+    def __init__(
+        self, item: pytest.Item, options: Options, progress: Progress, interim: list[Run]
+    ) -> None:
         self._item = item
         self._options = options
         self._progress = progress
-        self._aim = Aim()
+        self._interim = interim
+        self._search = SeedSearch(self._run_in_copy, reserved_cores, progress, self._on_news)
 
     def prepare(self) -> None:
         """Prepare the cluster from which each run starts, unless there is one."""
         self._environment = prepared.environment_for(self._options)
+        prepare_for_copies(self._item)
         # To search through a whole cluster for garbage takes longer than many a run, and gives each
         # copy of this process memory of its own.
         gc.freeze()
 
-    # -- single runs -------------------------------------------------------------------------
-
-    def _run_without_faults(self, seed: int = 0) -> Run:
-        """Run without random faults, to learn at which events faults can be aimed."""
-        self._progress("a run without faults")
-        run = self._run(Replay(seed, ()))
-        self._aim = run.facts.aim
-        return run
-
-    def _begin(self, replay: Replay, *, with_report: bool = False) -> Copy[Run]:
-        """Start a run in a copy of this process."""
+    def _run_in_copy(self, replay: Replay, *, aim: Aim, with_report: bool = False) -> Run:
+        capture_separately(self._item)
         arguments = (self._item, self._environment, self._options, replay)
-        run = partial(run_once, *arguments, with_report=with_report, aim=self._aim)
-        return in_fresh_copy(self._item, run)
+        return run_once(*arguments, with_report=with_report, aim=aim)
 
-    def _run(self, replay: Replay, *, with_report: bool = False) -> Run:
-        """Execute a run in a copy of this process."""
-        return result_of(self._begin(replay, with_report=with_report), replay)
+    def _on_news(self, news: Run | str) -> None:
+        if isinstance(news, Run):
+            self._interim.append(news)
+        else:
+            self._progress.text = news
 
     def run_here(self, replay: Replay) -> Run:
         """Execute a run in this process, which uses up its cluster."""
-        self._run_without_faults()
+        aim = self._search.run_without_faults().facts.aim
         try:
-            return run_once(self._item, self._environment, self._options, replay, aim=self._aim)
+            return run_once(self._item, self._environment, self._options, replay, aim=aim)
         finally:
             prepared.close()
 
     def repeat(self, replay: Replay) -> Run:
         """Repeat the run that a failure's report names."""
-        self._run_without_faults()
-        return self._run(replay)
+        self._search.run_without_faults()
+        return self._search.run(replay)
 
-    # -- all seeds ---------------------------------------------------------------------------
-
-    def all_seeds(self, interim: list[Run]) -> list[pytest.TestReport]:
+    def all_seeds(self) -> list[pytest.TestReport]:
         """Run without random faults, then with each seed.
 
         If there are no random faults, the first run is that of the first seed.
         """
         seeds = self._seeds()
         calm = self._options.storm is None
-        first = self._run_without_faults(seeds[0] if calm else 0)
-        if first.ended or first.signature:
-            if first.ended and not first.signature:
-                return self.plain_reports(first)
-            interim.append(first)
+        first = self._search.run_without_faults(seeds[0] if calm else 0)
+        if first.signature:
+            self._interim.append(first)
             return self.failed(first, self._without_drawn_faults(first))
-        if calm:
-            seeds = seeds[1:]
-            if not seeds:
-                return self._judged_reports(first)
-        prepared.preload(first.modules)
-        run, description, last = self._search_in_copy(seeds, first.private, interim)
-        if last is None:
-            return self._judged_reports(run)
-        return self.failed(run, description, last)
+        seeds = seeds[calm:]
+        if first.ended or not seeds:
+            return self._judged_reports(first)
+        result = self._search.search(self._in_order(seeds), first)
+        if result.repeated is None:
+            return self._judged_reports(result.run)
+        seed = result.run.replay.seed
+        description = f"seed {seed} of {len(seeds)}, the first that fails"
+        if isinstance(self._options.seeds, tuple):
+            description = f"seed {seed}, the first of {len(seeds)} that fails"
+        description += f"; shrunk in {result.shrinking_runs} runs"
+        if case := self._search.aim.case(seed):
+            description += f"\n{case.text}"
+        return self.failed(result.run, description, result.repeated)
 
     def _judged_reports(self, run: Run) -> list[pytest.TestReport]:
         """Return the reports of a test of which no run failed, with the verdict of all its runs."""
@@ -280,97 +247,8 @@ class _Campaign:
             return "it fails without any fault"
         return "it fails without any drawn fault"
 
-    def _search_in_copy(
-        self, seeds: list[int], private: tuple[str, ...], interim: list[Run]
-    ) -> tuple[Run, str, Run | None]:
-        """Call `_search` in a copy of this process, and pass on its interim results."""
-        incoming, outgoing = Pipe(duplex=False)
-        copy = Copy(partial(self._search, seeds, private, outgoing))
-        outgoing.close()
-
-        def take() -> None:
-            """Receive a run or a progress text from the forked process."""
-            news = incoming.recv()
-            if isinstance(news, Run):
-                interim.append(news)
-            else:
-                self._progress.text = news
-
-        try:
-            while copy.pipe not in wait([incoming, copy.pipe]) or incoming.poll():
-                take()
-        except EOFError:  # the search is over
-            pass
-        except KeyboardInterrupt:
-            copy.kill()
-            with suppress(Exception):  # the last message may have been cut off anywhere
-                while incoming.poll():
-                    take()
-            raise
-        finally:
-            incoming.close()
-        result = copy.result()
-        if isinstance(result, Death):
-            raise KactorsError(f"the process that runs the seeds {result.why}")
-        return result
-
-    def _search(
-        self, seeds: list[int], private: tuple[str, ...], news: Connection
-    ) -> tuple[Run, str, Run | None]:
-        """Find the first seed that fails, and shrink its faults; runs in a copy of this process.
-
-        So the patches for programs are installed once for all runs, and not in pytest's process;
-        and the modules of programs are imported once, and copied for each run.
-
-        Args:
-            seeds: the seeds to try, at least one.
-            private: the modules that each process of a program imports for itself.
-            news: a pipe for each failure that is smaller than the one before, and for progress.
-
-        Returns:
-            The smallest run that fails, its description, and the same run once more with its HTML
-            report; or, if all held, the last run with the coverage of all.
-        """
-        leave_signals_to_parent()
-        if "kactors.programs.patches" in sys.modules:
-            from kactors.programs import patches
-            from kactors.programs.module_space import stock
-
-            patches.install()
-            stock(private, min(_STOCKED, len(seeds)))
-
-        def say(text: str) -> None:
-            """Report the progress."""
-            news.send(text)
-            self._progress(text)
-
-        replays = self._in_order(seeds)
-        tested: list[Coverage] = []
-
-        def count(run: Run) -> None:
-            """Count a finished seed, and report the progress."""
-            tested.append(run.facts.coverage)
-            say(f"{len(tested)} of {len(replays)} seeds")
-
-        failure = first_failure(replays, self._begin, count)
-        if not failure.signature:
-            facts = attrs.evolve(failure.facts, coverage=reduce(Coverage.combined, tested))
-            return attrs.evolve(failure, facts=facts), "", None
-        news.send(failure)
-        seed = failure.replay.seed
-        smallest, tries = self._shrink(failure, news, say)
-        seed_text = f"seed {seed} of {len(seeds)}, the first that fails"
-        if isinstance(self._options.seeds, tuple):
-            seed_text = f"seed {seed}, the first of {len(seeds)} that fails"
-        description = f"{seed_text}; shrunk in {tries} runs"
-        case = self._aim.case(seed)
-        if case is not None:
-            description += f"\n{case.text}"
-        say(f"seed {seed} fails; its report is written")
-        return smallest, description, self._run(smallest.replay, with_report=True)
-
-    def _in_order(self, seeds: list[int]) -> list[Replay]:
-        """Return all runs in order; with ``--lf`` and ``--ff`` the last failure comes first."""
+    def _in_order(self, seeds: list[int]) -> list[int]:
+        """Return the seeds in order; with ``--lf`` and ``--ff`` the last failure comes first."""
         config = self._item.config
         cache = getattr(config, "cache", None)
         if cache is not None and (
@@ -380,29 +258,7 @@ class _Campaign:
             if known is not None:
                 first = Replay.parse(known).seed
                 seeds = [first, *(seed for seed in seeds if seed != first)]
-        return [Replay(seed) for seed in seeds]
-
-    def _shrink(self, failed: Run, news: Connection, say: Any) -> tuple[Run, int]:
-        """Remove the faults that the failure does not need; return the last run and a count."""
-        best, tries = failed, 0
-
-        def again(replay: Replay) -> Run:
-            """Run the test with a smaller schedule."""
-            nonlocal best, tries
-            tries += 1
-            count = len(best.facts.faults)
-            faults = f"{count} fault{'' if count == 1 else 's'}"
-            say(f"seed {replay.seed} fails with {faults}; shrinking, run {tries}")
-            run = self._run(replay)
-            if run.signature == failed.signature:
-                best = run
-                news.send(run)
-            return run
-
-        whole = again(failed.schedule)
-        if whole.signature == failed.signature:
-            shrink(_MarkedTest(again), whole, runs=_SHRINKING_RUNS_MAX)
-        return best, tries
+        return seeds
 
     # -- reports -----------------------------------------------------------------------------
 
@@ -424,7 +280,7 @@ class _Campaign:
         """
         # The search runs without recording a report. Running again gives one, and shows whether the
         # failure repeats.
-        last = last or self._run(run.replay, with_report=True)
+        last = last or self._search.run(run.replay, with_report=True)
         if last.signature != run.signature or last.facts.digest != run.facts.digest:
             description += (
                 "\nThis run does not repeat: see `kactors verify --program` and the guide to "

@@ -12,81 +12,18 @@ import attrs
 import pytest
 from _pytest.runner import runtestprotocol
 
-from kactors.evidence.verdict import Coverage
 from kactors.operators.scripted.cluster import Cluster, ProgramFails
 from kactors.operators.scripted.injected_faults import FaultWithoutEffect
 from kactors.operators.scripted.options import Options, options_of
 from kactors.operators.scripted.prepared import installed_modules
+from kactors.operators.scripted.records import Facts, Run
 from kactors.operators.scripted.report import html
-from kactors.operators.scripted.schedule import Aim, FaultsOfPart, Place, Replay, aim_at
+from kactors.operators.scripted.schedule import Aim, Replay, aim_at
 from kactors.pytest_plugin.examples import fork_examples, has_examples
 from kactors.scenario.runner.run_environment import RunEnvironment
 
 if TYPE_CHECKING:
     from kactors.operators.scripted.live import LiveCluster
-
-
-@attrs.frozen
-class Facts:
-    """The records of a run besides pytest's reports.
-
-    Attributes:
-        faults: the source code of each drawn fault that has begun, by its place.
-        timeline: the timeline as text.
-        digest: a digest of all messages, equal if the run repeats.
-        html: the HTML report, if it was asked for.
-        own: the source code of each fault that the test itself has injected.
-        parts: the drawn faults that have begun, by parts of the test.
-        chance_seed: the seed of everything but the faults.
-        failed_calls: a line for each kind of call of a program that failed.
-        first_fault: the first fault, with the writes before and after it.
-        aim: the steps of the programs in a run without faults, at which faults are aimed.
-        coverage: what the run has tested.
-    """
-
-    faults: dict[Place, str] = attrs.field(factory=dict)
-    timeline: str = ""
-    digest: str = ""
-    html: str = ""
-    own: tuple[str, ...] = ()
-    aim: Aim = attrs.field(factory=Aim)
-    parts: tuple[FaultsOfPart, ...] = ()
-    chance_seed: int = 0
-    failed_calls: tuple[str, ...] = ()
-    first_fault: str = ""
-    coverage: Coverage = attrs.field(factory=Coverage)
-
-
-@attrs.frozen
-class Run:
-    """The outcome of one run.
-
-    Attributes:
-        replay: the seed and the faults of the run.
-        reports: the reports of pytest, in the form in which it sends them between processes.
-        signature: a text that identifies the failure; empty if it did not fail.
-        ended: True if the test was skipped, so that no other seed need be tried.
-        modules: the modules of installed packages that it has imported.
-        private: the modules that each process of a program has imported for itself.
-    """
-
-    replay: Replay
-    reports: tuple[dict[str, Any], ...]
-    signature: str
-    ended: bool
-    facts: Facts
-    modules: tuple[str, ...] = ()
-    private: tuple[str, ...] = ()
-
-    @property
-    def schedule(self) -> Replay:
-        """The seed, with the faults that have begun."""
-        return Replay(self.replay.seed, tuple(self.facts.faults))
-
-    @property
-    def violation(self) -> str | None:
-        """The signature of the failure, if it failed."""
-        return self.signature or None
 
 
 @attrs.define

@@ -4,6 +4,7 @@ import json
 from pathlib import Path
 from xml.etree import ElementTree as ET
 
+import attrs
 import pytest
 
 from kactors.api.custom.validation import compile_schema
@@ -196,3 +197,71 @@ def test_a_field_without_effect_needs_a_neighbour_that_has_reached_a_pod(
     checks.learn(Probe("created", (change,), 0), [reaction(SELECTOR)])
 
     assert [suspicion.rule for suspicion in checks.suspicions] == ["no effect"] * is_suspected
+
+
+PORT = Fact("Service db-ui", "spec.ports[].port", "81")
+UI = Fact("Service db-ui", EXISTS, "")
+
+
+@pytest.mark.parametrize(
+    ("changed", "back", "rules"),
+    [((PORT,), (), []), ((), (), ["not applied"]), ((PORT,), (PORT,), ["stays"])],
+)
+def test_a_field_of_an_optional_part_is_also_changed_after_the_part_was_added(changed, back, rules):
+    change = SpecChange((Edit("changed", ("ui", "port"), 81, parents=((("ui",), {"on": True}),)),))
+    checks = checks_after(reaction(UI, PORT), reaction(), change=change)
+    (probe,) = (probe for probe in checks.queue if probe.mode == "in new part")
+    checks.learn(probe, [reaction(UI), reaction(UI, *changed), reaction(UI, *back), reaction()])
+
+    assert [step.patch["spec"]["ui"] for (step,) in checks.steps.experiment(probe).steps] == [
+        {"on": True},
+        {"port": 81},
+        {"port": None},
+        None,
+    ]
+    assert [suspicion.rule for suspicion in checks.suspicions] == rules
+
+
+@pytest.mark.parametrize(("started", "is_judged"), [(False, True), (True, False)])
+def test_no_database_excuses_a_bad_value_that_stays_before_any_pod_has_started(started, is_judged):
+    checks = checks_after(reaction(), reaction(), asks=True)
+    pending = attrs.evolve(reaction(SELECTOR, waiting="pod db-0 is pending"), started_pods=started)
+    checks.learn(Probe("corrected", (BAD,), 0), [pending, pending])
+
+    (suspicion,) = checks.suspicions
+    assert (suspicion.rule, suspicion.has_control()) == ("no recovery", is_judged)
+
+
+@pytest.mark.parametrize("follower_has_pods", [True, False])
+def test_a_switch_has_to_create_what_its_twin_creates_if_its_part_has_pods(follower_has_pods):
+    role = part(pdb=part(enabled={"type": "boolean"}), image={"type": "string"}, size={})
+    spec = {"leader": {"size": 1}, "follower": {"size": 1}}
+    changes = {one.name: one for one in spec_changes(part(leader=role, follower=role), spec, spec)}
+    checks = checks_after(reaction(), reaction(), change=changes["follower.pdb-set"], asks=True)
+    effects = {"leader.pdb-set": [Fact("PodDisruptionBudget db", EXISTS, "")]}
+    effects["follower.image-set"] = [SELECTOR] * follower_has_pods
+    for name, facts in effects.items():
+        checks.learn(Probe("there and back", (changes[name],), 0), [reaction(*facts), reaction()])
+
+    assert [suspicion.text for suspicion in checks.suspicions] == [
+        "spec.follower.pdb has no effect on any object, unlike spec.leader.pdb"
+    ] * follower_has_pods
+
+
+def test_the_objects_that_an_optional_part_names_are_created_first():
+    schema = part(tls=part(secretName={"type": "string"}))
+    change = next(one for one in spec_changes(schema, {}, {}) if one.provides)
+    experiment = Steps(SAMPLE, SAMPLE, (), "dbs", 10).experiment(Probe("at once", (change,), 0))
+
+    provided, patch, _ = experiment.steps[0]
+    secret = provided.manifests[0]
+    assert secret["metadata"]["name"] == patch.patch["spec"]["tls"]["secretName"]
+    assert {"tls.crt", "tls.key", "password"} <= secret["data"].keys()
+
+
+def test_the_usual_fields_of_pods_are_tried_where_the_crd_has_no_schema():
+    spec = {"db": {"replicas": 1}}
+    edits = [edit for change in spec_changes({}, spec, spec) for edit in change.edits]
+
+    assert {edit.is_guess for edit in edits if edit.field == "spec.db.tolerations"} == {True}
+    assert not any(edit.field == "spec.tolerations" for edit in edits)
