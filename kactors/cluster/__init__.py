@@ -42,6 +42,7 @@ if TYPE_CHECKING:
     from kactors.scheduler.framework.plugin import FilterPlugin as FilterPlugin
     from kactors.scheduler.framework.plugin import ScorePlugin as ScorePlugin
     from kactors.scheduler.framework.plugin import Status as Status
+    from kactors.scheduler.vector.plugin import VectorFilterPlugin as VectorFilterPlugin
     from kactors.scheduler.vector.plugin import VectorScorePlugin as VectorScorePlugin
 else:
     export_on_demand(__name__)

@@ -15,6 +15,9 @@ if TYPE_CHECKING:
     from kactors.checking import check as check
     from kactors.checking import read_history as read_history
     from kactors.checking import write_history as write_history
+    from kactors.checking.errors import MalformedHistory as MalformedHistory
+    from kactors.checking.model import REFUSED as REFUSED
+    from kactors.checking.model import Model as Model
     from kactors.checking.object_models import AppendStore as AppendStore
     from kactors.checking.object_models import CounterModel as CounterModel
     from kactors.checking.object_models import LeaseModel as LeaseModel
@@ -38,5 +41,7 @@ if TYPE_CHECKING:
     from kactors.testkit import fault_plans as fault_plans
     from kactors.testkit import faults as faults
     from kactors.testkit import seeds as seeds
+    from kactors.testkit.strategies import DEFAULT_KINDS as DEFAULT_KINDS
+    from kactors.testkit.strategies import KINDS as KINDS
 else:
     export_on_demand(__name__)
