@@ -1,4 +1,4 @@
-"""What ``kactors perturb`` does around a campaign: it loads the subject, and saves the findings."""
+"""A campaign as ``kactors perturb`` runs it: from the command's options to the saved findings."""
 
 import os
 import shlex

@@ -12,6 +12,7 @@ from kactors.api.meta import annotations_of, name_of
 from kactors.api.objects import Object
 from kactors.operators.component import component_of
 from kactors.operators.observation import Observation, Observed
+from kactors.operators.snapshots import Snapshots
 from kactors.operators.waypoints import Route, Waypoints
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.sim.garbage import rare_collections
@@ -126,6 +127,14 @@ class Stage:
     observation: Observation
     name: str
     seed: int
+    snapshots: Snapshots
+
+    @property
+    def oracle(self) -> _SameEndSoon:
+        """The oracle that compares the end with those without faults."""
+        oracle = self.environment.oracles[-1]
+        assert isinstance(oracle, _SameEndSoon), oracle
+        return oracle
 
     def run(
         self,
@@ -138,16 +147,14 @@ class Stage:
         Args:
             references: the ends without faults; None if this run is the first of them.
         """
-        environment = self.environment
-        oracle = environment.oracles[-1]
-        assert isinstance(oracle, _SameEndSoon), oracle
+        environment, oracle = self.environment, self.oracle
         oracle.references = references
         oracle.known = shortcuts.known if shortcuts else frozenset()
         # Other runs than those of programs have goals and clients, which see more than the state.
         is_plain = bool(scenario.programs) and not (
             scenario.goals or scenario.calls or scenario.clients
         )
-        route = Route(environment, self.observation, oracle.history)
+        route = Route(environment, self.observation, oracle.history, self.snapshots)
 
         def end_if_rejoined(known: Shortcuts, ends: Sequence[EndState]) -> None:
             environment.interrupted |= route.has_rejoined(known.waypoints, known.back_s, ends)
@@ -196,7 +203,13 @@ def started(scenario: Scenario, name: str, seed: int) -> Iterator[Stage]:
         observation = Observation(environment, component, hosts)
         with observation.output_kept():
             environment.come_up()
-        yield Stage(environment, observation, name, seed)
+        stage = Stage(
+            environment, observation, name, seed, Snapshots(environment.truth, with_status=True)
+        )
+        # Both remember the facts of each object: once here, instead of in each copy.
+        stage.snapshots.take()
+        stage.oracle.history.end_state()
+        yield stage
 
 
 def created_definitions(scenario: Scenario, name: str) -> list[Object]:

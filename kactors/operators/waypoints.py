@@ -40,12 +40,16 @@ class Route:
     """Follows the states of one run; call `record` or `has_rejoined` each second."""
 
     def __init__(
-        self, environment: RunEnvironment, observation: Observation, history: History
+        self,
+        environment: RunEnvironment,
+        observation: Observation,
+        history: History,
+        snapshots: Snapshots,
     ) -> None:
         self._environment = environment
         self._observation = observation
         self._history = history
-        self._snapshots = Snapshots(environment.truth, with_status=True)
+        self._snapshots = snapshots
         self._writes = -1
         self._key, self._since_s = 0, 0.0
         self._rests: dict[int, tuple[EndState, float]] = {}

@@ -1,4 +1,4 @@
-"""What pytest and pytest-xdist need for runs in copies of their process."""
+"""Output, temporary folders and cores for runs in copies of pytest's process."""
 
 import fcntl
 import os

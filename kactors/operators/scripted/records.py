@@ -1,4 +1,4 @@
-"""What one run of a test has shown, in a form that can be sent between processes."""
+"""The records of one run of a test, in a form that can be sent between processes."""
 
 from typing import Any
 

@@ -125,6 +125,7 @@ class History:
         self._labels: dict[str, str] = {}  # in the order in which their keys first appeared
         self._labels_before: dict[tuple[str, str], int] = {}  # their number when a spec was left
         self._omissions = OmissionHistory()
+        self._known_facts: dict[str, tuple[Object, list[Facts]]] = {}  # by uid
         truth.on_change.append(self._on_change)
 
     def _on_change(self, change: Change) -> None:
@@ -199,7 +200,6 @@ class History:
                     continue
                 # Names of provisioned volumes contain uids, which differ from run to run.
                 title = _UID.sub("<uid>", _title(truth, plural, obj))
-                chosen = _CHOSEN_FOR_PODS if plural == "pods" else _CHOSEN
                 if plural not in _BUILT_IN:
                     met = true_conditions(obj.get("status"))
                     # Only the condition that became true last is required. Earlier ones may be
@@ -207,9 +207,9 @@ class History:
                     last = max(met.values(), default="")
                     milestones.update(f"conditions.{name}" for name in met if met[name] < last)
                     milestones.update(self._labels_of_detour(obj))
-                for content in self._contents(plural, obj):
+                for own_facts in self._facts_of(plural, obj):
                     counts[title] += 1
-                    facts.setdefault(title, Counter()).update(self._facts("", content, chosen))
+                    facts.setdefault(title, Counter()).update(own_facts)
         in_use = {claim for pod in truth.objects("pods").values() for claim in _claims_of(pod)}
         leftovers = frozenset(self._mounted - in_use)
         deletions, claims = self._deletions.copy(), frozenset(self._claims)
@@ -217,6 +217,20 @@ class History:
         return EndState(
             counts, facts, deletions, claims, leftovers, omissions, frozenset(milestones)
         )
+
+    def _facts_of(self, plural: str, obj: Object) -> list[Facts]:
+        """Return the facts of each compared part of an object, computed once for each version."""
+        known = self._known_facts.get(uid_of(obj))
+        if known is not None and known[0] is obj:
+            return known[1]
+        chosen = _CHOSEN_FOR_PODS if plural == "pods" else _CHOSEN
+        parts = [Counter(self._facts("", part, chosen)) for part in self._contents(plural, obj)]
+        # An address that is not masked yet may become that of a pod later.
+        if plural != "secrets" and not any(
+            _ADDRESS.search(text) for one in parts for _, text in one
+        ):
+            self._known_facts[uid_of(obj)] = (obj, parts)
+        return parts
 
     def _contents(self, plural: str, obj: Object) -> Iterator[Object]:
         """Yield the compared part of an object; for a slice, that of each endpoint."""
