@@ -30,6 +30,12 @@ def printable(text: str) -> str:
     return _CONTROL.sub(lambda match: ascii(match[0])[1:-1], plain)
 
 
+def unwritten_warning(path: Path | str, problem: OSError | str) -> str:
+    """Return the warning that a file could not be written."""
+    reason = problem if isinstance(problem, str) else problem.strerror or str(problem)
+    return f"Warning: cannot write {str(path)!r}: {reason}"
+
+
 def replace_file(path: Path, content: str) -> None:
     """Write a text file by creating a temporary file and renaming it.
 

@@ -52,7 +52,11 @@ def pytest_configure() -> None:
     Else the first hunt would decide what is imported, and workers of others would take seconds.
     """
     forkserver.set_forkserver_preload(
-        ["kactors.cli.shrinking", "kactors.testing.raft", "kactors.scenario.campaigns.planted_bugs"]
+        [
+            "kactors.scenario.campaigns.shrink_file",
+            "kactors.testing.raft",
+            "kactors.scenario.campaigns.planted_bugs",
+        ]
     )
     forkserver.set_forkserver_preload = lambda _names: None
 
@@ -155,7 +159,7 @@ def without_default_roles(request: pytest.FixtureRequest, monkeypatch: pytest.Mo
 @pytest.fixture
 def jobs_here(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let hunts do their jobs in this process, where a mutant may be planted."""
-    from kactors.cli import hunting
+    from kactors.search import runner
     from kactors.search.workers import JobResult
 
     def run_here(function: Any, series: Any, *_: Any) -> Generator[JobResult[Any], None, None]:
@@ -163,7 +167,7 @@ def jobs_here(monkeypatch: pytest.MonkeyPatch) -> None:
         for number, result in enumerate(results):
             yield JobResult(number, result)
 
-    monkeypatch.setattr(hunting, "run_series", run_here)
+    monkeypatch.setattr(runner, "run_series", run_here)
 
 
 @pytest.fixture(params=WORLD_KINDS)

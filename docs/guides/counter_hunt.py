@@ -1,4 +1,4 @@
-"""Hunts bugs in the replicated counter with random faults: ``python counter_hunt.py --runs 100``.
+"""Hunts bugs in the replicated counter with random faults: ``kactors hunt counter_hunt.py``.
 
 The guide is `replicated_counter.md`.
 """
@@ -6,7 +6,6 @@ The guide is `replicated_counter.md`.
 import attrs
 from replicated_counter import REPLICAS, Report, simulate
 
-from kactors.cli.subjects import hunt_command
 from kactors.faults import At, Bounce, Fault, FaultPlan, For, Isolate, Loss
 from kactors.runtime import Random, stream
 from kactors.testing import Subject, items_of, milder
@@ -60,7 +59,3 @@ class CounterSubject(Subject[Schedule, Outcome]):
     def signature(self, outcome: Outcome) -> str | None:
         """Numbers may change while faults are left out: any wrong count is the same failure."""
         return "wrong count" if outcome.violation else None
-
-
-if __name__ == "__main__":
-    hunt_command(CounterSubject)()

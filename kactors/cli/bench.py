@@ -10,15 +10,11 @@ from kactors.cli.bench_external import remove_leftovers
 from kactors.cli.bench_options import TOLERANCE, BenchOptions
 from kactors.cli.bench_traces import GENERATED_NODES, GENERATED_PODS, NODE_SIZE, compare_on_trace
 from kactors.cli.bench_workloads import NODES, PODS, UPSTREAM_FILTER, measure_workloads
-from kactors.cli.options import (
-    import_from_here,
-    json_file_option,
-    kubernetes_option,
-    report_option,
-    seed_option,
-)
+from kactors.cli.options import json_file_option, kubernetes_option, seed_option
 from kactors.cli.output import OutputPath
+from kactors.cli.shared_options import report_option
 from kactors.safe_output import printable
+from kactors.search.user_code import import_from
 
 #: The names of `kactors.bench.cases.CASES` and `kactors.bench.run.METERS`, which load slowly.
 CASES: Final = ("basic", "node-affinity", "spread", "preemption")
@@ -274,7 +270,7 @@ def scheduler(context: click.Context, /, **values: Any) -> None:
         values["meter"] = "live"
     options = BenchOptions(**values)
     _check_combination(options, given, replays=replays)
-    import_from_here()  # plugins
+    import_from()  # plugins
     try:
         if options.remove_leftovers and options.kubeconfig is not None:
             remove_leftovers(options, options.kubeconfig)

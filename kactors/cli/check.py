@@ -18,14 +18,11 @@ import click
 
 from kactors.checking.isolation import LEVELS
 from kactors.checking.linearizability import DEFAULT_BUDGET, Verdict
-from kactors.cli.options import (
-    import_from_here,
-    json_option,
-    report_option,
-    time_limit_option,
-)
+from kactors.cli.options import json_option
 from kactors.cli.output import is_stdout, write_json, write_text
+from kactors.cli.shared_options import RenamedOption, max_time_option, report_option
 from kactors.search.cpu_limit import interrupted_after
+from kactors.search.user_code import import_from
 
 if TYPE_CHECKING:
     from kactors.checking.any_history import AnyHistory
@@ -74,7 +71,7 @@ def _model_of(name: str) -> Model[Any] | None:
     if ":" not in name:
         known = ", ".join(("register", *OBJECT_MODELS))
         raise click.UsageError(f"there is no model {name!r}: use {known}, or MODULE:CLASS")
-    import_from_here()
+    import_from()
     try:
         model_class = load_named(name)
     except CannotLoad as problem:
@@ -111,13 +108,16 @@ def _number_or_text(value: str | None) -> int | str | None:
     help="Isolation level that a history of transactions must have.",
 )
 @click.option(
-    "--budget",
+    "--max-steps",
+    "budget",
+    cls=RenamedOption,
+    earlier=["--budget"],
     type=click.IntRange(min=1),
     default=DEFAULT_BUDGET,
     show_default=True,
     help="Maximum number of search steps before giving up.",
 )
-@time_limit_option()
+@max_time_option("time_limit", earlier=["--time-limit"])
 @report_option
 @json_option
 @click.pass_context

@@ -2,53 +2,46 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from functools import partial
-from pathlib import Path
-from tempfile import TemporaryDirectory
-from typing import IO, TYPE_CHECKING, Any, Final
+from typing import IO, Final
 
-import attrs
 import click
 
 from kactors.cli.detail import detail_option
-from kactors.cli.failure_files import FailureFiles
-from kactors.cli.hunting import Group, Hunting, hunting_options
-from kactors.cli.options import import_from_here, markdown_option, replays_option, seeds_option
-from kactors.cli.planted_bugs import BugHunt, Column, check_all, corpus_option, only_option
+from kactors.cli.options import markdown_option
+from kactors.cli.planted_bugs import corpus_option, hunt_bugs, only_option
 from kactors.cli.scenarios import VIOLATED, broken_files_end
+from kactors.cli.searching import Search, check_seeds, search_options, seeds_option, shrink_option
+from kactors.search_options import MAX_TIME
 
-if TYPE_CHECKING:
-    from kactors.scenario.campaigns.planted_bugs import Catch, Planted
-    from kactors.search.campaign import Run
+_SEEDS: Final = 20
 
 
 @click.command()
 @only_option
-@seeds_option("0:20")
-@click.option(
-    "--shrink/--no-shrink",
-    default=True,
-    show_default=True,
-    help="Shrink the run that reveals a bug.",
-)
 @corpus_option("tests.corpus")
+@search_options(
+    None,
+    runs_text=f"those of {_SEEDS} seeds for each bug",
+    faults_text="those of each bug's scenario",
+    earlier={MAX_TIME: ["--time-limit"]},
+    has_verdict=False,
+)
+@seeds_option
+@shrink_option()
 @detail_option
-@replays_option
 @markdown_option
-@hunting_options(strict=False)
 @click.pass_context
 def corpus(
     context: click.Context,
     only: tuple[str, ...],
-    seeds: Sequence[int],
+    seeds: Sequence[int] | None,
     shrink: bool,
     package: str,
     detail: str | None,
-    replays: Path,
     markdown: IO[str] | None,
-    hunting: Hunting,
+    search: Search,
 ) -> None:
     """Check that scenarios reveal planted bugs of Kubernetes and etcd.
 
@@ -60,7 +53,7 @@ def corpus(
 
     Examples:
       kactors corpus --only k8s#24597
-      kactors corpus --seeds 0:100 --json corpus.json
+      kactors corpus --runs 100 --json corpus.json
       kactors corpus --no-shrink
 
     Exit status:
@@ -68,122 +61,27 @@ def corpus(
       1  a bug was not revealed, or the campaign was interrupted
       2  usage error, or a bug that does not fit the code
     """
-    from kactors.scenario.campaigns.planted_bugs import Catch
+    from kactors.faults.names import choose_faults
+    from kactors.operators import PATTERNS
+    from kactors.scenario.campaigns.corpus import catch_bug, chosen_bugs, corpus_hunt
+    from kactors.scenario.campaigns.planted_bugs import Limits
+    from kactors.scenario.storms.storm import STORM_FAULTS
+    from kactors.search.planted_bugs import check_all
+    from kactors.search.runner import Group
 
+    check_seeds(seeds, search)
+    seeds = tuple(seeds or range(search.seed, search.seed + (search.runs or _SEEDS)))
+    offered = dict.fromkeys((*STORM_FAULTS, *PATTERNS))
+    limits = Limits(search.runs, choose_faults(search.faults, offered, "the corpus"))
     with broken_files_end(context):
-        chosen = _chosen(package, only)
+        chosen = chosen_bugs(package, only)
         check_all(chosen)
-        bugs: BugHunt[Catch, Catch] = BugHunt(
-            kind=Catch,
-            save=partial(_write_replay, FailureFiles(replays)),
-            rows=list,
-            run_of=partial(_run_of, package),
-            columns=_COLUMNS,
-            cells=_table_cells,
-            is_found=lambda catch: catch.caught,
-            as_json=partial(as_json, of=len(chosen)),
-            markdown=markdown,
-        )
-        groups = [Group(bug.id, (package, bug.id, tuple(seeds), shrink), (0,)) for bug in chosen]
-        all_caught = bugs.run(
-            hunting, partial(_catch, detail=detail), groups, len(chosen), "bugs caught"
+        all_caught = hunt_bugs(
+            corpus_hunt(package, len(chosen), search.files),
+            search,
+            partial(catch_bug, detail=detail, limits=limits),
+            [Group(bug.id, (package, bug.id, seeds, shrink), (0,)) for bug in chosen],
+            markdown,
+            options="" if (detail, limits) == (None, Limits()) else f"{detail} {limits}",
         )
     context.exit(0 if all_caught else VIOLATED)
-
-
-def _write_replay(files: FailureFiles, result: Catch) -> None:
-    if result.source:
-        name = re.sub(r"\W", "_", f"{result.scenario}_{result.id}")
-        files.write_text(f"{name}.py", result.source)
-
-
-def _run_of(package: str, result: Catch) -> Run:
-    """Return the hunt for a bug as a run of a campaign, which fails if the bug was not caught."""
-    from kactors.search.campaign import Run
-
-    missed = "" if result.caught else "not caught"
-    return Run(
-        scenario=result.id,
-        seed=result.seed or 0,
-        signature=missed,
-        text=missed and f"not caught by {result.runs} runs: {result.breaks}",
-        command=f"kactors corpus --corpus {package} --only {result.id}",
-        wall_s=result.cpu_s,
-    )
-
-
-def _chosen(package: str, only: Sequence[str]) -> list[Planted]:
-    """Return the selected bugs of a corpus."""
-    from kactors.scenario.campaigns.planted_bugs import load_planted
-    from kactors.scenario.errors import NothingPlanted
-
-    import_from_here()
-    known = {bug.id: bug for bug in load_planted(package)}
-    for name in only:
-        if name not in known:
-            raise NothingPlanted(f"no bug is called {name!r}; there are {', '.join(known)}")
-    return [known[name] for name in only or known]
-
-
-def _catch(
-    package: str,
-    name: str,
-    seeds: Sequence[int],
-    shrink: bool,
-    _: Sequence[int],
-    detail: str | None = None,
-) -> Iterator[Catch]:
-    """Search for one bug; runs in a worker, perhaps on another machine."""
-    from kactors.scenario.campaigns.planted_bugs import catching
-    from kactors.scenario.campaigns.shrink import RUNS_MAX
-    from kactors.search.delta_debugging import ddmin
-
-    (planted,) = _chosen(package, (name,))
-    with TemporaryDirectory() as folder:
-        runs_max = RUNS_MAX if shrink else 1
-        yield from catching(planted, seeds, ddmin, Path(folder), runs_max=runs_max, detail=detail)
-
-
-_COLUMNS: Final = (
-    Column("bug", is_text=True, least=None),
-    Column("scenario", is_text=True),
-    Column("seed"),
-    Column("runs"),
-    Column("faults"),
-    Column("shrunk"),
-    Column("replayed"),
-    Column("CPU s"),
-    Column("violation", is_text=True, least=24),
-)
-
-
-def as_json(catches: Sequence[Catch], of: int) -> dict[str, Any]:
-    """Return the JSON object of ``--json``; ``docs/json.md`` describes it."""
-    return {
-        "bugs": [
-            {**attrs.asdict(catch), "caught": catch.caught, "cpu_s": round(catch.cpu_s, 1)}
-            for catch in catches
-        ],
-        "caught": sum(catch.caught for catch in catches),
-        "of": of,
-    }
-
-
-def _table_cells(catch: Catch) -> tuple[str, ...]:
-    from kactors.scenario.campaigns.planted_bugs import REPLAYS
-
-    return (
-        catch.id,
-        f"{catch.scenario}, {catch.component}" if catch.component else catch.scenario,
-        _number_or_dash(catch.seed),
-        str(catch.runs),
-        _number_or_dash(catch.faults),
-        _number_or_dash(catch.shrunk_faults),
-        f"{catch.replayed}/{REPLAYS}" + ("" if catch.holds_without or catch.seed is None else "!"),
-        f"{catch.cpu_s:.0f}",
-        catch.signature or f"not found: {catch.breaks}",
-    )
-
-
-def _number_or_dash(number: int | None) -> str:
-    return "-" if number is None else str(number)

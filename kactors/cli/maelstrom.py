@@ -3,23 +3,20 @@
 from __future__ import annotations
 
 import re
-import shutil
-from hashlib import sha256
 from pathlib import Path
-from shlex import join
 from typing import IO, TYPE_CHECKING, Any, Final
 
 import click
 
-from kactors.cli.hunting import Hunting, hunting_options
-from kactors.cli.options import seed_option
-from kactors.cli.output import echo, writable_directory
-from kactors.cli.subjects import hunt_subject, shrink_option, untested_faults, verdict_text
+from kactors.cli.options import fault_plan_option
+from kactors.cli.output import writable_directory
+from kactors.cli.searching import Search, search_options, shrink_option
+from kactors.cli.shared_options import spelling_of
+from kactors.search_options import MAX_TIME, RUNS
 
 if TYPE_CHECKING:
-    from kactors.evidence.verdict import Judgement
     from kactors.faults import FaultPlan
-    from kactors.search.campaign import Campaign, Run
+    from kactors.search.campaign import Run
     from kactors.testing.maelstrom.run import MaelstromOutcome
     from kactors.testing.maelstrom.settings import Settings
 
@@ -28,24 +25,11 @@ WORKLOADS: Final = (
     "broadcast", "echo", "g-counter", "g-set", "kafka", "lin-kv", "pn-counter",
     "txn-list-append", "txn-rw-register", "unique-ids",
 )  # fmt: skip
-NEMESES: Final = (
-    "partition", "kill", "pause", "clock", "packet", "stop", "reboot", "bounce",
-    "bounce-majority", "bounce-all", "bridge", "ring", "isolate", "deaf", "mute", "cut",
-    "delay", "clock-jump", "clock-back", "clock-drift", "slow-disk", "stalled-disk", "torn-write",
-    "disk-error", "bit-rot", "lose-disk", "loss", "duplicate", "reorder",
-)  # fmt: skip
 TOPOLOGIES: Final = ("grid", "line", "total", "tree", "tree2", "tree3", "tree4")
 MODELS: Final = (
     "read-uncommitted", "read-committed", "repeatable-read", "snapshot-isolation", "serializable",
     "conflict-serializable", "strict-serializable", "strong-serializable",
 )  # fmt: skip
-_SHRINKING_RUNS: Final = 20
-#: Options of the command that repeats a test, besides its seed and faults.
-_REPEATED: Final = {
-    "workload", "program", "node_count", "concurrency", "rate", "time_limit", "latency",
-    "latency_dist", "topology", "model", "availability", "key_count", "max_txn_length",
-    "max_writes_per_key", "log_stderr", "store",
-}  # fmt: skip
 
 
 class _Maelstrom(click.Command):
@@ -54,17 +38,6 @@ class _Maelstrom(click.Command):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Remove the word ``test``."""
         return super().parse_args(ctx, args[1:] if args[:1] == ["test"] else args)
-
-
-def _parse_nemesis_kinds(
-    context: click.Context, parameter: click.Parameter, value: str | None
-) -> tuple[str, ...]:
-    kinds = tuple(part.strip() for part in (value or "").split(",") if part.strip())
-    for kind in kinds:
-        if kind not in NEMESES:
-            known = ", ".join(NEMESES)
-            raise click.BadParameter(f"{kind!r} is not one of {known}", context, parameter)
-    return kinds
 
 
 def _parse_models(context: click.Context, parameter: click.Parameter, value: str) -> str:
@@ -137,39 +110,23 @@ def _concurrency(value: str, nodes: int) -> int:
     type=click.FloatRange(min=0, min_open=True),
     default=60.0,
     show_default=True,
-    help="Length of the test, in seconds of virtual time.",
+    help="Length of each run, in seconds of virtual time.",
 )
-@click.option(
-    "--test-count",
-    type=click.IntRange(min=1),
-    default=1,
-    show_default=True,
-    help="Number of tests, each with the next random seed; the first failure ends them.",
-)
-@seed_option
-@click.option(
-    "--nemesis",
-    callback=_parse_nemesis_kinds,
-    metavar="FAULTS",
-    help=f"Faults to inject, separated by commas: {', '.join(NEMESES)}.",
-)
+@click.option("--nemesis", default="", hidden=True)  # --fault, with the names of Maelstrom
 @click.option(
     "--nemesis-interval",
     type=click.FloatRange(min=0, min_open=True),
     default=10.0,
     show_default=True,
-    help="Mean time between two steps of the nemesis, in seconds.",
+    help="Mean duration of a fault, and of the pause after it, in seconds.",
 )
-@click.option(
-    "--faults",
+@fault_plan_option(
     "plan",
-    type=click.File("r", encoding="utf-8"),
-    metavar="FILE",
-    help="Fault plan to inject instead, such as the faults.yaml of an earlier test, or manifests "
-    "of Chaos Mesh.",
+    "Inject the faults of FILE instead of random ones: a fault plan, or Chaos Mesh manifests.",
 )
 @click.option(
     "--latency",
+    "latency_ms",
     type=click.FloatRange(min=0),
     default=0.0,
     show_default=True,
@@ -191,7 +148,7 @@ def _concurrency(value: str, nodes: int) -> int:
 )
 @click.option(
     "--consistency-models",
-    "model",
+    "consistency_model",
     callback=_parse_models,
     default="strict-serializable",
     show_default=True,
@@ -230,7 +187,6 @@ def _concurrency(value: str, nodes: int) -> int:
     is_flag=True,
     help="Print more of each node's standard error after a failure.",
 )
-@shrink_option
 @click.option(
     "--store",
     type=click.Path(file_okay=False, path_type=Path),
@@ -238,169 +194,128 @@ def _concurrency(value: str, nodes: int) -> int:
     show_default=True,
     help="Directory for histories, results and the logs of the nodes.",
 )
-@hunting_options("--budget")
+@search_options(1, faults_text="none", earlier={RUNS: ["--test-count"], MAX_TIME: ["--budget"]})
+@shrink_option()
 @click.argument("args", nargs=-1, metavar="[-- ARGS]...")
 @click.pass_context
 def maelstrom(
-    context: click.Context,
-    workload: str,
-    program: str,
-    node_count: int,
-    concurrency: str,
-    rate: float,
-    time_limit: float,
-    test_count: int,
-    seed: int,
-    nemesis: tuple[str, ...],
-    nemesis_interval: float,
-    plan: Any,
-    latency: float,
-    latency_dist: str,
-    topology: str,
-    model: str,
-    availability: float | None,
-    key_count: int,
-    max_txn_length: int,
-    max_writes_per_key: int,
-    log_stderr: bool,
-    shrink: bool,
-    store: Path,
-    hunting: Hunting,
-    args: tuple[str, ...],
+    context: click.Context, /, search: Search, store: Path, *, shrink: bool, **options: Any
 ) -> None:
     """Test programs in any language with Maelstrom's protocol.
 
     The program reads messages as lines of JSON from standard input, and writes them to standard
     output. It runs as a cluster in virtual time, with Maelstrom's workloads, checkers, services
-    and options; waits and timeouts of the program cost no time. ARGS are passed to it.
+    and options; waits and timeouts of the program cost no time. ARGS are passed to it. Maelstrom's
+    own --nemesis and --test-count are accepted for --fault and --runs.
 
     Examples:
       kactors maelstrom -w echo --bin ./echo.py
-      kactors maelstrom -w broadcast --bin ./broadcast.py --rate 10 --nemesis partition
-      kactors maelstrom -w lin-kv --bin ./raft.js --nemesis partition,kill --test-count 100
+      kactors maelstrom -w broadcast --bin ./broadcast.py --rate 10 --fault partition
+      kactors maelstrom -w lin-kv --bin ./raft.js --fault partition,bounce --runs 100
 
     Exit status:
-      0  every test has passed
-      1  a test has failed
+      0  every run passed
+      1  a run failed
       2  usage error
-      3  inconclusive: nothing was tested, tests are missing, or the command was interrupted
+      3  inconclusive: nothing was tested, runs are missing, or the command was interrupted
     """
+    from kactors.search.subject_hunt import SubjectHunt, untested_faults, verdict_text
+    from kactors.testing.maelstrom import report
     from kactors.testing.maelstrom.process import why_no_tracer
-    from kactors.testing.maelstrom.run import ProgramSubject, save
-    from kactors.testing.maelstrom.settings import Settings
+    from kactors.testing.maelstrom.run import save
+    from kactors.testing.maelstrom.source import MaelstromSource
 
     folder = context.with_resource(writable_directory(store))
-    faults, warnings = _read_plan(plan, node_count, time_limit)
-    first = Settings(
-        workload=workload,
-        command=(_find_program(program), *args),
-        folder=folder.resolve(),
-        node_count=node_count,
-        concurrency=_concurrency(concurrency, node_count),
-        rate=rate,
-        time_limit=time_limit,
-        nemesis=nemesis,
-        nemesis_interval=nemesis_interval,
-        plan=faults,
-        latency_ms=latency,
-        latency_dist=latency_dist,
-        topology=topology,
-        consistency_model=model,
-        availability=availability,
-        key_count=key_count,
-        max_txn_length=max_txn_length,
-        max_writes_per_key=max_writes_per_key,
-    )
-    last: list[MaelstromOutcome] = []
+    log_length = 10 if options.pop("log_stderr") else 3
+    settings, warnings = _settings(folder, search.faults, **options)
+    outcomes: list[MaelstromOutcome] = []
 
-    def command_of(_number: int, schedule: Settings, *, shrunk: bool) -> str:
-        del shrunk
-        return _command_of(schedule, args) if folder == store else ""
+    def keep_latest(run: Run) -> None:
+        outcomes[:] = [run.outcome] if run.outcome else outcomes
 
-    def see(run: Run) -> None:
-        """Keep the latest outcome."""
-        last[:] = [run.outcome or last[0]] if run.outcome or last else []
-
-    campaign, failure = hunt_subject(
-        hunting,
-        ProgramSubject,
-        (first,),
-        seed=seed,
-        schedules=test_count,
-        save=command_of,
-        shrinks=shrink,
-        shrinking_runs=_SHRINKING_RUNS,
-        options=sha256(Path(first.command[0]).read_bytes()).hexdigest(),
-        preload=["kactors.testing.maelstrom.run"],
-        see=see,
-    )
-    outcome = failure.outcome if failure is not None else last[0] if last else None
+    # The earlier spelling only ever shortened a series, which has one test by default.
+    runs = search.runs if spelling_of("max_time") == "--budget" else search.runs_wanted
+    campaign, failed = SubjectHunt(
+        source=MaelstromSource(settings), runner=search.runner, files=search.files,
+        seed=search.seed, shrinks=shrink, on_run=keep_latest,
+    ).run(runs)  # fmt: skip
+    outcome = failed.outcome if failed else next(iter(outcomes), None)
     if outcome is not None:
         save(outcome)
         if outcome.real_time:
             warnings.append(
                 f"the test ran in real time, and may differ when it is repeated: {why_no_tracer()}"
             )
-    judgement = hunting.judge(campaign, (*warnings, *untested_faults(campaign)))
-
-    def show_results() -> None:
-        if outcome is None:
-            echo(verdict_text(judgement, ""))
-            return
-        echo(_as_text(outcome, campaign.runs, judgement))
-        if folder == store:
-            click.echo(f"History, results and logs: {outcome.settings.folder}")
-            if failure is not None:
-                click.echo(f"Again: {failure.command}")
-        if failure is not None and (logs := _logs(outcome.settings, 10 if log_stderr else 3)):
-            echo(logs)
-
-    hunting.write(campaign, as_json(campaign, outcome, hunting.wall_s), show_results, judgement)
+    judgement = search.runner.judge(campaign, (*warnings, *untested_faults(campaign)))
+    lines = [verdict_text(judgement, "")]
+    if outcome is not None:
+        lines = [report.as_text(outcome, campaign.runs, judgement)]
+        lines += [f"History, results and logs: {outcome.settings.folder}"] * (folder == store)
+        if failed is not None:
+            lines += [f"Again: {failed.command}"] * bool(failed.command)
+            lines += report.log_lines(outcome.settings, log_length)
+    body = report.as_json(campaign, outcome, search.runner.wall_s)
+    search.write(campaign, body, "\n".join(lines), judgement)
     context.exit(judgement.exit_status)
 
 
-def as_json(campaign: Campaign, outcome: MaelstromOutcome | None, wall_s: float) -> dict[str, Any]:
-    """Return the JSON object of ``--json``.
+def _settings(
+    folder: Path,
+    faults: tuple[str, ...],
+    *,
+    program: str,
+    args: tuple[str, ...],
+    concurrency: str,
+    nemesis: str,
+    plan: IO[str] | None,
+    **others: Any,
+) -> tuple[Settings, list[str]]:
+    """Return the settings that the options give, and warnings about input that is not used."""
+    from kactors.testing.maelstrom.settings import Settings
+    from kactors.testing.maelstrom.source import NoProgram, find_program
 
-    Args:
-        campaign: the tests until the first failure.
-        outcome: the outcome of the failed test, or of the last one; None if there was none.
-        wall_s: the duration in real seconds.
-    """
-    again = next((failure.again for failure in campaign.failures.values()), None)
-    return {
-        "tests": campaign.runs,
-        "failed": len(campaign.failures),
-        "seed": None if outcome is None else outcome.settings.seed,
-        "problems": [] if outcome is None else list(outcome.problems),
-        "faults": [] if outcome is None else [repr(fault) for fault in outcome.plan],
-        "facts": {} if outcome is None else outcome.facts,
-        "replay": again,
-        "virtual_s": round(campaign.virtual_s, 3),
-        "wall_s": round(wall_s, 3),
-        "complete": campaign.complete,
-    }
+    try:
+        command = (find_program(program), *args)
+    except NoProgram as problem:
+        raise click.UsageError(str(problem)) from None
+    kinds = _fault_kinds(faults, nemesis)
+    fault_plan, warnings = _read_plan(plan, others["node_count"], others["time_limit"])
+    if faults and plan is not None:
+        raise click.UsageError("--fault and --fault-plan both choose the faults: give one of them")
+    settings = Settings(
+        command=command,
+        folder=folder.resolve(),
+        concurrency=_concurrency(concurrency, others["node_count"]),
+        nemesis=kinds,
+        plan=fault_plan,
+        **others,
+    )
+    return settings, warnings
 
 
-def _find_program(program: str) -> str:
-    """Return the path of a program: a local file, or a command.
+def _fault_kinds(faults: tuple[str, ...], nemesis: str) -> tuple[str, ...]:
+    """Return the faults of ``--fault``, or those of ``--nemesis``, which has further names."""
+    from kactors.faults.names import UnknownFault, choose_faults
+    from kactors.testing.maelstrom.nemesis import FAULTS, NEMESES
 
-    Raises:
-        UsageError: the program does not exist.
-    """
-    path = Path(program)
-    if path.is_file():
-        return str(path.resolve())
-    command = shutil.which(program) if path.name == program else None
-    if command is None:
-        raise click.UsageError(f"there is no program {program!r}")
-    return command
+    kinds = choose_faults(faults, FAULTS, "maelstrom")
+    try:  # one by one, because a name that is repeated draws its faults twice
+        names = filter(None, map(str.strip, nemesis.split(",")))
+        nemeses = tuple(choose_faults([name], NEMESES, "maelstrom")[0] for name in names)
+    except UnknownFault as problem:
+        raise click.UsageError(f"--nemesis: {problem}") from None
+    if kinds and nemeses and kinds != nemeses:
+        raise click.UsageError(
+            "--fault and --nemesis are two names of one option, and have different values: give "
+            "only --fault"
+        )
+    return kinds or nemeses
 
 
 def _read_plan(
     file: IO[str] | None, node_count: int, time_limit: float
 ) -> tuple[FaultPlan | None, list[str]]:
-    """Return the faults of ``--faults``, with a warning for each part that was left out."""
+    """Return the faults of ``--fault-plan``, with a warning for each part that was left out."""
     if file is None:
         return None, []
     from kactors.errors import KactorsError
@@ -411,51 +326,5 @@ def _read_plan(
             file.read(), [f"n{number}" for number in range(node_count)], time_limit
         )
     except KactorsError as problem:
-        raise click.UsageError(f"--faults: {problem}") from problem
+        raise click.UsageError(f"--fault-plan: {problem}") from problem
     return fault_file.plan, [f"left out: {note}" for note in fault_file.ignored]
-
-
-def _as_text(outcome: MaelstromOutcome, count: int, judgement: Judgement) -> str:
-    settings = outcome.settings
-    lines = []
-    if outcome.problems:
-        lines.append(f"{settings.workload} failed with seed {settings.seed}:")
-        lines += [*outcome.problems, *judgement.warning_lines()]
-        if outcome.plan:
-            lines += ["", "Faults:", *(f"  {fault!r}" for fault in outcome.plan)]
-    else:
-        tests = "the test has passed" if count == 1 else f"all {count} tests have passed"
-        lines.append(verdict_text(judgement, f"{settings.workload}: {tests}"))
-    facts = ", ".join(f"{value:,} {name}" for name, value in outcome.facts.items())
-    lines += ["", f"{facts}; {outcome.virtual_s:.0f} s of virtual time"]
-    return "\n".join(lines)
-
-
-def _command_of(settings: Settings, args: tuple[str, ...]) -> str:
-    """Return the command that repeats a test."""
-    context = click.get_current_context()
-    parameters = {param.name: param for param in context.command.params}
-    words = ["kactors", "maelstrom"]
-    for name, value in context.params.items():
-        option = parameters[name]
-        source = context.get_parameter_source(name)
-        if name not in _REPEATED or source is None or source.name != "COMMANDLINE":
-            continue
-        if isinstance(value, bool):
-            words.append(option.opts[0] if value else option.secondary_opts[0])
-        else:
-            words += [option.opts[0], str(value)]
-    words += ["--seed", str(settings.seed)]
-    if settings.plan:
-        words += ["--faults", str(settings.folder / "faults.yaml")]
-    return join([*words, "--", *args] if args else words)
-
-
-def _logs(settings: Settings, count: int) -> str:
-    """Return the last lines that each node has written to standard error."""
-    parts = []
-    for name in settings.nodes:
-        file = settings.folder / f"{name}.log"  # missing if another machine ran the test
-        text = file.read_text(encoding="utf-8", errors="replace") if file.is_file() else ""
-        parts += [f"--- {name}", *text.splitlines()[-count:]] if text else []
-    return "\n".join(parts)

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import fcntl
 import os
-import re
-import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from pathlib import Path
@@ -14,10 +12,10 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 import click
 
-from kactors import platforms
 from kactors.cli.output import OutputPath
+from kactors.cli.shared_options import Parsed, RenamedOption
 from kactors.errors import KactorsError
-from kactors.search.dask_workers import DaskWorkers, EngineError, Workers
+from kactors.search_options import parse_duration
 
 if TYPE_CHECKING:
     from kactors.transport.tls import TlsConfig
@@ -28,10 +26,6 @@ CommandT = TypeVar("CommandT", bound=Callable[..., Any])
 CLIENT_PREFIX: Final = "client-"
 #: The format of members on the command line.
 ENDPOINTS: Final = "NAME=ADDRESS:PORT,..."
-
-_DURATION: Final = re.compile(r"(\d+(?:\.\d+)?)(s|m|h|d)")
-_SECONDS: Final = {"s": 1, "m": 60, "h": 3600, "d": 86400}
-_ENGINE: Final = "kactors.engine"
 
 
 def _parse_release(
@@ -56,52 +50,8 @@ kubernetes_option = click.option(
 )
 
 
-def import_from_here() -> None:
-    """Add the working directory to the import path, as ``python`` does."""
-    here = os.getcwd()  # noqa: PTH109 - as Python itself
-    if "" not in sys.path and here not in sys.path:
-        sys.path.insert(0, here)
-
-
-def parse_seeds(context: click.Context, parameter: click.Parameter, value: str) -> Sequence[int]:
-    """Parse ``N``, a number of seeds, or ``A:B``, the seeds from A up to but not including B.
-
-    Raises:
-        BadParameter: the text is malformed, or describes no seeds.
-    """
-    from kactors.scenario.campaigns.seed_runs import spread_seeds
-
-    match = re.fullmatch(r"(\d+)(?::(\d+))?", value)
-    if match is not None and match[2] and int(match[1]) < int(match[2]):
-        return range(int(match[1]), int(match[2]))
-    if match is not None and not match[2] and int(match[1]):
-        return spread_seeds(int(match[1]))
-    raise click.BadParameter(
-        f"{value!r} is neither a number of seeds, such as 20, nor a range A:B with A below B, such "
-        "as 0:100",
-        context,
-        parameter,
-    )
-
-
-def parse_duration(
-    context: click.Context, parameter: click.Parameter, value: str | None
-) -> float | None:
-    """Parse a duration such as ``90s``, ``10m``, ``1h30m`` or ``90``; return seconds.
-
-    Raises:
-        BadParameter: the text is malformed.
-    """
-    if value is None:
-        return None
-    text = value if value[-1:].isalpha() else f"{value}s"
-    parts = _DURATION.findall(text)
-    if not parts or "".join(map("".join, parts)) != text:
-        raise click.BadParameter(
-            f"{value!r} is not a duration: write 90s, 10m or 1h30m", context, parameter
-        )
-    return sum(float(number) * _SECONDS[unit] for number, unit in parts)
-
+#: The type of durations such as ``90s``; their value is the number of seconds.
+DURATION: Final = Parsed(parse_duration)
 
 #: ``seed``: an integer.
 seed_option: Final = click.option(
@@ -111,33 +61,6 @@ seed_option: Final = click.option(
 replay_seed_option: Final = click.option(
     "--seed", type=int, help="Random seed.  [default: 0, or the seed of the replay file]"
 )
-
-
-def seeds_option(default: str) -> Callable[[CommandT], CommandT]:
-    """Return the option ``--seeds``, given to the command as ``seeds``: a sequence of integers."""
-    return click.option(
-        "--seeds",
-        callback=parse_seeds,
-        default=default,
-        show_default=True,
-        metavar="N|A:B",
-        help="Number of random seeds, or the seeds from A up to, but not including, B.",
-    )
-
-
-def time_limit_option(*names: str, parameter: str = "time_limit") -> Callable[[CommandT], CommandT]:
-    """Return the option that ends a command after a time, given to it in seconds.
-
-    Args:
-        names: the names of the option; ``--time-limit`` by default.
-    """
-    return click.option(
-        *(names or ("--time-limit",)),
-        parameter,
-        metavar="DURATION",
-        callback=parse_duration,
-        help="Stop after this time, such as 90s, 10m or 1h30m.  [default: no limit]",
-    )
 
 
 def json_file_option(subject: str) -> Callable[[CommandT], CommandT]:
@@ -153,14 +76,6 @@ def json_file_option(subject: str) -> Callable[[CommandT], CommandT]:
 json_option: Final = json_file_option(
     "Write the result as JSON to FILE; '-' prints it instead of the text."
 )
-#: ``report``: a page for people.
-report_option: Final = click.option(
-    "--report", type=OutputPath(), metavar="FILE", help="Write an HTML report to FILE."
-)
-#: ``junit``: the result for continuous integration.
-junit_option: Final = click.option(
-    "--junit", type=OutputPath(), metavar="FILE", help="Write the runs as JUnit XML to FILE."
-)
 #: ``strict``: a flag.
 strict_option: Final = click.option(
     "--strict",
@@ -173,14 +88,6 @@ markdown_option: Final = click.option(
     type=OutputPath(),
     metavar="FILE",
     help="Write the table as Markdown to FILE; '-' prints it instead of the text.",
-)
-#: ``replays``: a folder, which need not exist.
-replays_option: Final = click.option(
-    "--replays",
-    type=click.Path(file_okay=False, path_type=Path),
-    default=Path("replays"),
-    show_default=True,
-    help="Directory for the replay files of failures.",
 )
 
 #: ``data``: a folder.
@@ -208,55 +115,17 @@ timeout_option: Final = click.option(
 )
 
 
-def _parse_engine(context: click.Context, parameter: click.Parameter, value: str | None) -> None:
-    if value is None:
-        return
-    scheme, separator, address = value.partition("://")
-    if scheme != "dask" or not separator or ":" not in address:
-        raise click.BadParameter(
-            f"{value!r} is not a Dask address: write dask://HOST:PORT", context, parameter
-        )
-    context.meta[_ENGINE] = DaskWorkers(address)
-
-
-def _workers_option(context: click.Context, _parameter: click.Parameter, value: int) -> Workers:
-    workers: Workers = context.meta.get(_ENGINE, value)
-    return workers
-
-
-def jobs_option(command: CommandT) -> CommandT:
-    """Add the options for the workers, given to the command as ``jobs``."""
-    jobs = click.option(
-        "-j",
-        "--jobs",
-        type=click.IntRange(min=1),
-        default=platforms.usable_cores,
-        callback=_workers_option,
-        help="Number of worker processes.  [default: number of usable CPU cores]",
+def fault_plan_option(parameter: str, text: str) -> Callable[[CommandT], CommandT]:
+    """Return the option ``--fault-plan``, whose value is an open file."""
+    return click.option(
+        "--fault-plan",
+        parameter,
+        cls=RenamedOption,
+        earlier=["--faults"],
+        type=click.File("r", encoding="utf-8"),
+        metavar="FILE",
+        help=text,
     )
-    engine = click.option(
-        "--engine",
-        metavar="dask://HOST:PORT",
-        callback=_parse_engine,
-        is_eager=True,
-        expose_value=False,
-        help="Run on the workers of this Dask cluster instead of local processes.",
-    )
-    return jobs(engine(command))
-
-
-def cores_of(jobs: Workers) -> int:
-    """Return the number of jobs that can run at the same time.
-
-    Raises:
-        ClickException: the Dask cluster has no workers.
-    """
-    if isinstance(jobs, int):
-        return jobs
-    try:
-        return jobs.cores()
-    except EngineError as problem:
-        raise click.ClickException(str(problem)) from problem
 
 
 def parse_endpoints(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import os
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory, TemporaryFile
@@ -13,7 +13,7 @@ from typing import IO, TYPE_CHECKING, Any
 
 import click
 
-from kactors.safe_output import OutputFile, printable
+from kactors.safe_output import OutputFile, printable, unwritten_warning
 
 if TYPE_CHECKING:
     _FileType = click.ParamType[IO[str]]
@@ -55,6 +55,12 @@ def echo(text: object = "", *, err: bool = False) -> None:
     click.echo(printable(str(text)), err=err)
 
 
+def warn(warnings: Iterable[str]) -> None:
+    """Print warnings to standard error."""
+    for warning in warnings:
+        echo(f"warning: {warning}", err=True)
+
+
 def error_text(problem: Exception) -> str:
     """Return the text of an error; for one of the operating system, include the file name."""
     if isinstance(problem, OSError) and problem.strerror:
@@ -64,8 +70,7 @@ def error_text(problem: Exception) -> str:
 
 def warn_unwritten(path: Path | str, problem: OSError | str) -> None:
     """Warn that a file could not be written, without ending the command."""
-    why = problem if isinstance(problem, str) else problem.strerror or str(problem)
-    click.echo(f"Warning: cannot write {str(path)!r}: {why}", err=True)
+    click.echo(unwritten_warning(path, problem), err=True)
 
 
 @contextmanager

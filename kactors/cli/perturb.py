@@ -4,40 +4,20 @@ from __future__ import annotations
 
 from functools import partial
 from math import inf
-from pathlib import Path
-from typing import IO, Any, Final
+from typing import Any, Final
 
 import click
 
 from kactors.cli.detail import detail_option
-from kactors.cli.options import (
-    jobs_option,
-    json_option,
-    junit_option,
-    kubernetes_option,
-    parse_duration,
-    replays_option,
-    report_option,
-    seed_option,
-    strict_option,
-)
-from kactors.cli.output import echo, is_stdout, write_json, write_text
+from kactors.cli.options import DURATION, kubernetes_option
+from kactors.cli.output import echo, write_json, write_text
 from kactors.cli.progress import say_interrupted
 from kactors.cli.scenarios import ScenarioFile, broken_files_end, images_option
+from kactors.cli.searching import Search, search_options
+from kactors.cli.shared_options import RenamedOption
 from kactors.search.dask_workers import Workers
+from kactors.search_options import FAULT, MAX_TIME
 
-#: A copy of the patterns of `kactors.operators`, which is imported late.
-PATTERNS: Final = (
-    "crash",
-    "stale",
-    "unseen",
-    "reordered",
-    "late",
-    "slow",
-    "conflict",
-    "leaders",
-    "spec",
-)
 _FOR_SAMPLES: Final = ("deployment", "cert_manager", "upgrade_from", "workload", "values")
 
 
@@ -79,57 +59,25 @@ _FOR_SAMPLES: Final = ("deployment", "cert_manager", "upgrade_from", "workload",
     help="Perturb only the workloads whose name contains the text; can be repeated.",
 )
 @kubernetes_option
-@click.option(
-    "--budget",
-    metavar="DURATION",
-    callback=parse_duration,
-    help="Begin no run after this real time, such as 5m.  [default: try all plans]",
-)
-@click.option(
-    "--cpu-budget",
-    metavar="DURATION",
-    callback=parse_duration,
-    help="Begin no run after this CPU time of all processes, however busy the machine is.",
-)
-@click.option(
-    "--pattern",
-    "patterns",
-    multiple=True,
-    type=click.Choice(PATTERNS),
-    help="Pattern of faults to try; can be repeated.  [default: all]",
-)
 @images_option
-@seed_option
-@jobs_option
-@replays_option
 @detail_option
-@json_option
-@report_option
-@junit_option
-@click.option(
-    "--resume",
-    type=click.Path(dir_okay=False, path_type=Path),
-    metavar="FILE",
-    help="Record finished runs in this file, and skip those that it already has.",
+@search_options(
+    None,
+    runs_text="one for each plan",
+    earlier={MAX_TIME: ["--budget"], FAULT: ["--pattern"]},
+    has_engine=False,
 )
-@strict_option
+@click.option(
+    "--max-cpu-time",
+    cls=RenamedOption,
+    earlier=["--cpu-budget"],
+    type=DURATION,
+    metavar="DURATION",
+    help="Stop after this CPU time of all processes, however busy the machine is.",
+)
 @click.pass_context
 def perturb(
-    context: click.Context,
-    /,
-    budget: float | None,
-    cpu_budget: float | None,
-    patterns: tuple[str, ...],
-    seed: int,
-    jobs: Workers,
-    replays: Path,
-    json_file: IO[str] | None,
-    report: IO[str] | None,
-    junit: IO[str] | None,
-    resume: Path | None,
-    *,
-    strict: bool,
-    **subject: Any,
+    context: click.Context, /, search: Search, max_cpu_time: float | None, **subject: Any
 ) -> None:
     """Test a controller with stale caches, missed events and crashes.
 
@@ -138,11 +86,18 @@ def perturb(
     instead, and the fields of its schema are changed and changed back. Without --program, the
     operator runs from its Deployment's image, which --images has to give.
 
-    Each workload is run without faults first. Each further run has one disturbance, the likeliest
-    first: the controller crashes after a write, restarts with stale caches, misses a state, gets
-    one list later than the others, learns late of its own write, stands still after a deletion,
-    meets a conflict on each update, or writes after another replica has taken over. Every run has
-    to end in the same state as the first, and must not delete data.
+    Each workload is run without faults first. Each further run has one fault, the likeliest first,
+    and has to end in the same state without deleting data. The names for --fault are:
+
+      crash      the controller crashes after a write
+      stale      it restarts with stale caches
+      unseen     it misses a state
+      reordered  it gets one list later than the others
+      late       it learns late of its own write
+      slow       it is paused after a deletion
+      conflict   each of its updates meets a conflict
+      leaders    it writes after another replica has taken over
+      spec       a field of a sample is changed and changed back
 
     The replay file of a failure is written as soon as it is found. Ctrl-C reports the runs so far.
 
@@ -157,9 +112,10 @@ def perturb(
       2  usage error, an unknown scenario or controller, or a failure without faults
       3  inconclusive: no plan was run, a run is missing, or the campaign was interrupted
     """
-    _check_usage(context, jobs, subject)
+    _check_usage(context, search.jobs, subject)
     _check_programs(context, subject)
-    from kactors.cli.failure_files import FailureFiles
+    from kactors.faults.names import choose_faults
+    from kactors.operators import PATTERNS
     from kactors.operators.command import Target, UnknownWorkload, run_campaign
     from kactors.operators.report import as_html, as_json, as_junit, as_text
 
@@ -167,27 +123,30 @@ def perturb(
         try:
             saved = run_campaign(
                 Target(**subject),
-                FailureFiles(replays),
+                search.files,
                 partial(echo, err=True),
-                seed=seed,
-                budget_s=budget or inf,
-                resume=resume,
-                patterns=patterns or PATTERNS,
-                processes=jobs,
-                cpu_budget_s=cpu_budget or inf,
+                seed=search.seed,
+                budget_s=search.max_time or inf,
+                resume=search.resume,
+                patterns=choose_faults(search.faults, PATTERNS, "perturb") or PATTERNS,
+                processes=search.jobs,
+                cpu_budget_s=max_cpu_time or inf,
+                runs_max=search.runs,
             )
         except UnknownWorkload as problem:
             raise click.UsageError(str(problem)) from None
     result = saved.result
     if not result.complete:
         say_interrupted()
-    judgement = result.judgement(saved.left_out, strict=strict)
-    write_json(as_json(saved.scenario, seed, result, saved.files, judgement), json_file)
-    if report is not None:
-        write_text(as_html(result, saved.files, judgement), report)
-    if junit is not None:
-        write_text(as_junit(result, saved.files, judgement), junit)
-    if not any(map(is_stdout, (json_file, report, junit))):
+    judgement = result.judgement(saved.left_out, strict=search.strict)
+    write_json(
+        as_json(saved.scenario, search.seed, result, saved.files, judgement), search.json_file
+    )
+    if search.report is not None:
+        write_text(as_html(result, saved.files, judgement), search.report)
+    if search.junit is not None:
+        write_text(as_junit(result, saved.files, judgement), search.junit)
+    if search.prints_text:
         for line in as_text(result, saved.files, judgement, saved.stand_ins):
             echo(line)
     context.exit(judgement.exit_status)

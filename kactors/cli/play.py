@@ -11,6 +11,9 @@ from kactors.cli.detail import detail_options
 from kactors.cli.options import kubernetes_option
 from kactors.cli.play_commands import COMMANDS, play_data_option
 from kactors.cli.scenarios import images_option
+from kactors.cli.searching import search_errors
+from kactors.cli.shared_options import fault_option, shared_option
+from kactors.search_options import REPORT
 
 if TYPE_CHECKING:
     from kactors.play.opening import Opening
@@ -109,11 +112,8 @@ def play() -> None:
     help="Run a command with KUBECONFIG set and speed 'idle', then end with its exit status.",
 )
 @click.option("--storm", is_flag=True, help="Inject random faults, drawn from the seed.")
-@click.option(
-    "--report",
-    type=click.Path(dir_okay=False, path_type=Path),
-    help="Write an HTML report to this file at the end.",
-)
+@fault_option(default_text="none, or all with --storm")
+@shared_option(REPORT)
 @images_option
 @play_data_option
 @click.pass_context
@@ -127,6 +127,7 @@ def start(
     seed: int,
     incident: str | None,
     command: str | None,
+    faults: tuple[str, ...],
     report: Path | None,
     images: tuple[str, ...],
     data: Path,
@@ -164,8 +165,9 @@ def start(
         if kubernetes is not None:
             opening = with_release(opening, kubernetes)
         opening = at_detail(opening, detail, lean)
-        if storm:
-            opening = with_storm(opening)
+        if storm or faults:
+            with search_errors():
+                opening = with_storm(opening, faults)
         if images:
             opening = with_images(opening, images)
     except (KactorsError, OSError) as problem:

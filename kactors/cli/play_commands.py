@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import click
 
-from kactors.cli.options import data_option, namespace_option, parse_duration
+from kactors.cli.options import DURATION, data_option, namespace_option
 from kactors.cli.output import echo
 
 #: ``data``: a folder.
@@ -78,7 +78,7 @@ def line_of(status: dict[str, Any]) -> str:
 
 
 @click.command()
-@click.argument("duration", callback=parse_duration)
+@click.argument("duration", type=DURATION)
 @play_data_option
 def forward(duration: float, data: Path) -> None:
     """Let time run as fast as possible for DURATION.
@@ -89,7 +89,7 @@ def forward(duration: float, data: Path) -> None:
 
 
 @click.command()
-@click.argument("duration", callback=parse_duration)
+@click.argument("duration", type=DURATION)
 @play_data_option
 def back(duration: float, data: Path) -> None:
     """Take the cluster back by DURATION.
@@ -201,7 +201,7 @@ def why(pod: str, namespace: str, data: Path) -> None:
 @click.command()
 @click.argument("description")
 @click.option(
-    "--for", "seconds", metavar="DURATION", callback=parse_duration,
+    "--for", "seconds", metavar="DURATION", type=DURATION,
     help=f"End the fault after this time, {_DURATION}.  [default: lasts until healed]",
 )  # fmt: skip
 @play_data_option

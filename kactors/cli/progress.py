@@ -13,6 +13,8 @@ from typing import TYPE_CHECKING, Final, Self
 import attrs
 import click
 
+from kactors.search.display import Advance, Display
+
 if TYPE_CHECKING:
     from rich.progress import Progress as Bar
     from rich.progress import TaskID
@@ -106,9 +108,19 @@ def counting_progress() -> Bar:
     )
 
 
+class Terminal(Display):
+    """The display of a search in a command."""
+
+    @contextmanager
+    def progress(self, label: str, total: int | None = None) -> Iterator[Advance]:
+        """Show the progress of an activity while the context lasts."""
+        with progress(label, total) as shown:
+            yield shown.advance
+
+
 def say_interrupted() -> None:
     """Print that the command was interrupted, and its result is incomplete."""
-    click.echo("Interrupted: the result below covers only what was done until then.", err=True)
+    Terminal().say_interrupted()
 
 
 #: A command that is done sooner shows nothing.

@@ -2,46 +2,35 @@
 
 from __future__ import annotations
 
-import sys
-from collections.abc import Iterable
-from itertools import count, groupby
+from collections.abc import Callable
 from pathlib import Path
-from shlex import quote
-from typing import IO, TYPE_CHECKING, Any, Final
+from typing import IO, TYPE_CHECKING, Any, Final, TypeVar
 
-import attrs
 import click
 
-from kactors.cli.hunting import Hunting, hunting_options
-from kactors.cli.options import import_from_here, seed_option
+from kactors.cli.options import seed_option
 from kactors.cli.output import OutputPath, echo
-from kactors.cli.subjects import (
-    hunt_subject,
-    schedules_option,
-    shrink_option,
-    shrink_with_progress,
-    untested_faults,
-    verdict_text,
-)
+from kactors.cli.progress import Terminal
+from kactors.cli.searching import Search, search_errors, search_options, shrink_option
+from kactors.cli.shared_options import fault_option, is_given
+from kactors.search.user_code import import_from
+from kactors.search_options import MAX_TIME, RUNS
 
 if TYPE_CHECKING:
-    from kactors.evidence.verdict import Judgement
     from kactors.raft.trace import TraceEvent
-    from kactors.search.campaign import Campaign
-    from kactors.testing.raft.protocol import Capability
-    from kactors.testing.raft.schedule import Schedule
+    from kactors.search.subject_hunt import FailedSchedule
     from kactors.testing.raft.subject import Scope
 
+CommandT = TypeVar("CommandT", bound=Callable[..., Any])
+
 _MEMBERS_MAX: Final = 7
-#: CPU seconds for the scripts without faults, which take less than one.
-_CHECK_LIMIT_S: Final = 30.0
 
 
 def _importable(context: click.Context, parameter: click.Parameter, value: str) -> str:
     """Return the name of an implementation, if there is one."""
     from kactors.testing.raft.load import NoImplementation, load_implementation
 
-    import_from_here()
+    import_from()
     try:
         load_implementation(value)
     except NoImplementation as problem:
@@ -93,13 +82,17 @@ spec_option: Final = click.option(
     help="Compare each step with the TLA+ specification of etcd/raft, and end at the first "
     "difference.",
 )
-pages_option: Final = click.option(
-    "--pages",
-    type=click.Path(file_okay=False, path_type=Path),
-    default=".",
-    show_default=True,
-    help="Directory for failures: a text and an HTML diagram for each.",
-)
+
+
+def _pages_option(*, hidden: bool) -> Callable[[CommandT], CommandT]:
+    return click.option(
+        "--pages",
+        type=click.Path(file_okay=False, path_type=Path),
+        default=".",
+        show_default=True,
+        hidden=hidden,
+        help="Directory for the HTML diagram of a failure.",
+    )
 
 
 @click.group()
@@ -108,40 +101,39 @@ def raft() -> None:
 
 
 @raft.command("hunt")
-@schedules_option(2000)
-@seed_option
 @implementation_option
 @members_option
 @only_option
 @spec_option
-@shrink_option
-@pages_option
-@hunting_options()
+@search_options(2000, earlier={RUNS: ["--schedules"], MAX_TIME: ["--time-limit"]})
+@shrink_option()
+@_pages_option(hidden=True)
 @click.pass_context
 def hunt_command(
     context: click.Context,
-    schedules: int,
-    seed: int,
     implementation: str,
     members: tuple[int, ...],
     only: str | None,
     pages: Path,
-    hunting: Hunting,
+    search: Search,
     *,
     specification: bool,
     shrink: bool,
 ) -> None:
     """Run random schedules of faults until one violates a property.
 
-    A schedule runs a cluster in virtual time with crashes, lost messages, partitions, slow disks
-    and wrong clocks, and checks the safety of Raft after every step. Then the cluster, or only a
-    quorum of it, is healed, and has to elect a leader and commit again. A failure is saved in
-    --pages at once, and then shrunk. Ctrl-C ends the hunt with the results until then.
+    Each run takes a cluster through power losses, lost messages, partitions, slow disks and wrong
+    clocks in virtual time, and checks the safety of Raft after every step. Then the cluster, or
+    only a quorum of it, is healed, and has to elect a leader and commit again.
+
+    A failure is saved in --replays at once, and then shrunk. Its diagram goes there too if
+    --replays is given, and otherwise to the working directory. Ctrl-C ends the hunt and reports
+    the runs so far.
 
     Examples:
       kactors raft hunt --implementation myraft:Raft
-      kactors raft hunt --implementation myraft:Raft --members 3 --only safety --time-limit 10m
-      kactors raft hunt --schedules 20000 --json hunt.json
+      kactors raft hunt --implementation myraft:Raft --members 3 --only safety --max-time 10m
+      kactors raft hunt --runs 20000 --fault bounce --json hunt.json
 
     Exit status:
       0  no violation
@@ -149,116 +141,54 @@ def hunt_command(
       2  usage error
       3  inconclusive: nothing was tested, runs are missing, or the hunt was interrupted
     """
-    from kactors.testing.raft.load import load_implementation
-    from kactors.testing.raft.subject import RaftSubject, Scope
+    from kactors.search.subject_hunt import UNLIMITED, SubjectHunt
+    from kactors.testing.raft import hunt_report
+    from kactors.testing.raft.source import BrokenImplementation, RaftSource, working_sizes
 
-    if implementation:
-        members = _check(implementation, members)
-    scope = Scope(members, safety_only=only == "safety", specification=specification, aimed=True)
-    schedules = hunting.number_of(schedules)
-    explanation = ""
+    runner, runs = search.runner, search.runs_wanted
+    try:
+        if implementation:
+            members = working_sizes(implementation, members, runner.display.say)
+    except BrokenImplementation as problem:
+        raise click.UsageError(str(problem)) from None
+    scope = _scope(implementation, members, only, search.faults, specification, aimed=True)
+    # Earlier releases had no --replays, and their users look for the diagram where it was.
+    pages = search.replays if is_given("replays") and not is_given("pages") else pages
+    source = RaftSource(implementation, scope, pages)
 
-    def save_failure(number: int, schedule: Schedule, *, shrunk: bool) -> str:
-        nonlocal explanation
-        command = _replay_command(implementation, seed, number, scope)
-        explanation = _save_failure(schedule, implementation, pages, command, shrunk=shrunk)
-        return command
+    def announce(failed: FailedSchedule) -> None:
+        source.document(failed, search.seed)
+        saved = f" Saved in {failed.file}" if failed.file else ""
+        runner.display.say(f"{failed.outcome.violation.text}{saved}")
 
-    module = sys.modules.get(implementation.partition(":")[0])
-    source = getattr(module, "__file__", None)
-    campaign, _ = hunt_subject(
-        hunting,
-        RaftSubject,
-        (implementation, scope),
-        seed=seed,
-        schedules=schedules,
-        save=save_failure,
-        shrinks=shrink,
-        options=Path(source).read_text(encoding="utf-8", errors="replace") if source else "",
-        preload=["kactors.testing.raft", *filter(None, [implementation.partition(":")[0]])],
-    )
-    tests_all = not (implementation or specification)  # these leave kinds of faults out
-    body = as_json(campaign, hunting, schedules, explanation, tests_all=tests_all)
-    body |= states_json(campaign, load_implementation(implementation).capabilities)
-    judgement = hunting.judge(
-        campaign, untested_faults(campaign, _possible(body["never_felt"], implementation))
-    )
-    hunting.write(campaign, body, lambda: echo(as_text(body, explanation, judgement)), judgement)
+    campaign, failed = SubjectHunt(
+        source=source, runner=runner, files=search.files, seed=search.seed, shrinks=shrink,
+        on_found=announce,
+    ).run(runs)  # fmt: skip
+    explanation = "" if failed is None else source.document(failed, search.seed)
+    body, judgement = hunt_report.conclude(source, campaign, runner, runs or UNLIMITED, explanation)
+    if failed is not None and failed.file is None:
+        body["replay"] = source.command_of(search.seed, failed.number)
+    search.write(campaign, body, hunt_report.as_text(body, explanation, judgement), judgement)
     context.exit(judgement.exit_status)
 
 
-def _possible(kinds: list[str], implementation: str) -> list[str]:
-    """Return the kinds of faults that can affect an implementation at all."""
-    from kactors.testing.raft.class_adapter import ClassRaft
+def _scope(
+    implementation: str,
+    members: tuple[int, ...],
+    only: str | None,
+    faults: tuple[str, ...],
+    specification: bool,
+    *,
+    aimed: bool,
+) -> Scope:
+    """Return the restrictions that the options give."""
+    from kactors.testing.raft.fault_choice import kinds_named
     from kactors.testing.raft.load import load_implementation
-    from kactors.testing.raft.schedule import Kind
+    from kactors.testing.raft.subject import Scope
 
-    # A plain class saves its whole state as one record, so none of its writes can be torn.
-    is_plain = isinstance(load_implementation(implementation), ClassRaft)
-    return [kind for kind in kinds if not (is_plain and kind == Kind.TORN_WRITE.value)]
-
-
-def _replay_command(implementation: str, seed: int, number: int, scope: Scope) -> str:
-    """Return the command that repeats a schedule."""
-    parts = [f"kactors raft replay {number} --seed {seed}"]
-    if implementation:
-        parts.append(f"--implementation {quote(implementation)}")
-    if members := scope.members:
-        parts.append(f"--members {members[0]}:{members[-1]}")
-    if scope.safety_only:
-        parts.append("--only safety")
-    if scope.aims(number):
-        parts.append("--aimed")
-    if scope.specification:
-        parts.append("--spec")
-    return " ".join(parts)
-
-
-def _save_failure(
-    schedule: Schedule, implementation: str, pages: Path, command: str, *, shrunk: bool
-) -> str:
-    """Write a failure, with its page, to the folder of pages, and return its explanation.
-
-    A text of the same name as the page holds the explanation and the command that replays it.
-    """
-    from kactors.safe_output import replace_file
-    from kactors.testing.raft.load import load_implementation
-    from kactors.testing.raft.survive import explain
-
-    failure = explain(schedule, load_implementation(implementation), pages=pages)
-    if failure.page is not None:
-        file = failure.page.with_suffix(".txt")
-        replace_file(file, f"{failure}\n\nThe whole schedule again: {command}\n")
-        if not shrunk:
-            echo(f"{failure.violation.text} Saved in {file}", err=True)
-    return str(failure)
-
-
-def _check(implementation: str, members: tuple[int, ...]) -> tuple[int, ...]:
-    """Return the cluster sizes in which an implementation works without faults.
-
-    Raises:
-        UsageError: the implementation fails even without faults.
-    """
-    from kactors.search.cpu_limit import EndlessLoop, endless_loops_end
-    from kactors.testing.raft.adapter_check import check_adapter, elects_alone
-    from kactors.testing.raft.load import load_implementation
-
-    tested = load_implementation(implementation)
-    try:
-        with endless_loops_end(_CHECK_LIMIT_S):
-            problem = check_adapter(tested)
-    except EndlessLoop as endless:
-        problem = f"{tested.name} does not work without faults: {endless}"
-    if problem:
-        raise click.UsageError(problem)
-    if 1 not in (members or (1,)) or elects_alone(tested):
-        return members
-    left = tuple(member for member in members or range(1, _MEMBERS_MAX + 1) if member > 1)
-    if not left:
-        raise click.UsageError(f"{tested.name} does not work as a cluster of one member")
-    click.echo(f"{tested.name} does not work as a cluster of one member: tested from 2", err=True)
-    return left
+    kinds = kinds_named(faults, load_implementation(implementation))
+    return Scope(members, only == "safety", specification, aimed, kinds)
 
 
 @raft.command("replay")
@@ -268,11 +198,11 @@ def _check(implementation: str, members: tuple[int, ...]) -> tuple[int, ...]:
 @members_option
 @only_option
 @spec_option
+@fault_option(default_text="all")
 @click.option(
     "--aimed",
     is_flag=True,
-    help="Odd numbers are schedules with aimed faults, as in a hunt. Without this option they are "
-    "plain storms, as in the hunts of earlier releases.",
+    help="Draw odd numbers as a hunt does, with faults that are aimed at rare moments.",
 )
 @click.option(
     "--trace",
@@ -280,8 +210,8 @@ def _check(implementation: str, members: tuple[int, ...]) -> tuple[int, ...]:
     metavar="FILE",
     help="Write a trace for the TLA+ specification of etcd/raft to FILE, as JSON lines.",
 )
-@shrink_option
-@pages_option
+@shrink_option()
+@_pages_option(hidden=False)
 @click.pass_context
 def replay(
     context: click.Context,
@@ -290,6 +220,7 @@ def replay(
     implementation: str,
     members: tuple[int, ...],
     only: str | None,
+    faults: tuple[str, ...],
     trace: IO[str] | None,
     *,
     specification: bool,
@@ -297,10 +228,10 @@ def replay(
     shrink: bool,
     pages: Path,
 ) -> None:
-    """Run schedule NUMBER of a hunt again, and explain its failure.
+    """Run schedule NUMBER of a hunt, whether or not it has failed.
 
-    Give the options --seed, --implementation, --members and --only of that hunt, and --aimed.
-    A hunt that fails prints the whole command.
+    Give the options of that hunt, and --aimed. A hunt that fails prints the whole command. To
+    repeat the shrunk failure that a hunt has saved, use `kactors replay FILE`.
 
     Examples:
       kactors raft replay 4711 --aimed --implementation myraft:Raft --no-shrink
@@ -311,12 +242,15 @@ def replay(
       2  usage error
     """
     from kactors.raft.trace import ndjson
+    from kactors.search.runner import Runner
+    from kactors.search.subject_hunt import shrink_in_time
     from kactors.testing.raft.run import run
+    from kactors.testing.raft.source import RaftSource
     from kactors.testing.raft.specification import unknown_to_the_specification
-    from kactors.testing.raft.subject import RaftSubject, Scope
-    from kactors.testing.raft.survive import explain
+    from kactors.testing.raft.subject import RaftSubject
 
-    scope = Scope(members, safety_only=only == "safety", specification=specification, aimed=aimed)
+    with search_errors():
+        scope = _scope(implementation, members, only, faults, specification, aimed=aimed)
     subject = RaftSubject(implementation, scope)
     schedule = subject.draw(seed, number)
 
@@ -331,115 +265,7 @@ def replay(
         click.echo(
             f"warning: the trace specification does not support: {', '.join(unknown)}", err=True
         )
-    if outcome.violation is None:
-        seconds = outcome.virtual_ns / 1e9
-        click.echo(
-            f"No violation in {seconds:.3f} s of virtual time, {outcome.steps:,} steps.\n{schedule}"
-        )
-        return
-    if shrink:
-        schedule, _ = shrink_with_progress(subject, outcome)
-    echo(explain(schedule, subject.implementation, pages=pages))
-    context.exit(1)
-
-
-def as_json(
-    campaign: Campaign, hunting: Hunting, schedules: int, explanation: str, *, tests_all: bool
-) -> dict[str, Any]:
-    """Return the JSON object of ``--json``.
-
-    Args:
-        campaign: the runs until the first failure.
-        hunting: the state of the hunt.
-        explanation: the explanation of the failure; may be empty.
-        tests_all: every kind of fault is expected to have an effect. Another implementation may
-            not offer all.
-    """
-    from kactors.faults.injector import Counts
-    from kactors.testing.raft.schedule import Kind
-
-    failure = next(iter(campaign.failures.values()), None)
-    cpu_s = campaign.sums.get("cpu_s", 0.0)
-    faults = {kind.value: campaign.faults.get(kind.value, Counts(0, 0, 0)) for kind in Kind}
-    return {
-        "schedules": campaign.runs,
-        "schedules_requested": schedules,
-        "violated": len(campaign.failures),
-        "violation": None if failure is None else failure.run.text,
-        "explanation": explanation or None,
-        "replay": None if failure is None else failure.again,
-        "virtual_h": round(campaign.virtual_s / 3600, 3),
-        "cpu_s": round(cpu_s, 3),
-        "wall_s": round(hunting.wall_s, 3),
-        "schedules_per_cpu_s": round(campaign.runs / cpu_s, 2) if cpu_s else None,
-        **{name: campaign.sums.get(name, 0) for name in ("steps", "acknowledged", "served")},
-        "faults": {kind: attrs.asdict(counts) for kind, counts in faults.items()},
-        "never_felt": [
-            kind
-            for kind, counts in faults.items()
-            if not counts.felt and (tests_all or counts.armed)
-        ],
-        "interrupted": hunting.interrupted,
-        "out_of_time": hunting.out_of_time,
-        "lost": _ranges(number for _, number in hunting.lost),
-    }
-
-
-def states_json(campaign: Campaign, capabilities: frozenset[Capability]) -> dict[str, Any]:
-    """Return the fields of ``--json`` about the abstract states that the schedules have reached."""
-    from kactors.testing.raft.coverage import possible_states
-
-    states = {name: campaign.probes.get(name, 0) for name in possible_states(capabilities)}
-    never = [name for name, schedules in states.items() if not schedules]
-    return {"states": states, "states_never_reached": never}
-
-
-def _states_text(body: dict[str, Any]) -> list[str]:
-    """Return the number of states that were reached, and the others by role and place."""
-    total, never = len(body["states"]), body["states_never_reached"]
-    lines = [f"States reached: {total - len(never)} of {total}."]
-    if never and not body["violated"]:
-        lines[0] += " Never reached:"
-        for member, names in groupby(never, lambda name: name.rpartition(", ")[0]):
-            lines.append(f"  {member}: {', '.join(name.rpartition(', ')[2] for name in names)}")
-    return lines
-
-
-def _ranges(numbers: Iterable[int]) -> list[list[int]]:
-    """Return the ranges of consecutive numbers as ``[start, stop]`` pairs."""
-    places = count()
-    runs = (list(run) for _, run in groupby(sorted(numbers), lambda number: number - next(places)))
-    return [[run[0], run[-1] + 1] for run in runs]
-
-
-def as_text(body: dict[str, Any], explanation: str, judgement: Judgement) -> str:
-    """Return the result as text: verdict, explanation and statistics."""
-    lines = [verdict_text(judgement, explanation or _verdict(body))]
-    if body["replay"]:
-        lines.append(f"The whole schedule again: {body['replay']} --no-shrink")
-    lines.append("")
-    rate = body["schedules_per_cpu_s"]
-    lines.append(
-        f"{body['schedules']:,} schedules, {body['virtual_h']:,} hours of virtual time, "
-        f"{body['cpu_s']:,.1f} s of CPU time"
-        + (f" ({rate:,} schedules per second)" if rate else "")
-    )
-    lines.append(
-        f"Client requests answered: {body['acknowledged']:,} writes, {body['served']:,} reads"
-    )
-    lines.append(f"{'FAULT':22}{'PLANNED':>9}{'INJECTED':>10}{'EFFECTIVE':>11}")
-    lines.extend(
-        f"{kind:22}{counts['armed']:9}{counts['fired']:10}{counts['felt']:11}"
-        for kind, counts in body["faults"].items()
-        if counts["armed"]
-    )
-    lines.extend(_states_text(body))
-    return "\n".join(lines)
-
-
-def _verdict(body: dict[str, Any]) -> str:
-    """Return the verdict if no schedule has failed."""
-    count = body["schedules"]
-    if body["out_of_time"]:
-        return f"The time limit ended the hunt after {count:,} schedules: no violation until then."
-    return f"No violation in {count:,} schedules."
+    if shrink and outcome.violation is not None:
+        schedule, outcome = shrink_in_time(Runner(display=Terminal()), subject, outcome)
+    echo(RaftSource(implementation, scope, pages).explain(schedule, outcome).text)
+    context.exit(0 if outcome.violation is None else 1)

@@ -1,4 +1,4 @@
-"""``kactors replay``: repeats a run from its token or replay file."""
+"""``kactors replay``: repeats the saved failure of any subject, or the run of a token."""
 
 from __future__ import annotations
 
@@ -9,26 +9,26 @@ import attrs
 import click
 
 from kactors.cli.interrupts import interrupts
-from kactors.cli.options import json_option, report_option, strict_option
-from kactors.cli.output import is_stdout, write_json
+from kactors.cli.options import json_option, strict_option
+from kactors.cli.output import echo, is_stdout, warn, write_json
 from kactors.cli.progress import StatusLine
+from kactors.cli.saved_failures import opened, saved_failure_in, subject_option, write_explanation
 from kactors.cli.scenarios import (
     broken_files_end,
     images_option,
     keep_going_option,
     logs_option,
     show,
-    warn_of_other_images,
     why_option,
+    write_log_files,
     write_logs,
     write_report,
 )
+from kactors.cli.shared_options import refuse_given, report_option
 
 if TYPE_CHECKING:
-    from kactors.scenario.loader import LoadedScenario
-    from kactors.scenario.runner.outcome import Outcome
     from kactors.scenario.runner.run_environment import RunEnvironment
-    from kactors.scenario.token import Token
+    from kactors.search.replay_file import SavedFailure
 
 __all__ = ["replay"]
 
@@ -43,6 +43,7 @@ __all__ = ["replay"]
     show_default=True,
     help="File or directory with the scenario that a token names.",
 )
+@subject_option
 @images_option
 @json_option
 @report_option
@@ -55,6 +56,7 @@ def replay(
     context: click.Context,
     source: str,
     folder: Path,
+    subject: str,
     images: tuple[str, ...],
     json_file: IO[str] | None,
     report: IO[str] | None,
@@ -64,45 +66,43 @@ def replay(
     strict: bool,
     keep_going: bool,
 ) -> None:
-    """Repeat a run from a replay file or a token.
+    """Repeat a saved failure, or the run of a token.
 
-    A replay file contains the faults of the run, and says whether its end is compared with that
-    without faults, as by `kactors perturb`. A token, which every run prints, repeats it
-    exactly on the version of kactors that printed it; with another version a warning is shown.
+    FILE is a replay file that any search has saved: of a scenario, an operator, a pytest test, a
+    Raft implementation, a store, a Maelstrom program, or your own Subject. It contains the faults
+    of the run.
+
+    TOKEN is printed by every run of a scenario. It repeats that run exactly on the same version of
+    kactors; another version shows a warning.
 
     Examples:
       kactors replay replays/storm_3_goal_served.py --report report.html
+      kactors replay replays/my_store_17.json --logs logs/
+      kactors replay replays/MyRaft_4711.json --subject fixed_raft:Raft
 
     Exit status:
-      0  everything held
-      1  something was violated
-      2  usage error, or a broken file
+      0  the run passed
+      1  the run failed
+      2  usage error, or an invalid file
       3  inconclusive: nothing was tested, or the run was interrupted
     """
+    if saved := saved_failure_in(Path(source), subject):
+        refuse_given(["folder", "images", "keep_going", "pods"], "is only for scenarios")
+        context.exit(_replay_saved(saved, json_file, report, logs, strict=strict))
+
+    from kactors.scenario.campaigns.planted_marks import planted_for
     from kactors.scenario.campaigns.seed_runs import of_file
-    from kactors.scenario.loader import load, located
+    from kactors.scenario.loader import located
+    from kactors.scenario.replaying import Repetition
     from kactors.scenario.runner.run import Options, run
-    from kactors.scenario.token import Token
-    from kactors.search.job_files import split_selector
 
     with broken_files_end(context):
-        if split_selector(Path(source))[0].is_file():
-            loaded, seed, expected = load(Path(source), images), 0, None
-            warn_of_other_images(loaded)
-            _warn_of_other_build(loaded.build)
-            seed = loaded.seed or 0
-        else:
-            token = Token.parse(source)
-            loaded, seed, expected = (
-                _load_by_name(folder, token.scenario, images),
-                token.seed,
-                token,
-            )
-            scenario = token.applied_to(loaded.scenario)
-            loaded = attrs.evolve(loaded, scenario=scenario)
-            _warn_of_other_build(token.build)
+        repetition = Repetition.of(source, folder, images)
+        loaded, seed = repetition.loaded, repetition.seed
+        warn(repetition.warnings_before())
         with (
             located(loaded.path, loaded.source),
+            planted_for(loaded.source),
             interrupts() as interrupted,
             StatusLine() as line,
         ):
@@ -116,8 +116,8 @@ def replay(
                 reference=loaded.reference, keep_going=keep_going, each_second=look, why=pods
             )
             outcome, _ = run(loaded.scenario, seed, options)
-    outcome = attrs.evolve(of_file(outcome, loaded), strict=strict)
-    _warn_of_plan(outcome, expected)
+    outcome = attrs.evolve(of_file(repetition.with_token(outcome), loaded), strict=strict)
+    warn(repetition.warnings_after(outcome))
     write_logs(outcome, logs)
     write_report(outcome, report)
     write_json(outcome.as_json(), json_file)
@@ -126,40 +126,36 @@ def replay(
     context.exit(outcome.judgement.exit_status)
 
 
-def _load_by_name(folder: Path, name: str, images: tuple[str, ...]) -> LoadedScenario:
-    from kactors.scenario.errors import UnknownToken
-    from kactors.scenario.loader import find_files, load
-    from kactors.scenario.shipped import named_in
-    from kactors.search.job_files import split_selector
+def _replay_saved(
+    saved: SavedFailure,
+    json_file: IO[str] | None,
+    report: IO[str] | None,
+    logs: Path | None,
+    *,
+    strict: bool,
+) -> int:
+    """Repeat the failure of a subject that is not a scenario; return the exit status."""
+    from kactors.search.campaign import Campaign
+    from kactors.search.replay_file import Explanation
+    from kactors.search.runner import Runner
+    from kactors.search.saved_runs import Replayed, replay_saved
+    from kactors.search.subject_hunt import verdict_text
 
-    path = folder if split_selector(folder)[0].is_file() else named_in(folder, name)
-    if path is not None and len(find_files([path])) > 1:
-        path = Path(f"{path}:{name}")
-    if path is None:
-        raise UnknownToken(
-            f"the token is of the scenario {name!r}, and there is no such file in {folder}: "
-            "give its file with --scenarios=FILE, or the replay file"
-        )
-    return load(path, images)
-
-
-def _warn_of_other_build(build: str) -> None:
-    from kactors.scenario.build import build_id
-
-    if build and build != build_id():
-        click.echo(
-            f"warning: this was run by kactors {build}, and this is {build_id()}: "
-            "the run may differ, though its faults are the same",
-            err=True,
-        )
-
-
-def _warn_of_plan(outcome: Outcome, expected: Token | None) -> None:
-    from kactors.scenario.token import Token
-
-    if expected is not None and Token.parse(outcome.replay).plan != expected.plan:
-        click.echo(
-            "warning: the scenario, or the faults drawn for this seed, have changed since then: "
-            "this is another run",
-            err=True,
-        )
+    runner = Runner(strict=strict)
+    try:
+        with opened(saved) as (source, schedule):
+            replayed = replay_saved(saved, source, schedule)
+    except KeyboardInterrupt:
+        runner.interrupted = True
+        replayed = Replayed(Campaign(complete=False), Explanation(""), ())
+    judgement, explanation = (
+        runner.judge(replayed.campaign, replayed.warnings),
+        replayed.explanation,
+    )
+    write_json(replayed.as_json(saved) | judgement.as_json(), json_file)
+    write_explanation(explanation, report)
+    if logs is not None:
+        write_log_files(logs, explanation.logs, "this subject keeps none")
+    if not is_stdout(json_file) and not is_stdout(report):
+        echo(verdict_text(judgement, explanation.text))
+    return judgement.exit_status

@@ -12,15 +12,16 @@ import click
 
 from kactors.cli.detail import at_detail, detail_options
 from kactors.cli.interrupts import interrupts
-from kactors.cli.options import (
-    json_option,
-    junit_option,
-    replay_seed_option,
-    replays_option,
-    report_option,
-    strict_option,
+from kactors.cli.options import fault_plan_option, json_option, replay_seed_option, strict_option
+from kactors.cli.output import (
+    OutputPath,
+    echo,
+    is_stdout,
+    warn,
+    warns_unwritten,
+    write_json,
+    write_text,
 )
-from kactors.cli.output import OutputPath, echo, is_stdout, warns_unwritten, write_json, write_text
 from kactors.cli.progress import StatusLine
 from kactors.cli.run_release import ScenarioOrRelease, release_options, run_if_release
 from kactors.cli.scenarios import (
@@ -31,19 +32,19 @@ from kactors.cli.scenarios import (
     logs_option,
     reference_option,
     show,
-    warn_of_other_images,
     why_option,
     write_logs,
     write_report,
 )
+from kactors.cli.shared_options import junit_option, replays_option, report_option
 
 if TYPE_CHECKING:
-    from kactors.cli.failure_files import FailureFiles
     from kactors.evidence.trace import Recorder
     from kactors.scenario.loader import LoadedScenario
     from kactors.scenario.runner.outcome import Outcome
     from kactors.scenario.runner.run import Options
     from kactors.scenario.runner.run_environment import RunEnvironment
+    from kactors.search.failure_files import FailureFiles
 
 
 @click.command()
@@ -73,11 +74,10 @@ if TYPE_CHECKING:
     is_flag=True,
     help="Decode each object separately for every receiver, to find components that change it.",
 )
-@click.option(
-    "--faults",
-    type=click.File("r", encoding="utf-8"),
-    metavar="FILE",
-    help="Inject the faults of FILE instead: a fault plan, or manifests of Chaos Mesh or Litmus.",
+@fault_plan_option(
+    "faults",
+    "Inject the faults of FILE instead of the scenario's: a fault plan, or manifests of Chaos Mesh "
+    "or Litmus.",
 )
 @reference_option
 @keep_going_option
@@ -143,20 +143,21 @@ def run(
     Exit status:
       0  everything held
       1  something was violated
-      2  usage error, or a broken file; or the faults of --faults struck nothing
+      2  usage error, or a broken file; or the faults of --fault-plan hit nothing
       3  inconclusive: nothing was tested, or the run was interrupted
     """
     run_if_release(context, scenario)
 
-    from kactors.cli.failure_files import FailureFiles
     from kactors.scenario.campaigns.seed_runs import of_file
     from kactors.scenario.loader import load
+    from kactors.scenario.replaying import image_warnings
     from kactors.scenario.runner.run import Options
+    from kactors.search.failure_files import FailureFiles
 
     files = FailureFiles(replays)
     with broken_files_end(context):
         loaded = at_detail(load(scenario, images), detail, lean)
-        warn_of_other_images(loaded)
+        warn(image_warnings(loaded))
         left_out: list[str] = []
         if faults is not None:
             loaded, left_out = _with_faults(loaded, faults.read())
@@ -178,7 +179,8 @@ def run(
             outcome, recorder = _run(loaded, chosen, options, files)
     outcome = attrs.evolve(of_file(outcome, loaded), strict=strict).with_warnings(left_out)
     if faults is not None:
-        words = ["kactors", "run", str(scenario), "--seed", str(chosen), "--faults", faults.name]
+        words = ["kactors", "run", str(scenario), "--seed", str(chosen)]
+        words += ["--fault-plan", faults.name]
         words += [f"--images={path}" for path in images]
         words += [f"--detail={detail}"] * bool(detail) + ["--lean"] * bool(lean)
         outcome = attrs.evolve(outcome, command=shlex.join(words))
@@ -220,7 +222,7 @@ def _with_faults(loaded: LoadedScenario, text: str) -> tuple[LoadedScenario, lis
         )
         changed = attrs.evolve(scenario, faults=fault_file.plan)
     except KactorsError as problem:
-        raise click.UsageError(f"--faults: {problem}") from problem
+        raise click.UsageError(f"--fault-plan: {problem}") from problem
     left_out = [f"left out: {note}" for note in fault_file.ignored]
     return attrs.evolve(loaded, scenario=changed), left_out
 

@@ -1,126 +1,189 @@
-"""``kactors shrink``: finds the simplest scenario that fails in the same way."""
+"""``kactors shrink``: finds the simplest run of any subject that fails in the same way."""
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from math import inf
 from pathlib import Path
 from shlex import quote
-from typing import IO, TYPE_CHECKING
+from time import monotonic, time  # noqa: TID251 - a time limit is real time, which no run sees
+from typing import IO, TYPE_CHECKING, Any
 
 import attrs
 import click
 
 from kactors.cli.options import json_option, replay_seed_option
 from kactors.cli.output import echo, is_stdout, warn_unwritten, write_json
-from kactors.cli.progress import StatusLine, say_interrupted
+from kactors.cli.progress import StatusLine, Terminal
+from kactors.cli.saved_failures import opened, saved_failure_in, subject_option, write_explanation
 from kactors.cli.scenarios import (
     INCONCLUSIVE,
     VIOLATED,
     ScenarioFile,
     broken_files_end,
     images_option,
+    write_report,
 )
+from kactors.cli.shared_options import max_time_option, refuse_given, report_option, shared_option
+from kactors.safe_output import replace_file
 from kactors.search.delta_debugging import RUNS_MAX
+from kactors.search.job_files import YAML_SUFFIXES, split_selector
+from kactors.search.replay_file import SavedFailure
+from kactors.search_options import RUNS
 
 if TYPE_CHECKING:
-    from kactors.cli.shrinking import Smaller
+    from kactors.search.saved_runs import Smaller
+
+
+class _FailureFile(ScenarioFile):
+    """An argument type for what `ScenarioFile` accepts, and for the replay file of any subject."""
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Path:
+        """Return the path."""
+        return Path(value) if SavedFailure.read(Path(value)) else super().convert(value, param, ctx)
 
 
 @click.command()
-@click.argument("scenario", type=ScenarioFile())
+@click.argument("file", type=_FailureFile())
 @replay_seed_option
-@click.option(
-    "--runs",
-    "runs_max",
-    type=click.IntRange(min=2),
-    default=RUNS_MAX,
-    show_default=True,
-    help="Maximum number of runs.",
-)
+@shared_option(RUNS, default=RUNS_MAX)
+@max_time_option()
 @click.option(
     "--out",
     type=click.Path(dir_okay=False, path_type=Path),
-    help="Replay file to write.  [default: the scenario's name with _shrunk at its end]",
+    help="Replay file to write.  [default: the name of FILE with _shrunk at its end]",
 )
+@subject_option
 @images_option
+@report_option
 @json_option
 @click.pass_context
 def shrink(
     context: click.Context,
-    scenario: Path,
-    seed: int | None,
-    runs_max: int,
+    /,
+    file: Path,
     out: Path | None,
-    images: tuple[str, ...],
+    subject: str,
     json_file: IO[str] | None,
+    **options: Any,
 ) -> None:
     """Find the smallest run that still fails in the same way.
 
-    SCENARIO is a file, or a name that `kactors list` shows. Faults, steps, goals, clients, objects,
-    programs and hosts that the failure does not need are left out, settings are reset to their
+    FILE is a replay file that any search has saved, as for `kactors replay`, or a scenario that
+    fails with --seed. Everything that the failure does not need is left out: faults, and in a
+    scenario also steps, goals, clients, objects, programs and hosts. Settings are reset to their
     defaults, and faults and the run get shorter.
 
-    The replay file is written after the first run, and replaced by each smaller one. Ctrl-C ends
-    the search with the smallest so far.
+    The result is written after the first run, and replaced by each smaller one. Ctrl-C ends the
+    search with the smallest so far.
 
     Examples:
+      kactors shrink replays/my_store_17.json --max-time 10m
       kactors shrink my_scenario.py --seed 3 --out small.py
 
     Exit status:
-      0  the run holds: there is nothing to shrink
-      1  the run fails, as it should, and was written
-      2  usage error, or a broken file
+      0  the run passes, so there is nothing to shrink
+      1  the run fails, and the smallest version of it was written
+      2  usage error, or an invalid file
       3  interrupted before the first run had ended
     """
-    from kactors.cli.shrinking import shrink_file
-    from kactors.scenario.shipped import shipped_scenarios
-    from kactors.search.job_files import YAML_SUFFIXES, split_selector
-
-    folder = Path() if scenario in shipped_scenarios().values() else scenario.parent
-    file, name = split_selector(scenario)
-    suffix = ".yaml" if file.suffix.lower() in YAML_SUFFIXES else ".py"
-    path = out or folder / f"{name or file.stem}_shrunk{suffix}"
-    with broken_files_end(context), StatusLine() as line:
+    saved = saved_failure_in(file, subject)
+    path = out or _default_path(file, is_scenario=saved is None)
+    with StatusLine() as line:
 
         def save_smaller(smaller: Smaller) -> None:
-            saved = _write(path, smaller.source, first=smaller.runs == 1)
+            is_written = _write(path, smaller.source, first=smaller.runs == 1)
             if smaller.runs == 1:
                 line.clear()
-                saved_line = f"\n  saved: {path}" if saved else ""
+                saved_line = f"\n  saved: {path}" if is_written else ""
                 echo(f"the run fails: {smaller.text}{saved_line}", err=True)
 
         try:
-            smallest = shrink_file(
-                str(scenario),
-                seed,
-                runs_max,
-                images=images,
-                on_smaller=save_smaller,
-                progress=lambda text: line.show(f"shrinking: {text}"),
-            )
+            if saved is None:
+                with broken_files_end(context):
+                    smallest = _shrink_scenario(file, save_smaller, line, **options)
+            else:
+                smallest = _shrink_saved(saved, save_smaller, **options)
         except KeyboardInterrupt:
             line.clear()
-            click.echo("Interrupted before the first run had ended: nothing is known.", err=True)
+            click.echo("Interrupted before the first run had ended: there is no result.", err=True)
             context.exit(INCONCLUSIVE)
     if smallest is None:
-        click.echo("nothing to shrink: the run holds", err=True)
+        click.echo("nothing to shrink: the run passes", err=True)
         context.exit(0)
-    if not smallest.complete:
-        say_interrupted()
-    saved = _write(path, smallest.source)
-    write_json({**attrs.asdict(smallest), "file": str(path) if saved else None}, json_file)
-    if not is_stdout(json_file):
-        click.echo(
-            f"{smallest.signature}: after {smallest.runs} runs, faults left: {smallest.faults}"
-        )
+    is_written = _write(path, smallest.source)
+    write_json({**attrs.asdict(smallest), "file": str(path) if is_written else None}, json_file)
+    if not is_stdout(json_file) and not is_stdout(options["report"]):
+        echo(f"{smallest.signature}: after {smallest.runs} runs, faults left: {smallest.faults}")
         echo(f"  {smallest.text}")
-        click.echo(f"  kactors replay {quote(str(path))}" if saved else f"\n{smallest.source}")
+        echo(f"  kactors replay {quote(str(path))}" if is_written else f"\n{smallest.source}")
     context.exit(VIOLATED)
+
+
+def _default_path(source: Path, *, is_scenario: bool) -> Path:
+    if not is_scenario:
+        return source.with_name(f"{source.stem}_shrunk.json")
+    from kactors.scenario.shipped import shipped_scenarios
+
+    folder = Path() if source in shipped_scenarios().values() else source.parent
+    file, name = split_selector(source)
+    suffix = ".yaml" if file.suffix.lower() in YAML_SUFFIXES else ".py"
+    return folder / f"{name or file.stem}_shrunk{suffix}"
+
+
+def _shrink_scenario(
+    file: Path,
+    on_smaller: Callable[[Smaller], None],
+    line: StatusLine,
+    *,
+    seed: int | None,
+    runs: int,
+    max_time: float | None,
+    images: tuple[str, ...],
+    report: IO[str] | None,
+) -> Smaller | None:
+    from kactors.scenario.campaigns.shrink_file import shrink_file
+
+    until = inf if max_time is None else time() + max_time
+    smallest = shrink_file(
+        str(file), seed, runs, images=images, on_smaller=on_smaller, until=until,
+        progress=lambda text: line.show(f"shrinking: {text}"),
+        on_smallest=lambda outcome: write_report(outcome, report),
+    )  # fmt: skip
+    if smallest is not None and not smallest.complete:
+        line.clear()
+        if time() < until:
+            Terminal().say_interrupted()
+        else:
+            click.echo("The time limit has passed: the run is not fully shrunk.", err=True)
+    return smallest
+
+
+def _shrink_saved(
+    saved: SavedFailure,
+    on_smaller: Callable[[Smaller], None],
+    *,
+    runs: int,
+    max_time: float | None,
+    report: IO[str] | None,
+    **for_scenarios: object,
+) -> Smaller | None:
+    from kactors.search.runner import Runner
+    from kactors.search.saved_runs import shrink_saved
+
+    refuse_given(list(for_scenarios), "is only for scenarios")
+    runner = Runner(until=inf if max_time is None else monotonic() + max_time, display=Terminal())
+    with opened(saved) as (source, schedule):
+        result = shrink_saved(source, schedule, runner, runs, on_smaller)
+    if result is None:
+        return None
+    smallest, explanation = result
+    write_explanation(explanation, report)
+    return smallest
 
 
 def _write(path: Path, source: str, *, first: bool = False) -> bool:
     """Write the replay file; return whether that succeeded, and warn of the first failure."""
-    from kactors.safe_output import replace_file
-
     try:
         replace_file(path, source)
     except OSError as problem:

@@ -8,7 +8,7 @@ from typing import IO, TYPE_CHECKING
 import click
 
 from kactors.cli.detail import at_detail, detail_options
-from kactors.cli.options import json_option, replay_seed_option, replays_option
+from kactors.cli.options import json_option, replay_seed_option
 from kactors.cli.output import echo, is_stdout, write_json
 from kactors.cli.scenarios import (
     VIOLATED,
@@ -16,6 +16,7 @@ from kactors.cli.scenarios import (
     broken_files_end,
     images_option,
 )
+from kactors.cli.shared_options import replays_option
 
 if TYPE_CHECKING:
     from kactors.scenario.loader import LoadedScenario
@@ -114,8 +115,8 @@ def verify(
 
 def _save(loaded: LoadedScenario, seed: int, why: str, folder: Path) -> Path | None:
     """Write the replay file of an irreproducible run; return its path, or None on failure."""
-    from kactors.cli.failure_files import FailureFiles
     from kactors.scenario.replay import replay_source
+    from kactors.search.failure_files import FailureFiles
 
     drawn = loaded.scenario.drawn(seed)
     source = replay_source(loaded, drawn, seed, why)

@@ -10,7 +10,7 @@ from typing import IO, TYPE_CHECKING, Any, Final
 import attrs
 import click
 
-from kactors.cli.options import json_option, namespace_option, parse_duration, seed_option
+from kactors.cli.options import DURATION, json_option, namespace_option, seed_option
 from kactors.cli.output import error_text, is_stdout, write_json
 from kactors.cli.progress import progress
 from kactors.errors import KactorsError
@@ -150,7 +150,7 @@ _DUMPS: Final = click.Path(exists=True, dir_okay=False, allow_dash=True)
     "--for",
     "seconds",
     metavar="DURATION",
-    callback=parse_duration,
+    type=DURATION,
     default="1h",
     show_default=True,
     help="Duration of the loss for --lose.",
@@ -184,7 +184,7 @@ _DUMPS: Final = click.Path(exists=True, dir_okay=False, allow_dash=True)
 @click.option(
     "--metrics-period",
     metavar="DURATION",
-    callback=parse_duration,
+    type=DURATION,
     help="Time over which the counters of --metrics have increased.  [default: as they tell]",
 )
 @click.option(

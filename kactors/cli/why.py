@@ -11,7 +11,7 @@ import click
 from kactors.cli.detail import at_detail, detail_options
 from kactors.cli.interrupts import interrupts
 from kactors.cli.options import json_option, replay_seed_option
-from kactors.cli.output import is_stdout, write_json
+from kactors.cli.output import is_stdout, warn, write_json
 from kactors.cli.progress import StatusLine
 from kactors.cli.scenarios import (
     BROKEN,
@@ -20,7 +20,6 @@ from kactors.cli.scenarios import (
     images_option,
     keep_going_option,
     show_explanations,
-    warn_of_other_images,
 )
 
 if TYPE_CHECKING:
@@ -65,12 +64,13 @@ def why(
       3  the run was interrupted
     """
     from kactors.scenario.loader import located
+    from kactors.scenario.replaying import image_warnings
     from kactors.scenario.runner.run import Options, run
 
     with broken_files_end(context):
         loaded, chosen = _loaded(source, seed, images)
         loaded = at_detail(loaded, detail, lean)
-        warn_of_other_images(loaded)
+        warn(image_warnings(loaded))
         with (
             located(loaded.path, loaded.source),
             interrupts() as interrupted,

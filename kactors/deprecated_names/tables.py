@@ -12,6 +12,8 @@ MODULES: Final[Mapping[str, str]] = {
     "api.discovery": "api.registry",
     "api.node_affinity": "api.placement",
     "api.taints": "api.placement",
+    "cli.failure_files": "search.failure_files",
+    "cli.shrinking": "scenario.campaigns.shrink_file",
     "cluster.live.cri.image_archive": "cluster.live.cri.images",
     "etcd.client.txn": "etcd.client.client",
     "etcd.client_txn": "etcd.client.client",

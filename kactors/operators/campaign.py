@@ -50,6 +50,7 @@ def perturb(
     on_tried: Callable[[int, Tried], None] = lambda _number, _tried: None,
     on_total: Callable[[int], None] = lambda _: None,
     checkpoint: Checkpoint | None = None,
+    runs_max: int | None = None,
 ) -> Perturbation:
     """Test one controller with stale caches, missed events and crashes, the likeliest first.
 
@@ -69,6 +70,7 @@ def perturb(
         on_total: called once with the number of plans, when all workloads have run without faults.
             Plans for two replicas come on top.
         checkpoint: has the results of an earlier invocation, and gets the new ones.
+        runs_max: no run begins after this many plans; a run may try several changes of a spec.
 
     Raises:
         UnknownComponent: the component is unknown.
@@ -84,7 +86,7 @@ def perturb(
         specs = SpecCampaign(stages, ledger)
         on_prepared = specs.add if PATTERN in patterns else lambda *_, **_options: False
         faults = FaultCampaign(stages, ledger, workloads, patterns, processes, on_prepared)
-        campaign = _Campaign(faults, specs, on_total, faults.jobs())
+        campaign = _Campaign(faults, specs, on_total, faults.jobs(), runs_max=runs_max or inf)
         complete = True
         try:
             campaign.run()
@@ -108,6 +110,8 @@ class _Campaign:
     on_total: Callable[[int], None] | None
     _fault_jobs: Iterator[Job | float]
     _spent_s: list[float] = attrs.Factory(lambda: [0.0, 0.0])
+    runs_max: float = inf
+    _running: int = 0
 
     def _has_time(self) -> bool:
         return self.faults.ledger.left_s > 0
@@ -126,12 +130,14 @@ class _Campaign:
 
         def functions() -> Iterator[Callable[[], Any]]:
             while not stages.is_crowded and (following := self._next_job()):
+                self._running += 1
                 begun.append(following)
                 yield following[1].run
 
         with closing(in_copies(functions(), self.faults.processes)) as results:
             for number, result in results:
                 part, job = begun[number]
+                self._running -= 1
                 self._spent_s[part] += job.finish(result)
                 if ledger.is_stopped:
                     return False
@@ -143,6 +149,8 @@ class _Campaign:
         while self._has_time() or not (self.faults.prepared or self.specs.samples):
             if confirmation := self.specs.next_confirmation():
                 return 1, confirmation
+            if len(self.faults.ledger.tried) + self._running >= self.runs_max:
+                return None
             for part in sorted((0, 1), key=self._spent_s.__getitem__):
                 if (job := sources[part]()) is not None:
                     break

@@ -15,6 +15,7 @@ from kactors.scenario.loader import LoadedScenario, load
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.script.steps import Apply, Patch, Step
 from kactors.scenario.shipped import find_scenario
+from kactors.scenario.storms.selection import with_only_faults
 from kactors.scenario.storms.storm import Storm
 from kactors.scenario.workload import deployment, service
 from kactors.scenario.yaml_format import is_scenario_file
@@ -82,11 +83,11 @@ def opened(source: str) -> Opening:
     return Opening(loaded.scenario, loaded)
 
 
-def with_storm(opening: Opening) -> Opening:
-    """Return a copy with random faults."""
+def with_storm(opening: Opening, faults: Sequence[str] = ()) -> Opening:
+    """Return a copy with random faults; if there are names, only of these kinds."""
     scenario = opening.scenario
     stormy = attrs.evolve(scenario, faults=Storm(), chaos_s=max(scenario.chaos_s, _STORM_S))
-    return attrs.evolve(opening, scenario=stormy)
+    return attrs.evolve(opening, scenario=with_only_faults(stormy, faults))
 
 
 def with_release(opening: Opening, kubernetes: str) -> Opening:

@@ -1,16 +1,16 @@
 """A pytest plugin: tests of operators and controllers in simulated clusters, under drawn faults.
 
 The marker ``kactors`` makes a test run once for each seed, with the fixture ``cluster``. For tests
-without the marker only this module and `verdicts` are imported; the first marked test imports the
-rest.
+without the marker only this module, `search_settings` and `verdicts` are imported; the first marked
+test imports the rest.
 """
 
-from argparse import ArgumentTypeError
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from kactors.pytest_plugin.search_settings import SearchSettings, add_search_options
 from kactors.pytest_plugin.verdicts import Verdicts
 
 if TYPE_CHECKING:
@@ -28,30 +28,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         help="repeat a failed run of a marked test: the value that the failure has printed",
     )
     group.addoption(
-        "--kactors-seeds",
-        metavar="N",
-        type=_number_of_seeds,
-        help="number of runs of each marked test under faults, one for each seed from 0 on "
-        "(default: the one of the marker, or 20)",
-    )
-    group.addoption(
         "--kactors-strict",
         action="store_true",
         help="treat a marked test with warnings about untested parts as inconclusive, for CI",
     )
-    group.addoption(
-        "--kactors-reports",
-        metavar="DIR",
-        default=".kactors",
-        help="directory for the HTML reports of failures (default: .kactors)",
-    )
-
-
-def _number_of_seeds(text: str) -> int:
-    """Read a number from 1 on."""
-    if not text.isdecimal() or not int(text):
-        raise ArgumentTypeError(f"{text!r} is no number of seeds: give one from 1 on, such as 100")
-    return int(text)
+    add_search_options(group)
 
 
 def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
@@ -67,6 +48,7 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     """Register the marker ``kactors``, and the plugin that shows verdicts."""
+    SearchSettings.of(config)  # which refuses options that contradict each other
     config.pluginmanager.register(Verdicts())
     config.addinivalue_line(
         "markers",

@@ -4,11 +4,13 @@ import gc
 import signal
 from collections.abc import Generator
 from contextlib import contextmanager
-from pathlib import Path
+from functools import partial
+from math import inf
 from threading import current_thread, main_thread  # noqa: TID251 - pytest's own process is real
 from time import perf_counter  # noqa: TID251 - how long a test takes, which nothing in it sees
 from typing import Any, Final
 
+import attrs
 import pytest
 from _pytest.runner import runtestprotocol
 from _pytest.skipping import evaluate_skip_marks
@@ -20,14 +22,19 @@ from kactors.operators.scripted.options import Options, options_of
 from kactors.operators.scripted.records import Run
 from kactors.operators.scripted.schedule import Aim, Replay
 from kactors.operators.scripted.seed_search import SeedSearch
+from kactors.operators.scripted.source import NEVER_STRUCK
 from kactors.pytest_plugin.examples import has_examples
 from kactors.pytest_plugin.progress import Progress, say_first
 from kactors.pytest_plugin.regression_test import regression_test
 from kactors.pytest_plugin.run import replay_command, run_once
 from kactors.pytest_plugin.runs import capture_separately, prepare_for_copies, reserved_cores
+from kactors.pytest_plugin.saved_files import saved_files
+from kactors.pytest_plugin.search_settings import SearchSettings
 from kactors.pytest_plugin.verdicts import mark_reports
 
 _SEEDS: Final = 20
+#: The number of seeds if only the time is limited.
+_UNLIMITED: Final = 10_000
 _LIVE: Final = (
     "This test ran against a live cluster, in real time: the order of messages, names, and the\n"
     "moments at which faults meet a program differ each time, so nothing is shrunk or replayed."
@@ -136,7 +143,7 @@ def _reports(
         if missing and not run.ended:
             raise KactorsError(
                 f"--kactors-replay={replay}: the test has passed, but {len(missing)} of "
-                f"{len(replay.kept or ())} faults never struck. The test or the program does other "
+                f"{len(replay.kept or ())} {NEVER_STRUCK}. The test or the program does other "
                 "things than when this was printed: run all seeds again"
             )
     return test.plain_reports(run)
@@ -161,7 +168,17 @@ class _MarkedTest:
         self._options = options
         self._progress = progress
         self._interim = interim
-        self._search = SeedSearch(self._run_in_copy, reserved_cores, progress, self._on_news)
+        self._settings = settings = SearchSettings.of(item.config)
+        until = inf if settings.max_time_s is None else perf_counter() + settings.max_time_s
+        self._search = SeedSearch(
+            self._run_in_copy,
+            partial(reserved_cores, settings.jobs),
+            progress,
+            self._on_news,
+            faults=settings.faults if options.storm is not None else (),
+            is_late=lambda: perf_counter() > until,
+            open_ended=until < inf and not settings.runs and not isinstance(options.seeds, tuple),
+        )
 
     def prepare(self) -> None:
         """Prepare the cluster from which each run starts, unless there is one."""
@@ -236,8 +253,9 @@ class _MarkedTest:
             return list(options.seeds)
         if options.storm is None and options.seeds == 1:  # a regression test, which has one run
             return [0]
-        asked = self._item.config.getoption("--kactors-seeds") or options.seeds
-        return list(range(asked or (1 if has_examples(self._item) else _SEEDS)))
+        usual = options.seeds or (1 if has_examples(self._item) else _SEEDS)
+        count = _UNLIMITED if self._search.open_ended else self._settings.runs or usual
+        return list(range(self._settings.seed, self._settings.seed + count))
 
     def _without_drawn_faults(self, run: Run) -> str:
         """Return the description of a failure that happened without random faults."""
@@ -278,6 +296,8 @@ class _MarkedTest:
             description: a sentence that tells which run it is.
             last: the same run, repeated with its HTML report; by default it is repeated here.
         """
+        if run.replay.only:  # which the text of a replay cannot say
+            run = attrs.evolve(run, replay=run.schedule)
         # The search runs without recording a report. Running again gives one, and shows whether the
         # failure repeats.
         last = last or self._search.run(run.replay, with_report=True)
@@ -317,8 +337,7 @@ class _MarkedTest:
             parts += ["Failed calls:", *facts.failed_calls, ""]
         if facts.faults:
             parts += [self._regression_test(run), ""]
-        if facts.html:
-            parts.append(self._write_report(facts.html))
+        parts += saved_files(self._item, self._settings.replays, run)
         parts.append(f"Again:  {replay_command(self._item, run.replay)}")
         return "\n".join(parts)
 
@@ -332,18 +351,3 @@ class _MarkedTest:
             return f"Regression test, for this file or one beside it:\n\n{code}\n"
         faults = "".join(f"\n    {fault}," for fault in facts.faults.values())
         return f"Schedule:\ncluster.inject({faults}\n)"
-
-    def _write_report(self, html: str) -> str:
-        """Write the HTML report; return a line with its path, or with the reason for its lack."""
-        folder = Path(self._item.config.getoption("--kactors-reports"))
-        name = "".join(c if c.isalnum() or c in "-_." else "-" for c in self._item.nodeid)
-        path = folder / f"{name[-150:]}.html"
-        try:
-            folder.mkdir(parents=True, exist_ok=True)
-            path.write_text(html, encoding="utf-8")
-        except OSError as problem:
-            return (
-                f"Report: not written, {problem.strerror}: {problem.filename}; "
-                "name another directory with --kactors-reports"
-            )
-        return f"Report: {path}"

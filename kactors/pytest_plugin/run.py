@@ -101,6 +101,7 @@ def run_once(
         facts,
         installed_modules(before),
         () if spaces is None else spaces.used(),
+        "" if failed is None else _message(failed),
     )
 
 
@@ -149,11 +150,16 @@ def _signature(report: pytest.TestReport) -> str:
     return f"{report.when}: {kind} at {Path(crash.path).name}:{crash.lineno}"
 
 
-def replay_command(item: pytest.Item, replay: Replay) -> str:
-    """Return the shell command that repeats a run."""
+def node_id_of(item: pytest.Item) -> str:
+    """Return the argument that selects a test, from the directory in which pytest was started."""
     path = os.path.relpath(item.path, item.config.invocation_params.dir)
     _, colons, rest = item.nodeid.partition("::")
-    return f"pytest {shlex.quote(path + colons + rest)} --kactors-replay={replay}"
+    return path + colons + rest
+
+
+def replay_command(item: pytest.Item, replay: Replay) -> str:
+    """Return the shell command that repeats a run."""
+    return f"pytest {shlex.quote(node_id_of(item))} --kactors-replay={replay}"
 
 
 class _Sibling:

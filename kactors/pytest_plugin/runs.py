@@ -33,13 +33,16 @@ def capture_separately(item: pytest.Item) -> None:
 
 
 @contextmanager
-def reserved_cores() -> Generator[int]:
+def reserved_cores(jobs: int | None = None) -> Generator[int]:
     """Reserve the cores that no other worker of pytest-xdist uses; yield their number.
 
     So a single test uses all cores, and each of many concurrent tests gets at least one. The locks
     belong to this process alone, so they are released even if it dies.
+
+    Args:
+        jobs: the number of cores for all workers together; by default the usable ones.
     """
-    cores, run = platforms.usable_cores(), os.environ.get("PYTEST_XDIST_TESTRUNUID")
+    cores, run = jobs or platforms.usable_cores(), os.environ.get("PYTEST_XDIST_TESTRUNUID")
     if not run:
         yield cores
         return

@@ -16,7 +16,6 @@ from difflib import get_close_matches
 from importlib.util import decode_source
 from pathlib import Path
 from types import ModuleType
-from typing import Final
 
 import attrs
 
@@ -24,13 +23,12 @@ from kactors.errors import KactorsError
 from kactors.scenario.errors import BrokenFile
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.shipped import find_scenario
-from kactors.search.job_files import YAML_SUFFIXES, split_selector
+from kactors.search.job_files import YAML_SUFFIXES, split_selector, suffix_for
 from kactors.wire.documents import MalformedDocument, decoded
 
 _UNEXPECTED = re.compile(r"(\w+)\.__init__\(\) got an unexpected keyword argument '(\w+)'")
 #: Older replay files have no REFERENCE, but name their failure in a comment.
 _DIFFERS = re.compile(r"\n# (the end differs from that|The cluster did not end as it does) ")
-_YAML_BEGINS: Final = re.compile(r"(?:[ \t]*(?:#.*)?\r?\n)*apiVersion: kactors\.dev/")
 
 
 @attrs.frozen
@@ -68,11 +66,6 @@ class LoadedScenario:
     def summary(self) -> str:
         """The first line of `about`."""
         return self.about.partition("\n")[0]
-
-
-def suffix_for(source: str) -> str:
-    """Return the suffix of a file for a scenario that kactors has written: YAML or Python."""
-    return ".yaml" if _YAML_BEGINS.match(source) else ".py"
 
 
 def _is_yaml(path: Path, source: str = "") -> bool:

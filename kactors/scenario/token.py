@@ -8,7 +8,7 @@ A run whose seed changes on the way has its later seeds in SEED, too: with ``7+1
 begins with 7, and goes on with 345 from second 12 on, and with 678 from second 20 on.
 
 PLAN ends with ``.fast`` or ``.lean``, or both, if the run's topology had these settings. A token
-without them is of an exact run.
+without them is of an exact run. Each fault that ``--fault`` has named adds ``.only-NAME``.
 """
 
 import hashlib
@@ -20,11 +20,14 @@ from kactors.scenario.build import build_id
 from kactors.scenario.detail import with_detail
 from kactors.scenario.errors import UnknownToken
 from kactors.scenario.scenario import Scenario
+from kactors.scenario.storms.selection import with_only_faults
+from kactors.scenario.storms.storm import STORM_FAULTS
 
-__all__ = ["Token", "digest_of", "token_for"]
+__all__ = ["Token", "digest_of", "token_for", "with_fault_names"]
 
 _SCHEMA = "kactors-1"
 _LEAN = "lean"
+_ONLY = "only-"
 
 
 @attrs.frozen
@@ -38,6 +41,7 @@ class Token:
         plan: digest of the scenario as it was run, with the plan that was drawn.
         later_seeds: as in the scenario.
         detail, lean: as in the scenario's topology.
+        faults: the names of the faults that have replaced those of the scenario.
     """
 
     build: str
@@ -47,16 +51,18 @@ class Token:
     later_seeds: tuple[tuple[int, int], ...] = ()
     detail: str = EXACT
     lean: bool = False
+    faults: tuple[str, ...] = ()
 
     def __str__(self) -> str:
         seeds = "".join((str(self.seed), *(f"+{at_s}.{seed}" for at_s, seed in self.later_seeds)))
         plan = self.plan + f".{FAST}" * (self.detail == FAST) + f".{_LEAN}" * self.lean
+        plan += "".join(f".{_ONLY}{name}" for name in self.faults)
         return f"{_SCHEMA}:{self.build}:{self.scenario}:{seeds}:{plan}"
 
     def applied_to(self, scenario: Scenario) -> Scenario:
-        """Return a file's scenario with the later seeds and the level of detail of this run."""
+        """Return a file's scenario with the later seeds, the faults and the detail of this run."""
         reseeded = attrs.evolve(scenario, later_seeds=self.later_seeds)
-        return with_detail(reseeded, self.detail, self.lean)
+        return with_detail(with_only_faults(reseeded, self.faults), self.detail, self.lean)
 
     @classmethod
     def parse(cls, text: str) -> "Token":
@@ -81,13 +87,20 @@ class Token:
         except ValueError:
             raise UnknownToken(f"{text!r} has the seed {parts[3]!r}: give a number") from None
         plan, *marks = parts[4].split(".")
-        if unknown := [mark for mark in marks if mark not in {FAST, _LEAN}]:
+        faults = tuple(mark.removeprefix(_ONLY) for mark in marks if mark.startswith(_ONLY))
+        known = {FAST, _LEAN, *(_ONLY + name for name in STORM_FAULTS)}
+        if unknown := [mark for mark in marks if mark not in known]:
             raise UnknownToken(
                 f"{text!r} has the level of detail {unknown[0]!r}: this version of kactors knows "
                 f"{FAST} and {_LEAN}"
             )
         detail = FAST if FAST in marks else EXACT
-        return cls(parts[1], parts[2], seed, plan, tuple(pairs), detail, _LEAN in marks)
+        return cls(parts[1], parts[2], seed, plan, tuple(pairs), detail, _LEAN in marks, faults)
+
+
+def with_fault_names(token: str, names: tuple[str, ...]) -> str:
+    """Return a token of a run whose scenario had only the named faults."""
+    return str(attrs.evolve(Token.parse(token), faults=names)) if names else token
 
 
 def digest_of(scenario: Scenario) -> str:

@@ -160,7 +160,8 @@ class Failure:
     @property
     def again(self) -> str:
         """The command that repeats the run."""
-        return self.run.command or f"kactors replay {quote(str(self.file or self.run.replay))}"
+        source = self.file or self.run.replay
+        return self.run.command or (f"kactors replay {quote(str(source))}" if source else "")
 
     def as_json(self) -> dict[str, Any]:
         """Return the JSON object of one failure."""

@@ -1,5 +1,6 @@
 """The YAML files that a job depends on, for workers on other machines and for journals."""
 
+import re
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -8,6 +9,12 @@ from typing import Any, Final
 YAML_SUFFIXES: Final = (".yaml", ".yml", ".json")
 #: The keys of a scenario whose values can be paths of manifests.
 _PATH_KEYS: Final = ("workload", "setup", "apply", "manifests", "path", "values")
+_YAML_BEGINS: Final = re.compile(r"(?:[ \t]*(?:#.*)?\r?\n)*apiVersion: kactors\.dev/")
+
+
+def suffix_for(source: str) -> str:
+    """Return the suffix of a file for a scenario that kactors has written: YAML or Python."""
+    return ".yaml" if _YAML_BEGINS.match(source) else ".py"
 
 
 def split_selector(path: Path) -> tuple[Path, str]:

@@ -74,6 +74,18 @@ class Subject(ABC, Generic[ScheduleT, OutcomeT]):
     def run(self, schedule: ScheduleT) -> OutcomeT:
         """Run a schedule."""
 
+    def with_faults(self, names: Sequence[str]) -> Self:
+        """Return a subject whose schedules have only the named faults, for ``--fault``.
+
+        By default, the other faults of `kactors.faults` are removed from its `parts`.
+
+        Raises:
+            UnknownFault: the subject has no fault of one of the names.
+        """
+        from kactors.search.fault_filter import with_only_faults  # which imports this module
+
+        return with_only_faults(self, names)
+
     def signature(self, outcome: OutcomeT) -> Hashable:
         """Return the signature of a failure, which smaller schedules must keep; else None."""
         return None if outcome.violation is None else str(outcome.violation)

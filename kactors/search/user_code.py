@@ -1,5 +1,6 @@
 """Loads classes of users by name, and locates errors in their code."""
 
+import sys
 import traceback
 from difflib import get_close_matches
 from importlib import import_module
@@ -11,6 +12,15 @@ from kactors.errors import KactorsError
 
 class CannotLoad(KactorsError):
     """An object does not exist, or its module raises an exception."""
+
+
+def import_from(*directories: Path) -> None:
+    """Let modules be imported from the working directory, as ``python`` does, and from others."""
+    here = str(Path.cwd())
+    if "" not in sys.path and here not in sys.path:
+        sys.path.insert(0, here)
+    absolute = (str(directory.absolute()) for directory in directories)
+    sys.path.extend(directory for directory in absolute if directory not in sys.path)
 
 
 def load_named(text: str) -> Any:

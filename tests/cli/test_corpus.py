@@ -7,7 +7,6 @@ import pytest
 from click.testing import CliRunner, Result
 
 from kactors.cli.main import main
-from kactors.scenario.campaigns.planted_bugs import catching
 
 
 def call(*arguments: object) -> Result:
@@ -22,7 +21,7 @@ def test_a_planted_bug_is_found_shrunk_and_replayed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """By the goal that the corpus names, with a file of fewer faults that shows it each time."""
-    monkeypatch.setitem(catching.__kwdefaults__, "runs_max", 4)
+    monkeypatch.setattr("kactors.scenario.campaigns.corpus.RUNS_MAX", 4)
     out, kept = tmp_path / "out.json", tmp_path / "kept"
 
     done = call("--corpus", "tests.cli.fragile", "--seeds", "0:3", "--json", out, "--replays", kept)
@@ -36,6 +35,9 @@ def test_a_planted_bug_is_found_shrunk_and_replayed(
     assert (bug["replayed"], bug["holds_without"]) == (3, True)
     assert [bug["source"]] == [file.read_text() for file in kept.iterdir()]
     assert done.stdout.rstrip().endswith("1 of 1 bugs caught")
+    (file,) = kept.iterdir()
+    assert f"kactors replay {file}" in done.stdout
+    assert CliRunner().invoke(main, ["replay", str(file)]).exit_code == 1
 
 
 def test_a_bug_that_is_not_found_is_told(tmp_path: Path) -> None:

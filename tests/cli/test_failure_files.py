@@ -5,7 +5,7 @@ from pathlib import Path
 import attrs
 import pytest
 
-from kactors.cli.failure_files import FailureFiles, file_name
+from kactors.search.failure_files import FailureFiles, file_name
 from tests.scenario.report.test_campaign_page import run
 
 

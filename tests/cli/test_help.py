@@ -35,7 +35,7 @@ def objections(command: click.Command) -> Iterator[str]:
         yield f"the summary has {len(summary)} characters: {summary}"
     yield from _of_phrase(summary)
     for parameter in command.params:
-        if not isinstance(parameter, click.Option):
+        if not isinstance(parameter, click.Option) or parameter.hidden:
             continue
         name = parameter.opts[-1]
         words, _, default = (parameter.help or "").partition("  [default: ")

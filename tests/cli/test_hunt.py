@@ -10,7 +10,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from kactors.cli.main import main
-from kactors.cli.shrinking import shrink_file
+from kactors.scenario.campaigns.shrink_file import shrink_file
 from tests.cli.test_mutants import INTERRUPTIBLE
 from tests.cli.test_run import FAILING
 from tests.scenario.tiny import LINES

@@ -11,20 +11,20 @@ from benchmarks.report import Report, Row
 from kactors.bench.data_items import as_data_items
 from kactors.checking.linearizability import check
 from kactors.cli.check import outcome_json
-from kactors.cli.corpus import as_json as corpus_json
-from kactors.cli.hunting import Hunting
-from kactors.cli.mutants import as_json as mutants_json
-from kactors.cli.raft import as_json as raft_json
-from kactors.cli.raft import states_json
-from kactors.cli.shrinking import Smaller
-from kactors.cli.store import as_json as store_json
 from kactors.cli.up_display import EVENT_NAMES
 from kactors.evidence.verdict import Judgement
 from kactors.operators import Perturbation
 from kactors.operators.report import as_json as perturb_json
 from kactors.resilience.check import Check
+from kactors.scenario.campaigns.corpus import as_json as corpus_json
 from kactors.scenario.runner.run import run
 from kactors.search.campaign import Campaign
+from kactors.search.runner import Runner
+from kactors.search.saved_runs import Smaller
+from kactors.testing.mutants.report import as_json as mutants_json
+from kactors.testing.raft.hunt_report import as_json as raft_json
+from kactors.testing.raft.hunt_report import states_json
+from kactors.testing.stores.report import as_json as store_json
 from tests.resilience.releases import Web
 from tests.scenario.tiny import tiny
 
@@ -51,7 +51,7 @@ def written() -> dict[str, dict[str, Any]]:
         "`kactors perturb`": perturb_json("", 0, Perturbation("", {}, ()), ()),
         "`kactors shrink`": {**attrs.fields_dict(Smaller), "file": ""},
         "`kactors check`": outcome_json(check(()), 0.0),
-        "`kactors raft hunt`": raft_json(Campaign(), Hunting(jobs=1), 1, "", tests_all=True)
+        "`kactors raft hunt`": raft_json(Campaign(), Runner(jobs=1), 1, "", tests_all=True)
         | states_json(Campaign(), frozenset()),
         "`kactors store`": store_json(Campaign(), None, 0.0),
         "`kactors mutants`": mutants_json((), 0),

@@ -7,12 +7,16 @@ from click.testing import CliRunner
 
 from kactors.cli import maelstrom as command
 from kactors.cli.main import main
-from kactors.testing.maelstrom.nemesis import NEMESES
 from kactors.testing.maelstrom.process import why_no_tracer
 from kactors.testing.maelstrom.workloads import WORKLOADS
 from kactors.testing.maelstrom.workloads.elements import TOPOLOGIES
 
 EXAMPLES = Path(__file__).parents[2] / "docs" / "guides" / "maelstrom"
+
+
+@pytest.fixture(autouse=True)
+def _in_own_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
 
 
 def run(*arguments: str) -> tuple[int, str]:
@@ -24,7 +28,6 @@ def run(*arguments: str) -> tuple[int, str]:
 def test_names_are_those_of_the_harness() -> None:
     """The help writes them out, so that it starts fast."""
     assert set(command.WORKLOADS) == set(WORKLOADS)
-    assert set(command.NEMESES) == set(NEMESES)
     assert set(command.TOPOLOGIES) == set(TOPOLOGIES)
 
 
@@ -32,7 +35,7 @@ def test_names_are_those_of_the_harness() -> None:
     ("arguments", "problem"),
     [
         (["--bin", "./gone.py"], "there is no program './gone.py'"),
-        (["--bin", "true", "--nemesis", "partition,fire"], "'fire' is not one of partition"),
+        (["--bin", "true", "--nemesis", "partition,fire"], "maelstrom has no fault 'fire'"),
         (["--bin", "true", "--availability", "always"], "write 'total' or a number from 0 to 1"),
         (["--bin", "true", "--concurrency", "n2"], "write 10, or 2n for each node"),
     ],
@@ -66,12 +69,12 @@ def test_a_failure_ends_with_the_command_that_repeats_it(tmp_path: Path) -> None
     )
     arguments = ["-w", "broadcast", "--bin", str(EXAMPLES / "broadcast.py"), "--node-count", "2"]
     arguments += ["--time-limit", "3", "--rate", "10", "--store", str(tmp_path / "store")]
-    status, output = run("test", *arguments, "--faults", str(plan))
+    status, output = run("test", *arguments, "--faults", str(plan), "--replays", str(tmp_path))
     kept = tmp_path / "store" / "broadcast-0" / "faults.yaml"
 
     assert status == 1
     assert "lost: " in output
     assert "Isolate('n0'" in output
     assert "Pause(" not in output
-    assert f"--seed 0 --faults {kept}" in output
+    assert f"Again: kactors replay {tmp_path / 'broadcast_0.json'}" in output
     assert "Pause" not in kept.read_text()

@@ -14,6 +14,12 @@ from tests.guides.programs import ROOT
 TOYS = ("--corpus", "tests.cli.planted", "--budget", "0.2", "--jobs", "1")
 
 
+@pytest.fixture(autouse=True)
+def _in_own_folder(tmp_path_factory, monkeypatch):
+    monkeypatch.syspath_prepend(ROOT)
+    monkeypatch.chdir(tmp_path_factory.mktemp("work"))
+
+
 def run(*arguments: str) -> Result:
     """Run the command; a traceback fails the test."""
     result = CliRunner().invoke(main, ["mutants", *arguments])

@@ -8,8 +8,9 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from kactors.cli.options import json_option, parse_duration, report_option
+from kactors.cli.options import DURATION, json_option
 from kactors.cli.output import is_stdout, write_json
+from kactors.cli.shared_options import report_option
 from kactors.safe_output import replace_file
 
 
@@ -110,11 +111,11 @@ def test_a_pipe_is_written_to(tmp_path: Path) -> None:
     ("text", "seconds"), [("90", 90), ("90s", 90), ("1h30m", 5400), ("0.5m", 30), ("1d", 86400)]
 )
 def test_a_duration_is_a_number_of_seconds_or_has_units(text: str, seconds: float) -> None:
-    assert parse_duration(click.Context(work), work.params[0], text) == seconds
+    assert DURATION(text) == seconds
 
 
 @pytest.mark.parametrize("text", ["", "soon", "1ms", "5 m", "1h30x", "-5s"])
 def test_another_duration_is_refused(text: str) -> None:
     """The message shows how durations are written."""
     with pytest.raises(click.BadParameter, match=r"is not a duration: write 90s, 10m or 1h30m"):
-        parse_duration(click.Context(work), work.params[0], text)
+        DURATION(text)

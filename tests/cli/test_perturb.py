@@ -2,15 +2,14 @@
 
 import json
 from pathlib import Path
-from typing import Any
 
 import pytest
 from click.testing import CliRunner
 
-from kactors.cli import perturb
 from kactors.cli.main import main
 from kactors.scenario import Scenario
 from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.loader import load
 from kactors.scenario.replay import replay_source
 from tests.scenario.tiny import LINES
 
@@ -24,7 +23,7 @@ def test_an_interrupted_search_reports_the_runs_until_then(
         runs.append(arguments)
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(perturb, "_told", interrupt)
+    monkeypatch.setattr("kactors.operators.command._Progress.after_plan", interrupt)
     path = tmp_path / "tiny.py"
     path.write_text(LINES)
     command = ["perturb", str(path), "--controller", "deployment-controller", "--json", "-"]
@@ -51,11 +50,11 @@ def test_a_replay_file_has_the_program_that_was_tested(
 ) -> None:
     sources = []
 
-    def keep(scenario: Scenario, *_: object, progress: Any, **__: object) -> None:
-        sources.append(replay_source(progress.args[0], scenario, 0))
+    def keep(scenario: Scenario, *_: object, **__: object) -> None:
+        sources.append(replay_source(load(path), scenario, 0))
         raise InvalidScenario("seen")
 
-    monkeypatch.setattr("kactors.operators.perturb", keep)
+    monkeypatch.setattr("kactors.operators.command.perturb", keep)
     path = tmp_path / "tiny.py"
     path.write_text(LINES)
     CliRunner().invoke(main, ["perturb", str(path), "--program", "python -m this"])

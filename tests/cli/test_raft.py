@@ -7,7 +7,6 @@ import subprocess
 import sys
 from collections.abc import Generator
 from itertools import chain, count, islice, repeat
-from math import inf
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -15,13 +14,14 @@ from typing import Any
 import pytest
 from click.testing import CliRunner, Result
 
-from kactors.cli import hunting, progress, subjects
+from kactors.cli import progress
 from kactors.cli.main import main
-from kactors.cli.raft import _replay_command
+from kactors.search import runner
 from kactors.search.workers import JobResult
 from kactors.testing.mutants.corpus import load_corpus
 from kactors.testing.raft import hunt
 from kactors.testing.raft.schedule import Calm, Kind
+from kactors.testing.raft.source import RaftSource
 from kactors.testing.raft.subject import RaftSubject, Scope, nth_schedule
 from tests.cli.test_mutants import INTERRUPTIBLE
 
@@ -29,6 +29,11 @@ GUIDES = Path(__file__).parents[2] / "docs" / "guides"
 MUTANT = load_corpus("tests.mutants").named("vote-for-any-log")
 #: Schedules that together do everything that traces have names for.
 TRACED = (4, 1)
+
+
+@pytest.fixture(autouse=True)
+def _in_own_folder(tmp_path_factory, monkeypatch):
+    monkeypatch.chdir(tmp_path_factory.mktemp("work"))
 
 
 def run(*arguments: str) -> Result:
@@ -41,7 +46,7 @@ def run(*arguments: str) -> Result:
 @pytest.mark.parametrize("aimed", [False, True])
 def test_an_odd_number_is_an_aimed_storm_only_if_the_command_says_so(aimed: bool) -> None:
     """So the commands that earlier releases have printed keep their schedules."""
-    command = _replay_command("", 0, 1, Scope(aimed=aimed))
+    command = RaftSource("", Scope(aimed=aimed)).command_of(0, 1)
 
     result = run(*command.split()[2:])
 
@@ -104,7 +109,7 @@ def test_a_plain_class_is_not_warned_of_torn_writes_that_it_cannot_have(
 
     body = json.loads(result.stdout)
     assert "torn write" in body["never_felt"]
-    assert "torn write" not in " ".join(body["warnings"])
+    assert "torn-write" not in " ".join(body["warnings"])
 
 
 def test_another_raft_is_hunted_and_replayed(
@@ -188,7 +193,7 @@ def test_an_interrupted_hunt_reports_what_it_has(
             yield JobResult(number, result)
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(hunting, "run_series", interrupted)
+    monkeypatch.setattr(runner, "run_series", interrupted)
     result = run("hunt", "--schedules", "500", "--json", str(file))
 
     assert result.exit_code == 3
@@ -224,8 +229,8 @@ def test_a_failure_is_on_disk_before_it_is_shrunk(
 def test_shrinking_shows_its_progress_and_ends_at_the_time_limit(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    readings = chain([0.0] * 3, repeat(inf))  # the limit passes after three attempts
-    monkeypatch.setattr(subjects, "monotonic", lambda: next(readings))
+    answers = chain([False] * 3, repeat(True))  # the limit passes after three attempts
+    monkeypatch.setattr(runner.Runner, "is_late", lambda _: next(answers))
     monkeypatch.setattr(progress, "time", SimpleNamespace(monotonic=count(step=60).__next__))
     with MUTANT.apply():
         result = run("hunt", "--time-limit", "1h", "--pages", str(tmp_path))
@@ -296,7 +301,7 @@ def test_a_worker_that_is_killed_is_reported(monkeypatch: pytest.MonkeyPatch) ->
                     (result,) = function(*arguments[:-1], (place,))
                     yield JobResult(next(numbers), result)
 
-    monkeypatch.setattr(hunting, "run_series", some_die)
+    monkeypatch.setattr(runner, "run_series", some_die)
     result = run("hunt", "--schedules", "4", "--jobs", "1")
 
     assert result.exit_code == 3

@@ -124,7 +124,7 @@ def test_faults_of_a_manifest_are_repeated_and_an_error_if_they_strike_nothing(
         "spec: {action: pod-kill, mode: one, selector: {labelSelectors: {app: web}}}\n"
     )
     manifest.write_text(text)
-    command = f"run {folder / 'tiny.py'} --seed 1 --faults {manifest}"
+    command = f"run {folder / 'tiny.py'} --seed 1 --fault-plan {manifest}"
     struck = call(*command.split())
     manifest.write_text(text.replace("web", "wbe"))
     missed = call(*command.split())
@@ -195,7 +195,7 @@ def test_a_failing_run_is_shrunk_to_a_file_that_fails(folder: Path) -> None:
     assert again.exit_code == 1
     assert "all run: 0 of 2" in again.output
     held = call("shrink", folder / "tiny.py")
-    assert (held.exit_code, "the run holds" in held.output) == (0, True)
+    assert (held.exit_code, "the run passes" in held.output) == (0, True)
 
 
 def test_a_run_that_repeats_is_verified(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -8,10 +8,9 @@ from click.testing import CliRunner
 
 from kactors.bench.cases import CASES
 from kactors.bench.run import METERS
-from kactors.cli import bench, etcdctl_keys, perturb
+from kactors.cli import bench, etcdctl_keys
 from kactors.cli.main import COMMANDS, main
 from kactors.etcd.messages import CompareTarget, SortTarget
-from kactors.operators import PATTERNS
 
 #: Of these each takes a part of a second.
 SLOW = ("cryptography", "google", "numpy", "trio", "yaml", "kactors.api", "kactors.etcd.messages",
@@ -40,7 +39,6 @@ def test_options_offer_what_there_is() -> None:
     """Their names stand twice, so that help need not load what they name."""
     assert tuple(CASES) == bench.CASES
     assert tuple(METERS) == bench.METERS
-    assert perturb.PATTERNS == PATTERNS
     assert sorted(etcdctl_keys.SORTED_BY) == sorted(target.name.lower() for target in SortTarget)
     assert sorted(etcdctl_keys.TARGETS) == sorted(target.name.lower() for target in CompareTarget)
 

@@ -7,9 +7,8 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from kactors.cli import hunting, perturb
 from kactors.faults import At, FaultPlan, For, Pause, to_yaml
-from kactors.operators import campaign
+from kactors.search import runner
 from kactors.search.dask_workers import SchedulerLost
 from kactors.search.workers import JobResult
 from tests.cli.test_run import FAILING, call
@@ -91,7 +90,7 @@ def test_a_hunt_that_loses_every_worker_is_inconclusive(monkeypatch):
         numbers = range(sum(size for _, size in series))
         yield from (JobResult(number, None, "was killed by SIGKILL") for number in numbers)
 
-    monkeypatch.setattr(hunting, "run_series", all_die)
+    monkeypatch.setattr(runner, "run_series", all_die)
 
     done = call("raft", "hunt", "--schedules", "5")
 
@@ -105,7 +104,7 @@ def test_a_hunt_that_loses_its_dask_scheduler_reports_the_runs_so_far(monkeypatc
         yield JobResult(0, next(function(*arguments)))
         raise SchedulerLost("the Dask scheduler has gone away")
 
-    monkeypatch.setattr(hunting, "run_series", one_run)
+    monkeypatch.setattr(runner, "run_series", one_run)
 
     done = call("raft", "hunt", "--schedules", "5", "--json", "-")
 
@@ -122,8 +121,10 @@ def test_the_command_in_junit_repeats_the_failure():
 
 def test_perturb_counts_the_plans_that_its_budget_left_out(monkeypatch):
     now = [0.0]
-    monkeypatch.setattr(campaign, "monotonic", lambda: now[0])
-    monkeypatch.setattr(perturb, "_told", lambda *_: now.__setitem__(0, 1e9))
+    for module in ("campaign", "ledger"):
+        monkeypatch.setattr(f"kactors.operators.{module}.monotonic", lambda: now[0])
+    after_plan = "kactors.operators.command._Progress.after_plan"
+    monkeypatch.setattr(after_plan, lambda *_: now.__setitem__(0, 1e9))
     options = ("--controller", "kubelet", "--budget", "1h", "-j", "1", "--json", "-")
     scaled = LINES.replace("chaos_s", "script=[Scale('web', replicas=3, at_s=1)], chaos_s")
 

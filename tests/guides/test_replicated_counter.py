@@ -5,6 +5,7 @@ from unittest.mock import patch
 import pytest
 from click.testing import CliRunner
 
+from kactors.cli.main import main
 from kactors.cli.subjects import hunt_command
 from tests.guides.programs import load
 from tests.seeds import for_seeds
@@ -41,15 +42,16 @@ def test_the_report_finds_an_increment_that_was_not_durable() -> None:
 
 
 @pytest.mark.usefixtures("jobs_here")
-def test_a_hunt_finds_the_power_failure_that_loses_an_increment() -> None:
+def test_a_hunt_finds_the_power_failure_that_loses_an_increment(tmp_path, monkeypatch) -> None:
     """The engine needs nothing but the subject of the guide; the command it prints repeats it."""
-    command = hunt_command(hunt.CounterSubject)
+    monkeypatch.chdir(tmp_path)
+    command = hunt_command(hunt.CounterSubject)  # the form for scripts, which the guide once had
 
     assert "No violation in 3 runs." in CliRunner().invoke(command, ["--runs", "3"]).output
     with patch.object(guide.Wal, "sync", _skip):
-        found = CliRunner().invoke(command, ["--seed", "1"])
+        found = CliRunner().invoke(main, ["hunt", hunt.__file__, "--seed", "1"])
         violation, schedule, again = found.stdout.splitlines()
-        repeated = CliRunner().invoke(command, again.split()[2:])
+        repeated = CliRunner().invoke(main, again.split()[2:])
 
     assert (found.exit_code, repeated.exit_code) == (1, 1)
     assert "is not between" in violation

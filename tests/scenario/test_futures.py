@@ -8,13 +8,13 @@ from pathlib import Path
 import attrs
 import pytest
 
-from kactors.cli.shrinking import Smaller, shrink_seeds
 from kactors.forks.forked_process import Death
 from kactors.scenario import Always, Running, Scenario, Storm, Topology, deployment
 from kactors.scenario.campaigns.branches import Branches
 from kactors.scenario.campaigns.futures import COPIES_MAX, run_with_futures
 from kactors.scenario.campaigns.seed_runs import run_file
 from kactors.scenario.campaigns.shrink import shrink
+from kactors.scenario.campaigns.shrink_file import shrink_seeds
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.loader import load
 from kactors.scenario.runner.outcome import Outcome
@@ -23,6 +23,7 @@ from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.token import Token, token_for
 from kactors.search.campaign import Run
 from kactors.search.delta_debugging import ddmin
+from kactors.search.saved_runs import Smaller
 from tests.scenario.tiny import tiny
 
 #: A file whose storms often break its goal.

@@ -50,6 +50,7 @@ class Run:
         ended: True if the test was skipped, so that no other seed need be tried.
         modules: the modules of installed packages that it has imported.
         private: the modules that each process of a program has imported for itself.
+        message: the first line of the failure; empty if it did not fail.
     """
 
     replay: Replay
@@ -59,6 +60,7 @@ class Run:
     facts: Facts
     modules: tuple[str, ...] = ()
     private: tuple[str, ...] = ()
+    message: str = ""
 
     @property
     def schedule(self) -> Replay:

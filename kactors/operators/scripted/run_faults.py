@@ -15,6 +15,7 @@ from kactors.operators.scripted.schedule import Aim, FaultsOfPart, Place, Replay
 from kactors.runtime.clock import NANOSECONDS
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.storms.program_faults import Writer
+from kactors.search.fault_filter import is_wanted
 
 #: An aimed fault may begin somewhat later than in the run without faults.
 _AFTER_CASE_S: Final = 1.0
@@ -86,7 +87,8 @@ class RunFaults:
         chosen = {
             position: fault
             for position, fault in places.items()
-            if kept_positions is None or position in kept_positions
+            if (kept_positions is None or position in kept_positions)
+            and (not self._replay.only or is_wanted(fault, self._replay.only))
         }
         self._chosen |= chosen
         self._later = [later for later in self._later if later.place is None]

@@ -31,10 +31,13 @@ class Replay:
 
     Attributes:
         kept: the places of those faults that happen; ``None`` for all.
+        only: the names of the only kinds of faults that happen; empty for all. The text of a replay
+            lacks them, because the places say the same.
     """
 
     seed: int
     kept: tuple[Place, ...] | None = None
+    only: tuple[str, ...] = attrs.field(default=(), repr=False)
 
     def __str__(self) -> str:
         if self.kept is None:

@@ -59,6 +59,9 @@ class SeedSearch:
         say: called with the progress, in the process that makes it.
         on_news: called in this process with the progress, and with each failure that is smaller
             than the one before. These are what is known if the search is interrupted.
+        faults: the names of the only kinds of faults to inject; empty for all.
+        is_late: returns True once the time is over; the first seed is run in any case.
+        open_ended: only the time is meant to end the search, so no seed is missed.
     """
 
     runner: Runner
@@ -66,6 +69,9 @@ class SeedSearch:
     say: Callable[[str], None]
     on_news: Callable[[Run | str], None]
     aim: Aim = attrs.Factory(Aim)
+    faults: tuple[str, ...] = ()
+    is_late: Callable[[], bool] = lambda: False
+    open_ended: bool = False
 
     def run(self, replay: Replay, *, with_report: bool = False) -> Run:
         """Make one run in a copy of this process.
@@ -140,24 +146,31 @@ class SeedSearch:
     def _first_failure(self, seeds: Sequence[int], say: Callable[[str], None]) -> Run:
         """Return the first run in the order of the seeds that fails or is skipped, or the last."""
         runs: dict[int, Run] = {}
+        total = "" if self.open_ended else f" of {len(seeds)}"
         final: list[int] = []  # the numbers of the runs after which no further one is needed
 
         def functions() -> Iterator[Callable[[], Run]]:
-            for seed in seeds:
-                if not final:
-                    yield partial(self.runner, Replay(seed), aim=self.aim)
+            for number, seed in enumerate(seeds):
+                if final or (number and self.is_late()):
+                    return
+                yield partial(self.runner, Replay(seed, only=self.faults), aim=self.aim)
 
         with self.cores() as processes, closing(in_copies(functions(), processes)) as results:
             for number, result in results:
                 run = runs[number] = _alive(result, Replay(seeds[number]))
-                say(f"{len(runs)} of {len(seeds)} seeds")
+                say(f"{len(runs)}{total} seeds")
                 final += [number] * bool(run.signature or run.ended)
                 if final and runs.keys() >= set(range(min(final))):  # else an earlier may fail
                     break
-        run = runs[min(final, default=len(seeds) - 1)]
+        run = runs[min(final, default=max(runs))]
         if run.signature:
             return run
         coverage = reduce(Coverage.combined, (runs[n].facts.coverage for n in sorted(runs)))
+        if not final and len(runs) < len(seeds) and not self.open_ended:
+            limit = f"the time limit ended the search after {len(runs)} of {len(seeds)} runs"
+            coverage = attrs.evolve(coverage, limits=(*coverage.limits, limit))
+        if self.faults and not coverage.faults_started:
+            coverage = attrs.evolve(coverage, idle="none of the selected faults has started")
         return attrs.evolve(run, facts=attrs.evolve(run.facts, coverage=coverage))
 
     def _shrink(self, failed: Run, news: Connection, say: Callable[[str], None]) -> tuple[Run, int]:
@@ -178,7 +191,7 @@ class SeedSearch:
 
         whole = again(failed.schedule)
         if whole.signature == failed.signature:
-            shrink(_ShrunkTest(again), whole, runs=_SHRINKING_RUNS_MAX)
+            shrink(_ShrunkTest(again), whole, runs=_SHRINKING_RUNS_MAX, is_late=self.is_late)
         return best, tries
 
 

@@ -9,11 +9,12 @@ can be shrunk, its replay file fails again each time, and the same file passes w
 import os
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager
+from itertools import islice
 from pathlib import Path
 
 import attrs
 
-from kactors.operators import perturb
+from kactors.operators import PATTERNS, perturb
 from kactors.safe_output import replace_file
 from kactors.scenario.campaigns.shrink import RUNS_MAX, Minimise, shrink
 from kactors.scenario.detail import with_detail
@@ -23,6 +24,8 @@ from kactors.scenario.replay import replay_source
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import Options, run
 from kactors.scenario.scenario import Scenario
+from kactors.scenario.storms.selection import with_only_faults
+from kactors.scenario.storms.storm import STORM_FAULTS
 from kactors.search.planting_modules import planting_modules
 
 #: The number of times that a replay file has to fail again.
@@ -99,6 +102,20 @@ class Catch:
         return self.seed is not None and self.replayed == REPLAYS and self.holds_without
 
 
+@attrs.frozen
+class Limits:
+    """The limits of the search for one bug.
+
+    Attributes:
+        runs: the maximum number of runs; None for all seeds, and all plans of each.
+        faults: the only faults to inject: those of storms, and the patterns of perturbed
+            components. A bug is missed if none of them is for its kind of search.
+    """
+
+    runs: int | None = None
+    faults: tuple[str, ...] = ()
+
+
 def load_planted(package: str) -> tuple[Planted, ...]:
     """Import the modules of a package, and return their planted bugs in order.
 
@@ -123,6 +140,7 @@ def catching(
     *,
     runs_max: int = RUNS_MAX,
     detail: str | None = None,
+    limits: Limits | None = None,
 ) -> Iterator[Catch]:
     """Search for a planted bug, then shrink and replay the failing run; yield each result.
 
@@ -142,7 +160,7 @@ def catching(
     began = _cpu_s()
     loaded = load(planted.scenario)
     loaded = attrs.evolve(loaded, scenario=with_detail(loaded.scenario, detail))
-    bench = _Bench(planted)
+    bench = _Bench(planted, limits or Limits())
     search = bench.perturb if planted.component else bench.try_seeds
     runs, failure = search(loaded.scenario, seeds)
     missed = Catch(
@@ -164,7 +182,13 @@ def catching(
     def keep(outcome: Outcome) -> Catch:
         """Write the replay file of a run, and return the result."""
         text = outcome.violations[0].text
-        source = replay_source(loaded, outcome.scenario, outcome.seed, why=f"{planted.id}: {text}")
+        source = replay_source(
+            loaded,
+            outcome.scenario,
+            outcome.seed,
+            f"{planted.id}: {text}",
+            reference=bench.compares,
+        )
         path.parent.mkdir(parents=True, exist_ok=True)
         replace_file(path, source)
         return attrs.evolve(
@@ -178,7 +202,7 @@ def catching(
         )
 
     yield keep(failure)
-    failing = failure.scenario if planted.component else loaded.scenario
+    failing = failure.scenario if planted.component or bench.limits.faults else loaded.scenario
     small = shrink(failing, failure.seed, minimise, runs_max=runs_max, attempt=bench.because_of_bug)
     if small is None:  # it fails without the bug, too
         path.unlink()
@@ -202,11 +226,22 @@ class _Bench:
     """Runs scenarios with and without a bug."""
 
     planted: Planted
+    limits: Limits
+
+    @property
+    def compares(self) -> bool:
+        """Whether the end of a run is compared with that of the run without faults."""
+        return self.planted.reference or bool(self.planted.component)
 
     def try_seeds(self, scenario: Scenario, seeds: Iterable[int]) -> tuple[int, Outcome | None]:
         """Return the number of seeds tried, and the first run that shows the bug."""
         runs = 0
-        for seed in seeds:
+        if self.limits.faults:
+            faults = [name for name in self.limits.faults if name in STORM_FAULTS]
+            if not faults:
+                return runs, None
+            scenario = with_only_faults(scenario, faults)
+        for seed in islice(seeds, self.limits.runs):
             runs += 1
             outcome = self.with_bug(scenario, seed)
             if self.planted.is_shown_by(outcome):
@@ -221,12 +256,17 @@ class _Bench:
             nonlocal runs
             runs += 1
 
+        patterns = [name for name in self.limits.faults or PATTERNS if name in PATTERNS]
         for seed in seeds:
+            if not patterns or runs == self.limits.runs:
+                break
             with self.planted.apply():
                 result = perturb(
                     scenario,
                     self.planted.component,
                     seed=seed,
+                    patterns=patterns,
+                    runs_max=self.limits.runs and self.limits.runs - runs,
                     progress=count_run,
                     until=self.planted.is_shown_by,
                 )
@@ -242,8 +282,7 @@ class _Bench:
 
     def without_bug(self, scenario: Scenario, seed: int) -> Outcome:
         """Run a scenario without the bug."""
-        reference = self.planted.reference or bool(self.planted.component)
-        return run(scenario, seed, Options(reference=reference))[0]
+        return run(scenario, seed, Options(reference=self.compares))[0]
 
     def because_of_bug(self, scenario: Scenario, seed: int) -> Outcome:
         """Run a scenario with the bug; ignore a failure that also occurs without it."""

@@ -19,6 +19,8 @@ from kactors.scenario.replay import replay_source
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import Options
 from kactors.scenario.runner.run_environment import SHARED
+from kactors.scenario.storms.selection import with_only_faults
+from kactors.scenario.token import with_fault_names
 from kactors.search.campaign import Campaign, Run
 
 __all__ = ["of_file", "run_file", "run_of", "spread_seeds"]
@@ -52,6 +54,7 @@ def run_file(
     images: Sequence[str] = (),
     detail: str | None = None,
     lean: bool | None = None,
+    faults: tuple[str, ...] = (),
 ) -> Iterator[Run | Death]:
     """Run a scenario file with several seeds, each in a copy of this process.
 
@@ -65,18 +68,19 @@ def run_file(
         images: paths of images that replace those of the scenario.
         detail, lean: replace those of the scenario's topology. At ``fast``, some seeds are exact;
             see `kactors.scenario.detail.is_exact_seed`.
+        faults: the names of random faults that replace those of the scenario.
 
     Raises:
         BrokenFile: it cannot be run.
     """
     loaded = load(Path(path), images)
-    chosen = with_detail(loaded.scenario, detail, lean)
+    chosen = with_detail(with_only_faults(loaded.scenario, faults), detail, lean)
     drawn: set[str] = {""}
     options = Options(reference=reference or loaded.reference, keep_going=keep_going)
     copies = COPIES_MAX if futures else 0
     with located(loaded.path, loaded.source), Branches(options, copies) as branches:
         for seed in seeds:
-            keep = partial(_run_with_page, loaded, drawn)
+            keep = partial(_run_with_page, loaded, drawn, faults)
             scenario = for_hunt(chosen, seed)
             with closing(run_with_futures(branches, scenario, seed, keep, futures)) as runs:
                 run = _combine_results(runs)
@@ -108,10 +112,13 @@ def _combine_results(runs: Iterator[Run | Death]) -> Run | Death:
     )
 
 
-def _run_with_page(loaded: LoadedScenario, drawn: Collection[str], outcome: Outcome) -> Run:
+def _run_with_page(
+    loaded: LoadedScenario, drawn: Collection[str], faults: tuple[str, ...], outcome: Outcome
+) -> Run:
     """Return the result for a campaign, with an HTML page for the first run of each signature."""
     from kactors.scenario.report.page import draw
 
+    outcome = attrs.evolve(outcome, replay=with_fault_names(outcome.replay, faults))
     run = run_of(loaded, outcome)
     if run.signature in drawn:
         return run

@@ -3,6 +3,7 @@
 A module may also have a dictionary ``HUNTERS`` with the subjects whose schedules find its bugs.
 """
 
+from collections.abc import Sequence
 from typing import Any, Final
 
 import attrs
@@ -25,7 +26,8 @@ class _HalfCompared(RaftSubject):
 
     def draw(self, seed: int, number: int) -> Schedule:
         """Return the schedule of a trial."""
-        return nth_schedule(seed, number // 2, scope=_COMPARED if number % 2 else AIMED)
+        scope = attrs.evolve(_COMPARED if number % 2 else AIMED, faults=self.scope.faults)
+        return nth_schedule(seed, number // 2, scope=scope)
 
 
 @attrs.frozen
@@ -46,6 +48,15 @@ class Corpus:
                 return mutant
         names = ", ".join(mutant.name for mutant in self.mutants)
         raise MutantError(f"no mutant is called {name!r}; there are {names}")
+
+    def subject_for(self, mutant: Mutant, faults: Sequence[str] = ()) -> Subject[Any, Any]:
+        """Return the subject that hunts a mutant, with only the named faults if there are any.
+
+        Raises:
+            UnknownFault: the subject has no fault of one of the names.
+        """
+        subject = self.subjects[mutant.hunt]
+        return subject.with_faults(faults) if faults else subject
 
 
 def load_corpus(package: str) -> Corpus:

@@ -8,6 +8,7 @@ import math
 import statistics
 import time  # noqa: TID251 - CPU time is what is measured
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from itertools import count
 from typing import Any
 
@@ -16,8 +17,10 @@ import attrs
 from kactors.search import Subject, shrink
 from kactors.search.campaign import run_schedules
 from kactors.search.cpu_limit import EndlessLoop
+from kactors.search.replay_file import source_text
 from kactors.testing.mutants.corpus import load_corpus
 from kactors.testing.mutants.mutant import Mutant
+from kactors.testing.mutants.source import MutantSource
 
 _ENDLESS = "a trial ends"
 
@@ -43,6 +46,7 @@ class Try:
     Attributes:
         trials: the number of schedules; the last one has found the bug, if it was found.
         shrunk: Python that shows it, if it was found and shrinking was requested.
+        replay_text: the text of its replay file; empty if it has none.
     """
 
     mutant: str
@@ -52,6 +56,7 @@ class Try:
     cpu_s: float
     shrunk: str = ""
     shrunk_faults: int | None = None
+    replay_text: str = attrs.field(default="", repr=False)
 
 
 @attrs.frozen
@@ -79,29 +84,63 @@ class Grade:
     shrunk: str
 
 
+@attrs.frozen
+class Limits:
+    """The limits of one try.
+
+    Attributes:
+        cpu_s, runs: its CPU time, and its number of schedules; None for any number.
+        faults: the names of the only faults to inject; empty for all.
+    """
+
+    cpu_s: float
+    runs: int | None = None
+    faults: tuple[str, ...] = ()
+
+
 def try_mutant(
-    package: str, name: str, budget_s: float, shrinks: bool, seeds: Sequence[int]
+    package: str, name: str, limits: Limits, shrinks: bool, seeds: Sequence[int]
 ) -> Iterator[Try]:
     """Hunt one mutant of a corpus with several seeds, as `hunt_mutant` does; runs in a worker."""
     corpus = load_corpus(package)
     mutant = corpus.named(name)
+    subject = corpus.subject_for(mutant, limits.faults)
+    source = MutantSource(package, name)
     for seed in seeds:
-        yield from hunt_mutant(mutant, corpus.subjects[mutant.hunt], seed, budget_s, shrinks)
+        yield from hunt_mutant(
+            mutant, subject, seed, limits.cpu_s, shrinks, runs_max=limits.runs, source=source
+        )
 
 
 def hunt_mutant(
-    mutant: Mutant, subject: Subject[Any, Any], seed: int, budget_s: float, shrinks: bool
+    mutant: Mutant,
+    subject: Subject[Any, Any],
+    seed: int,
+    budget_s: float,
+    shrinks: bool,
+    *,
+    runs_max: int | None = None,
+    source: MutantSource | None = None,
 ) -> Iterator[Try]:
-    """Apply a mutant, and search until it is found or ``budget_s`` of CPU time are used.
+    """Apply a mutant, and search until it is found, or ``budget_s`` of CPU time or the runs end.
 
     Yields two results: the first before the schedule that was found is shrunk, the second after.
+    With a ``source`` they have the text of a replay file.
     """
+
+    def replay_text(schedule: Any) -> str:
+        with suppress(TypeError):  # a corpus may bring a subject whose schedules are not data
+            if source is not None and outcome is not None:
+                signature, text = str(subject.signature(outcome)), str(outcome.violation)
+                return source_text(source, schedule, signature, text)
+        return ""
+
     began = time.process_time()
     finding = outcome = None
     trials = 0
     runs = run_schedules(lambda: subject, (), seed, count())
     with mutant.apply():
-        while finding is None and time.process_time() - began < budget_s:
+        while finding is None and time.process_time() - began < budget_s and trials != runs_max:
             trials += 1
             try:
                 run = next(runs)
@@ -116,11 +155,16 @@ def hunt_mutant(
                     outcome.violation.invariant, run.text, str(outcome.schedule)
                 )
         result = Try(mutant.name, seed, finding, trials, time.process_time() - began)
+        result = attrs.evolve(result, replay_text=replay_text(outcome and outcome.schedule))
         yield result
         if shrinks and outcome is not None:
             smallest, _ = shrink(subject, outcome)
-            faults = subject.faults(smallest)
-            result = attrs.evolve(result, shrunk=str(smallest), shrunk_faults=faults)
+            result = attrs.evolve(
+                result,
+                shrunk=str(smallest),
+                shrunk_faults=subject.faults(smallest),
+                replay_text=replay_text(smallest),
+            )
         yield result
 
 

@@ -1,8 +1,9 @@
 """Raft implementations as subjects of `kactors.search`."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from copy import copy
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, Self
 
 import attrs
 
@@ -11,12 +12,13 @@ from kactors.search import Hunt as AnyHunt
 from kactors.search import Subject, explore, plainer
 from kactors.testing.raft.aimed_storm import aimed_storm
 from kactors.testing.raft.dice import Dice
+from kactors.testing.raft.fault_choice import kinds_named, with_only_kinds
 from kactors.testing.raft.knobs import Knobs
 from kactors.testing.raft.load import implementation_of, load_implementation
 from kactors.testing.raft.ours import OURS
 from kactors.testing.raft.protocol import Implementation
 from kactors.testing.raft.run import RaftOutcome, run
-from kactors.testing.raft.schedule import Calm, Fault, Schedule, Tally, Target
+from kactors.testing.raft.schedule import Calm, Fault, Kind, Schedule, Tally, Target
 from kactors.testing.raft.specification import with_specification
 from kactors.testing.raft.storm import storm
 from kactors.testing.raft.traits import traits_of
@@ -35,12 +37,14 @@ class Scope:
             left out of the schedules.
         aimed: odd numbers are aimed storms, as in ``kactors raft hunt``. This is not the default,
             so that the numbers in users' tests and replay commands keep their schedules.
+        faults: the only kinds of faults; empty for all. See `kactors.testing.raft.fault_choice`.
     """
 
     members: tuple[int, ...] = ()
     safety_only: bool = False
     specification: bool = False
     aimed: bool = False
+    faults: tuple[Kind, ...] = ()
 
     def aims(self, number: int) -> bool:
         """Return whether schedule ``number`` is an aimed storm."""
@@ -52,6 +56,8 @@ class Scope:
         if self.members and schedule.knobs.members not in self.members:
             members = self.members[schedule.seed % len(self.members)]
             schedule = attrs.evolve(schedule, knobs=attrs.evolve(schedule.knobs, members=members))
+        if self.faults:
+            schedule = with_only_kinds(schedule, self.faults)
         if self.specification:
             schedule = with_specification(schedule)
         return attrs.evolve(schedule, calm=Calm.NONE) if self.safety_only else schedule
@@ -112,6 +118,12 @@ class RaftSubject(Subject[Schedule, RaftOutcome]):
     def run(self, schedule: Schedule) -> RaftOutcome:
         """Run a schedule."""
         return run(schedule, self.implementation)
+
+    def with_faults(self, names: Sequence[str]) -> Self:
+        """Return a subject whose schedules have only the named faults."""
+        narrowed = copy(self)
+        narrowed.scope = attrs.evolve(self.scope, faults=kinds_named(names, self.implementation))
+        return narrowed
 
     def signature(self, outcome: RaftOutcome) -> str | None:
         """Return the violated property, or the exception that has stopped a member."""

@@ -6,7 +6,7 @@ import pytest
 from click.testing import CliRunner
 
 from kactors.cli.main import main
-from kactors.cli.store import named_subject
+from kactors.testing.stores.source import named_subject
 
 #: A store in memory, which refuses requests for some of every seven seconds.
 STORE = """
@@ -69,6 +69,6 @@ def test_options_replace_the_faults_of_a_store(store):
     unknown = store("--operation", "transfer")
 
     assert result.exit_code == 0, result.output
-    assert named_subject("store.py", ("drift",)).store.faults == ("drift",)
+    assert named_subject("store.py", ("drift",)).store.faults == ("clock-drift",)
     assert unknown.exit_code == 2
     assert "Client has no method 'transfer'" in unknown.output

@@ -7,7 +7,7 @@ import pytest
 from click.testing import CliRunner
 
 from kactors.cli.main import main
-from kactors.cli.store import READY_MADE as NAMES
+from kactors.cli.store import store as command
 from kactors.faults import At, Bounce, FaultPlan, For
 from kactors.testing.stores import Store, StoreError
 from kactors.testing.stores.ready_made import READY_MADE, EtcdClient
@@ -87,7 +87,7 @@ def test_a_file_without_a_store_ends_in_a_clear_error(
 
 
 def test_the_command_names_the_stores_that_are_ready_made() -> None:
-    assert tuple(READY_MADE) == NAMES
+    assert all(name in (command.help or "") for name in READY_MADE)
     assert "etcd-serializable" in CliRunner().invoke(main, ["store", "missing.py"]).output
 
 

@@ -9,8 +9,9 @@ from typing import TYPE_CHECKING, Final
 
 import attrs
 
-from kactors.cli.output import warn_unwritten
-from kactors.safe_output import replace_file
+from kactors.safe_output import replace_file, unwritten_warning
+from kactors.search.display import Display
+from kactors.search.job_files import suffix_for
 
 if TYPE_CHECKING:
     from kactors.search.campaign import Run
@@ -20,13 +21,14 @@ _LONGEST: Final = 60
 
 def file_name(scenario: str, seed: int, signature: str) -> str:
     """Return the name of a failure's files, without a suffix."""
-    slug = _slugify(signature.lower())
+    slug = slug_of(signature.lower())
     if len(slug) > _LONGEST:  # the end may be all that tells two failures apart
         slug = f"{slug[:_LONGEST]}_{sha256(signature.encode()).hexdigest()[:6]}"
-    return f"{_slugify(scenario)}_{seed}_{slug}"
+    return f"{slug_of(scenario)}_{seed}_{slug}"
 
 
-def _slugify(text: str) -> str:
+def slug_of(text: str) -> str:
+    """Return a text as a part of a file name."""
     return re.sub(r"\W+", "_", text).strip("_")
 
 
@@ -34,7 +36,7 @@ def _slugify(text: str) -> str:
 class FailureFiles:
     """The directory for the files of failures.
 
-    If it cannot be written to, a warning says so once, and the command goes on without the files.
+    If it cannot be written to, a warning says so once, and the search goes on without the files.
 
     Attributes:
         folder: the folder for the files, which is created if necessary.
@@ -77,8 +79,6 @@ class FailureFiles:
 
         Return the replay file; None if it cannot be written.
         """
-        from kactors.scenario.loader import suffix_for
-
         path = self.write_text(file_name(scenario, seed, signature) + suffix_for(source), source)
         if path is not None and page:
             self.write_text(path.with_suffix(".html").name, page)
@@ -93,7 +93,7 @@ class FailureFiles:
             replace_file(path, text)
         except OSError as problem:
             if not self._warned:
-                warn_unwritten(path, problem)
+                Display().say(unwritten_warning(path, problem))
             self._warned = True
             return None
         return path

@@ -10,6 +10,8 @@ import attrs
 
 from kactors.forks.forked_process import Death
 from kactors.scenario.campaigns.branches import Branches
+from kactors.scenario.campaigns.planted_marks import planted_for
+from kactors.scenario.campaigns.seed_runs import of_file
 from kactors.scenario.campaigns.shrink import RUNS_MAX, shrink
 from kactors.scenario.errors import ScenarioError
 from kactors.scenario.loader import LoadedScenario, load, located
@@ -19,35 +21,8 @@ from kactors.scenario.runner.run import Options
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.token import Token
-from kactors.search.campaign import Run
 from kactors.search.delta_debugging import ddmin
-
-
-@attrs.frozen
-class Smaller:
-    """A simplified failing run.
-
-    Attributes:
-        signature: the kind of failure.
-        text: the text of its first violation.
-        source: the source of its replay file.
-        replay: its replay token.
-        faults: the number of remaining faults.
-        runs: the number of runs during the search.
-        complete: False if Ctrl-C or the time limit ended the search: a smaller one may exist.
-    """
-
-    signature: str
-    text: str
-    source: str
-    replay: str
-    faults: int
-    runs: int
-    complete: bool = True
-
-    def of(self, run: Run) -> Run:
-        """Return a campaign's run with the simplified scenario."""
-        return attrs.evolve(run, text=self.text, source=self.source, replay=self.replay)
+from kactors.search.saved_runs import Smaller
 
 
 def shrink_file(
@@ -61,6 +36,7 @@ def shrink_file(
     on_smaller: Callable[[Smaller], None] | None = None,
     progress: Callable[[str], None] | None = None,
     until: float = inf,
+    on_smallest: Callable[[Outcome], object] | None = None,
 ) -> Smaller | None:
     """Shrink a scenario that fails with a seed; return None if it does not fail.
 
@@ -74,6 +50,7 @@ def shrink_file(
         progress: called with a text after each second of virtual time, perhaps in a copy of this
             process.
         until: the time since 1970 after which no run begins; workers share no other clock.
+        on_smallest: called with the outcome of the result.
 
     Raises:
         BrokenFile: the scenario cannot be run.
@@ -99,7 +76,11 @@ def shrink_file(
         return False
 
     options = Options(reference=loaded.reference, each_second=show_progress)
-    with located(loaded.path, loaded.source), Branches(options) as branches:
+    with (
+        located(loaded.path, loaded.source),
+        planted_for(loaded.source),
+        Branches(options) as branches,
+    ):
         attempt = partial(_attempt, branches)
         scenario = loaded.scenario
         if token:
@@ -110,6 +91,8 @@ def shrink_file(
         )  # fmt: skip
     if shrunk is None:
         return None
+    if on_smallest is not None:
+        on_smallest(of_file(shrunk.outcome, loaded))
     smallest = _shrunk_case(loaded, chosen, shrunk.outcome, shrunk.runs)
     return attrs.evolve(smallest, complete=shrunk.complete)
 

@@ -1,33 +1,22 @@
-"""The part that all commands with many runs share: options, workers, progress, results, Ctrl-C."""
+"""The runner of searches: it shares runs among workers, resumes them, and ends in time."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing
-from functools import wraps
 from itertools import count
 from math import inf
 from pathlib import Path
-from time import monotonic  # noqa: TID251 - how long a command takes, which no run sees
-from typing import IO, TYPE_CHECKING, Any, Final, Generic, TypeVar
+from time import monotonic  # noqa: TID251 - how long a search takes, which no run sees
+from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
 import attrs
-import click
-from click.core import ParameterSource
 
-from kactors.cli.options import (
-    cores_of,
-    jobs_option,
-    json_option,
-    junit_option,
-    report_option,
-    strict_option,
-    time_limit_option,
-)
-from kactors.cli.output import is_stdout, warns_unwritten, write_json, write_text
-from kactors.cli.progress import progress, say_interrupted
 from kactors.evidence.verdict import Judgement, judge
+from kactors.plain_text import listed
+from kactors.safe_output import unwritten_warning
 from kactors.search.dask_workers import SchedulerLost, Workers
+from kactors.search.display import Display
 from kactors.search.workers import JobResult, run_series
 
 if TYPE_CHECKING:
@@ -36,49 +25,11 @@ if TYPE_CHECKING:
     from kactors.search.journal import Journal
 
 T = TypeVar("T")
-CommandT = TypeVar("CommandT", bound=Callable[..., Any])
 
-#: The number of schedules if a time limit ends the hunt.
-_UNLIMITED: Final = 1_000_000
 #: Minimum groups of runs for each core.
 _GROUPS_EACH: Final = 4
 #: The messages for a run whose worker has died, the first and the second time.
 _DEATHS: Final = ("and is run once more", "again: this run is missing")
-
-_GIVEN: Final = ("jobs", "resume", "json_file", "junit", "report", "strict")
-
-resume_option: Final = click.option(
-    "--resume",
-    type=click.Path(dir_okay=False, path_type=Path),
-    metavar="FILE",
-    help="Record finished runs in this file, and skip those that it already has.",
-)
-
-
-def hunting_options(*time_limit: str, strict: bool = True) -> Callable[[CommandT], CommandT]:
-    """Return the options of commands with many runs, passed to the command as ``hunting``.
-
-    Args:
-        time_limit: names of the option that limits the time. Default: ``--time-limit``.
-        strict: whether to offer ``--strict``, which only a command with a verdict has.
-    """
-
-    def add_options(command: CommandT) -> CommandT:
-        @wraps(command)
-        def call(*arguments: Any, limit_s: float | None, **options: Any) -> Any:
-            until = inf if limit_s is None else monotonic() + limit_s
-            settings = {name: options.pop(name) for name in _GIVEN if name in options}
-            return command(*arguments, hunting=Hunting(until=until, **settings), **options)
-
-        decorated: Any = strict_option(call) if strict else call
-        for option in (
-            report_option, junit_option, json_option, resume_option,
-            time_limit_option(*time_limit, parameter="limit_s"), jobs_option,
-        ):  # fmt: skip
-            decorated = option(decorated)
-        return decorated  # type: ignore[no-any-return]  # the command, with more options
-
-    return add_options
 
 
 @attrs.frozen
@@ -99,35 +50,34 @@ class Group:
 
 
 @attrs.define(kw_only=True)
-class Hunting:
-    """A command with many runs: its options, and how it has ended.
+class Runner:
+    """The limits and the workers of a search, and how it has ended.
 
     Attributes:
         resume: the file with finished runs; None if none is kept.
-        json_file, junit, report: the files for the results; None for those that are not wanted.
-        strict: whether warnings make the command inconclusive.
+        strict: whether warnings make the search inconclusive.
         wanted: the number of runs that the user has asked for; None if only the time is limited.
         until: when no further run is waited for, by the clock of `monotonic`.
         interrupted, out_of_time: why it has ended early, if it has.
+        shrinking_cut_short: whether Ctrl-C or the time limit has ended the shrinking of a schedule.
         lost: the runs whose workers have died.
     """
 
-    jobs: Workers
+    jobs: Workers = 1
     resume: Path | None = None
-    json_file: IO[str] | None = None
-    junit: IO[str] | None = None
-    report: IO[str] | None = None
     strict: bool = False
     wanted: int | None = None
     until: float = inf
+    display: Display = attrs.field(factory=Display)
     interrupted: bool = False
     out_of_time: bool = False
+    shrinking_cut_short: bool = False
     lost: list[tuple[Group, int]] = attrs.field(factory=list)
     _began: float = attrs.field(factory=monotonic, init=False)
 
     @property
     def wall_s(self) -> float:
-        """The time since the command has begun."""
+        """The time since the search has begun."""
         return monotonic() - self._began
 
     @property
@@ -135,16 +85,17 @@ class Hunting:
         """False if it was interrupted, or runs are missing."""
         return not self.interrupted and not self.lost
 
-    def number_of(self, schedules: int) -> int:
-        """Return the number of schedules to run; unlimited if only the time is limited."""
-        source = click.get_current_context().get_parameter_source("schedules")
-        is_default = source is ParameterSource.DEFAULT
-        self.wanted = None if is_default and self.until < inf else schedules
-        return self.wanted or _UNLIMITED
+    def is_late(self) -> bool:
+        """Return whether the time limit has passed."""
+        return monotonic() > self.until
 
     def group_size(self, runs: int, most: int) -> int:
-        """Return the number of runs for each process, so that no core idles long at the end."""
-        cores = cores_of(self.jobs)
+        """Return the number of runs for each process, so that no core idles long at the end.
+
+        Raises:
+            EngineError: the Dask cluster has no workers.
+        """
+        cores = self.jobs if isinstance(self.jobs, int) else self.jobs.cores()
         if cores == 1:  # no other core waits, and each further group starts its cluster again
             return most
         return max(1, min(most, runs // (_GROUPS_EACH * cores)))
@@ -156,7 +107,7 @@ class Hunting:
         add: Callable[[T], object],
         *,
         kind: type[T],
-        what: str = "running schedules",
+        activity: str = "running schedules",
         total: int | None = None,
         options: str = "",
         results: int = 1,
@@ -171,22 +122,25 @@ class Hunting:
             function: yields the results of a group; called with its arguments and its numbers.
             add: takes the result of each run, in their order; returns True if no further is needed.
             kind: the class of the results.
-            what: the description for the progress display.
+            activity: the description for the progress display.
             options: the options of the runs; earlier results with other options are ignored.
             results: the number of results of each run, of which the last one counts.
             preload: modules that the workers need.
             at_once: called with each result as soon as it is known.
+
+        Raises:
+            JournalError: the file of ``resume`` is not a journal.
         """
-        runs = _Runs(groups, add, at_once, self._open_journal(kind, options), results)
+        runs = _Runs(groups, add, at_once, self._open_journal(kind, options), results, self.display)
         total = total if self.until == inf else None
         try:
             for then in _DEATHS:
                 with (
-                    progress(what, total) as shown,
+                    self.display.progress(activity, total) as advance,
                     closing(run_series(function, runs.series(), self.jobs, preload)) as outcomes,
                 ):
                     for done in outcomes:
-                        shown.advance(runs.take(done, then))
+                        advance(runs.take(done, then), None)
                         self.out_of_time = monotonic() > self.until
                         if runs.ended or self.out_of_time:
                             return
@@ -195,28 +149,24 @@ class Hunting:
                     return
         except KeyboardInterrupt:
             self.interrupted = True
-            say_interrupted()
+            self.display.say_interrupted()
         except SchedulerLost as problem:
             self.interrupted = True
-            click.echo(f"Error: {problem}. With --resume, a later hunt continues.", err=True)
-            say_interrupted()
+            self.display.say(f"Error: {problem}. With --resume, a later hunt continues.")
+            self.display.say_interrupted()
         finally:
             runs.add_rest()
             self.lost += runs.lost
 
     def _open_journal(self, kind: type[T], options: str) -> Journal[T] | None:
-        from kactors.search.journal import Journal, JournalError
-
         if self.resume is None:
             return None
-        try:
-            return Journal(self.resume, kind, options)
-        except JournalError as problem:
-            click.echo(f"Error: {problem}", err=True)
-            raise click.exceptions.Exit(2) from None
+        from kactors.search.journal import Journal  # cattrs takes long to import
+
+        return Journal(self.resume, kind, options)
 
     def judge(self, campaign: Campaign, warnings: Sequence[str] = ()) -> Judgement:
-        """Return the verdict of the command.
+        """Return the verdict of the search.
 
         Args:
             warnings: further parts that were not tested.
@@ -227,11 +177,10 @@ class Hunting:
                 f"the time limit ended the search after {campaign.runs:,} of {self.wanted:,} runs"
             )
         if self.lost:
-            runs = ", ".join(
-                f"{group.name}, {group.unit} {number}" for group, number in self.lost[:3]
+            runs = listed(
+                (f"{group.name} ({group.unit} {number})" for group, number in self.lost), 3
             )
-            more = f" and {len(self.lost) - 3} more" if self.lost[3:] else ""
-            missing.append(f"these runs are missing, because their process died: {runs}{more}")
+            missing.append(f"these runs are missing, because their process died: {runs}")
         return judge(
             campaign.coverage,
             violated=bool(campaign.failures),
@@ -240,34 +189,6 @@ class Hunting:
             warnings=(*missing, *warnings),
             strict=self.strict,
         )
-
-    def write(
-        self,
-        campaign: Campaign,
-        body: Any,
-        text: Callable[[], object],
-        judgement: Judgement | None = None,
-    ) -> None:
-        """Write the result in all requested formats.
-
-        Args:
-            body: the object for JSON.
-            text: prints the result for people.
-            judgement: the verdict, which is added to every format but the text.
-        """
-        wall_s = self.wall_s
-        write_json(body if judgement is None else body | judgement.as_json(), self.json_file)
-        if self.junit is not None:
-            from kactors.search.junit import as_junit
-
-            command = click.get_current_context().command_path
-            write_text(as_junit(campaign, command, judgement), self.junit)
-        if self.report is not None:
-            from kactors.scenario.report import draw_campaign
-
-            write_text(draw_campaign(campaign, wall_s, judgement), self.report)
-        if not is_stdout(self.json_file):
-            text()
 
 
 class _Runs(Generic[T]):
@@ -285,6 +206,7 @@ class _Runs(Generic[T]):
         at_once: Callable[[Group, T], object],
         journal: Journal[T] | None,
         results: int,
+        display: Display,
     ) -> None:
         self.ended = False
         self.lost: list[tuple[Group, int]] = []
@@ -293,6 +215,7 @@ class _Runs(Generic[T]):
         self._at_once = at_once
         self._journal = journal
         self._results = results
+        self._display = display
         self._begun: dict[int, tuple[int, Group, int]] = {}
         self._early: dict[int, T | None] = {}
         self._places = 0
@@ -339,12 +262,14 @@ class _Runs(Generic[T]):
         if done.result is not None:
             self._at_once(group, done.result)
             if is_last and self._journal is not None and self._journal.writable:
-                with warns_unwritten(self._journal.path):
+                try:
                     self._journal.add(group.arguments, number, done.result)
+                except OSError as problem:
+                    self._display.say(unwritten_warning(self._journal.path, problem))
         elif is_last:
             self.lost.append((group, number))
             worker = f"the worker on {group.name}, {group.unit} {number},"
-            click.echo(f"{worker} {done.death}, {then}", err=True)
+            self._display.say(f"{worker} {done.death}, {then}")
         if is_last:
             del self._begun[run]
             self._early[index] = done.result

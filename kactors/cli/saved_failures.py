@@ -1,0 +1,72 @@
+"""The part of ``kactors replay`` and ``kactors shrink`` for subjects that are not scenarios."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from pathlib import Path
+from pkgutil import resolve_name
+from tempfile import TemporaryDirectory
+from typing import IO, TYPE_CHECKING, Any, Final
+
+import attrs
+import click
+
+from kactors.cli.output import echo, write_text
+from kactors.cli.scenarios import BROKEN
+from kactors.cli.searching import search_errors
+from kactors.cli.shared_options import refuse_given
+from kactors.errors import KactorsError
+from kactors.search.replay_file import BrokenReplayFile, SavedFailure, open_saved
+
+if TYPE_CHECKING:
+    from kactors.search.replay_file import Explanation, SubjectSource
+
+#: The field ``subject`` of a replay file -> the class that opens it, which is imported on use.
+SOURCES: Final[Mapping[str, str]] = {
+    "raft": "kactors.testing.raft.source:RaftSource",
+    "store": "kactors.testing.stores.source:StoreSource",
+    "maelstrom": "kactors.testing.maelstrom.source:MaelstromSource",
+    "mutant": "kactors.testing.mutants.source:MutantSource",
+    "pytest": "kactors.operators.scripted.source:PytestSource",
+    "python": "kactors.search.python_source:PythonSource",
+}
+
+subject_option: Final = click.option(
+    "--subject",
+    metavar="NAME",
+    default="",
+    help="Use this Raft implementation, store, Maelstrom program, test or Subject instead of the "
+    "one in the file, for instance a fixed version.",
+)
+
+
+def saved_failure_in(path: Path, subject: str) -> SavedFailure | None:
+    """Return the failure in a file; None if the file is a scenario, or does not exist."""
+    saved = SavedFailure.read(path)
+    if saved is None:
+        refuse_given(["subject"], f"is not for scenarios, and {path} is no other replay file")
+        return None
+    return attrs.evolve(saved, other_subject=subject)
+
+
+@contextmanager
+def opened(saved: SavedFailure) -> Iterator[tuple[SubjectSource, Any]]:
+    """Yield the source and the schedule of a failure; a problem of the subject ends the command."""
+    try:
+        if saved.kind not in SOURCES:
+            raise BrokenReplayFile(
+                f"{saved.path} has the subject {saved.kind!r}, and this version of kactors knows "
+                f"only {', '.join(SOURCES)}"
+            )
+        with search_errors(), TemporaryDirectory(prefix="kactors-") as scratch:
+            yield open_saved(saved, resolve_name(SOURCES[saved.kind]), Path(scratch))
+    except KactorsError as problem:
+        echo(f"Error: {problem}", err=True)
+        raise click.exceptions.Exit(BROKEN) from None
+
+
+def write_explanation(explanation: Explanation, report: IO[str] | None) -> None:
+    """Write the HTML report of a run, if it was requested."""
+    if report is not None:
+        write_text(explanation.as_html(), report)

@@ -1,0 +1,245 @@
+"""The part that all search commands share: their options, and the files of their results."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from functools import wraps
+from math import inf
+from pathlib import Path
+from time import monotonic  # noqa: TID251 - how long a command takes, which no run sees
+from typing import IO, TYPE_CHECKING, Any, Final, TypeVar
+
+import attrs
+import click
+
+from kactors import platforms
+from kactors.cli.options import json_option, strict_option
+from kactors.cli.output import echo, is_stdout, write_json, write_text
+from kactors.cli.progress import Terminal
+from kactors.cli.shared_options import (
+    fault_option,
+    is_given,
+    junit_option,
+    max_time_option,
+    replays_option,
+    report_option,
+    shared_option,
+)
+from kactors.errors import KactorsError
+from kactors.safe_output import printable
+from kactors.search.cpu_limit import EndlessLoop
+from kactors.search.dask_workers import DaskWorkers, EngineError, Workers
+from kactors.search.failure_files import FailureFiles
+from kactors.search.runner import Runner
+from kactors.search_options import JOBS, RESUME, RUNS, SEED, SearchOption
+
+if TYPE_CHECKING:
+    from kactors.evidence.verdict import Judgement
+    from kactors.search.campaign import Campaign
+
+CommandT = TypeVar("CommandT", bound=Callable[..., Any])
+
+_ENGINE: Final = "kactors.engine"
+
+
+@attrs.define(kw_only=True)
+class Search:
+    """The values of the shared options of a command, which have the names of the attributes.
+
+    Attributes:
+        runner: makes the runs within these limits.
+        files: saves the failures.
+    """
+
+    runs: int | None = None
+    seed: int = 0
+    max_time: float | None = None
+    faults: tuple[str, ...] = ()
+    jobs: Workers = 1
+    replays: Path = Path("replays")
+    resume: Path | None = None
+    json_file: IO[str] | None = None
+    junit: IO[str] | None = None
+    report: IO[str] | None = None
+    strict: bool = False
+    runner: Runner = attrs.field(init=False)
+    files: FailureFiles = attrs.field(init=False)
+
+    def __attrs_post_init__(self) -> None:
+        until = inf if self.max_time is None else monotonic() + self.max_time
+        self.runner = Runner(
+            jobs=self.jobs, resume=self.resume, strict=self.strict, until=until, display=Terminal()
+        )
+        self.files = FailureFiles(self.replays)
+
+    @property
+    def runs_wanted(self) -> int | None:
+        """The number of runs; None if only the time is limited."""
+        return self.runs if self.max_time is None or is_given("runs") else None
+
+    @property
+    def prints_text(self) -> bool:
+        """False if standard output is taken by one of the files."""
+        return not any(map(is_stdout, (self.json_file, self.junit, self.report)))
+
+    def write(
+        self, campaign: Campaign, body: Any, text: str, judgement: Judgement | None = None
+    ) -> None:
+        """Write the result in all requested formats.
+
+        Args:
+            body: the object for JSON.
+            text: the result for people; may be empty.
+            judgement: the verdict, which is added to every format but the text.
+        """
+        write_json(body if judgement is None else body | judgement.as_json(), self.json_file)
+        if self.junit is not None:
+            from kactors.search.junit import as_junit
+
+            command = click.get_current_context().command_path
+            write_text(as_junit(campaign, command, judgement), self.junit)
+        if self.report is not None:
+            from kactors.scenario.report import draw_campaign
+
+            write_text(draw_campaign(campaign, self.runner.wall_s, judgement), self.report)
+        if text and self.prints_text:
+            echo(text)
+
+
+def _parse_engine(context: click.Context, parameter: click.Parameter, value: str | None) -> None:
+    if value is None:
+        return
+    scheme, separator, address = value.partition("://")
+    if scheme != "dask" or not separator or ":" not in address:
+        raise click.BadParameter(
+            f"{value!r} is not a Dask address: write dask://HOST:PORT", context, parameter
+        )
+    context.meta[_ENGINE] = DaskWorkers(address)
+
+
+def _workers(context: click.Context, _parameter: click.Parameter, jobs: int) -> Workers:
+    workers: Workers = context.meta.get(_ENGINE, jobs)
+    return workers
+
+
+def search_options(
+    runs: int | None,
+    *,
+    runs_text: str = "",
+    faults_text: str = "all",
+    earlier: Mapping[SearchOption, Sequence[str]] | None = None,
+    has_verdict: bool = True,
+    has_engine: bool = True,
+) -> Callable[[CommandT], CommandT]:
+    """Return the options of every search, which the command receives as ``search``.
+
+    Args:
+        runs: the default of ``--runs``; None for no limit.
+        runs_text, faults_text: describe the defaults in the help.
+        earlier: the spellings that the command has had for these options.
+        has_verdict: whether to offer ``--strict``.
+        has_engine: whether to show ``--engine``; otherwise the command has to refuse it.
+    """
+    spellings = {option.name: names for option, names in (earlier or {}).items()}
+    options = [
+        shared_option(
+            RUNS,
+            default=runs,
+            default_text=runs_text or f"{runs}, or as many as --max-time allows",
+            earlier=spellings.get("runs", ()),
+        ),
+        shared_option(SEED, default=0),
+        max_time_option(earlier=spellings.get("max-time", ())),
+        fault_option(default_text=faults_text, earlier=spellings.get("fault", ())),
+        shared_option(
+            JOBS, "-j", default=platforms.usable_cores, default_text="one for each core",
+            callback=_workers,
+        ),
+        click.option(
+            "--engine", metavar="dask://HOST:PORT", callback=_parse_engine, is_eager=True,
+            expose_value=False, hidden=not has_engine,
+            help="Run on the workers of this Dask cluster instead of local processes.",
+        ),
+        replays_option, shared_option(RESUME), report_option, junit_option, json_option,
+        *[strict_option] * has_verdict,
+    ]  # fmt: skip
+
+    def add_options(command: CommandT) -> CommandT:
+        @wraps(command)
+        def call(*arguments: Any, **values: Any) -> Any:
+            names = [field.name for field in attrs.fields(Search) if field.name in values]
+            search = Search(**{name: values.pop(name) for name in names})
+            with search_errors():
+                return command(*arguments, search=search, **values)
+
+        decorated: Any = call
+        for option in reversed(options):
+            decorated = option(decorated)
+        return decorated  # type: ignore[no-any-return]  # the command, with more options
+
+    return add_options
+
+
+@contextmanager
+def search_errors() -> Iterator[None]:
+    """End the command with a message if the engine refuses an option, or a run never ends."""
+    try:
+        yield
+    except KactorsError as problem:
+        # Imported only now, because some take long, and the help should not wait for them.
+        from kactors.faults.names import UnknownFault
+        from kactors.search.journal import JournalError
+
+        if isinstance(problem, UnknownFault):
+            raise click.UsageError(f"--fault: {printable(str(problem))}") from None
+        if isinstance(problem, JournalError):
+            echo(f"Error: {problem}", err=True)
+            raise click.exceptions.Exit(2) from None
+        if isinstance(problem, EngineError | EndlessLoop):
+            raise click.ClickException(str(problem)) from None
+        raise
+
+
+def shrink_option(default: bool | None = True, text: str = "") -> Callable[[CommandT], CommandT]:
+    """Return the option ``--shrink``; a text describes a default that depends on the subject."""
+    shown = text or ("shrink" if default else "no-shrink")
+    return click.option(
+        "--shrink/--no-shrink",
+        default=default,
+        help=f"Shrink a failure to the faults that it needs.  [default: {shown}]",
+    )
+
+
+def _parse_seeds(context: click.Context, parameter: click.Parameter, value: str | None) -> Any:
+    """Parse ``A:B``; a single number is the earlier spelling of ``--runs``."""
+    if value is None:
+        return None
+    first, colon, end = value.partition(":")
+    if first.isdecimal() and end.isdecimal() and int(first) < int(end):
+        return range(int(first), int(end))
+    if first.isdecimal() and not colon and int(first):
+        from kactors.scenario.campaigns.seed_runs import spread_seeds
+
+        return spread_seeds(int(first))
+    raise click.BadParameter(
+        f"{value!r} is not a range A:B with A below B, such as 0:100", context, parameter
+    )
+
+
+#: ``seeds``: a sequence of integers, or None.
+seeds_option: Final = click.option(
+    "--seeds",
+    callback=_parse_seeds,
+    metavar="A:B",
+    help="Run exactly the seeds from A up to, but not including, B, instead of --runs and --seed.",
+)
+
+
+def check_seeds(seeds: Sequence[int] | None, search: Search) -> None:
+    """End the command if ``--seeds`` contradicts ``--runs`` or ``--seed``."""
+    if seeds is None:
+        return
+    for name, value in (("runs", len(seeds)), ("seed", seeds[0])):
+        if is_given(name) and getattr(search, name) != value:
+            raise click.UsageError(f"--seeds and --{name} contradict each other: give one of them")

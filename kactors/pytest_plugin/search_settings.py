@@ -1,0 +1,94 @@
+"""The options of `kactors.search_options` for pytest, each with the prefix ``--kactors-``.
+
+pytest has options of its own for the others: ``--junitxml``, and ``--lf`` to resume. An HTML report
+is written beside the replay file of every failure.
+"""
+
+from argparse import SUPPRESS, ArgumentTypeError
+from functools import partial
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+import pytest
+
+from kactors.search_options import FAULT, JOBS, MAX_TIME, REPLAYS, RUNS, SEED, SearchOption
+
+#: The options, with the description of their defaults.
+OFFERED: Final = {
+    RUNS: "the seeds of the marker, or 20, or as many as --kactors-max-time allows; for each test",
+    SEED: "0",
+    MAX_TIME: "no limit; for each test",
+    FAULT: "all",
+    JOBS: "one for each core",
+    REPLAYS: ".kactors",
+}
+_EARLIER: Final = {RUNS: "--kactors-seeds", REPLAYS: "--kactors-reports"}
+
+
+def add_search_options(group: pytest.OptionGroup) -> None:
+    """Add the options, and their hidden earlier spellings."""
+    for option, default in OFFERED.items():
+        settings: dict[str, Any] = {"metavar": option.metavar, "type": partial(_parse, option)}
+        settings["action"] = "extend" if option is FAULT else "store"
+        text = f"{option.help} (default: {default})"
+        group.addoption(f"--kactors-{option.name}", help=text, **settings)
+        if option in _EARLIER:
+            group.addoption(_EARLIER[option], help=SUPPRESS, **settings)
+
+
+def _parse(option: SearchOption, text: str) -> Any:
+    try:
+        return option.parse(text)
+    except ValueError as problem:
+        raise ArgumentTypeError(str(problem)) from None
+
+
+class SearchSettings(NamedTuple):
+    """The values of the options."""
+
+    runs: int | None
+    seed: int
+    max_time_s: float | None
+    faults: tuple[str, ...]
+    jobs: int | None
+    replays: Path
+
+    @classmethod
+    def of(cls, config: pytest.Config) -> "SearchSettings":
+        """Return the settings of a session.
+
+        Raises:
+            UsageError: two spellings of an option have different values, or a value is invalid.
+        """
+        runs, seed, max_time_s, faults, jobs, replays = (
+            _value_of(config, option) for option in OFFERED
+        )
+        if seed is not None and seed < 0:
+            raise pytest.UsageError("--kactors-seed: the seeds of a test begin with 0")
+        names = _fault_names(faults) if faults else ()
+        return cls(runs, seed or 0, max_time_s, names, jobs, replays or Path(".kactors"))
+
+
+def _value_of(config: pytest.Config, option: SearchOption) -> Any:
+    name = f"--kactors-{option.name}"
+    value = config.getoption(name)
+    earlier = config.getoption(_EARLIER[option]) if option in _EARLIER else None
+    if None not in (value, earlier) and value != earlier:
+        raise pytest.UsageError(
+            f"{name} and {_EARLIER[option]} are two names of one option, and have different "
+            f"values: give only {name}"
+        )
+    return earlier if value is None else value
+
+
+def _fault_names(given: list[str]) -> tuple[str, ...]:
+    """Return the names of the classes of faults that are to be kept."""
+    from kactors.faults import FAULTS
+    from kactors.faults.names import UnknownFault, choose_faults, name_of
+
+    try:
+        names = choose_faults(given, [name_of(fault_class) for fault_class in FAULTS], "a test")
+    except UnknownFault as problem:
+        raise pytest.UsageError(f"--kactors-fault: {problem}") from None
+    # Programs always come back after a crash, which makes it a bounce.
+    return (*names, "bounce") if "crash" in names else names

@@ -1,0 +1,178 @@
+"""The hunt in scenario files: many seeds of each, and then the shrinking of the failures."""
+
+from collections.abc import Collection, Iterator, Sequence
+from functools import partial
+from itertools import groupby, takewhile
+from math import inf
+from pathlib import Path
+from time import monotonic, time  # noqa: TID251 - a time limit is real time, which no run sees
+from typing import Any, Final
+
+import attrs
+
+from kactors.evidence.verdict import Judgement
+from kactors.scenario.campaigns.seed_runs import run_file, spread_seeds
+from kactors.scenario.campaigns.shrink_file import shrink_seeds
+from kactors.scenario.detail import is_exact_seed
+from kactors.scenario.loader import find_files, load
+from kactors.scenario.runner.run_environment import SHARED, beginning_of
+from kactors.scenario.shipped import replay_command
+from kactors.scenario.storms.selection import storm_faults
+from kactors.search.campaign import Campaign, Run
+from kactors.search.failure_files import FailureFiles
+from kactors.search.runner import Group, Runner
+from kactors.search.saved_runs import Smaller
+
+#: Seeds of a hunt that only its time limits.
+_UNLIMITED: Final = 10_000
+#: The part of a time limit that is kept for shrinking as soon as there is a failure.
+_FOR_SHRINKING: Final = 1 / 3
+#: The modules that are imported once for all workers.
+_PRELOAD: Final = (shrink_seeds.__module__,)
+#: The attributes of a hunt that are arguments of `run_file`.
+_SETTINGS: Final = ("reference", "keep_going", "futures", "images", "detail", "lean", "faults")
+
+
+def seeds_for(runs: int | None, first: int) -> tuple[int, ...]:
+    """Return the seeds for a number of runs; for None, more than any time limit allows."""
+    return tuple(first + seed for seed in spread_seeds(runs or _UNLIMITED))
+
+
+@attrs.define(kw_only=True)
+class ScenarioHunt:
+    """A hunt in scenario files.
+
+    Attributes:
+        shrinks: whether one run of each failure is shrunk after the search.
+        reference, keep_going, futures, images, detail, lean, faults: see `run_file`.
+    """
+
+    runner: Runner
+    files: FailureFiles
+    shrinks: bool = False
+    reference: bool = False
+    keep_going: bool = False
+    futures: int = 0
+    images: tuple[str, ...] = ()
+    detail: str | None = None
+    lean: bool | None = None
+    faults: tuple[str, ...] = attrs.field(default=(), converter=storm_faults)
+    # Runs that share a start are also counted by starts: 20 failures of 30 runs may have one cause.
+    _campaign: Campaign = attrs.field(factory=partial(Campaign, alike=SHARED), init=False)
+
+    def run(
+        self, paths: Sequence[Path], seeds: Sequence[int], *, open_ended: bool = False
+    ) -> tuple[Campaign, Judgement]:
+        """Run each scenario with each seed; return the results and their verdict.
+
+        Args:
+            open_ended: only the time limit is meant to end the hunt, so no seed is missed.
+
+        Raises:
+            BrokenFile: a scenario cannot be run.
+        """
+        runner, campaign, until = self.runner, self._campaign, self.runner.until
+        files = find_files(paths)
+        scenarios = {path: load(path).scenario for path in files}  # a broken one is found now
+        names = {scenario.name: path for path, scenario in scenarios.items()}
+        fast = {
+            path for path in files if (self.detail or scenarios[path].topology.detail) == "fast"
+        }
+        total = len(seeds) * len(files)
+        runner.wanted = None if open_ended else total
+        settings = {name: getattr(self, name) for name in _SETTINGS}
+        runner.make_runs(
+            partial(run_file, **settings),
+            _groups(files, fast, seeds, runner.group_size(total, SHARED)),
+            self._add,
+            kind=Run,
+            activity="running scenarios",
+            total=total,
+            options=_journal_options(settings),
+            preload=_PRELOAD,
+            at_once=partial(self._save_at_once, until),
+        )
+        if self.shrinks and not runner.interrupted:
+            runner.until = until
+            self._shrink(names)
+        campaign.complete = runner.complete
+        unrun = [name for name in names if name not in campaign.coverage] if campaign.runs else []
+        return campaign, runner.judge(campaign, [f"{name} was not run at all" for name in unrun])
+
+    def _add(self, run: Run) -> None:
+        failure = self._campaign.add(run)
+        if failure is not None:  # the first of several that fail alike is kept
+            failure.file = self.files.keep(run)
+
+    def _save_at_once(self, until: float, group: Group, run: Run) -> None:
+        """Save a new kind of failure and announce it; keep some of the time for shrinking it."""
+        if not self.files.add(run):
+            return
+        runner = self.runner
+        if self.shrinks and runner.until == until < inf:
+            runner.until -= _FOR_SHRINKING * (runner.wall_s + until - monotonic())
+        # The file may yet be replaced by that of a lower seed, so the token is shown as well.
+        file = self.files.found[run.scenario, run.signature][1]
+        saved = "" if file is None else f"  saved: {file}\n"
+        again = replay_command(run.replay, run.scenario, Path(group.name), self.images)
+        headline = f"violated by {run.scenario}, seed {run.seed}: {run.text}"
+        runner.display.say(f"{headline}\n{saved}  {again}")
+
+    def _shrink(self, files: dict[str, Path]) -> None:
+        """Shrink one run of each failure, and update its replay file."""
+        runner = self.runner
+        groups = {
+            Group(
+                signature,
+                (str(files[name]), self.reference, failure.run.replay),
+                (failure.run.seed,),
+            ): failure
+            for (name, signature), failure in self._campaign.failures.items()
+        }
+
+        def replace_with_smaller(group: Group, smaller: Smaller) -> None:
+            failure = groups[group]
+            failure.run = smaller.of(failure.run)
+            failure.shrunk_faults = smaller.faults
+            failure.file = self.files.write(failure.run)
+
+        # The workers watch the time themselves, so that each returns its smallest run so far.
+        until = time() + runner.until - monotonic()
+        shrinking = attrs.evolve(runner, resume=None, until=inf, lost=[])
+        shrinking.make_runs(
+            partial(shrink_seeds, images=self.images, until=until),
+            takewhile(lambda _: time() < until, groups), lambda _: None,
+            kind=Smaller, activity="shrinking failures", total=len(groups), preload=_PRELOAD,
+            at_once=replace_with_smaller,
+        )  # fmt: skip
+        runner.interrupted = shrinking.interrupted
+        if groups and time() >= until:
+            runner.display.say(
+                "The time limit has ended the shrinking: kactors shrink FILE goes on."
+            )
+
+
+def _journal_options(settings: dict[str, Any]) -> str:
+    """Return the settings as a journal identifies them; unused ones are left out."""
+    given = [name for name in ("futures", "images", "detail", "faults") if settings[name]]
+    given += ["lean"] * (settings["lean"] is not None)
+    first = f"reference={settings['reference']}" + ", keep_going" * bool(settings["keep_going"])
+    return first + "".join(f", {name}={settings[name]}" for name in given)
+
+
+def _groups(
+    files: Sequence[Path], fast: Collection[Path], seeds: Sequence[int], size: int
+) -> Iterator[Group]:
+    """Yield neighbouring seeds, which begin alike, of each file.
+
+    Args:
+        fast: the files that run at ``fast``. Their exact seed comes last in its group, so that the
+            others need only one start.
+    """
+    for _, group in groupby(seeds, beginning_of):
+        alike = tuple(group)
+        exact_last = tuple(sorted(alike, key=is_exact_seed))
+        for first in range(0, len(alike), size):
+            for path in files:
+                ordered = exact_last if path in fast else alike
+                yield Group(str(path), (str(path),), ordered[first : first + size])

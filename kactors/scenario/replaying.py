@@ -1,0 +1,98 @@
+"""Finds the run that a replay file or a token describes, and says what has changed since."""
+
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+import attrs
+
+from kactors.scenario.build import build_id
+from kactors.scenario.errors import UnknownToken
+from kactors.scenario.loader import LoadedScenario, find_files, load, located
+from kactors.scenario.replay import images_digest
+from kactors.scenario.runner.outcome import Outcome
+from kactors.scenario.shipped import named_in
+from kactors.scenario.token import Token, with_fault_names
+from kactors.search.job_files import split_selector
+
+
+@attrs.frozen
+class Repetition:
+    """A run to repeat.
+
+    Attributes:
+        token: that of the earlier run; None if a file describes it.
+    """
+
+    loaded: LoadedScenario
+    seed: int
+    token: Token | None = None
+
+    @classmethod
+    def of(cls, source: str, folder: Path, images: Sequence[str]) -> "Repetition":
+        """Return the run of a file, or that of a token whose scenario is in a folder.
+
+        Raises:
+            ScenarioError: the source is neither, or its scenario cannot be loaded.
+        """
+        if split_selector(Path(source))[0].is_file():
+            loaded = load(Path(source), images)
+            return cls(loaded, loaded.seed or 0)
+        if not source.strip().startswith("kactors-") and Path(source).suffix:
+            raise UnknownToken(f"there is no file {source!r}, and it is no replay token")
+        token = Token.parse(source)
+        loaded = _load_by_name(folder, token.scenario, images)
+        return cls(
+            attrs.evolve(loaded, scenario=token.applied_to(loaded.scenario)), token.seed, token
+        )
+
+    def warnings_before(self) -> Iterator[str]:
+        """Yield the reasons why the run may differ from the earlier one."""
+        yield from image_warnings(self.loaded)
+        build = self.loaded.build if self.token is None else self.token.build
+        if build and build != build_id():
+            yield (
+                f"this was run by kactors {build}, and this is {build_id()}: "
+                "the run may differ, though its faults are the same"
+            )
+
+    def warnings_after(self, outcome: Outcome) -> Iterator[str]:
+        """Yield a warning if a token has led to other faults than before."""
+        if self.token is not None and Token.parse(outcome.replay).plan != self.token.plan:
+            yield (
+                "the scenario, or the faults drawn for this seed, have changed since then: "
+                "this is another run"
+            )
+
+    def with_token(self, outcome: Outcome) -> Outcome:
+        """Return the outcome with a token that names the same faults as the given one."""
+        names = () if self.token is None else self.token.faults
+        return attrs.evolve(outcome, replay=with_fault_names(outcome.replay, names))
+
+
+def image_warnings(loaded: LoadedScenario) -> Iterator[str]:
+    """Yield a warning if a replay file was written with other images.
+
+    Raises:
+        BrokenFile: the images cannot be read.
+    """
+    with located(loaded.path, loaded.source):
+        differs = loaded.images_digest and loaded.images_digest != images_digest(loaded.scenario)
+    if differs:
+        paths = ", ".join(loaded.scenario.image_paths) or "the scenario"
+        yield (
+            f"the images in {paths} are not those with which {loaded.path} was written: the run "
+            "may differ, though its faults are the same"
+        )
+
+
+def _load_by_name(folder: Path, name: str, images: Sequence[str]) -> LoadedScenario:
+
+    path = folder if split_selector(folder)[0].is_file() else named_in(folder, name)
+    if path is not None and len(find_files([path])) > 1:
+        path = Path(f"{path}:{name}")
+    if path is None:
+        raise UnknownToken(
+            f"the token is of the scenario {name!r}, and there is no such file in {folder}: "
+            "give its file with --scenarios=FILE, or the replay file"
+        )
+    return load(path, images)

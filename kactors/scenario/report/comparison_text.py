@@ -1,0 +1,37 @@
+"""The text that a terminal shows of a comparison with other programs."""
+
+import json
+from collections.abc import Iterator
+from typing import Any, Final
+
+from kactors.plain_text import listed
+from kactors.scenario.comparison import Comparison
+
+#: Maximum objects named for one difference, and maximum characters of a value.
+_NAMED: Final = 3
+_LONG: Final = 200
+
+
+def comparison_lines(comparison: Comparison) -> Iterator[str]:
+    """Yield a comparison; equal differences of several objects are grouped."""
+    verdict = (
+        "INTERRUPTED" if not comparison.complete else "alike" if comparison.alike else "DIFFERENT"
+    )
+    yield (f"{comparison.scenario}, seed {comparison.seed}: {verdict}")
+    for name, outcome in (("built-in", comparison.ours), ("programs", comparison.theirs)):
+        if outcome is not None:
+            times = f"{outcome.virtual_s:.0f} virtual s in {outcome.wall_s:.1f} s"
+            yield (f"  {name}: {outcome.verdict}, {times}; {outcome.detail_text}")
+    objects: dict[tuple[str, str, str], list[str]] = {}
+    for difference in comparison.differences:
+        key = (difference.field, _value_text(difference.ours), _value_text(difference.theirs))
+        objects.setdefault(key, []).append(difference.what)
+    for (field, ours, theirs), names in objects.items():
+        yield (f"  {listed(names, _NAMED)}")
+        yield (f"    {field or 'number'}: built-in {ours}, programs {theirs}")
+
+
+def _value_text(value: Any) -> str:
+    """Return a value as text, which may be long."""
+    text = "none" if value is None else value if isinstance(value, str) else json.dumps(value)
+    return text if len(text) <= _LONG else f"{text[:_LONG]}..."

@@ -1,0 +1,117 @@
+"""Replays and shrinks the saved failure of a subject."""
+
+from collections.abc import Callable
+from typing import Any
+
+import attrs
+
+from kactors.search.campaign import Campaign, Run
+from kactors.search.replay_file import Explanation, SavedFailure, SubjectSource, source_text
+from kactors.search.runner import Runner
+from kactors.search.subject_hunt import run_alone, shrink_in_time
+
+
+@attrs.frozen
+class Smaller:
+    """A simplified failing run.
+
+    Attributes:
+        signature: the kind of failure.
+        text: the text of its first violation.
+        source: the text of its replay file.
+        replay: the replay token of a scenario; empty for other subjects.
+        faults: the number of remaining faults.
+        runs: the number of runs during the search.
+        complete: False if Ctrl-C or the time limit ended the search: a smaller one may exist.
+    """
+
+    signature: str
+    text: str
+    source: str
+    replay: str
+    faults: int
+    runs: int
+    complete: bool = True
+
+    def of(self, run: Run) -> Run:
+        """Return a campaign's run with the simplified scenario."""
+        return attrs.evolve(run, text=self.text, source=self.source, replay=self.replay)
+
+
+@attrs.frozen
+class Replayed:
+    """The result of a replay.
+
+    Attributes:
+        campaign: has the one run.
+        warnings: a sentence if the run has failed in another way than the saved one.
+    """
+
+    campaign: Campaign
+    explanation: Explanation
+    warnings: tuple[str, ...]
+
+    def as_json(self, saved: SavedFailure) -> dict[str, Any]:
+        """Return the JSON object of ``kactors replay --json``."""
+        result = self.campaign.results[0] if self.campaign.results else None
+        return {
+            "subject": saved.kind,
+            "file": str(saved.path),
+            "signature": (result and result.signature) or None,
+            "text": (result and result.text) or None,
+            "explanation": self.explanation.text,
+        }
+
+
+def replay_saved(saved: SavedFailure, source: SubjectSource, schedule: Any) -> Replayed:
+    """Run the schedule of a replay file.
+
+    Raises:
+        KactorsError: the subject cannot run it.
+    """
+    campaign, outcome = run_alone(source.subject(), schedule)
+    warnings = []
+    for failure in campaign.failures.values():
+        failure.file = saved.path
+        if (earlier := saved.fields.get("signature")) not in {None, failure.run.signature}:
+            warnings.append(f"this is another failure than the saved one, which was: {earlier}")
+    return Replayed(campaign, source.explain(schedule, outcome), tuple(warnings))
+
+
+def shrink_saved(
+    source: SubjectSource,
+    schedule: Any,
+    runner: Runner,
+    runs_max: int,
+    on_smaller: Callable[[Smaller], object],
+) -> tuple[Smaller, Explanation] | None:
+    """Shrink the schedule of a replay file; return None if it does not fail.
+
+    Args:
+        on_smaller: called with each simpler failing run, beginning with the original one.
+
+    Raises:
+        KactorsError: the subject cannot run it.
+    """
+    subject = source.subject()
+    _, outcome = run_alone(subject, schedule)
+    if outcome.violation is None:
+        return None
+    signature, runs, best = str(subject.signature(outcome)), 1, outcome.schedule
+
+    def as_smaller(smallest: Any) -> Smaller:
+        text = str(outcome.violation)
+        file_text = source_text(source, smallest, signature, text)
+        return Smaller(signature, text, file_text, "", subject.faults(smallest), runs)
+
+    def note_try(smallest: Any) -> None:
+        nonlocal runs, best
+        runs += 1
+        if smallest is not best:
+            best = smallest
+            on_smaller(as_smaller(best))
+
+    on_smaller(as_smaller(best))
+    best, outcome = shrink_in_time(runner, subject, outcome, runs_max - 1, note_try)
+    smaller = attrs.evolve(as_smaller(best), complete=not runner.shrinking_cut_short)
+    return smaller, source.explain(best, outcome)

@@ -1,0 +1,132 @@
+"""The result of ``kactors raft hunt``, as JSON and as text."""
+
+from collections.abc import Iterable
+from itertools import count, groupby
+from typing import Any
+
+import attrs
+
+from kactors.evidence.verdict import Judgement
+from kactors.faults.injector import Counts
+from kactors.search.campaign import Campaign
+from kactors.search.runner import Runner
+from kactors.search.subject_hunt import untested_faults, verdict_text
+from kactors.testing.raft.coverage import possible_states
+from kactors.testing.raft.load import load_implementation
+from kactors.testing.raft.protocol import Capability
+from kactors.testing.raft.schedule import Kind
+from kactors.testing.raft.source import RaftSource
+
+
+def conclude(
+    source: RaftSource, campaign: Campaign, runner: Runner, runs: int, explanation: str
+) -> tuple[dict[str, Any], Judgement]:
+    """Return the JSON object and the verdict of a hunt.
+
+    Afterwards the campaign counts its faults by their labels, for the reports that people read.
+    """
+    scope = source.scope
+    tests_all = not (source.implementation or scope.specification or scope.faults)
+    body = as_json(campaign, runner, runs, explanation, tests_all=tests_all)
+    body |= states_json(campaign, load_implementation(source.implementation).capabilities)
+    campaign.faults = {Kind(kind).label: counts for kind, counts in campaign.faults.items()}
+    unplanned = (kind for kind in scope.faults if not body["faults"][kind.value]["armed"])
+    silent = (*map(Kind, body["never_felt"]), *unplanned)
+    labels = [kind.label for kind in silent if source.can_affect(kind)]
+    return body, runner.judge(campaign, untested_faults(campaign, labels))
+
+
+def as_json(
+    campaign: Campaign, runner: Runner, schedules: int, explanation: str, *, tests_all: bool
+) -> dict[str, Any]:
+    """Return the JSON object of ``--json``.
+
+    Args:
+        campaign: the runs until the first failure.
+        runner: the state of the hunt.
+        explanation: the explanation of the failure with its commands; may be empty.
+        tests_all: every kind of fault is expected to have an effect. Another implementation may
+            not offer all.
+    """
+    failure = next(iter(campaign.failures.values()), None)
+    cpu_s = campaign.sums.get("cpu_s", 0.0)
+    faults = {kind.value: campaign.faults.get(kind.value, Counts(0, 0, 0)) for kind in Kind}
+    return {
+        "schedules": campaign.runs,
+        "schedules_requested": schedules,
+        "violated": len(campaign.failures),
+        "violation": None if failure is None else failure.run.text,
+        "explanation": explanation or None,
+        "replay": None if failure is None else failure.again,
+        "file": None if failure is None or failure.file is None else str(failure.file),
+        "virtual_h": round(campaign.virtual_s / 3600, 3),
+        "cpu_s": round(cpu_s, 3),
+        "wall_s": round(runner.wall_s, 3),
+        "schedules_per_cpu_s": round(campaign.runs / cpu_s, 2) if cpu_s else None,
+        **{name: campaign.sums.get(name, 0) for name in ("steps", "acknowledged", "served")},
+        "faults": {kind: attrs.asdict(counts) for kind, counts in faults.items()},
+        "never_felt": [
+            kind
+            for kind, counts in faults.items()
+            if not counts.felt and (tests_all or counts.armed)
+        ],
+        "interrupted": runner.interrupted,
+        "out_of_time": runner.out_of_time,
+        "lost": _ranges(number for _, number in runner.lost),
+    }
+
+
+def states_json(campaign: Campaign, capabilities: frozenset[Capability]) -> dict[str, Any]:
+    """Return the fields of ``--json`` about the abstract states that the schedules have reached."""
+    states = {name: campaign.probes.get(name, 0) for name in possible_states(capabilities)}
+    never = [name for name, schedules in states.items() if not schedules]
+    return {"states": states, "states_never_reached": never}
+
+
+def _states_text(body: dict[str, Any]) -> list[str]:
+    """Return the number of states that were reached, and the others by role and place."""
+    total, never = len(body["states"]), body["states_never_reached"]
+    lines = [f"States reached: {total - len(never)} of {total}."]
+    if never and not body["violated"]:
+        lines[0] += " Never reached:"
+        for member, names in groupby(never, lambda name: name.rpartition(", ")[0]):
+            lines.append(f"  {member}: {', '.join(name.rpartition(', ')[2] for name in names)}")
+    return lines
+
+
+def _ranges(numbers: Iterable[int]) -> list[list[int]]:
+    """Return the ranges of consecutive numbers as ``[start, stop]`` pairs."""
+    places = count()
+    runs = (list(run) for _, run in groupby(sorted(numbers), lambda number: number - next(places)))
+    return [[run[0], run[-1] + 1] for run in runs]
+
+
+def as_text(body: dict[str, Any], explanation: str, judgement: Judgement) -> str:
+    """Return the result as text: verdict, explanation and statistics."""
+    lines = [verdict_text(judgement, explanation or _verdict(body))]
+    lines.append("")
+    rate = body["schedules_per_cpu_s"]
+    lines.append(
+        f"{body['schedules']:,} schedules, {body['virtual_h']:,} hours of virtual time, "
+        f"{body['cpu_s']:,.1f} s of CPU time"
+        + (f" ({rate:,} schedules per second)" if rate else "")
+    )
+    lines.append(
+        f"Client requests answered: {body['acknowledged']:,} writes, {body['served']:,} reads"
+    )
+    lines.append(f"{'FAULT':22}{'PLANNED':>9}{'INJECTED':>10}{'EFFECTIVE':>11}")
+    lines.extend(
+        f"{Kind(kind).label:22}{counts['armed']:9}{counts['fired']:10}{counts['felt']:11}"
+        for kind, counts in body["faults"].items()
+        if counts["armed"]
+    )
+    lines.extend(_states_text(body))
+    return "\n".join(lines)
+
+
+def _verdict(body: dict[str, Any]) -> str:
+    """Return the verdict if no schedule has failed."""
+    count = body["schedules"]
+    if body["out_of_time"]:
+        return f"The time limit ended the hunt after {count:,} schedules: no violation until then."
+    return f"No violation in {count:,} schedules."

@@ -1,0 +1,147 @@
+"""A Raft implementation by its name: its checks before a hunt, and the files of its failures."""
+
+import sys
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from shlex import join
+from typing import Any, Final, Self
+
+import attrs
+import cattrs
+
+from kactors.errors import KactorsError
+from kactors.safe_output import replace_file
+from kactors.search.cpu_limit import EndlessLoop, endless_loops_end
+from kactors.search.replay_file import Explanation, SavedFailure, SubjectSource
+from kactors.search.subject_hunt import FailedSchedule
+from kactors.search.user_code import import_from
+from kactors.testing.raft.adapter_check import check_adapter, elects_alone
+from kactors.testing.raft.class_adapter import ClassRaft
+from kactors.testing.raft.load import load_implementation
+from kactors.testing.raft.run import RaftOutcome
+from kactors.testing.raft.schedule import Kind, Schedule
+from kactors.testing.raft.subject import EVERYTHING, RaftSubject, Scope
+from kactors.testing.raft.survive import explain
+
+_SIZES: Final = tuple(range(1, 8))
+#: CPU seconds for the scripts without faults, which take less than one.
+_CHECK_LIMIT_S: Final = 30.0
+
+
+class BrokenImplementation(KactorsError):
+    """An implementation fails even without faults."""
+
+
+@attrs.frozen
+class RaftSource(SubjectSource):
+    """The implementation under test.
+
+    Attributes:
+        implementation: ``MODULE:NAME``; empty for that of kactors.
+        pages: the directory for the diagram and the text of a failure.
+    """
+
+    kind = "raft"
+
+    implementation: str = ""
+    scope: Scope = EVERYTHING
+    pages: Path = Path()
+
+    def job(self) -> tuple[Callable[..., RaftSubject], tuple[Any, ...]]:
+        """Return the class of the subject, and its arguments."""
+        return RaftSubject, (self.implementation, self.scope)
+
+    def modules(self) -> tuple[str, ...]:
+        """Return the modules that the workers need."""
+        return ("kactors.testing.raft", *filter(None, [self.implementation.partition(":")[0]]))
+
+    def fingerprint(self) -> str:
+        """Return the source code of the implementation's module."""
+        module = sys.modules.get(self.implementation.partition(":")[0])
+        file = getattr(module, "__file__", None)
+        return Path(file).read_text(encoding="utf-8", errors="replace") if file else ""
+
+    def fields_of(self, schedule: Schedule) -> dict[str, Any]:
+        """Return the name of the implementation, and the schedule."""
+        return {"implementation": self.implementation, "schedule": cattrs.unstructure(schedule)}
+
+    @classmethod
+    def from_saved(cls, saved: SavedFailure, scratch: Path) -> tuple[Self, Schedule]:
+        """Load the implementation, and return it with the schedule."""
+        del scratch
+        implementation = saved.other_subject or saved.fields["implementation"]
+        import_from(saved.directory)
+        load_implementation(implementation)
+        converter = cattrs.Converter(detailed_validation=False, forbid_extra_keys=True)
+        schedule = converter.structure(saved.fields["schedule"], Schedule)
+        return cls(implementation, pages=saved.path.parent), schedule
+
+    def explain(self, schedule: Schedule, outcome: RaftOutcome) -> Explanation:
+        """Return the transcript of a failure, and draw its diagram in `pages`."""
+        if outcome.violation is None:
+            length = f"{outcome.virtual_s:.3f} s of virtual time, {outcome.steps:,} steps"
+            return Explanation(f"No violation in {length}.\n{schedule}")
+        failure = explain(schedule, load_implementation(self.implementation), pages=self.pages)
+        page = "" if failure.page is None else failure.page.read_text(encoding="utf-8")
+        return Explanation(str(failure), page)
+
+    def document(self, failed: FailedSchedule, seed: int) -> str:
+        """Write the diagram of a hunt's failure and a text beside it; return that text."""
+        tested = load_implementation(self.implementation)
+        failure = explain(failed.schedule, tested, pages=self.pages)
+        lines = [str(failure), "", *[f"Again: {failed.command}"] * bool(failed.command)]
+        lines += [f"The whole schedule again: {self.command_of(seed, failed.number)} --no-shrink"]
+        text = "\n".join(lines)
+        if failure.page is not None:
+            with suppress(OSError):  # the text is printed in any case
+                replace_file(failure.page.with_suffix(".txt"), f"{text}\n")
+        return text
+
+    def command_of(self, seed: int, number: int) -> str:
+        """Return the command that draws and runs one schedule of a hunt."""
+        scope, words = self.scope, ["kactors", "raft", "replay", str(number), "--seed", str(seed)]
+        if self.implementation:
+            words += ["--implementation", self.implementation]
+        if scope.members:
+            words += ["--members", f"{scope.members[0]}:{scope.members[-1]}"]
+        if scope.faults:
+            words += ["--fault", ",".join(kind.label for kind in scope.faults)]
+        words += ["--only", "safety"] * scope.safety_only + ["--aimed"] * scope.aims(number)
+        return join(words + ["--spec"] * scope.specification)
+
+    def can_affect(self, kind: Kind) -> bool:
+        """Return whether a kind of fault can have an effect on the implementation at all."""
+        # A plain class saves its whole state as one record, so none of its writes can be torn.
+        is_plain = isinstance(load_implementation(self.implementation), ClassRaft)
+        return not (is_plain and kind is Kind.TORN_WRITE)
+
+
+def working_sizes(
+    implementation: str, members: tuple[int, ...], say: Callable[[str], object]
+) -> tuple[int, ...]:
+    """Return those of the cluster sizes in which an implementation works without faults.
+
+    Args:
+        members: the sizes to test; empty for all.
+        say: told if a size is left out.
+
+    Raises:
+        BrokenImplementation: it fails even without faults.
+    """
+    tested = load_implementation(implementation)
+    try:
+        with endless_loops_end(_CHECK_LIMIT_S):
+            problem = check_adapter(tested)
+    except EndlessLoop as endless:
+        problem = f"{tested.name} does not work without faults: {endless}"
+    if problem:
+        raise BrokenImplementation(problem)
+    if 1 not in (members or _SIZES) or elects_alone(tested):
+        return members
+    problem = f"{tested.name} does not work as a cluster of one member"
+    larger = tuple(size for size in members or _SIZES if size > 1)
+    if not larger:
+        raise BrokenImplementation(problem)
+    say(f"{problem}, so only larger clusters are tested")
+    return larger
