@@ -106,7 +106,8 @@ class CustomProgram:
         aliases: further names of its host, such as ``webhook.default.svc``.
         earlier: the command line of an earlier version, which runs first.
         upgrade_at_s: the scenario time at which ``program`` replaces ``earlier``.
-        files: further files for a program with a pod: real files by their paths on its host.
+        root: the folder of an unpacked image, whose files the host has instead of the machine's.
+        directory: the working directory in that image.
     """
 
     program: str | Callable[[], Any]
@@ -116,7 +117,8 @@ class CustomProgram:
     aliases: tuple[str, ...] = attrs.field(default=(), kw_only=True)
     earlier: str = attrs.field(default="", kw_only=True)
     upgrade_at_s: float = attrs.field(default=0.0, kw_only=True)
-    files: Mapping[str, str] = attrs.field(factory=dict, kw_only=True, hash=False)
+    root: str = attrs.field(default="", kw_only=True)
+    directory: str = attrs.field(default="", kw_only=True)
 
     @name.default
     def _default_name(self) -> str:
@@ -135,7 +137,7 @@ class CustomProgram:
         program = self.program
         shown = repr(program) if isinstance(program, str) else program.__qualname__
         options = [f"name={self.name!r}", f"restart_after={self.restart_after!r}"]
-        optional = ("pod", "aliases", "earlier", "upgrade_at_s", "files")
+        optional = ("pod", "aliases", "earlier", "upgrade_at_s", "root", "directory")
         options += [f"{name}={value!r}" for name in optional if (value := getattr(self, name))]
         return f"CustomProgram({shown}, {', '.join(options)})"
 

@@ -32,7 +32,6 @@ from kactors.operators.operator_pod import (
     administrator_binding,
     arguments_of,
     command_in,
-    files_of,
     pod_of,
     pod_spec,
     runs,
@@ -101,8 +100,8 @@ class Installation:
     ) -> None:
         self.notes: list[str] = []
         self.left_out: list[str] = []
-        self._command, self._is_of_image = command, not command
-        self._files: dict[str, str] = {}
+        self._command = command
+        self._root = self._directory = ""
         self._unused: dict[str, list[str]] = {}
         repository = Repository(ChartOptions(values=values, kubernetes=kubernetes))
         given = [obj for path in paths for obj in repository.objects_at(Path(path))]
@@ -214,7 +213,8 @@ class Installation:
         containers = [pod_of(workload)["spec"]["containers"][0] for workload in workloads]
         for workload, container in zip(workloads, containers, strict=True):
             if (image := images.find(container["image"])) and image.root:
-                self._command, self._files = command_in(image, container), dict(files_of(image))
+                self._command, self._root = command_in(image, container), str(image.root)
+                self._directory = container.get("workingDir") or image.directory or "/"
                 return workload
         names = " or ".join(dict.fromkeys(container["image"] for container in containers))
         raise InvalidScenario(
@@ -227,7 +227,7 @@ class Installation:
         """Return the program; for the arguments see `CustomProgram`."""
         if self._pod is None:
             return CustomProgram(self._command, earlier=earlier, upgrade_at_s=upgrade_at_s)
-        words = arguments_of(self._pod["spec"]["containers"][0], skips_shell=not self._is_of_image)
+        words = arguments_of(self._pod["spec"]["containers"][0], skips_shell=not self._root)
         arguments = "".join(f" {shlex.quote(word)}" for word in words)
         return CustomProgram(
             self._command + arguments,
@@ -235,7 +235,8 @@ class Installation:
             aliases=self._aliases,
             earlier=earlier and earlier + arguments,
             upgrade_at_s=upgrade_at_s,
-            files=self._files,
+            root=self._root,
+            directory=self._directory,
         )
 
     def definition_of(self, obj: Object) -> Object | None:

@@ -1,9 +1,7 @@
 """The pod that an operator's program stands for, and the program in the pod's image."""
 
-import os
 import re
 import shlex
-from collections.abc import Iterator
 from itertools import dropwhile
 from pathlib import Path, PurePosixPath
 from typing import Final
@@ -13,16 +11,11 @@ from kactors.api.objects import Object, field
 from kactors.images import Image
 from kactors.images.names import invalid_reference, without_tag
 from kactors.images.paths import inside
-from kactors.programs.native.machine_disk import HOME
 from kactors.scenario.errors import InvalidScenario
 
 _PLACEMENT: Final = ("affinity", "nodeSelector", "runtimeClassName", "topologySpreadConstraints")
 _SEARCH_PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-#: The folders of the base image, for which the host has its own.
-_SYSTEM: Final = re.compile(r"s?bin|boot|dev|etc|lib\d*|proc|run|sys|usr|var")
 _SHELLS: Final = ("ash", "bash", "sh")
-#: Larger files are executables, and not the templates and manifests that operators read.
-_FILE_MAX: Final = 4 << 20
 
 
 def command_in(image: Image, container: Object) -> str:
@@ -40,21 +33,18 @@ def command_in(image: Image, container: Object) -> str:
         if "/" in name
         else image.environment.get("PATH", _SEARCH_PATH).split(":")
     )
-    files = (_real(image, str(PurePosixPath(folder, name))) for folder in folders)
-    file = next((file for file in files if file.is_file()), None)
-    if file is None:
+    paths = (str(PurePosixPath(folder, name)) for folder in folders)
+    path = next((path for path in paths if inside(Path(image.root), path).is_file()), None)
+    if path is None:
         raise InvalidScenario(
             f"the image {container['image']} has no executable {name!r}: give --program"
         )
     own = {variable.get("name") for variable in container.get("env") or ()}
-    variables = [
-        f"{key}={_real(image, value) if _names_file(image, value) else value}"
-        for key, value in image.environment.items()
-        if key not in {*own, "HOME", "PATH"}
-    ]
+    variables = [f"{key}={value}" for key, value in image.environment.items() if key not in own]
     # The words after a container's own command are added with its arguments.
     rest = [] if container.get("command") else words[1:]
-    return shlex.join([*(["env", *variables] if variables else ()), str(file), *rest])
+    # With `env`, a Python interpreter in the image is not replaced by that of kactors.
+    return shlex.join(["env", *variables, path, *rest])
 
 
 def arguments_of(container: Object, *, skips_shell: bool) -> list[str]:
@@ -74,29 +64,6 @@ def arguments_of(container: Object, *, skips_shell: bool) -> list[str]:
     except ValueError:
         return []
     return list(dropwhile(lambda word: word == "exec" or "=" in word, words))[1:]
-
-
-def _names_file(image: Image, text: str) -> bool:
-    return text.startswith("/") and _real(image, text).exists()
-
-
-def _real(image: Image, path: str) -> Path:
-    return inside(Path(image.root), path)
-
-
-def files_of(image: Image) -> Iterator[tuple[str, str]]:
-    """Yield the image's own files: the path that each has on the host, and its real one."""
-    root, directory = Path(image.root), PurePosixPath(image.directory or "/")
-    for folder, subfolders, names in os.walk(root):
-        subfolders[:] = sorted(
-            name for name in subfolders if folder != image.root or not _SYSTEM.fullmatch(name)
-        )
-        for file in (Path(folder, name) for name in sorted(names)):
-            if file.is_file() and not file.is_symlink() and file.stat().st_size <= _FILE_MAX:
-                path = PurePosixPath("/", file.relative_to(root))
-                yield str(path), str(file)
-                if path.is_relative_to(directory):  # a program's working directory is its home
-                    yield str(PurePosixPath(HOME, path.relative_to(directory))), str(file)
 
 
 def pod_spec(workload: Object) -> Object | None:

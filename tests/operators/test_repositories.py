@@ -1,6 +1,7 @@
 """An operator's repository is read as it is, and whatever is not applied is named."""
 
 import json
+import re
 import shutil
 import subprocess
 import sys
@@ -14,6 +15,7 @@ from kactors.operators.samples import Samples
 from kactors.programs.native import NativeUnavailable, check_available
 from kactors.scenario.errors import InvalidScenario
 from tests.operators.conftest import DEFINITION, OPERATOR, SAMPLE
+from tests.operators.test_operators import kactors
 
 OTHERS = """
 {apiVersion: v1, kind: Service, metadata: {name: backend}, spec: {ports: [{port: 1}]}}
@@ -97,14 +99,24 @@ def test_a_chart_is_rendered_with_its_values(tmp_path):
     )
 
 
-def test_the_operator_comes_from_the_image_of_its_deployment(deploy):
-    write("root", {"manager": "#!/bin/sh\n", "templates/db.conf": "a", "etc/passwd": ""})
+def test_the_operator_runs_with_the_programs_and_files_of_its_image(deploy):
+    try:
+        check_available(images=True)
+    except NativeUnavailable as problem:
+        pytest.skip(str(problem))
+    script = "#!/usr/bin/dash\nread a </usr/share/db.conf; echo $a $1 >/tmp/b; read b </tmp/b\n"
+    write("root", {"manager": f"{script}echo $b; exit 3", "usr/share/db.conf": "template\n"})
+    Path("root/manager").chmod(0o755)
+    libraries = subprocess.run(["ldd", "/bin/sh"], capture_output=True, text=True, check=True)
+    copies = {path: path for path in re.findall(r"/\S+", libraries.stdout)}
+    for source, target in {**copies, "/bin/sh": "/usr/bin/dash"}.items():
+        Path(f"root{target}").parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(source, f"root{target}")
     file = deploy / "operator.yaml"
     file.write_text(file.read_text().replace("${VERSION}", "1"))
-    program = Installation("", [str(deploy)], images=["operator:1=root"]).program()
+    done = kactors("perturb", "--samples=deploy", "--images=operator:1=root", "-j1")
 
-    assert program.program == f"{Path('root').resolve()}/manager '$(MODE)'"
-    assert ("/templates/db.conf" in program.files, "/etc/passwd" in program.files) == (True, False)
+    assert "manager ends at every start: template by-name" in done.stderr
     with pytest.raises(InvalidScenario, match="or the image operator:1 with --images"):
         Installation("", [str(deploy)], images=["other=root"])
 

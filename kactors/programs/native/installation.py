@@ -47,7 +47,7 @@ class Installation:
         words: the command line.
         name: the name of the program.
         environment: the variables that the user has given.
-        start: the folder in which kactors was started.
+        start: the folder in which kactors was started; None if the host has the files of an image.
 
     Attributes:
         words: the command line on the host.
@@ -60,16 +60,20 @@ class Installation:
     """
 
     def __init__(
-        self, words: Sequence[str], name: str, environment: Mapping[str, str], start: Path
+        self, words: Sequence[str], name: str, environment: Mapping[str, str], start: Path | None
     ) -> None:
+        assigned, command = split_env(words)
+        self.assigned = assigned
+        if start is None:
+            self.words, self.shown = command, dict[str, Path]()
+            self.environment = {"PATH": SEARCH_PATH, **environment, **assigned}
+            return
         # Were / renamed, every absolute path would be.
         self._start = start = start if start != start.parent else Path(HOME)
         self._shown: dict[Path, Path] = {}
         self._renamed = {start: HOME}
         self._search: dict[str, None] = {}
         self._seen: set[Path] = set()
-        assigned, command = split_env(words)
-        self.assigned = assigned
         variables = {**environment, **assigned}
         file = executable_of(command[0], variables.get("PATH"))
         if file is None and len(command) < len(words):  # an earlier program may make it

@@ -53,11 +53,16 @@ class MachineDisk:
 
     Attributes:
         start: the folder of the machine that is shown as `HOME`.
+        image: a root file system that the host has instead of the machine's folders, if it is set
+            before the first program starts.
+        directory: the working directory of programs.
         folders: the present one last, after those that were wiped.
     """
 
     def __init__(self) -> None:
         self.start = Path.cwd()
+        self.image: Path | None = None
+        self.directory = HOME
         self.folders: list[HostFolder] = []
         self._wipes = self._incarnation = -1
         self._tracers: dict[NativeProcess, int | None] = {}
@@ -80,7 +85,8 @@ class MachineDisk:
                 self.folders[-1].remove()
                 self.folders[-1].sandbox.remove()
             sandbox = Sandbox(host, host.name, init=True)
-            self.folders.append(machine_folder(host, sandbox, address, self.start))
+            make_folder = _image_folder if self.image else machine_folder
+            self.folders.append(make_folder(host, sandbox, address, self.image or self.start))
         elif host.incarnation != self._incarnation:
             self.folders[-1].sandbox.reboot()
         self._wipes, self._incarnation = wipes, host.incarnation
@@ -123,6 +129,15 @@ def machine_folder(host: SimHost, sandbox: Sandbox, address: str, start: Path) -
         folder.mount(Mount(str(path), path), in_place=True)
     folder.mount(Mount(HOME, start), in_place=True)
     return folder
+
+
+def _image_folder(host: SimHost, sandbox: Sandbox, address: str, image: Path) -> HostFolder:
+    """Return a new root with the files of an image, and those that a container runtime adds."""
+    texts = _etc_files(sandbox.hostname, address)
+    files = {f"/etc/{name}": texts[name].encode() for name in ("hostname", "hosts", "resolv.conf")}
+    # Pods of images without this folder mount an emptyDir there.
+    mounts = [] if (image / "tmp").exists() else [Mount("/tmp", None, size_bytes=1 << 30)]  # noqa: S108 - the host's
+    return HostFolder(host, sandbox, image, mounts, files)
 
 
 def disk_of(host: SimHost) -> Path | None:

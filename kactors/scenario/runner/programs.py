@@ -143,13 +143,20 @@ class Programs:
             member.files.clear()
             options = {
                 "environment": {"HOSTNAME": pod["metadata"]["name"], **variables},
-                "files": {**custom.files, **self._changed_files(member, pod)},
+                "files": self._changed_files(member, pod),
                 "user": service_account_user(namespace_of(pod), account),
             }
             # Executables find the cluster both ways; Python programs get one of them.
             options["in_cluster"] = not isinstance(command, str) or is_python(command)
             if isinstance(command, str):
                 command = shlex.join(expand(word, variables) for word in shlex.split(command))
+        if custom.root:
+            from kactors.programs.native.machine_disk import MachineDisk
+
+            hosts = self._cluster.world.hosts
+            host: Any = hosts.get(custom.name) or self._cluster.world.add_host(custom.name)
+            disk = MachineDisk.of(host.machine)
+            disk.image, disk.directory = Path(custom.root), custom.directory or "/"
         member.excused = member.judged = 0
         member.program = self._cluster.run_program(
             command, name=custom.name, restart_after=custom.restart_after, **options
