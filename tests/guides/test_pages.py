@@ -2,8 +2,10 @@
 
 import re
 
+import click
 import pytest
 
+from kactors.cli.main import main as kactors_command
 from tests.guides.programs import ROOT
 from tools.refresh_docs import DOCS, main, refreshed
 
@@ -88,3 +90,29 @@ def test_a_comment_that_selects_nothing_is_an_error(tmp_path, text, error):
     (tmp_path / "page.md").write_text(text)
     with pytest.raises(ValueError, match=error):
         refreshed(tmp_path / "page.md")
+
+
+def options_missing_from_help(line):
+    """Return the long options of a command line that the help of its command does not show."""
+    words = line.partition(" #")[0].split()
+    command, context = kactors_command, click.Context(kactors_command)
+    while isinstance(command, click.Group) and words:
+        if (subcommand := command.get_command(context, words[0])) is None:
+            break
+        command, words = subcommand, words[1:]
+    shown = command.get_help(click.Context(command))
+    unquoted = re.sub(r"'[^']*'|\"[^\"]*\"", "", " ".join(words))
+    options = re.findall(r"(?<!\S)--[\w-]+", unquoted)
+    return [option for option in options if not re.search(rf"{option}(?![\w-])", shown)]
+
+
+def test_commands_are_shown_only_with_the_options_of_their_help():
+    """So no page teaches an option that was renamed, or that does not exist."""
+    assert options_missing_from_help("run a.py --seed 1 --sede 2") == ["--sede"]
+    unknown = [
+        (page.name, line, options)
+        for page in PAGES
+        for line in re.findall(r"(?m)^\$ (?:sudo )?kactors (.*)", page.read_text(encoding="utf-8"))
+        if (options := options_missing_from_help(line))
+    ]
+    assert unknown == []
