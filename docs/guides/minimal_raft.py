@@ -1,6 +1,6 @@
 """A foreign Raft: elections and replication in plain lines, and nothing else.
 
-It shares no code with `kactors.raft`. Messages are tuples, the disk is a list. It stands here to
+It shares no code with kactors' own Raft. Messages are tuples, the disk is a list. It stands here to
 show what an implementation needs before the harness can test it; see ``raft_testing.md``.
 """
 
