@@ -51,6 +51,8 @@ _DEFAULT_TESTS: Final = (
     "tests/programs/native/test_waits.py",
     "tests/programs/native/test_network.py",
     "tests/programs/native/test_repeating.py",
+    "tests/programs/native/test_sockets.py::test_a_fact_of_linux_holds",
+    "tests/programs/native/test_boundary.py::test_threads_open_their_own_files",
     "tests/node/programs/test_processors.py",
 )
 _LAST_LINE: Final = "pytest has ended with status "
@@ -242,6 +244,8 @@ def _boot(guest: Path, cpu: str, arguments: Sequence[str]) -> int:
     _run("mkfs.ext4", "-q", "-O", "^has_journal", "-d", guest / "root", disk, "2G")
     command = [
         *("qemu-system-aarch64", "-machine", "virt", "-cpu", cpu, "-smp", "1", "-m", "4G"),
+        # The guest's clock counts instructions, so that a busy machine causes no timeouts in it.
+        *("-icount", "shift=2,sleep=off"),
         *("-nic", "none", "-nographic", "-no-reboot", "-kernel", "kernel"),
         *("-drive", "file=disk,format=raw,if=none,id=disk,cache=unsafe"),
         *("-device", "nvme,drive=disk,serial=1"),
