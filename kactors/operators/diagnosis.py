@@ -102,7 +102,7 @@ def may_still_come(
     It cannot be blamed for work that it has not come to. It has come to an object if, after the
     fault, it has made a write that comes later than that object's in the run without faults.
     """
-    if not (differences and is_held_up(faultless) and _waits_at_end(observed)):
+    if not (differences and is_held_up(faultless) and waits_at_end(observed)):
         return False
     usual = [event for _, event in faultless.writes if not event.is_custom]
     made = {(event.title, event.effect) for _, event in observed.writes if event.at_s > fault_s}
@@ -126,7 +126,7 @@ def may_still_come(
     return bool(objects) and all(map(is_ahead, objects))
 
 
-def _waits_at_end(observed: Observed) -> bool:
+def waits_at_end(observed: Observed) -> bool:
     """Like `is_held_up`, without the errors that a fault may have caused."""
     return bool(observed.calls) or any(map(unfinished_state, observed.custom))
 

@@ -14,7 +14,7 @@ from kactors.faults.fault import Fault
 from kactors.faults.plan import FaultPlan
 from kactors.forks.forked_process import Death, in_copy
 from kactors.operators.component import component_of
-from kactors.operators.diagnosis import lasting_error, may_still_come
+from kactors.operators.diagnosis import lasting_error, may_still_come, waits_at_end
 from kactors.operators.findings import Found, Tried, evidence_of
 from kactors.operators.ledger import Job, Ledger
 from kactors.operators.moments import Rank
@@ -316,13 +316,13 @@ class FaultCampaign:
 
 
 def _unanswered_step(scenario: Scenario, observed: Observed) -> AnyStep | None:
-    """Return a last step that an operator ignores while it calls simulated containers.
+    """Return a last step that an operator ignores while it waits for simulated containers.
 
     Such a run is no standard for others: one with a fault may get further, and would differ.
     """
     last = max(scenario.script, key=lambda step: step.at_s, default=None)
     times = [write.at_s for write, _ in observed.writes]
-    is_stuck = last and observed.calls and times and max(times) < last.at_s
+    is_stuck = last and waits_at_end(observed) and times and max(times) < last.at_s
     return last if is_stuck else None
 
 

@@ -38,7 +38,7 @@ _BATCH: Final = 40
 _BATCH_RANGE: Final = 1.0
 #: The changes that share one creation.
 _SHARED_MAX: Final = 8
-#: The priority of experiments that narrow down a result; these are not joined with others again.
+#: The priority of experiments that lead to a finding.
 _AT_ONCE: Final = -1
 #: Operators create these at once, but change them only when their database agrees.
 _WORKLOAD_KINDS: Final = ("DaemonSet", "Deployment", "StatefulSet", "pod")
@@ -71,15 +71,13 @@ class SpecChecks:
     _updated: set[str] = attrs.Factory(set)  # objects that have followed a change
     _restored: set[str] = attrs.Factory(set)  # and followed one back after pods were replaced
     _victims: set[str] = attrs.Factory(set)
+    _corrections: int = 0
     _reported: set[Edit] = attrs.Factory(set)
 
     def plan(self, changes: Sequence[SpecChange], owned: Sequence[str]) -> None:
         """Queue changes, and the deletion of one of the operator's objects of each kind."""
         for change in changes:
             self.queue.append(Probe("there and back", (change,), change.priority, is_planned=True))
-        bad = (change for change in changes if change.edits[0].sort == "bad")
-        for number, change in enumerate(bad):  # most operators treat all bad values alike
-            self.queue.append(Probe("corrected", (change,), change.priority + 0.3 + number))
         for kind, title in {title.partition(" ")[0]: title for title in reversed(owned)}.items():
             if kind in {*ACTIVE_KINDS, "pod"}:
                 self._victims.add(title)
@@ -106,7 +104,7 @@ class SpecChecks:
     def _may_share(self, one: Probe, other: Probe) -> bool:
         """Return whether two changes can be tried in one creation, which costs a whole copy."""
         if not all(
-            probe.mode == "created" and len(probe.changes) == 1 and probe.priority != _AT_ONCE
+            probe.mode == "created" and len(probe.changes) == 1 and not probe.is_part
             for probe in (one, other)
         ):
             return False
@@ -160,7 +158,20 @@ class SpecChecks:
         silent = [edit for edit, facts in effects.items() if not facts]
         sort = change.edits[0].sort
         if sort == "bad":
+            # An operator that is held up may only read the field when it creates the pods.
+            if forward.changed or (self.asks and not change.edits[0].is_guess):
+                self._corrections += 1  # most operators treat all bad values alike
+                self.queue.append(
+                    Probe("corrected", (change,), probe.priority + self._corrections - 0.5)
+                )
             return
+        absent = {edit.path for edit in silent if edit.is_guess}
+        self.queue = [
+            attrs.evolve(one, priority=one.priority + 3)
+            if one.changes and one.change.edits[0].path in absent
+            else one
+            for one in self.queue
+        ]
         names_objects = not change.provides and any(edit.references for edit in change.edits)
         if names_objects and any(reaction.has_failed for reaction in reactions):
             provided = attrs.evolve(change, provides=True)
@@ -169,7 +180,9 @@ class SpecChecks:
             return
         self.effects.unanswered += silent
         if silent or not probe.is_part:
-            is_promising = sort in {"switched", "removed"} or (silent and sort != "text")
+            is_promising = sort in {"switched", "removed"} or (
+                len(silent) > len(absent) and sort != "text"
+            )
             delay = 0 if probe.is_part else 0.8 if is_promising else 1.4
             self.queue.append(Probe("created", (change,), probe.priority + delay))
         # The change has only shown how the objects of its part are created, not how they change.
@@ -284,11 +297,15 @@ class SpecChecks:
             return
         # It would be a waste to narrow down differences for which the operator cannot be blamed.
         facts = [wrong.fact for wrong in wrongs]
-        is_judged = direct.has_failed or not asked or any(map(self._may_get_control, facts))
-        priority = _AT_ONCE if is_judged else max(probe.priority, 0) + 3
+        is_judged = facts and (not asked or any(map(self._may_get_control, facts)))
+        priority = max(probe.priority, 0) + (1 if direct.has_failed else 3)
+        priority = _AT_ONCE if direct.crash or (is_judged and not direct.has_failed) else priority
         middle = len(probe.changes) // 2
-        halves = (probe.changes[:middle], probe.changes[middle:])
-        self.queue += (Probe("created", half, priority) for half in halves)
+        parts = [probe.changes[:middle], probe.changes[middle:]]
+        if traced := [change for change in probe.changes if arrived(markers_of(change), facts)]:
+            others = tuple(change for change in probe.changes if change not in traced)
+            parts = [*((change,) for change in traced), *[others] * bool(others)]
+        self.queue += (Probe("created", part, priority, is_part=True) for part in parts)
 
     def _may_get_control(self, fact: Fact) -> bool:
         is_deletable = fact.kind in ACTIVE_KINDS and fact.kind not in _WORKLOAD_KINDS

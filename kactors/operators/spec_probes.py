@@ -46,7 +46,7 @@ class Probe:
         changes: usually one. Changes without any effect share one creation until it shows one.
         victim: the title of the object that is deleted, instead of a change.
         is_planned: whether it counts as a plan; experiments that follow from others do not.
-        is_part: whether its edit has had an effect together with others.
+        is_part: whether it narrows down an experiment with more edits or changes.
     """
 
     mode: Mode

@@ -32,6 +32,9 @@ _HOPELESS_S: Final = 8
 IDLE_S: Final = 65
 #: A copy returns after this virtual time, so that its suspicions are confirmed soon.
 _COPY_MAX_S: Final = 700
+#: The longest time that an operator gets for its first reaction, until it has shown a few.
+_SILENCE_S: Final = 25
+_DELAYS_MIN: Final = 3
 #: The rolling updates that have to show that an operator does not wait for them.
 _ROLLS_MIN: Final = 2
 #: Words with which an operator declines a change on purpose.
@@ -82,7 +85,9 @@ class Reaction:
         moved_pods: whether a pod was created or deleted, or a template has changed.
         spec: the resource's spec as it is stored, in JSON.
         started_pods: whether a pod has become ready.
-        written_s: the time of the last change that does not merely follow from the start of pods.
+        delay_s: the time from the step to the first change that does not merely follow from the
+            start of pods; 0 if there was none.
+        written_s: the time of the last such change.
         was_brief: whether the step has ended while its rolling update was still under way.
     """
 
@@ -97,6 +102,7 @@ class Reaction:
     moved_pods: bool = False
     spec: str = ""
     started_pods: bool = False
+    delay_s: int = 0
     written_s: int = 0
     was_brief: bool = False
 
@@ -153,6 +159,7 @@ class Baseline:
         drifting: the objects and paths whose values change by themselves.
         status: the resource's status after its creation.
         unready: what has not settled even without a change.
+        delays: the times that its first reactions to changes have taken so far.
         late_rolls: for each rolling update so far, whether the operator has gone on writing in it.
     """
 
@@ -164,7 +171,17 @@ class Baseline:
     drifting: frozenset[tuple[str, str]] = frozenset()
     status: Any = None
     unready: frozenset[str] = frozenset()
+    delays: tuple[int, ...] = ()
     late_rolls: tuple[bool, ...] = ()
+
+    def patience_s(self, *, has_reacted: bool) -> int:
+        """Return the time without changes after which a step is over.
+
+        An operator reacts late if it polls, or if a call to its database blocks it for a while.
+        """
+        if not has_reacted and len(self.delays) < _DELAYS_MIN:
+            return max(self.quiet_s, _SILENCE_S)
+        return self.quiet_s + min(2 * (max(self.delays, default=1) - 1), _SILENCE_S)
 
     @property
     def is_prompt(self) -> bool:
@@ -175,10 +192,14 @@ class Baseline:
         return len(self.late_rolls) >= _ROLLS_MIN and not any(self.late_rolls)
 
     def after(self, reaction: Reaction) -> "Baseline":
-        """Return the baseline with what the reaction to a change shows about rolling updates."""
-        if reaction.was_brief or reaction.has_failed or not reaction.only_rolls:
+        """Return the baseline with what a reaction shows about the operator's timing."""
+        if reaction.has_failed or not reaction.delay_s:
             return self
-        return attrs.evolve(self, late_rolls=(*self.late_rolls, reaction.written_s > self.quiet_s))
+        learned = attrs.evolve(self, delays=(*self.delays, reaction.delay_s))
+        if reaction.was_brief or not reaction.only_rolls:
+            return learned
+        is_late = reaction.written_s > learned.patience_s(has_reacted=True)
+        return attrs.evolve(learned, late_rolls=(*self.late_rolls, is_late))
 
     @property
     def always_declines(self) -> bool:
@@ -263,7 +284,7 @@ class Experimenter:
             is_last = len(reactions) + 1 == len(experiment.steps)
             reaction = self._react(steps, before, experiment, is_last=is_last)
             reactions.append(reaction)
-            if experiment.returns and not is_last:
+            if experiment.returns and len(reactions) == 1 and not is_last:
                 self._baseline = self._baseline.after(reaction)
             if reaction.crash or reaction.refused:
                 break
@@ -302,34 +323,38 @@ class Experimenter:
         is_bad = experiment.is_bad and not is_last
         may_be_brief = baseline.is_prompt and experiment.returns and not (is_last or is_bad)
         facts, pod_changes = self.snapshot(), self._pod_changes
-        seconds = changed_s = written_s = 0
+        # After a change without effect, there is nothing to wait for when it is taken back.
+        is_idle = is_last and len(experiment.steps) > 1 and facts == before
+        seconds = changed_s = written_s = stepped_s = delay_s = 0
         while seconds < _STEP_MAX_S and not environment.ends and environment.programs.ends == exits:
             view = environment.second()
             seconds += 1
             earlier, facts = facts, self.snapshot()
-            if environment.admin.pending or not all(fact.follows for fact in facts ^ earlier):
+            if environment.admin.pending:
+                changed_s = written_s = stepped_s = seconds
+            elif not all(fact.follows for fact in facts ^ earlier):
                 changed_s = written_s = seconds
+                delay_s = delay_s or seconds - stepped_s
             elif facts != earlier or self._pod_changes != pod_changes:
                 changed_s = seconds
             pod_changes = self._pod_changes
-            if may_be_brief and seconds - written_s >= baseline.quiet_s:
-                reaction = Reaction(facts - before, before - facts, seconds, was_brief=True)
+            quiet_s = baseline.patience_s(has_reacted=bool(delay_s) or is_idle)
+            if may_be_brief and seconds - written_s >= quiet_s:
+                reaction = Reaction(facts - before, before - facts, seconds, delay_s=delay_s)
                 if reaction.only_rolls:
-                    return reaction
+                    return attrs.evolve(reaction, was_brief=True)
                 may_be_brief = False
-            if seconds - changed_s < baseline.quiet_s or seconds < experiment.least_s:
+            if seconds - changed_s < quiet_s or seconds < experiment.least_s:
                 continue
-            waiting = next(
-                (text for text in unready_pods(view) if text not in baseline.unready), ""
-            )
+            unready = (text for text in unready_pods(view) if text not in baseline.unready)
             needed_s = _PATIENCE_S if is_last and experiment.returns and facts != before else 0
-            if waiting:
+            if waiting := next(unready, ""):
                 is_expected = is_bad and self._has_unplaced_pod()
                 needed_s = _HOPELESS_S if is_expected else max(_PATIENCE_S, baseline.start_s)
             if seconds - changed_s >= needed_s:
                 break
-        added, removed = facts - before, before - facts
-        return Reaction(added, removed, seconds, waiting=waiting, written_s=written_s)
+        reaction = Reaction(facts - before, before - facts, seconds, waiting=waiting)
+        return attrs.evolve(reaction, delay_s=delay_s, written_s=written_s)
 
     def _has_unplaced_pod(self) -> bool:
         pods = self._environment.truth.objects("pods").values()

@@ -21,7 +21,7 @@ from kactors.scenario.oracles import ORACLES
 from kactors.scenario.oracles.end_state import References, SameEnd
 from kactors.scenario.oracles.informers import Informers
 from kactors.scenario.oracles.watch_caches import WatchCaches
-from kactors.scenario.runner.end_differences import Difference
+from kactors.scenario.runner.end_differences import Difference, differences
 from kactors.scenario.runner.end_state import EndState
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import (
@@ -35,8 +35,9 @@ from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import Scenario
 
 _FIELD: Final = re.compile(r" has (?:no )?([^ ,]+)")
-#: A run whose damage is known from an earlier finding ends after this time without a change.
-_KNOWN_QUIET_S: Final = 15
+#: After this time without a change, a difference is compared with the varied runs without faults.
+#: If it is known from an earlier finding, the run ends instead.
+_QUIET_S: Final = 20
 #: A run with a program ends this long after it has reached the end of the run without faults.
 _REJOINED_S: Final = 3
 #: The time in which an operator gets its lease, and creates its CRDs.
@@ -72,6 +73,8 @@ class _SameEndSoon(SameEnd):
     known: frozenset[tuple[str, str]] = frozenset()
     has_given_up = False
     each_second: Callable[[], None] | None = None
+    _looked_at = -1
+    _first: Difference | None = None
 
     def look(self) -> None:
         """Call ``each_second``."""
@@ -81,12 +84,22 @@ class _SameEndSoon(SameEnd):
 
     def waits(self) -> bool:
         """See `SameEnd.waits`."""
-        waits = super().waits()
-        if waits and self.references is not None:
-            first = self.differences[0]
-            is_quiet = self.scene.now_ns - self.history.changed_ns > _KNOWN_QUIET_S * NANOSECONDS
-            self.has_given_up = is_quiet and (first.title, field_of(first)) in self.known
-        return waits and not self.has_given_up
+        references = self.references
+        if references is None or references.ends[0] is None:
+            return super().waits()
+        if self._looked_at != self.scene.truth.writes:
+            self._looked_at, state = self.scene.truth.writes, self.history.end_state()
+            ends = filter(None, references.ends)
+            self._first = next(iter(differences(state, *ends, related=references.related)), None)
+        if self._first is None or self._first.topic == "data":
+            return False
+        # Most differences pass, and each further run without faults would cost more than this one.
+        if self.scene.now_ns - self.history.changed_ns <= _QUIET_S * NANOSECONDS:
+            return True
+        self.has_given_up = (self._first.title, field_of(self._first)) in self.known
+        if self.has_given_up:
+            self.references = References(lambda _: None, list(references.ends), references.related)
+        return not self.has_given_up and super().waits()
 
 
 @attrs.frozen

@@ -1,10 +1,12 @@
 """The evidence of a finding has the lines of the log and the history that explain it."""
 
 import json
+from types import SimpleNamespace
 
-from kactors.operators.findings import _history
+from kactors.operators.findings import Evidence, Found, _history
 from kactors.operators.logs import last_panic, lines_around, panic_place, readable
 from kactors.operators.observation import ObjectEvent, Observed
+from kactors.scenario import Scenario
 
 
 def test_after_a_restart_the_log_shows_the_work_and_unusual_lines_instead_of_the_banner() -> None:
@@ -54,3 +56,16 @@ def test_the_history_of_a_varying_name_has_all_objects_that_fit_it() -> None:
     history = _history(Observed(events, (), (), 0, False, ()), "Secret token-*")
 
     assert [text for _, text in history] == ["Secret token-k3 created", "Secret token-p0 created"]
+
+
+def crash_that_loses(*titles):
+    outcome = SimpleNamespace(signature="end state", scenario=Scenario(name="create"))
+    evidence = Evidence(titles[0], damage=frozenset((title, "") for title in titles))
+    return Found(SimpleNamespace(pattern="crash"), outcome, 1, evidence)
+
+
+def test_an_earlier_crash_that_loses_more_of_the_same_work_is_the_same_bug():
+    later = crash_that_loses("Db a")
+
+    assert later.is_same_bug(crash_that_loses("Service a", "Db a"))
+    assert not later.is_same_bug(crash_that_loses("Service a"))

@@ -9,6 +9,7 @@ from click.testing import CliRunner, Result
 
 from kactors.cli.main import main
 from kactors.operators import Workload, perturb
+from kactors.operators.samples import Samples
 from kactors.scenario import Scenario, Topology, deployment
 from kactors.scenario.errors import InvalidScenario
 
@@ -102,6 +103,22 @@ def test_runs_without_faults_wait_for_the_timer_of_an_operator() -> None:
     done, result = perturbed("timer", "--pattern=crash", "--workload=db-create")
 
     assert (result["failures"], result["runs"]) == ([], 3), done.stdout
+
+
+@pytest.mark.usefixtures("widgets")
+def test_a_run_ends_as_soon_as_it_has_rejoined_the_run_without_faults():
+    ends: dict[str, float] = {}
+    result = perturb(
+        Samples("python widget.py remembers", ("widgets.yaml",), wanted=("w-create",)).workloads(),
+        "widget",
+        patterns=("crash",),
+        progress=lambda _done, _total, plan, outcome: ends.update(
+            {plan.between[0].title: outcome.timeline.phases["end"] - outcome.scenario.chaos_s}
+        ),
+    )
+
+    assert [finding.evidence.subject for finding in result.found] == ["Service w"]
+    assert ends["Service w"] <= 0 < ends["ConfigMap w"]
 
 
 @pytest.mark.usefixtures("deploy")

@@ -5,16 +5,18 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import attrs
+import pytest
 
 from kactors.node.runtime.access import SimulatedCall
 from kactors.operators import perturb
 from kactors.operators.component import Component
-from kactors.operators.diagnosis import lasting_error
+from kactors.operators.diagnosis import lasting_error, may_still_come
 from kactors.operators.fault_campaign import _unanswered_step
 from kactors.operators.observation import Effect, ObjectEvent, Observed, Written
 from kactors.operators.plans import Perturbed, Planner
 from kactors.operators.samples import Samples
 from kactors.scenario import Delete, Scenario
+from kactors.scenario.runner.end_differences import Difference
 from kactors.scenario.runner.run import prepare
 
 OPERATOR = Component("manager", "manager", "", "*", "*", "program")
@@ -142,3 +144,24 @@ def test_a_workload_whose_last_step_waits_for_a_database_is_no_standard() -> Non
     assert _unanswered_step(STEPS, waiting) == STEPS.script[-1]
     assert _unanswered_step(STEPS, seen) is None
     assert _unanswered_step(STEPS, attrs.evolve(waiting, events=(early, late))) is None
+
+
+@pytest.mark.parametrize(
+    ("missing", "written_later", "waits", "is_excused"),
+    [
+        ("statefulsets/arbiter", "secrets/config", True, True),
+        ("statefulsets/arbiter", "secrets/config", False, False),
+        ("secrets/tls", "statefulsets/arbiter", True, False),
+        ("secrets/config", "secrets/tls", True, True),
+    ],
+)
+def test_an_operator_that_is_held_up_is_blamed_only_for_work_that_it_has_gone_past(
+    missing, written_later, waits, is_excused
+):
+    titles = ("secrets/tls", "statefulsets/arbiter", "secrets/config")
+    calls = (SimulatedCall("db", 6379, ""),)
+    usual = Observed(tuple(write(2, "created", title) for title in titles), (), (), 0, True, ())
+    crashed = attrs.evolve(usual, events=(write(9, "created", written_later),), calls=calls * waits)
+    differences = [Difference("missing", missing, "")]
+
+    assert may_still_come(differences, crashed, attrs.evolve(usual, calls=calls), 2) == is_excused

@@ -265,3 +265,14 @@ def test_the_usual_fields_of_pods_are_tried_where_the_crd_has_no_schema():
 
     assert {edit.is_guess for edit in edits if edit.field == "spec.db.tolerations"} == {True}
     assert not any(edit.field == "spec.tolerations" for edit in edits)
+
+
+def test_an_operator_gets_as_much_time_for_a_change_as_it_has_needed_for_others():
+    prompt = slow = Baseline(SAMPLE, "Db db", 4, 10)
+    assert prompt.patience_s(has_reacted=False) == 25
+    for _ in range(3):
+        prompt = prompt.after(attrs.evolve(reaction(SELECTOR), delay_s=1, written_s=1))
+        slow = slow.after(attrs.evolve(reaction(SELECTOR), delay_s=8, written_s=60))
+
+    assert (prompt.patience_s(has_reacted=False), prompt.is_prompt) == (4, True)
+    assert (slow.patience_s(has_reacted=False), slow.is_prompt) == (18, False)
