@@ -78,7 +78,8 @@ def hunt(kind: str, bug: str, tree: Tree, seed: int, budget_s: float) -> tuple[b
     with TemporaryDirectory() as replays:
         command = [str(tree.path / ".venv/bin/python"), "-P"]
         if kind == "mutants":
-            options = f"--seed {seed} --budget {budget_s} --tries 1 --no-shrink --jobs 1 --json -"
+            options = f"--seed {seed} --cpu-time-per-try {budget_s} --tries 1 --no-shrink"
+            options += " --jobs 1 --json -"
             command += ["-m", "kactors", "mutants", "--only", bug, "--replays", replays]
             command += options.split()
         else:

@@ -1,12 +1,16 @@
 """Safe output: files that are replaced atomically, and text that cannot control a terminal."""
 
 import errno
+import json
 import os
 import re
 import stat
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from io import StringIO
 from pathlib import Path
-from typing import Final
+from typing import IO, Any, Final
 
 #: Directories of open files, devices and pipes, which cannot be replaced atomically.
 _DEVICES: Final = ("/dev", "/proc")
@@ -28,12 +32,6 @@ def printable(text: str) -> str:
     """
     plain = _COLOUR.sub("", text).replace("\r\n", "\n")
     return _CONTROL.sub(lambda match: ascii(match[0])[1:-1], plain)
-
-
-def unwritten_warning(path: Path | str, problem: OSError | str) -> str:
-    """Return the warning that a file could not be written."""
-    reason = problem if isinstance(problem, str) else problem.strerror or str(problem)
-    return f"Warning: cannot write {str(path)!r}: {reason}"
 
 
 def replace_file(path: Path, content: str) -> None:
@@ -93,3 +91,48 @@ class OutputFile(StringIO):
         self.truncate()
         self.write(content)
         self.save()
+
+
+def warn_unwritten(path: Path | str, problem: OSError | str) -> None:
+    """Warn that a file could not be written, without ending the command."""
+    reason = problem if isinstance(problem, str) else problem.strerror or str(problem)
+    sys.stderr.write(f"Warning: cannot write {str(path)!r}: {reason}\n")
+
+
+@contextmanager
+def warns_unwritten(path: Path | str) -> Iterator[None]:
+    """Convert errors while writing a file to warnings."""
+    try:
+        yield
+    except OSError as problem:
+        warn_unwritten(path, problem)
+
+
+def save_or_warn(file: OutputFile, content: str | None = None) -> None:
+    """Save a file, or replace its contents; a failure only costs a warning."""
+    with warns_unwritten(file.name):
+        if content is None:
+            file.save()
+        else:
+            file.replace(content)
+
+
+def write_text(text: str, file: IO[str] | None) -> None:
+    """Write the complete contents of an option's file; do nothing for None.
+
+    Long commands may call this for every partial result: each replaces the one before.
+    """
+    if isinstance(file, OutputFile):
+        save_or_warn(file, text)
+    elif file is not None:
+        file.write(text)
+
+
+def write_json(value: Any, file: IO[str] | None) -> None:
+    """Write a value as JSON, as `write_text` does."""
+    write_text(json.dumps(value, indent=2) + "\n", file)
+
+
+def is_stdout(file: IO[str] | None) -> bool:
+    """Return whether an option's file is standard output, which must contain nothing else."""
+    return file is not None and file.name == "<stdout>"

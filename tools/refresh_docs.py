@@ -36,6 +36,9 @@ DOCS: Final = Path(__file__).parents[1] / "docs"
 GENERATORS: Final = {
     "reference": "kactors.scenario.reference:as_markdown",
     "chaos fields": "kactors.scenario.chaos_manifests.fields:table",
+    "shared options": "tools.command_reference:shared_options",
+    "fault names": "tools.command_reference:fault_names",
+    "commands": "tools.command_reference:commands",
     "costs": "tools.refresh_docs:table_of_costs",
     "glossary": "tools.refresh_docs:glossary",
     "python api": "tools.python_api:as_markdown",

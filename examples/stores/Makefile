@@ -1,5 +1,5 @@
 # "make etcd-raft" builds a server and tests it; "make build/etcd-raft" only builds it.
-# OPTIONS go to "kactors store", as in: make etcd-raft OPTIONS="--schedules 200"
+# OPTIONS go to "kactors store", as in: make etcd-raft OPTIONS="--runs 200"
 
 GO := hashicorp-raft etcd-raft dragonboat
 RUST := openraft raft-rs

@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
+from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
-from kactors.cli.kubectl_session import refusal, run
+from kactors.cli.kubectl_session import run, terminal
 from kactors.cli.options import data_option, namespace_option, timeout_option
-
-if TYPE_CHECKING:
-    from kactors.client.rest import Client
-    from kactors.cluster.live.kubectl.manifests import BadManifest
 
 
 @click.command()
@@ -56,31 +52,12 @@ def apply(
       1  an object was refused, or its kind is unknown
       2  usage error
     """
-    from kactors.api.errors import ApiError, PatchConflict
-    from kactors.client.errors import ClientError
-    from kactors.cluster.live.kubectl.apply import apply_manifest
-    from kactors.cluster.live.kubectl.manifests import read_manifests
+    from kactors.cluster.live.kubectl.changes import apply_files
 
-    async def send_requests(client: Client) -> bool:
-        unknown: list[BadManifest] = []
-        manifests = [
-            manifest
-            for file in files
-            for manifest in read_manifests(file, namespace, unknown.append)
-        ]
-        if not manifests and not unknown:
-            raise click.ClickException("the files have no objects: give manifests with -f")
-        for left_out in unknown:
-            click.echo(f"Error: {left_out}", err=True)
-        succeeded = not unknown
-        for manifest in manifests:
-            try:
-                done = await apply_manifest(client, manifest, overwrite=overwrite)
-            except (ApiError, ClientError, PatchConflict) as problem:
-                click.echo(f"Error: {manifest.location}: {refusal(problem)}", err=True)
-                succeeded = False
-            else:
-                click.echo(f"{manifest.label} {done}")
-        return succeeded
-
-    run(data, timeout, send_requests)
+    run(
+        data,
+        timeout,
+        partial(
+            apply_files, terminal=terminal(), files=files, namespace=namespace, overwrite=overwrite
+        ),
+    )

@@ -1,17 +1,26 @@
 """``kactors bench scheduler``: the scheduler's speed, and its decisions on traces."""
 
+import sys
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
 import click
 
-from kactors.cli.bench_external import remove_leftovers
-from kactors.cli.bench_options import TOLERANCE, BenchOptions
-from kactors.cli.bench_traces import GENERATED_NODES, GENERATED_PODS, NODE_SIZE, compare_on_trace
-from kactors.cli.bench_workloads import NODES, PODS, UPSTREAM_FILTER, measure_workloads
+from kactors.bench_command.options import (
+    GENERATED_NODES,
+    GENERATED_PODS,
+    NODE_SIZE,
+    NODES,
+    PODS,
+    TOLERANCE,
+    UPSTREAM_FILTER,
+    BenchDisplay,
+    BenchOptions,
+)
 from kactors.cli.options import json_file_option, kubernetes_option, seed_option
-from kactors.cli.output import OutputPath
+from kactors.cli.output import OutputPath, echo
+from kactors.cli.progress import Terminal
 from kactors.cli.shared_options import report_option
 from kactors.safe_output import printable
 from kactors.search.user_code import import_from
@@ -40,9 +49,29 @@ _NOT_OF_LIVE: Final = ("cluster", "plugins", "profile", "seed")
 _OF_KUBECONFIG: Final = ("yes", "pids", "remove_leftovers")
 
 
+class _Terminal(Terminal, BenchDisplay):
+    """Prints the results of a benchmark, and asks its questions."""
+
+    def show(self, result: object) -> None:
+        """Print a text or a table."""
+        if isinstance(result, str):
+            echo(result)
+        else:
+            from rich.console import Console
+
+            Console().print(result)
+
+    def confirm(self, text: str) -> None:
+        """Ask on the terminal; without one, end with a usage error."""
+        if not sys.stdin.isatty():
+            raise click.UsageError(f"{text} There is no terminal to ask on: add --yes to agree.")
+        echo(text, err=True)
+        click.confirm("Continue?", abort=True, err=True)
+
+
 @click.group()
 def bench() -> None:
-    """Measure the performance of components."""
+    """Measure a scheduler's speed, or compare policies on a trace."""
 
 
 @bench.command()
@@ -58,7 +87,9 @@ def bench() -> None:
     help=f"Number of measured pods.  [default: {PODS}; {GENERATED_PODS} with --generate; all with "
     "--trace]",
 )
-@click.option("--case", type=click.Choice(CASES), help="Kind of pods.  [default: basic]")
+@click.option(
+    "--case", type=click.Choice(CASES), help="Kind of pods to schedule.  [default: basic]"
+)
 @click.option(
     "--config",
     type=click.Path(exists=True, dir_okay=False, path_type=Path),
@@ -84,7 +115,7 @@ def bench() -> None:
     multiple=True,
     type=click.Path(exists=True, dir_okay=False, allow_dash=True, path_type=Path),
     help="Replay the pods and nodes in this file in virtual time: CSV, an Alibaba GPU trace, a "
-    "SimKube trace, or the output of `kubectl get pods --watch -o json`. Repeatable.",
+    "SimKube trace, or the output of `kubectl get pods --watch -o json`. Can be repeated.",
 )
 @click.option(
     "--generate",
@@ -97,7 +128,7 @@ def bench() -> None:
     multiple=True,
     metavar="[NAME=]POLICY",
     help="Replay the trace with this policy: default, bin-packing, a KubeSchedulerConfiguration "
-    "file, a plugin as MODULE:CLASS, or several of these joined by '+'. Repeatable.",
+    "file, a plugin as MODULE:CLASS, or several of these joined by '+'. Can be repeated.",
 )
 @kubernetes_option
 @click.option(
@@ -121,7 +152,8 @@ def bench() -> None:
     "priorities",
     multiple=True,
     metavar="NAME=NUMBER",
-    help="Priority of the pods with this name in the trace's priority or qos column. Repeatable.",
+    help="Priority of the pods with this name in the trace's priority or qos column. Can be "
+    "repeated.",
 )
 @click.option(
     "--cluster",
@@ -138,7 +170,7 @@ def bench() -> None:
     "plugins",
     multiple=True,
     metavar="MODULE:CLASS",
-    help="Enable your own scheduler plugin in every profile. Repeatable.",
+    help="Enable your own scheduler plugin in every profile. Can be repeated.",
 )
 @click.option(
     "--scheduler",
@@ -158,7 +190,7 @@ def bench() -> None:
     "--scheduler-manifests",
     multiple=True,
     type=click.Path(exists=True, path_type=Path),
-    help="File or folder with objects that the scheduler needs, such as its CRDs. Repeatable.",
+    help="File or folder with objects that the scheduler needs, such as its CRDs. Can be repeated.",
 )
 @click.option(
     "--meter",
@@ -181,7 +213,7 @@ def bench() -> None:
     multiple=True,
     type=click.IntRange(min=1),
     metavar="PID",
-    help="Count the CPU time of this process of the cluster, and of its children. Repeatable.",
+    help="Count the CPU time of this process of the cluster, and of its children. Can be repeated.",
 )
 @click.option(
     "--remove-leftovers",
@@ -206,7 +238,7 @@ def bench() -> None:
 @click.option(
     "--baseline",
     type=click.Path(exists=True, dir_okay=False, path_type=Path),
-    help="Compare with this file, which an earlier call has written with --json.",
+    help="Compare with this file, which an earlier run has written with --json.",
 )
 @click.option(
     "--fail-on-regression",
@@ -241,7 +273,7 @@ def scheduler(context: click.Context, /, **values: Any) -> None:
     """Measure a scheduler's speed, or compare policies on a trace.
 
     The results of each workload are checked, such as the placement of the pods, and written to the
-    files of --json and --report. Ctrl-C ends the measurement with the results until then.
+    files of --json and --report. Ctrl-C ends the measurement and reports the results so far.
 
     Examples:
       kactors bench scheduler --nodes 5000 --pods 10000
@@ -255,9 +287,12 @@ def scheduler(context: click.Context, /, **values: Any) -> None:
     Exit status:
       0  all workloads were measured, and their results are valid
       1  a check of the results failed, or the measurement was interrupted
-      2  usage error, or a broken file
+      2  usage error, or an invalid file
     """
     from kactors.bench.errors import BenchError
+    from kactors.bench_command.external import remove_leftovers
+    from kactors.bench_command.traces import compare_on_trace
+    from kactors.bench_command.workloads import measure_workloads
 
     given = {
         parameter.name: parameter.opts[0]
@@ -268,7 +303,7 @@ def scheduler(context: click.Context, /, **values: Any) -> None:
     replays = bool(values["traces"]) or values["generate"] is not None
     if not replays and "meter" not in given and given.keys() & _OF_LIVE:
         values["meter"] = "live"
-    options = BenchOptions(**values)
+    options = BenchOptions(display=_Terminal(), **values)
     _check_combination(options, given, replays=replays)
     import_from()  # plugins
     try:

@@ -15,12 +15,12 @@ from kactors.cli.output import error_text
     "--name",
     default="kactors",
     show_default=True,
-    help="Common name of the certificate authority, if one is created.",
+    help="Common name of the CA, if one is created.",
 )
 def certs(directory: Path, hosts: tuple[str, ...], name: str) -> None:
     """Create TLS certificates for HOSTS in DIRECTORY.
 
-    The first call also creates the certificate authority (ca.crt and ca.key). Whoever can read
+    The first call also creates the certificate authority (ca.crt and ca.key). Anyone who can read
     ca.key can impersonate every host: move it to a safe place once all certificates are issued.
 
     Examples:

@@ -12,11 +12,12 @@ import click
 from kactors.cli.detail import at_detail, detail_option
 from kactors.cli.interrupts import interrupts
 from kactors.cli.options import json_option, replay_seed_option
-from kactors.cli.output import echo, is_stdout, write_json
+from kactors.cli.output import echo
 from kactors.cli.progress import StatusLine, say_interrupted
 from kactors.cli.scenarios import VIOLATED, ScenarioFile, broken_files_end
 from kactors.cli.searching import search_errors
 from kactors.cli.shared_options import fault_option, max_time_option
+from kactors.safe_output import is_stdout, write_json
 
 if TYPE_CHECKING:
     from kactors.scenario.comparison import Comparison
@@ -46,7 +47,7 @@ if TYPE_CHECKING:
     "kinds",
     metavar="RESOURCE",
     multiple=True,
-    help="Compare only these objects, such as pods; can be repeated.  [default: all]",
+    help="Compare only these objects, such as pods. Can be repeated.  [default: all]",
 )
 @json_option
 @click.pass_context

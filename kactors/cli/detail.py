@@ -18,15 +18,15 @@ CommandT = TypeVar("CommandT", bound=Callable[..., Any])
 detail_option = click.option(
     "--detail",
     type=click.Choice(("exact", "fast")),
-    help="Level of detail. 'fast' replaces the members of etcd by one store and takes shortcuts "
-    "over healthy links.  [default: that of the topology]",
+    help="Level of detail. 'fast' replaces the etcd members by a single store, and skips the "
+    "simulation of healthy links.  [default: as in the scenario]",
 )
 
 _lean_option = click.option(
     "--lean/--no-lean",
     default=None,
-    help="For large clusters: store no Events of built-in components, and no brief statuses of "
-    "starting pods.",
+    help="Save writes in large clusters: skip the Events of built-in components, and the "
+    "short-lived statuses of starting pods.",
 )
 
 

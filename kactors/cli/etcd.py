@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import ssl
 from collections.abc import Callable
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import Any, Final, TypeVar
 
 import click
 
@@ -17,33 +16,20 @@ from kactors.etcd.member_url import (
     DEFAULT_ELECTION_TICKS,
     DEFAULT_QUOTA_BYTES,
     DEFAULT_TICK_SECONDS,
+    urls_of,
 )
 
-if TYPE_CHECKING:
-    from kactors.etcd.grpc.config import FrontConfig
+CommandT = TypeVar("CommandT", bound=Callable[..., Any])
 
 #: Small enough to be filled with zeros in a moment.
 SEGMENT_BYTES: Final = 16 * 1000 * 1000
 
 
-def urls_of(endpoints: dict[str, str]) -> tuple[tuple[str, str], ...]:
-    """Return the members in ``--initial-cluster`` with their addresses."""
-    from kactors.etcd.member_url import MemberUrl
-
-    return tuple(
-        [
-            (name, str(MemberUrl(host=name, endpoint=endpoint)))
-            for name, endpoint in endpoints.items()
-        ]
-    )
-
-
-_EVERYWHERE: Final = ("0.0.0.0", "::")  # noqa: S104 - that is where it listens, if asked
 _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
 
 
 def client_options(command: CommandT) -> CommandT:
-    """Add the options for clients of etcd, which `front_of` evaluates."""
+    """Add the options for clients of etcd."""
     options = (
         click.option(
             "--listen-client-urls",
@@ -67,78 +53,6 @@ def client_options(command: CommandT) -> CommandT:
     for option in reversed(options):
         command = option(command)
     return command
-
-
-def front_of(
-    listen: str | None,
-    cert: Path | None,
-    key: Path | None,
-    authority: Path | None,
-    *,
-    client_cert_auth: bool,
-) -> FrontConfig | None:
-    """Return the configuration of the gRPC front end; None if it is disabled.
-
-    Raises:
-        UsageError: the options do not fit together.
-    """
-    from kactors.etcd.grpc.config import ClientUrl, FrontConfig
-
-    if listen is None:
-        if cert or key or authority or client_cert_auth:
-            raise click.UsageError("options for etcd clients need --listen-client-urls")
-        return None
-    if client_cert_auth and authority is None:
-        raise click.UsageError("--client-cert-auth needs --trusted-ca-file")
-    if (cert is None) is not (key is None):
-        raise click.UsageError("--cert-file and --key-file must be given together")
-    tls = None
-    if cert is not None and key is not None:
-        tls = _server_tls_context(cert, key, authority, client_cert_auth=client_cert_auth)
-    try:
-        return FrontConfig(urls=tuple(map(ClientUrl.parse, listen.split(","))), tls=tls)
-    except KactorsError as problem:
-        raise click.UsageError(str(problem)) from problem
-
-
-def advertised(front: FrontConfig | None, urls: str | None) -> tuple[str, ...]:
-    """Return the URLs that a member advertises to clients.
-
-    Raises:
-        UsageError: a URL is malformed.
-    """
-    from kactors.etcd.grpc.config import ClientUrl
-
-    if front is None:
-        return ()
-    if urls is None:
-        if any(url.host in _EVERYWHERE for url in front.urls):
-            raise click.UsageError(
-                "--advertise-client-urls is required when the member listens on all addresses"
-            )
-        return tuple(map(str, front.urls))
-    try:
-        return tuple([str(ClientUrl.parse(url)) for url in urls.split(",")])
-    except KactorsError as problem:
-        raise click.UsageError(str(problem)) from problem
-
-
-def _server_tls_context(
-    cert: Path, key: Path, authority: Path | None, *, client_cert_auth: bool
-) -> ssl.SSLContext:
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.set_alpn_protocols(["h2"])
-    try:
-        context.load_cert_chain(cert, key)
-        if authority is not None:
-            context.load_verify_locations(authority)
-    except (ssl.SSLError, OSError) as problem:
-        raise click.UsageError(f"cannot load {cert}, {key} or {authority}: {problem}") from problem
-    if client_cert_auth:
-        context.verify_mode = ssl.CERT_REQUIRED
-    elif authority is not None:
-        context.verify_mode = ssl.CERT_OPTIONAL
-    return context
 
 
 @click.command()
@@ -266,18 +180,16 @@ def etcd(
     """
     import trio  # noqa: TID251 - live only
 
+    from kactors.etcd.grpc.flags import advertised, front_of
     from kactors.etcd.process import run_member
     from kactors.etcd.server.config import MemberConfig
 
     tls = tls_for(name, certs, insecure=insecure)
-    front = front_of(
-        listen_client_urls,
-        cert_file,
-        key_file,
-        trusted_ca_file,
-        client_cert_auth=client_cert_auth,
-    )
     try:
+        front = front_of(
+            listen_client_urls, cert_file, key_file, trusted_ca_file,
+            client_cert_auth=client_cert_auth,
+        )  # fmt: skip
         config = MemberConfig(
             name=name,
             initial=urls_of(initial_cluster),
@@ -317,6 +229,3 @@ def etcd(
     if why is not None:
         raise click.ClickException(why)
     log_line("stopped")
-
-
-CommandT = TypeVar("CommandT", bound=Callable[..., Any])

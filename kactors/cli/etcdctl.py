@@ -6,7 +6,7 @@ import click
 
 from kactors.cli import etcdctl_cluster, etcdctl_keys
 from kactors.cli.control import Control
-from kactors.cli.options import ENDPOINTS, client_name, parse_endpoints, tls_for
+from kactors.cli.options import ENDPOINTS, parse_endpoints, tls_for
 from kactors.etcd.member_url import DEFAULT_TIMEOUT
 
 
@@ -65,7 +65,12 @@ def etcdctl(
       3  the request was sent, but its outcome is unknown
       4  no member answered, and nothing was changed
     """
-    host = context.with_resource(client_name(certs, name))
+    from kactors.transport.client_names import NoClientName, client_name
+
+    try:
+        host = context.with_resource(client_name(certs, name))
+    except NoClientName as problem:
+        raise click.ClickException(str(problem)) from problem
     tls = tls_for(host, certs, insecure=insecure)
     context.obj = Control(endpoints, as_json, host, tls, timeout)
 

@@ -2,42 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Any, Final
 
 import click
 
-from kactors.cli.control import Control, text_of
+from kactors.cli.control import Control
 
-if TYPE_CHECKING:
-    from kactors.etcd.client import EtcdClient
-    from kactors.etcd.messages import Compare, KeyValue, Operation
-
-_OPERATORS: Final = {"=": "equals", "!=": "differs", ">": "greater", "<": "less"}
-#: Names in conditions, and those of `CompareTarget`.
-TARGETS: Final = ("value", "version", "create", "mod", "lease")
 #: The names of `SortTarget`.
 SORTED_BY: Final = ("key", "version", "create", "mod", "value")
-
-
-def prefix_end(key: bytes) -> bytes:
-    """Return the end of the key range with the prefix ``key``."""
-    stripped = key.rstrip(b"\xff")
-    return stripped[:-1] + bytes([stripped[-1] + 1]) if stripped else b"\0"
-
-
-def _key_range(key: str, end: str | None, *, prefix: bool) -> tuple[bytes, bytes]:
-    first = key.encode()
-    if prefix:
-        return first or b"\0", prefix_end(first)
-    return first, b"" if end is None else end.encode()
-
-
-def _key_value_lines(kvs: tuple[KeyValue, ...], *, values: bool = True) -> str:
-    return "\n".join(
-        part
-        for kv in kvs
-        for part in ((text_of(kv.key), text_of(kv.value)) if values else (text_of(kv.key),))
-    )
 
 
 @click.command()
@@ -48,15 +20,11 @@ def _key_value_lines(kvs: tuple[KeyValue, ...], *, values: bool = True) -> str:
 )
 @click.option("--prev-kv", is_flag=True, help="Print the previous value of the key.")
 @click.pass_obj
-def put(control: Control, key: str, value: str, lease: int, prev_kv: bool) -> None:
+def put(control: Control, /, **options: Any) -> None:
     """Store VALUE under KEY."""
+    from kactors.etcd.ctl import keys
 
-    async def send_requests(client: EtcdClient) -> None:
-        answer = await client.put(key.encode(), value.encode(), lease=lease, prev_kv=prev_kv)
-        before = _key_value_lines((answer.prev_kv,)) if answer.prev_kv is not None else ""
-        control.show(answer, f"OK\n{before}".rstrip())
-
-    control.run(send_requests)
+    control.run(keys.put, **options)
 
 
 @click.command()
@@ -74,38 +42,11 @@ def put(control: Control, key: str, value: str, lease: int, prev_kv: bool) -> No
     "--serializable", is_flag=True, help="Read from any member, which may return stale data."
 )
 @click.pass_obj
-def get(
-    control: Control,
-    key: str,
-    end: str | None,
-    prefix: bool,
-    limit: int,
-    rev: int,
-    sort_by: str | None,
-    descend: bool,
-    keys_only: bool,
-    serializable: bool,
-) -> None:
+def get(control: Control, /, **options: Any) -> None:
     """Print KEY, or the keys from KEY up to, but not including, END."""
-    from kactors.etcd.messages import Range, SortOrder, SortTarget
+    from kactors.etcd.ctl import keys
 
-    first, last = _key_range(key, end, prefix=prefix)
-    request = Range(
-        first,
-        last,
-        limit=limit,
-        revision=rev,
-        sort_order=SortOrder.DESCEND if descend else SortOrder.ASCEND,
-        sort_target=SortTarget[(sort_by or "key").upper()],
-        serializable=serializable,
-        keys_only=keys_only,
-    )
-
-    async def send_requests(client: EtcdClient) -> None:
-        answer = await client.range(request)
-        control.show(answer, _key_value_lines(answer.kvs, values=not keys_only))
-
-    control.run(send_requests)
+    control.run(keys.get, **options)
 
 
 @click.command("del")
@@ -114,15 +55,11 @@ def get(
 @click.option("--prefix", is_flag=True, help="Select all keys that begin with KEY.")
 @click.option("--prev-kv", is_flag=True, help="Print the deleted keys and values.")
 @click.pass_obj
-def delete(control: Control, key: str, end: str | None, prefix: bool, prev_kv: bool) -> None:
+def delete(control: Control, /, **options: Any) -> None:
     """Delete KEY, or the keys from KEY up to, but not including, END."""
-    first, last = _key_range(key, end, prefix=prefix)
+    from kactors.etcd.ctl import keys
 
-    async def send_requests(client: EtcdClient) -> None:
-        answer = await client.delete(first, last, prev_kv=prev_kv)
-        control.show(answer, f"{answer.deleted}\n{_key_value_lines(answer.prev_kvs)}".rstrip())
-
-    control.run(send_requests)
+    control.run(keys.delete, **options)
 
 
 @click.command()
@@ -144,38 +81,11 @@ def delete(control: Control, key: str, end: str | None, prefix: bool, prev_kv: b
     help="Exit after this number of events; 0 is no limit.",
 )
 @click.pass_obj
-def watch(
-    control: Control,
-    key: str,
-    end: str | None,
-    prefix: bool,
-    rev: int,
-    prev_kv: bool,
-    progress_notify: bool,
-    count: int,
-) -> None:
+def watch(control: Control, /, **options: Any) -> None:
     """Watch KEY, or the keys from KEY up to END, until Ctrl-C."""
-    from kactors.etcd.messages import EventType, Watch
+    from kactors.etcd.ctl import keys
 
-    first, last = _key_range(key, end, prefix=prefix)
-    request = Watch(first, last, rev, progress_notify, prev_kv=prev_kv, fragment=True)
-
-    async def send_requests(client: EtcdClient) -> None:
-        seen = 0
-        async with client.watch(request) as responses:
-            async for response in responses:
-                lines = []
-                for event in response.events:
-                    lines.append("DELETE" if event.type is EventType.DELETE else "PUT")
-                    if event.prev_kv is not None:
-                        lines.append(_key_value_lines((event.prev_kv,)))
-                    lines.append(_key_value_lines((event.kv,)))
-                control.show(response, "\n".join(lines))
-                seen += len(response.events)
-                if 0 < count <= seen:
-                    return
-
-    control.run(send_requests)
+    control.run(keys.watch, **options)
 
 
 @click.command()
@@ -186,7 +96,7 @@ def watch(
     nargs=4,
     metavar="WHAT KEY SIGN OPERAND",
     help="Condition: WHAT is value, version, create, mod or lease; SIGN is =, !=, < or >. "
-    "Repeatable.",
+    "Can be repeated.",
 )
 @click.option(
     "--put",
@@ -215,16 +125,7 @@ def watch(
     "--else-get", "else_gets", multiple=True, metavar="KEY", help="Get, if a condition fails."
 )
 @click.pass_obj
-def txn(
-    control: Control,
-    conditions: tuple[tuple[str, str, str, str], ...],
-    puts: tuple[tuple[str, str], ...],
-    deletes: tuple[str, ...],
-    gets: tuple[str, ...],
-    else_puts: tuple[tuple[str, str], ...],
-    else_deletes: tuple[str, ...],
-    else_gets: tuple[str, ...],
-) -> None:
+def txn(control: Control, /, **options: Any) -> None:
     """Run several operations in one transaction.
 
     The operations run at one revision: first puts, then deletions, then reads.
@@ -232,59 +133,9 @@ def txn(
     Examples:
       kactors etcdctl txn --if mod counter = 7 --put counter 8 --else-get counter
     """
-    from kactors.etcd.messages import Txn
+    from kactors.etcd.ctl import keys
 
-    request = Txn(
-        tuple(map(condition, conditions)),
-        _txn_operations(puts, deletes, gets),
-        _txn_operations(else_puts, else_deletes, else_gets),
-    )
-
-    async def send_requests(client: EtcdClient) -> None:
-        answer = await client.txn(request)
-        lines = ["SUCCESS" if answer.succeeded else "FAILURE"]
-        for response in answer.responses:
-            kvs = getattr(response, "kvs", None)
-            lines.append("OK" if kvs is None else _key_value_lines(kvs))
-        control.show(answer, "\n".join(line for line in lines if line))
-
-    control.run(send_requests)
-
-
-def condition(words: tuple[str, str, str, str]) -> Compare:
-    """Parse a condition.
-
-    Raises:
-        UsageError: a word is unknown.
-    """
-    from kactors.etcd.client.client import Subject
-    from kactors.etcd.messages import Compare, CompareTarget
-
-    target, key, sign, operand = words
-    if target not in TARGETS or sign not in _OPERATORS:
-        raise click.UsageError(
-            f"--if {' '.join(words)}: the first word is one of {', '.join(TARGETS)}, the third "
-            f"one of {' '.join(_OPERATORS)}"
-        )
-    subject = Subject(CompareTarget[target.upper()], key.encode())
-    if target != "value" and not operand.lstrip("-").isdigit():
-        raise click.UsageError(f"--if {' '.join(words)}: {target} is compared with a number")
-    value: bytes | int = operand.encode() if target == "value" else int(operand)
-    compare = getattr(subject, _OPERATORS[sign])(value)
-    assert isinstance(compare, Compare), "every operator makes a comparison"
-    return compare
-
-
-def _txn_operations(
-    puts: tuple[tuple[str, str], ...], deletes: tuple[str, ...], gets: tuple[str, ...]
-) -> tuple[Operation, ...]:
-    from kactors.etcd.messages import DeleteRange, Put, Range
-
-    return (
-        *(Put(key.encode(), value.encode()) for key, value in puts),
-        *(DeleteRange(key.encode()) for key in deletes),
-        *(Range(key.encode()) for key in gets),
-    )
+    control.run(keys.txn, **options)
 
 
 COMMANDS: Final[tuple[click.Command, ...]] = (put, get, delete, watch, txn)
@@ -301,66 +152,48 @@ def lease() -> None:
     "--id", "name", type=int, default=0, help="ID of the lease.  [default: chosen by the cluster]"
 )
 @click.pass_obj
-def lease_grant(control: Control, ttl: int, name: int) -> None:
+def lease_grant(control: Control, /, **options: Any) -> None:
     """Grant a lease with a time to live of TTL seconds."""
+    from kactors.etcd.ctl import keys
 
-    async def send_requests(client: EtcdClient) -> None:
-        answer = await client.grant(ttl, name)
-        control.show(answer, f"{answer.id} {answer.ttl} s")
-
-    control.run(send_requests)
+    control.run(keys.lease_grant, **options)
 
 
 @lease.command("revoke")
 @click.argument("name", type=int, metavar="ID")
 @click.pass_obj
-def lease_revoke(control: Control, name: int) -> None:
+def lease_revoke(control: Control, /, **options: Any) -> None:
     """Revoke a lease and delete its keys."""
+    from kactors.etcd.ctl import keys
 
-    async def send_requests(client: EtcdClient) -> None:
-        control.show(await client.revoke(name), "OK")
-
-    control.run(send_requests)
+    control.run(keys.lease_revoke, **options)
 
 
 @lease.command("keep-alive")
 @click.argument("name", type=int, metavar="ID")
 @click.option("--once", is_flag=True, help="Renew the lease once and exit.")
 @click.pass_obj
-def lease_keep_alive(control: Control, name: int, once: bool) -> None:
+def lease_keep_alive(control: Control, /, **options: Any) -> None:
     """Renew a lease until Ctrl-C."""
+    from kactors.etcd.ctl import keys
 
-    async def send_requests(client: EtcdClient) -> None:
-        async for answer in client.keep_alive(name):
-            control.show(answer, f"{answer.id} {answer.ttl} s")
-            if once:
-                return
-
-    control.run(send_requests)
+    control.run(keys.lease_keep_alive, **options)
 
 
 @lease.command("timetolive")
 @click.argument("name", type=int, metavar="ID")
 @click.pass_obj
-def lease_time_to_live(control: Control, name: int) -> None:
+def lease_time_to_live(control: Control, /, **options: Any) -> None:
     """Print the remaining time and the keys of a lease."""
+    from kactors.etcd.ctl import keys
 
-    async def send_requests(client: EtcdClient) -> None:
-        answer = await client.time_to_live(name, keys=True)
-        keys = " ".join(map(text_of, answer.keys))
-        control.show(answer, f"{answer.ttl} of {answer.granted_ttl} s {keys}".rstrip())
-
-    control.run(send_requests)
+    control.run(keys.lease_time_to_live, **options)
 
 
 @lease.command("list")
 @click.pass_obj
 def lease_list(control: Control) -> None:
     """List the IDs of all leases."""
-    from kactors.etcd.messages import LeaseLeases
+    from kactors.etcd.ctl import keys
 
-    async def send_requests(client: EtcdClient) -> None:
-        answer = await client.session.read(LeaseLeases())
-        control.show(answer, "\n".join(map(str, answer.ids)))
-
-    control.run(send_requests)
+    control.run(keys.lease_list)

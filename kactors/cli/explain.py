@@ -21,7 +21,7 @@ from kactors.cli.options import json_option, namespace_option, seed_option
     "--config",
     type=click.Path(exists=True, dir_okay=False, path_type=Path),
     metavar="FILE",
-    help="KubeSchedulerConfiguration to decide with.  [default: the default scheduler]",
+    help="KubeSchedulerConfiguration to use.  [default: the default scheduler]",
 )
 @namespace_option
 @seed_option
@@ -36,16 +36,17 @@ def explain(
 ) -> None:
     """Explain why the scheduler puts a pod on its node, or on none.
 
-    Shows the score of every node, or the filter that refuses it, and ends with the conclusion:
-    where the pod would go, or what would have to change. The scheduler decides anew, with the other
-    pods where they are. FILE is a dump of a cluster, as for `kactors whatif`.
+    The command schedules the pod again, with all other pods where they are. It shows the score of
+    every node or the filter that rejects it, and then where the pod would go, or what would have to
+    change. FILE is a dump of a cluster, as for `kactors whatif`.
 
     Examples:
       kactors explain prod.json web-7 -n shop
       kactors explain prod.json shop/web-7 --config scheduler.yaml
     """
-    from kactors.cli.whatif import open_dump, problems_end, read_config, show_answer
+    from kactors.cli.whatif import open_dump, problems_end, show_answer, show_notes
+    from kactors.whatif.config_file import read_config
 
     with problems_end():
-        answer = open_dump(files, read_config(config), seed).explain(pod, namespace)
+        answer = open_dump(files, read_config(config, show_notes), seed).explain(pod, namespace)
     show_answer(answer, json_file)

@@ -26,7 +26,7 @@ def join(server: str, token: str, nodes: int, address: str, data: Path, *, as_js
     """Add nodes of this machine to a cluster until Ctrl-C.
 
     ADDRESS:PORT and TOKEN are in the file 'join' in the cluster's data directory, if it was started
-    with 'kactors up --runtime containerd --address IP'. Later calls with the same --data start the
+    with `kactors up --runtime containerd --address IP`. Later calls with the same --data start the
     same nodes again.
 
     Examples:

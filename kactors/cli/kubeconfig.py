@@ -14,7 +14,7 @@ _MODE = 0o600
 
 @click.command()
 @click.argument("user")
-@click.option("--group", "groups", multiple=True, help="Group of the user. Repeatable.")
+@click.option("--group", "groups", multiple=True, help="Group of the user. Can be repeated.")
 @click.option(
     "-n",
     "--namespace",
@@ -34,7 +34,7 @@ def kubeconfig(
     """Create a kubeconfig file for USER.
 
     A new user has no permissions until roles are bound to it or to one of its groups; the group
-    system:masters has all permissions. The file holds a token that does not expire.
+    system:masters has all permissions. The file contains a token that does not expire.
 
     Examples:
       kactors kubeconfig alice -o alice.kubeconfig

@@ -9,14 +9,12 @@ from typing import TYPE_CHECKING
 
 import click
 
-from kactors.cli.options import client_name
 from kactors.cli.output import error_text
 from kactors.errors import KactorsError
 
 if TYPE_CHECKING:
     from kactors.client.rest import Client
-
-DEFAULT_DATA = "kactors-data"
+    from kactors.cluster.live.kubectl.terminal import Terminal
 
 RequestSender = Callable[["Client"], Awaitable[bool]]
 
@@ -35,6 +33,8 @@ def run(data: Path, timeout: float, send_requests: RequestSender) -> None:
     from kactors.cluster.live.access import connect
     from kactors.cluster.live.data_directory import DataDirectory
     from kactors.cluster.live.kubectl.manifests import BadName
+    from kactors.cluster.live.kubectl.terminal import refusal
+    from kactors.transport.client_names import client_name
 
     directory = DataDirectory(data)
 
@@ -59,14 +59,14 @@ def run(data: Path, timeout: float, send_requests: RequestSender) -> None:
         raise click.exceptions.Exit(1)
 
 
+def terminal() -> Terminal:
+    """Return the streams of this command."""
+    from kactors.cluster.live.kubectl.terminal import Terminal
+
+    return Terminal(
+        functools.partial(click.echo, nl=False), functools.partial(click.echo, err=True)
+    )
+
+
 def _warn(warning: str) -> None:
     click.echo(f"Warning: {warning}", err=True)
-
-
-def refusal(problem: Exception) -> str:
-    """Return an error message in kubectl's style."""
-    from kactors.api.errors import ApiError
-
-    if isinstance(problem, ApiError):
-        return f"from server ({problem.reason or problem.code}): {problem}"
-    return str(problem)

@@ -13,8 +13,8 @@ from typing import IO, TYPE_CHECKING, Final
 import click
 
 from kactors.cli.options import json_option
-from kactors.cli.output import is_stdout, write_json, write_text
 from kactors.cli.scenarios import ScenarioFile, broken_files_end
+from kactors.safe_output import is_stdout, write_json, write_text
 
 if TYPE_CHECKING:
     from kactors.scenario.reference import ReferenceEntry
@@ -33,13 +33,13 @@ TOPICS: Final = (
     "--scenarios",
     "folder",
     type=click.Path(path_type=Path),
-    help="Directory or file with scenarios.  [default: ./scenarios, or those of kactors]",
+    help="Directory or file with scenarios.  [default: ./scenarios, or the built-in ones]",
 )
 @click.option(
     "--copy",
     type=ScenarioFile(),
     metavar="NAME",
-    help="Copy this scenario's file to the current directory, to start from.",
+    help="Copy this scenario's file to the current directory, as a starting point.",
 )
 @json_option
 @click.pass_context
@@ -51,22 +51,22 @@ def show_list(
     copy: Path | None,
     json_file: IO[str] | None,
 ) -> None:
-    """List scenarios, and what scenarios can be written with.
+    """List the scenarios, and the faults and goals to write your own.
 
-    Without a topic, it lists scenarios, which can be run by their names, kinds of faults, and
-    oracles, which check every run. A topic is listed with parameters, units and examples:
+    Without a topic, the command lists the scenarios that you can run by name, the kinds of faults,
+    and the oracles, which check every run. Each topic is listed with parameters and examples:
 
-      goals       what must hold
-      steps       what an administrator does
-      faults      what goes wrong
-      times       when faults begin and end, and distributions of latencies
+      goals       conditions that a run has to meet
+      steps       actions of an administrator
+      faults      faults to inject, and their names for --fault
+      times       start and end of faults, and latency distributions
       workloads   functions that return Deployments, Jobs, Services ...
-      behaviours  of simulated containers
-      clients     callers of Services, clients of the API, your own programs
-      clusters    topologies, pools of nodes, storms
+      behaviours  annotations that describe simulated containers
+      clients     callers of Services, API clients, your own programs
+      clusters    topologies, node pools, and storms (random faults)
       knobs       settings of components
-      oracles     checks of every run
-      words       the words of this project
+      oracles     checks that apply to every run
+      words       a glossary
       schema      the JSON Schema of scenarios in YAML, for editors
 
     Examples:
@@ -128,6 +128,12 @@ def _show_topic(topic: str, names: Sequence[str], json_file: IO[str] | None) -> 
         click.echo(f"All {topic} have:")
         for parameter in common:
             click.echo(_wrap_text(phrase(parameter), 4))
+    if topic == "faults" and not names:
+        from kactors.faults.names import MEANINGS
+
+        click.echo("\nNames for --fault and for a Storm; each search accepts those that it has:")
+        for name, meaning in MEANINGS.items():
+            click.echo(_wrap_text(f"{name}: {meaning}", 4))
 
 
 def _show_entry(topic: str, entry: ReferenceEntry) -> None:

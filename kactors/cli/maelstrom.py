@@ -70,7 +70,9 @@ def _concurrency(value: str, nodes: int) -> int:
     if match is not None and value:
         count = int(match[1] or 1) * (nodes if match[2] else 1)
     if not count:
-        raise click.UsageError(f"--concurrency {value} is no number: write 10, or 2n for each node")
+        raise click.UsageError(
+            f"--concurrency {value} is not a number: write 10, or 2n for each node"
+        )
     return count
 
 
@@ -96,7 +98,7 @@ def _concurrency(value: str, nodes: int) -> int:
     default="1n",
     show_default=True,
     metavar="COUNT",
-    help="Number of clients, such as 10, or 2n for two of each node.",
+    help="Number of clients, such as 10, or 2n for two per node.",
 )
 @click.option(
     "--rate",
@@ -144,7 +146,7 @@ def _concurrency(value: str, nodes: int) -> int:
     type=click.Choice(TOPOLOGIES),
     default="grid",
     show_default=True,
-    help="Neighbors that the broadcast workload tells each node.",
+    help="Topology that the broadcast workload sends to the nodes.",
 )
 @click.option(
     "--consistency-models",

@@ -15,20 +15,23 @@ from kactors.cli.loading import loading_modules
 from kactors.errors import KactorsError
 from kactors.evidence.supervision_log import quiet_supervisors
 
-#: The commands, grouped as ``kactors --help`` shows them.
-GROUPS: Final[Mapping[str, tuple[str, ...]]] = {
-    "Run chaos scenarios": (
-        "list", "run", "hunt", "replay", "why", "shrink", "verify", "perturb", "compare",
-        "corpus",
-    ),
-    "Play with a simulated cluster": ("play",),
-    "Test Raft and other replicated stores": ("raft", "store", "maelstrom", "mutants", "check"),
-    "Benchmark the scheduler": ("bench",),
-    "Ask what-if questions about a cluster": ("whatif", "explain"),
-    "Run a live cluster": (
-        "up", "join", "get", "apply", "delete", "kubeconfig", "certs", "etcd", "etcdctl",
-    ),
-}  # fmt: skip
+#: The three main uses, whose commands ``kactors --help`` describes in a line each.
+USES: Final[Mapping[str, tuple[str, ...]]] = {
+    "Run chaos scenarios": ("run", "hunt", "replay", "shrink", "list"),
+    "Test a Raft implementation": ("raft",),
+    "Benchmark a scheduler": ("bench",),
+}
+#: The other commands, which it only names, so that it fits on a screen.
+OTHERS: Final[Mapping[str, tuple[str, ...]]] = {
+    "Explore a run": ("why", "verify", "play"),
+    "Test operators": ("perturb", "compare"),
+    "Test other stores": ("store", "maelstrom", "check"),
+    "Query a cluster dump": ("whatif", "explain"),
+    "Run a live cluster": ("up", "join", "get", "apply", "delete", "kubeconfig"),
+    "Run a live etcd": ("etcd", "etcdctl", "certs"),
+    "Test kactors itself": ("corpus", "mutants"),
+}
+GROUPS: Final = {**USES, **OTHERS}
 #: Command -> the module and the name in it, where that is not the command's own.
 COMMANDS: Final[Mapping[str, str]] = {
     name: f"kactors.cli.{name}:{'show_list' if name == 'list' else name}"
@@ -38,6 +41,7 @@ COMMANDS: Final[Mapping[str, str]] = {
 #: New containers between two searches for garbage. Loading a command's modules makes none, and at
 #: Python's own 700 a quarter of that time is spent searching.
 _ALLOCATIONS: Final = 50_000
+_SUMMARY_MAX: Final = 70
 
 
 class _Formatter(click.HelpFormatter):
@@ -106,19 +110,17 @@ class LazyGroup(click.Group):
                 click.echo(f"Error: {problem}", err=True)  # it says what the machine lacks
                 ctx.exit(click.UsageError.exit_code)
 
-    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """Write a line for each command without importing its module, which would be slow."""
+    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """Write the commands without importing their modules, which would be slow."""
         del ctx
-        width = max(map(len, COMMANDS))
-        for title, names in GROUPS.items():
-            with formatter.section(title):
-                limit = formatter.width - formatter.current_indent - width - 2
-                formatter.write_dl(
-                    [
-                        (name.ljust(width), _help_of(COMMANDS[name]).get_short_help_str(limit))
-                        for name in names
-                    ]
-                )
+        formatter.write("\n")
+        for title, names in USES.items():
+            formatter.write(f"{title}:\n")
+            for name in names:
+                summary = _help_of(COMMANDS[name]).get_short_help_str(_SUMMARY_MAX)
+                formatter.write(f"  {name:<8}{summary}\n")
+        with formatter.section("More commands (see 'kactors COMMAND --help')"):
+            formatter.write_dl([(title, ", ".join(names)) for title, names in OTHERS.items()])
 
 
 def _help_of(reference: str) -> click.Command:
@@ -133,13 +135,10 @@ def _help_of(reference: str) -> click.Command:
     )
 
 
-@click.command(cls=LazyGroup)
+@click.command(cls=LazyGroup, options_metavar="[--version] [--help]")
 @click.version_option(__version__, prog_name="kactors")
 def main() -> None:
-    """Simulate, test and run Kubernetes clusters.
-
-    Run 'kactors COMMAND --help' for the options of a command.
-    """
+    """Deterministic simulation testing for Kubernetes."""
 
 
 if __name__ == "__main__":

@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-import fcntl
-import os
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeVar
@@ -22,8 +19,6 @@ if TYPE_CHECKING:
 
 CommandT = TypeVar("CommandT", bound=Callable[..., Any])
 
-#: Certificates for clients are called so, with a number: each running client needs its own.
-CLIENT_PREFIX: Final = "client-"
 #: The format of members on the command line.
 ENDPOINTS: Final = "NAME=ADDRESS:PORT,..."
 
@@ -173,35 +168,3 @@ def tls_for(host: str, certs: Path | None, *, insecure: bool) -> TlsConfig | Non
         return load_tls(certs, host, now=datetime.now(UTC))  # noqa: TID251 - live only
     except KactorsError as problem:
         raise click.ClickException(str(problem)) from problem
-
-
-@contextmanager
-def client_name(certs: Path | None, name: str | None) -> Iterator[str]:
-    """Yield the host name of this process: the given one, or a unique one.
-
-    Two clients must not have the same name at the same time, because the members would consider one
-    of them a restart of the other. So each uses a certificate ``client-N`` that no other process
-    has locked.
-
-    Raises:
-        ClickException: all client names are in use, or the cluster has none.
-    """
-    if name is not None:
-        yield name
-        return
-    if certs is None:
-        yield f"{CLIENT_PREFIX}{os.getpid()}"
-        return
-    keys = sorted(certs.glob(f"{CLIENT_PREFIX}*.key"))
-    for key in keys:
-        with key.open("rb") as file:
-            try:
-                fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            except BlockingIOError:
-                continue
-            yield key.stem
-            return
-    raise click.ClickException(
-        f"all {len(keys)} client certificates in {certs} are in use: issue another one with "
-        f"`kactors certs {certs} {CLIENT_PREFIX}{len(keys)}`"
-    )

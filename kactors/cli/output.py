@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 import sys
 from collections.abc import Iterable, Iterator
@@ -13,7 +12,7 @@ from typing import IO, TYPE_CHECKING, Any
 
 import click
 
-from kactors.safe_output import OutputFile, printable, unwritten_warning
+from kactors.safe_output import OutputFile, printable, save_or_warn, warn_unwritten
 
 if TYPE_CHECKING:
     _FileType = click.ParamType[IO[str]]
@@ -24,7 +23,7 @@ else:
 class OutputPath(_FileType):
     """A file to write, or '-' for standard output; the command receives it as a text file.
 
-    The file is replaced as a whole, by `write_text`, `write_json` or when the command ends. If the
+    The file is replaced as a whole, by each `kactors.safe_output.write_text` and at the end. If the
     command fails or is interrupted before, the file keeps its earlier content. One that cannot be
     written costs a warning, before the work and after it: the result is on the terminal.
     """
@@ -68,20 +67,6 @@ def error_text(problem: Exception) -> str:
     return str(problem)
 
 
-def warn_unwritten(path: Path | str, problem: OSError | str) -> None:
-    """Warn that a file could not be written, without ending the command."""
-    click.echo(unwritten_warning(path, problem), err=True)
-
-
-@contextmanager
-def warns_unwritten(path: Path | str) -> Iterator[None]:
-    """Convert errors while writing a file to warnings."""
-    try:
-        yield
-    except OSError as problem:
-        warn_unwritten(path, problem)
-
-
 @contextmanager
 def writable_directory(path: Path) -> Iterator[Path]:
     """Yield a directory, created if necessary; if it is not writable, a temporary one."""
@@ -116,35 +101,6 @@ def _saved(file: OutputFile) -> Iterator[None]:
         yield
     except click.exceptions.Exit as end:
         if end.exit_code == 0 or file.tell():
-            _save_or_warn(file)
+            save_or_warn(file)
         raise
-    _save_or_warn(file)
-
-
-def _save_or_warn(file: OutputFile, content: str | None = None) -> None:
-    with warns_unwritten(file.name):
-        if content is None:
-            file.save()
-        else:
-            file.replace(content)
-
-
-def write_text(text: str, file: IO[str] | None) -> None:
-    """Write the complete contents of an option's file; do nothing for None.
-
-    Long commands may call this for every partial result: each replaces the one before.
-    """
-    if isinstance(file, OutputFile):
-        _save_or_warn(file, text)
-    elif file is not None:
-        file.write(text)
-
-
-def write_json(value: Any, file: IO[str] | None) -> None:
-    """Write a value as JSON, as `write_text` does."""
-    write_text(json.dumps(value, indent=2) + "\n", file)
-
-
-def is_stdout(file: IO[str] | None) -> bool:
-    """Return whether an option's file is standard output, which must contain nothing else."""
-    return file is not None and file.name == "<stdout>"
+    save_or_warn(file)

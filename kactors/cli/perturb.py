@@ -10,11 +10,12 @@ import click
 
 from kactors.cli.detail import detail_option
 from kactors.cli.options import DURATION, kubernetes_option
-from kactors.cli.output import echo, write_json, write_text
+from kactors.cli.output import echo
 from kactors.cli.progress import say_interrupted
 from kactors.cli.scenarios import ScenarioFile, broken_files_end, images_option
 from kactors.cli.searching import Search, search_options
-from kactors.cli.shared_options import RenamedOption
+from kactors.cli.shared_options import RenamedOption, spelling_of
+from kactors.safe_output import write_json, write_text
 from kactors.search.dask_workers import Workers
 from kactors.search_options import FAULT, MAX_TIME
 
@@ -34,7 +35,7 @@ _FOR_SAMPLES: Final = ("deployment", "cert_manager", "upgrade_from", "workload",
     multiple=True,
     type=click.Path(exists=True),
     help="File, folder, chart or kustomization with the operator's CRDs, RBAC manifests and sample "
-    "resources, instead of SCENARIO; can be repeated.",
+    "resources, instead of SCENARIO. Can be repeated.",
 )
 @click.option(
     "--deployment",
@@ -46,9 +47,9 @@ _FOR_SAMPLES: Final = ("deployment", "cert_manager", "upgrade_from", "workload",
     "--values",
     multiple=True,
     type=click.Path(exists=True, dir_okay=False),
-    help="File with values for the charts; can be repeated.",
+    help="File with values for the charts. Can be repeated.",
 )
-@click.option("--cert-manager", is_flag=True, help="Run a stand-in for cert-manager in any case.")
+@click.option("--cert-manager", is_flag=True, help="Always run a stub of cert-manager.")
 @click.option(
     "--upgrade-from", metavar="COMMAND", help="Earlier version of the program to upgrade."
 )
@@ -56,7 +57,7 @@ _FOR_SAMPLES: Final = ("deployment", "cert_manager", "upgrade_from", "workload",
     "--workload",
     metavar="TEXT",
     multiple=True,
-    help="Perturb only the workloads whose name contains the text; can be repeated.",
+    help="Perturb only the workloads whose name contains the text. Can be repeated.",
 )
 @kubernetes_option
 @images_option
@@ -84,7 +85,7 @@ def perturb(
     SCENARIO is a file, or a name that `kactors list` shows, such as lifecycle. With --samples,
     each sample resource is created, deleted and created again, scaled, switched and resized
     instead, and the fields of its schema are changed and changed back. Without --program, the
-    operator runs from its Deployment's image, which --images has to give.
+    operator runs from its Deployment's image, which you have to supply with --images.
 
     Each workload is run without faults first. Each further run has one fault, the likeliest first,
     and has to end in the same state without deleting data. The names for --fault are:
@@ -126,7 +127,7 @@ def perturb(
                 search.files,
                 partial(echo, err=True),
                 seed=search.seed,
-                budget_s=search.max_time or inf,
+                budget_s=_budget_s(search.max_time),
                 resume=search.resume,
                 patterns=choose_faults(search.faults, PATTERNS, "perturb") or PATTERNS,
                 processes=search.jobs,
@@ -152,6 +153,12 @@ def perturb(
     context.exit(judgement.exit_status)
 
 
+def _budget_s(max_time: float | None) -> float:
+    # In its earlier spelling, a limit of 0 has always meant none.
+    is_unlimited = max_time is None or (not max_time and spelling_of("max_time") == "--budget")
+    return inf if is_unlimited else max_time or 0.0
+
+
 def _check_usage(context: click.Context, jobs: Workers, subject: dict[str, Any]) -> None:
     problem = ""
     misplaced = [name.replace("_", "-") for name in _FOR_SAMPLES if subject[name]]
@@ -168,9 +175,7 @@ def _check_usage(context: click.Context, jobs: Workers, subject: dict[str, Any])
     elif misplaced and not subject["samples"]:
         problem = f"--{misplaced[0]} needs --samples; a scenario says this in its file"
     elif not isinstance(jobs, int):
-        problem = (
-            "--engine is for other hunts: these runs continue from one cluster on this machine"
-        )
+        problem = "perturb cannot use --engine: its runs continue from one cluster on this machine"
     if problem:
         raise click.UsageError(problem, context)
 
@@ -187,4 +192,6 @@ def _check_programs(context: click.Context, subject: dict[str, Any]) -> None:
         except ProgramError as problem:
             raise click.UsageError(str(problem), context) from None
         except ValueError as problem:
-            raise click.UsageError(f"{line!r} is no command line: {problem}", context) from None
+            raise click.UsageError(
+                f"{line!r} is not a valid command line: {problem}", context
+            ) from None

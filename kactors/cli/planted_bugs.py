@@ -7,8 +7,8 @@ from typing import IO, TYPE_CHECKING, Any, Final, TypeVar
 
 import click
 
-from kactors.cli.output import is_stdout, write_json, write_text
 from kactors.cli.searching import Search
+from kactors.safe_output import is_stdout, write_json, write_text
 
 if TYPE_CHECKING:
     from rich.table import Table

@@ -12,7 +12,8 @@ from kactors.cli.options import kubernetes_option
 from kactors.cli.play_commands import COMMANDS, play_data_option
 from kactors.cli.scenarios import images_option
 from kactors.cli.searching import search_errors
-from kactors.cli.shared_options import fault_option, shared_option
+from kactors.cli.shared_options import Parsed, fault_option, shared_option
+from kactors.play.status_text import speed_of
 from kactors.search_options import REPORT
 
 if TYPE_CHECKING:
@@ -41,20 +42,6 @@ class _PlayGroup(click.Group):
         self.format_commands(ctx, formatter)
 
 
-def parse_speed(context: click.Context, parameter: click.Parameter, value: str | float) -> float:
-    """Parse a speed: a positive number, or ``idle``, which becomes 0.
-
-    Raises:
-        BadParameter: the text is neither a positive number nor ``idle``.
-    """
-    from kactors.cli.play_commands import speed_of
-
-    try:
-        return speed_of(str(value))
-    except ValueError as problem:
-        raise click.BadParameter(str(problem), context, parameter) from problem
-
-
 @click.group(cls=_PlayGroup)
 def play() -> None:
     """Run a simulated cluster for kubectl, helm and operators.
@@ -62,7 +49,7 @@ def play() -> None:
     Clients see an ordinary cluster, but you control its time: it runs at any speed, stops, jumps
     forward and goes back. The commands below do so from another terminal. SCENARIO is a name from
     `kactors list` or a file; DUMP is the output of `kubectl get nodes,pods,... -A -o yaml`, whose
-    cluster is built again.
+    cluster is recreated.
 
     Examples:
       kactors play
@@ -90,7 +77,7 @@ def play() -> None:
 @click.option(
     "--speed",
     metavar="FACTOR|idle",
-    callback=parse_speed,
+    type=Parsed(speed_of),
     default="1",
     show_default=True,
     help="Virtual seconds per real second. With 'idle', time moves only while all clients wait, as "
@@ -103,15 +90,15 @@ def play() -> None:
     metavar="[NUMBER]",
     is_flag=False,
     flag_value="0",
-    help="Rehearse an outage: find and repair its cause. Without a number, a random one.",
+    help="Start with an outage whose cause you have to find and fix; random without a NUMBER.",
 )
 @click.option(
     "--exec",
     "command",
     metavar="COMMAND",
-    help="Run a command with KUBECONFIG set and speed 'idle', then end with its exit status.",
+    help="Run a command with KUBECONFIG set and speed 'idle', then exit with its status.",
 )
-@click.option("--storm", is_flag=True, help="Inject random faults, drawn from the seed.")
+@click.option("--storm", is_flag=True, help="Inject random faults; the seed determines them.")
 @fault_option(default_text="none, or all with --storm")
 @shared_option(REPORT)
 @images_option
@@ -138,7 +125,6 @@ def start(
     lean: bool | None,
 ) -> None:
     """Start a cluster and run it until Ctrl-C."""
-    from kactors.cli.play_session import Session
     from kactors.errors import KactorsError
     from kactors.play.incidents import rehearsal
     from kactors.play.opening import (
@@ -150,6 +136,7 @@ def start(
         with_storm,
     )
     from kactors.play.pace import IDLE
+    from kactors.play.session import Session
     from kactors.play.world_process import WorldSettings
 
     if source is not None and incident is not None:
@@ -179,7 +166,10 @@ def start(
         speed=speed if is_explicit or command is None else IDLE,
         stopped=stopped,
     )
-    raise SystemExit(Session(data, settings, command, report).run())
+    try:
+        raise SystemExit(Session(data, settings, command, report).run())
+    except (KactorsError, OSError) as problem:
+        raise click.ClickException(str(problem)) from problem
 
 
 for _command in COMMANDS:

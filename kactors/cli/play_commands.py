@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, Final
 
@@ -10,6 +9,7 @@ import click
 
 from kactors.cli.options import DURATION, data_option, namespace_option
 from kactors.cli.output import echo
+from kactors.play.status_text import change_line, clock_of, incident_lines, line_of, speed_of
 
 #: ``data``: a folder.
 play_data_option: Final = click.option(
@@ -19,26 +19,9 @@ play_data_option: Final = click.option(
     envvar="KACTORS_PLAY",
     show_envvar=True,
     show_default=True,
-    help="Directory with the kubeconfig of the played cluster.",
+    help="Directory with the kubeconfig of the simulated cluster.",
 )
 _DURATION: Final = "such as 90s, 10m or 1h30m"
-
-
-def speed_of(text: str) -> float:
-    """Parse a speed: a positive number, or ``idle``, which becomes 0.
-
-    Raises:
-        ValueError: the text is neither a positive number nor ``idle``.
-    """
-    if text == "idle":
-        return 0.0
-    try:
-        factor = float(text.removesuffix("x"))
-    except ValueError:
-        factor = 0.0
-    if not 0.001 <= factor <= 100_000:
-        raise ValueError(f"{text!r} is no speed: write a number such as 10, or idle")
-    return factor
 
 
 def ask(data: Path, name: str, /, **arguments: Any) -> Any:
@@ -58,32 +41,13 @@ def ask(data: Path, name: str, /, **arguments: Any) -> Any:
         raise click.exceptions.Exit(130) from None
 
 
-def clock_of(seconds: float) -> str:
-    """Return seconds in the format ``1:02:03``."""
-    whole = int(seconds)
-    return f"{whole // 3600}:{whole // 60 % 60:02}:{whole % 60:02}"
-
-
-def line_of(status: dict[str, Any]) -> str:
-    """Return the state of a cluster as one line."""
-    speed = "idle" if not status["speed"] else f"{status['speed']:g}x"
-    pace = "stopped" if status["stopped"] else speed
-    leader = status["leaders"][0]
-    parts = [clock_of(status["now_s"]), pace, f"etcd leader {leader or 'none'}"]
-    if faults := status["faults"]:
-        parts.append(f"{len(faults)} {'fault' if len(faults) == 1 else 'faults'} active")
-    if status.get("ended"):
-        parts.append(f"ended: {status['ended']}")
-    return " · ".join(parts)
-
-
 @click.command()
 @click.argument("duration", type=DURATION)
 @play_data_option
 def forward(duration: float, data: Path) -> None:
     """Let time run as fast as possible for DURATION.
 
-    Returns when that instant is reached. DURATION is a time such as 90s, 10m or 1h30m.
+    The command returns when that time is reached. DURATION is a time such as 90s, 10m or 1h30m.
     """
     click.echo(line_of(ask(data, "forward", seconds=duration)))
 
@@ -94,8 +58,8 @@ def forward(duration: float, data: Path) -> None:
 def back(duration: float, data: Path) -> None:
     """Take the cluster back by DURATION.
 
-    Everything is as it was then, and what you do from there is another future. Connections end, as
-    after a restart of the API server; clients that watch list anew.
+    The cluster returns to its state at that time, and everything since is discarded. Connections
+    are closed, as after a restart of the API server, so clients with watches list again.
     """
     click.echo(line_of(ask(data, "back", seconds=duration)))
 
@@ -105,7 +69,7 @@ def back(duration: float, data: Path) -> None:
 def stop(data: Path) -> None:
     """Stop time.
 
-    The API still answers: each request moves time on by the milliseconds that it needs.
+    The API still answers: each request advances time by the milliseconds that it needs.
     """
     click.echo(line_of(ask(data, "stop")))
 
@@ -113,7 +77,7 @@ def stop(data: Path) -> None:
 @click.command()
 @play_data_option
 def go(data: Path) -> None:
-    """Let time go on after a stop."""
+    """Resume time after a stop."""
     click.echo(line_of(ask(data, "go")))
 
 
@@ -122,23 +86,13 @@ def go(data: Path) -> None:
 def step(data: Path) -> None:
     """Run until the next object changes, and stop there.
 
-    Prints who changed which object, and what: a way to follow a pod from `kubectl apply` until it
-    runs.
+    The command prints which component changed which fields of which object. Repeat it to follow a
+    pod from `kubectl apply` until it runs.
     """
     reply = ask(data, "step")
     for change in reply["changes"]:
-        echo(_change(change))
+        echo(change_line(change))
     click.echo(line_of(reply) if reply["changes"] else "nothing has changed for 10 minutes")
-
-
-def _change(change: dict[str, Any]) -> str:
-    """Return a change as one line."""
-    name = f"{change['namespace']}/{change['name']}".lstrip("/")
-    by = f" by {change['who']}" if change["who"] else ""
-    paths: Iterable[str] = change["paths"]
-    return f"{change['at_s']:.3f} s  {change['resource']} {name} {change['what']}{by}" + "".join(
-        f"\n    {path}" for path in paths
-    )
 
 
 @click.command()
@@ -168,11 +122,8 @@ def status(data: Path) -> None:
     for text in reply["violations"]:
         echo(f"  violated: {text}")
     if reply.get("incident"):
-        report = ask(data, "incident")
-        felt = f"users have felt it for {report['felt_s']} s"
-        click.echo(f"  {'mended' if report['mended'] else 'not mended yet'}; {felt}")
-        if report["mended"]:
-            click.echo(f"  {report['cause']}\n  Fastest remedy: {report['remedy']}")
+        for line in incident_lines(ask(data, "incident")):
+            echo(f"  {line}")
 
 
 @click.command()
@@ -182,8 +133,8 @@ def status(data: Path) -> None:
 def why(pod: str, namespace: str, data: Path) -> None:
     """Explain why a pod ended, was restarted or did not start.
 
-    Shows the chain of causes, from a fault or a command to the pod. POD may also be the name of a
-    Deployment, StatefulSet or other owner of pods.
+    The command shows the chain of causes from a fault or a command to the pod. POD may also be the
+    name of a Deployment, StatefulSet or other owner of pods.
 
     Examples:
       kactors play why web
@@ -232,9 +183,9 @@ def heal(data: Path) -> None:
 @click.argument("file", type=click.Path(dir_okay=False, path_type=Path))
 @play_data_option
 def save(file: Path, data: Path) -> None:
-    """Write what was done as a scenario to FILE.
+    """Save the session as a scenario in FILE.
 
-    The file holds the faults and the writes of kubectl with their times, and goals to fill in. Run
+    The file contains the faults and kubectl's writes with their times, and goals to fill in. Run
     it with `kactors run FILE`.
     """
     text = ask(data, "save", name=file.stem.replace("_", "-"))
@@ -251,8 +202,8 @@ def save(file: Path, data: Path) -> None:
 def incident(number: str, data: Path) -> None:
     """Rehearse another incident.
 
-    The cluster must have been started with --incident; it is healthy again first. NUMBER is that of
-    one of ten incidents; without it, one is drawn.
+    The cluster must have been started with --incident, and is made healthy first. NUMBER selects
+    one of the ten incidents; without it, a random one is chosen.
     """
     click.echo(ask(data, "rehearse", number=number))
 
@@ -260,18 +211,18 @@ def incident(number: str, data: Path) -> None:
 @click.command()
 @data_option
 def page(data: Path) -> None:
-    """Serve the page for a cluster of `kactors up`, until Ctrl-C.
+    """Serve the web page for a cluster of `kactors up`, until Ctrl-C.
 
-    The page of a played cluster is there already: `kactors play` prints its address. A live cluster
-    has the same one, without control over time.
+    `kactors play` already serves this page for its simulated cluster, and prints the address. For a
+    live cluster the page is the same, except that it cannot control time.
     """
     from functools import partial
 
-    from kactors.cli.options import client_name
     from kactors.cluster.live.data_directory import DataDirectory
     from kactors.errors import KactorsError
     from kactors.play.live_page import serve_page
     from kactors.runtime.live import run
+    from kactors.transport.client_names import client_name
 
     directory = DataDirectory(data)
     try:

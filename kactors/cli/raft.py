@@ -62,7 +62,7 @@ implementation_option: Final = click.option(
     callback=_importable,
     default="",
     metavar="MODULE:NAME",
-    help="Raft implementation to test: a class or an object.  [default: the one of kactors]",
+    help="Raft implementation to test: a class or an object.  [default: the built-in one]",
 )
 members_option: Final = click.option(
     "--members",
@@ -97,7 +97,7 @@ def _pages_option(*, hidden: bool) -> Callable[[CommandT], CommandT]:
 
 @click.group()
 def raft() -> None:
-    """Test a Raft implementation with random faults."""
+    """Search for bugs in a Raft implementation with random faults."""
 
 
 @raft.command("hunt")
@@ -136,8 +136,8 @@ def hunt_command(
       kactors raft hunt --runs 20000 --fault bounce --json hunt.json
 
     Exit status:
-      0  no violation
-      1  a violation
+      0  every run passed
+      1  a run violated a property
       2  usage error
       3  inconclusive: nothing was tested, runs are missing, or the hunt was interrupted
     """
@@ -237,8 +237,8 @@ def replay(
       kactors raft replay 4711 --aimed --implementation myraft:Raft --no-shrink
 
     Exit status:
-      0  no violation
-      1  a violation
+      0  the run passed
+      1  the run violated a property
       2  usage error
     """
     from kactors.raft.trace import ndjson

@@ -10,7 +10,7 @@ import click
 
 from kactors.cli.interrupts import interrupts
 from kactors.cli.options import json_option, strict_option
-from kactors.cli.output import echo, is_stdout, warn, write_json
+from kactors.cli.output import echo, warn
 from kactors.cli.progress import StatusLine
 from kactors.cli.saved_failures import opened, saved_failure_in, subject_option, write_explanation
 from kactors.cli.scenarios import (
@@ -25,6 +25,7 @@ from kactors.cli.scenarios import (
     write_report,
 )
 from kactors.cli.shared_options import refuse_given, report_option
+from kactors.safe_output import is_stdout, write_json
 
 if TYPE_CHECKING:
     from kactors.scenario.runner.run_environment import RunEnvironment
@@ -66,7 +67,7 @@ def replay(
     strict: bool,
     keep_going: bool,
 ) -> None:
-    """Repeat a saved failure, or the run of a token.
+    """Repeat a failure that a search has saved, or any run by token.
 
     FILE is a replay file that any search has saved: of a scenario, an operator, a pytest test, a
     Raft implementation, a store, a Maelstrom program, or your own Subject. It contains the faults

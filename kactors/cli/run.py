@@ -13,15 +13,7 @@ import click
 from kactors.cli.detail import at_detail, detail_options
 from kactors.cli.interrupts import interrupts
 from kactors.cli.options import fault_plan_option, json_option, replay_seed_option, strict_option
-from kactors.cli.output import (
-    OutputPath,
-    echo,
-    is_stdout,
-    warn,
-    warns_unwritten,
-    write_json,
-    write_text,
-)
+from kactors.cli.output import OutputPath, echo, warn
 from kactors.cli.progress import StatusLine
 from kactors.cli.run_release import ScenarioOrRelease, release_options, run_if_release
 from kactors.cli.scenarios import (
@@ -37,6 +29,7 @@ from kactors.cli.scenarios import (
     write_report,
 )
 from kactors.cli.shared_options import junit_option, replays_option, report_option
+from kactors.safe_output import is_stdout, write_json, write_text
 
 if TYPE_CHECKING:
     from kactors.evidence.trace import Recorder
@@ -58,7 +51,7 @@ if TYPE_CHECKING:
 @click.option(
     "--trace",
     type=click.Path(dir_okay=False, path_type=Path),
-    help="Write every message as JSON lines; if the name ends in .json, for ui.perfetto.dev.",
+    help="Write every message as JSON lines, or for ui.perfetto.dev if the name ends in .json.",
 )
 @click.option(
     "--timeline",
@@ -72,7 +65,7 @@ if TYPE_CHECKING:
 @click.option(
     "--paranoid",
     is_flag=True,
-    help="Decode each object separately for every receiver, to find components that change it.",
+    help="Give each receiver its own copy of an object, to find components that modify it.",
 )
 @fault_plan_option(
     "faults",
@@ -85,12 +78,12 @@ if TYPE_CHECKING:
 @click.option(
     "--live",
     is_flag=True,
-    help="Run in real time on a cluster of this machine, and list the parts left out.",
+    help="Run in real time on a live cluster on this machine, and list the unsupported parts.",
 )
 @click.option(
     "--runtime",
     type=click.Choice(("simulated", "containerd")),
-    help="With --live: containers, and networks for faults. containerd needs root.  "
+    help="Container runtime for --live. containerd also has network faults, and needs root.  "
     "[default: containerd if there are images, otherwise simulated]",
 )
 @release_options
@@ -128,7 +121,7 @@ def run(
 
     PATH can also be a Helm chart, a kustomization, or a folder or file of manifests ('-' reads
     standard input). These go through rollouts, drains, and the loss of a node, a zone and the
-    control plane. The answer is a table of outages, and a verified patch for each of their causes.
+    control plane. The result is a table of outages, and a verified patch for each of their causes.
 
     Ctrl-C ends the command with the results so far.
 
@@ -141,13 +134,14 @@ def run(
       sudo kactors run master-loss --live --runtime containerd
 
     Exit status:
-      0  everything held
-      1  something was violated
-      2  usage error, or a broken file; or the faults of --fault-plan hit nothing
+      0  the run passed
+      1  the run failed
+      2  usage error, or an invalid file; or the faults of --fault-plan hit nothing
       3  inconclusive: nothing was tested, or the run was interrupted
     """
     run_if_release(context, scenario)
 
+    from kactors.scenario import run_files
     from kactors.scenario.campaigns.seed_runs import of_file
     from kactors.scenario.loader import load
     from kactors.scenario.replaying import image_warnings
@@ -160,7 +154,7 @@ def run(
         warn(image_warnings(loaded))
         left_out: list[str] = []
         if faults is not None:
-            loaded, left_out = _with_faults(loaded, faults.read())
+            loaded, left_out = run_files.with_fault_plan(loaded, faults.read())
         chosen = seed if seed is not None else loaded.seed or 0
         options = Options(
             paranoid=paranoid,
@@ -179,17 +173,15 @@ def run(
             outcome, recorder = _run(loaded, chosen, options, files)
     outcome = attrs.evolve(of_file(outcome, loaded), strict=strict).with_warnings(left_out)
     if faults is not None:
-        words = ["kactors", "run", str(scenario), "--seed", str(chosen)]
-        words += ["--fault-plan", faults.name]
-        words += [f"--images={path}" for path in images]
-        words += [f"--detail={detail}"] * bool(detail) + ["--lean"] * bool(lean)
-        outcome = attrs.evolve(outcome, command=shlex.join(words))
-    saved = _save(loaded, outcome, files)
+        command = _command_of(scenario, chosen, faults.name, images, detail, lean)
+        outcome = attrs.evolve(outcome, command=command)
+    saved = run_files.save_failure(loaded, outcome, files)
     if trace is not None and recorder is not None:
-        _write_trace(recorder, trace)
+        run_files.write_trace(recorder, trace)
     if timeline is not None:
         write_text(json.dumps(attrs.asdict(outcome.timeline)), timeline)
-    _write_junit(loaded, outcome, junit, saved)
+    if junit is not None:
+        write_text(run_files.junit_of(loaded, outcome, saved), junit)
     write_logs(outcome, logs)
     write_report(outcome, report)
     write_json(outcome.as_json(), json_file)
@@ -206,25 +198,18 @@ def run(
     context.exit(outcome.judgement.exit_status)
 
 
-def _with_faults(loaded: LoadedScenario, text: str) -> tuple[LoadedScenario, list[str]]:
-    """Return the scenario with the faults from a file instead of its own, and what was left out.
-
-    Raises:
-        UsageError: the file contains no faults.
-    """
-    from kactors.errors import KactorsError
-    from kactors.scenario.chaos_manifests import read_fault_file
-
-    scenario = loaded.scenario
-    try:
-        fault_file = read_fault_file(
-            text, scenario.hosts, scenario.chaos_s, scenario.topology.zones
-        )
-        changed = attrs.evolve(scenario, faults=fault_file.plan)
-    except KactorsError as problem:
-        raise click.UsageError(f"--fault-plan: {problem}") from problem
-    left_out = [f"left out: {note}" for note in fault_file.ignored]
-    return attrs.evolve(loaded, scenario=changed), left_out
+def _command_of(
+    scenario: Path,
+    seed: int,
+    plan: str,
+    images: tuple[str, ...],
+    detail: str | None,
+    lean: bool | None,
+) -> str:
+    """Return the command that repeats a run with a fault plan, which no token describes."""
+    words = ["kactors", "run", str(scenario), "--seed", str(seed), "--fault-plan", plan]
+    words += [f"--images={path}" for path in images]
+    return shlex.join(words + [f"--detail={detail}"] * bool(detail) + ["--lean"] * bool(lean))
 
 
 def _run(
@@ -232,6 +217,7 @@ def _run(
 ) -> tuple[Outcome, Recorder | None]:
     """Run a scenario with a progress display, and save the first violation immediately."""
     from kactors.scenario.loader import located
+    from kactors.scenario.run_files import save_first
     from kactors.scenario.runner.run import run as run_scenario
 
     with located(loaded.path, loaded.source), interrupts() as interrupted, StatusLine() as line:
@@ -240,7 +226,7 @@ def _run(
             """Display the progress; return whether the run was interrupted."""
             if options.keep_going and environment.violations and not files.found:
                 line.clear()
-                _save_first(loaded, environment, files)
+                echo(save_first(loaded, environment, files), err=True)
             line.show(f"{loaded.scenario.name}, seed {seed}: {environment.progress}")
             return interrupted()
 
@@ -274,52 +260,3 @@ def _run_live(loaded: LoadedScenario, seed: int, runtime: str, *, keep_going: bo
             return run_live(loaded.scenario, seed, live_options)
         except (LiveClusterError, ImageError) as problem:
             raise click.ClickException(str(problem)) from problem
-
-
-def _save_first(loaded: LoadedScenario, environment: RunEnvironment, files: FailureFiles) -> None:
-    """Save the replay file of a run that continues after its first violation."""
-    from kactors.scenario.replay import replay_source
-
-    first = environment.violations[0]
-    source = replay_source(loaded, environment.scenario, environment.seed, why=first.text)
-    name = environment.scenario.name
-    path = files.write_source(name, environment.seed, first.signature, source)
-    again = "" if path is None else f"\n  kactors replay {path}"
-    echo(f"violated at {first.at_s:.1f} s: {first.text}{again}", err=True)
-
-
-def _save(loaded: LoadedScenario, outcome: Outcome, files: FailureFiles) -> Path | None:
-    """Write the replay file and the report of a failed run; return the replay file."""
-    from kactors.scenario.campaigns.seed_runs import run_of
-    from kactors.scenario.report import draw
-
-    if not outcome.violations:
-        return None
-    return files.write(attrs.evolve(run_of(loaded, outcome), page=draw(outcome)))
-
-
-def _write_junit(
-    loaded: LoadedScenario, outcome: Outcome, junit: IO[str] | None, saved: Path | None
-) -> None:
-    from kactors.scenario.campaigns.seed_runs import run_of
-    from kactors.search.campaign import Campaign
-    from kactors.search.junit import as_junit
-
-    if junit is not None:
-        campaign = Campaign()
-        again = (
-            shlex.join(("kactors", "replay", str(saved)))
-            if saved and outcome.command
-            else outcome.again
-        )
-        campaign.add(attrs.evolve(run_of(loaded, outcome), command=again))
-        write_text(as_junit(campaign, judgement=outcome.judgement), junit)
-
-
-def _write_trace(recorder: Recorder, path: Path) -> None:
-    from kactors.evidence.chrome import write_chrome
-    from kactors.evidence.trace import write_lines
-
-    writer = write_chrome if path.suffix == ".json" else write_lines
-    with warns_unwritten(path), path.open("w", encoding="utf-8") as file:
-        writer(recorder.records, file)

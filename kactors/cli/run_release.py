@@ -2,45 +2,39 @@
 
 from __future__ import annotations
 
-import os
-import re
-import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Any, Final, TypeVar
+from typing import Any, Final, TypeVar
 
 import click
 
-from kactors import platforms
 from kactors.cli.interrupts import interrupts
 from kactors.cli.loading import loading_modules
 from kactors.cli.options import kubernetes_option
-from kactors.cli.output import OutputPath, echo, is_stdout, warns_unwritten, write_json, write_text
+from kactors.cli.output import OutputPath, echo
 from kactors.cli.progress import StatusLine
 from kactors.cli.scenarios import BROKEN, ScenarioFile
 from kactors.errors import KactorsError
-from kactors.safe_output import replace_file
-
-if TYPE_CHECKING:
-    from kactors.resilience.result import Result
-    from kactors.scenario.manifest_files import Source
+from kactors.safe_output import is_stdout
 
 CommandT = TypeVar("CommandT", bound=Callable[..., Any])
 
-_STDIN: Final = Path("-")
 _FILE: Final = click.Path(exists=True, dir_okay=False, path_type=Path)
 #: Those of `kactors.resilience.events`, which the help should not wait for.
 EVENT_NAMES: Final = (
     "rollout", "bad-rollout", "drain", "upgrade", "node-loss", "zone-loss", "control-plane",
 )  # fmt: skip
-_OF_CHARTS: Final = ("values", "settings", "release")
 #: The options that only manifests have, by the names of their parameters.
 _OPTIONS: Final[dict[str, Callable[[Any], Any]]] = {
     "values": click.option(
-        "-f", "--values", type=_FILE, multiple=True, help="Chart: a file with values."
+        "-f", "--values", type=_FILE, multiple=True, help="Chart: a values file, as for helm."
     ),
     "settings": click.option(
-        "--set", "settings", metavar="KEY=VALUE", multiple=True, help="Chart: one value."
+        "--set",
+        "settings",
+        metavar="KEY=VALUE",
+        multiple=True,
+        help="Chart: set one value, as for helm.",
     ),
     "release": click.option(
         "--release", metavar="NAME", help="Chart: the name of the release.  [default: release]"
@@ -55,7 +49,7 @@ _OPTIONS: Final[dict[str, Callable[[Any], Any]]] = {
     "cluster": click.option(
         "--cluster",
         type=_FILE,
-        help="Manifests: use the nodes in this output of 'kubectl get nodes,pods,sc -A -o yaml'.  "
+        help="Manifests: use the nodes in this output of `kubectl get nodes,pods,sc -A -o yaml`.  "
         "[default: a cluster that is sized to fit]",
     ),
     "events": click.option(
@@ -107,7 +101,7 @@ _OPTIONS: Final[dict[str, Callable[[Any], Any]]] = {
         "--write-events",
         type=click.Path(dir_okay=False, path_type=Path),
         metavar="FILE",
-        help="Manifests: write the events as scenarios in YAML, to start your own from.",
+        help="Manifests: write the events as YAML scenarios, as a starting point for your own.",
     ),
 }
 #: The options of ``kactors run`` that scenarios and manifests have in common.
@@ -126,26 +120,13 @@ class ScenarioOrRelease(ScenarioFile):
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Path:
         """Return the path."""
-        return _STDIN if value == "-" else super().convert(value, param, ctx)
-
-
-def is_release(path: Path) -> bool:
-    """Return whether a path stands for manifests, and not for a scenario."""
-    if path.suffix == ".py":
-        return path.is_dir()
-    if path == _STDIN or path.is_dir() or path.is_fifo():
-        return True
-    from kactors.scenario.yaml_format import is_scenario_file
-
-    if not path.is_file() or is_scenario_file(path):
-        return False
-    if path.suffix.lower() in {".yaml", ".yml", ".json", ".tgz"} or path.name == "Kustomization":
-        return True
-    return os.access(path, os.R_OK) and bool(re.search(rb"(?m)^kind: ", path.read_bytes()))
+        return Path(value) if value == "-" else super().convert(value, param, ctx)
 
 
 def run_if_release(context: click.Context, path: Path) -> None:
     """Check a release and end the command; return at once if the path is a scenario."""
+    from kactors.scenario.path_kinds import is_release
+
     release = is_release(path)
     _refuse_other_options(context, release=release)
     if release:
@@ -169,102 +150,27 @@ def _refuse_other_options(context: click.Context, *, release: bool) -> None:
 
 def _run_release(context: click.Context, path: Path) -> int:
     """Check a release with the options of the command; return the exit status."""
+    with loading_modules():
+        from kactors.resilience.command import BadOptions, check_release, write_files
+
     options = context.params
     try:
-        result = _check(path, options)
+        with interrupts() as interrupted, StatusLine() as line:
+
+            def look(progress: str) -> bool:
+                """Display the progress; return whether the command was interrupted."""
+                line.show(progress)
+                return interrupted()
+
+            result = check_release(path, options, look)
+    except BadOptions as problem:
+        raise click.UsageError(str(problem)) from None
     except KactorsError as problem:
         echo(f"Error: {problem}", err=True)
         return BROKEN
-    _write_files(result, options)
+    write_files(result, options)
     if not is_stdout(options["json_file"]) and not is_stdout(options["markdown"]):
         from kactors.resilience.text import terminal_lines
 
-        for line in terminal_lines(result):
-            echo(line)
+        echo("\n".join(terminal_lines(result)))
     return result.judgement.exit_status
-
-
-def _check(path: Path, options: Mapping[str, Any]) -> Result:
-    with loading_modules():
-        import attrs
-
-        from kactors.resilience.check import Check
-        from kactors.resilience.limits import Baseline
-        from kactors.whatif.dump import read_dump
-
-    _refuse_foreign_folder(options["patches"])
-    source, baseline = _read(path, options), options["baseline"]
-    chosen = {
-        key: options[key]
-        for key in ("namespace", "kubernetes", "seed", "detail", "events")
-        if options.get(key)
-    }
-    check = Check(
-        name="standard input" if path == _STDIN else str(path),
-        dump=options["cluster"] and read_dump(options["cluster"]),
-        images=options["images"],
-        assume=options["assume"],
-        max_outage=options["max_outage"],
-        max_lost=options["max_lost"],
-        baseline=baseline and Baseline.parse(baseline.read_bytes(), str(baseline)),
-        processes=platforms.usable_cores(),
-        ignored=source.ignored,
-        **chosen,
-    )
-    with interrupts() as interrupted, StatusLine() as line:
-
-        def look(activity: str) -> bool:
-            """Display the progress; return whether the command was interrupted."""
-            line.show(f"{check.name}, {activity}")
-            return interrupted()
-
-        return attrs.evolve(check.run(source.objects, look), strict=options["strict"])
-
-
-def _refuse_foreign_folder(folder: Path | None) -> None:
-    """End the command if the patches would replace files of the user's."""
-    from kactors.resilience.patches import MARK
-
-    if folder is None or not any(folder.glob("*.yaml")):
-        return
-    index = folder / "kustomization.yaml"
-    if not index.is_file() or not index.read_bytes().startswith(MARK.encode()):
-        raise click.UsageError(f"--patches: {folder} has YAML files of yours; give a new folder.")
-
-
-def _read(path: Path, options: Mapping[str, Any]) -> Source:
-    from kactors.scenario.manifest_files import parse_source, read_source
-    from kactors.scenario.manifest_rendering import ChartOptions, is_chart
-
-    if any(options[key] for key in _OF_CHARTS) and not (
-        is_chart(path) or path.name == "Chart.yaml"
-    ):
-        raise click.UsageError(f"--values, --set and --release are for charts, and {path} is none.")
-    if path == _STDIN or path.is_fifo():
-        data = sys.stdin.buffer.read() if path == _STDIN else path.read_bytes()
-        return parse_source(data, "standard input" if path == _STDIN else str(path))
-    chosen = {key: options[key] for key in (*_OF_CHARTS, "namespace", "kubernetes") if options[key]}
-    return read_source(path, ChartOptions(**chosen))
-
-
-def _write_files(result: Result, options: Mapping[str, Any]) -> None:
-    from kactors.resilience import page, text
-    from kactors.resilience.event_files import event_files
-
-    writers: Mapping[str, Callable[[Result], str]] = {
-        "report": page.draw, "junit": text.junit, "markdown": text.markdown,
-    }  # fmt: skip
-    for name, writer in writers.items():
-        file: IO[str] | None = options[name]
-        if file is not None:
-            write_text(writer(result), file)
-    write_json(result.as_json(), options["json_file"])
-    files: dict[Path, str] = {}
-    if folder := options["patches"]:
-        files |= {folder / name: content for name, content in result.patched_files().items()}
-    if options["write_events"] and result.trial.runs:
-        files |= event_files(result.trial, options["write_events"])
-    for file_path, content in files.items():
-        with warns_unwritten(file_path):
-            file_path.parent.mkdir(parents=True, exist_ok=True)
-            replace_file(file_path, content)

@@ -12,11 +12,12 @@ from typing import IO, TYPE_CHECKING, Any, Final
 import attrs
 import click
 
-from kactors.cli.output import echo, write_text
+from kactors.cli.output import echo
 from kactors.cli.scenarios import BROKEN
 from kactors.cli.searching import search_errors
 from kactors.cli.shared_options import refuse_given
 from kactors.errors import KactorsError
+from kactors.safe_output import write_text
 from kactors.search.replay_file import BrokenReplayFile, SavedFailure, open_saved
 
 if TYPE_CHECKING:
@@ -45,7 +46,7 @@ def saved_failure_in(path: Path, subject: str) -> SavedFailure | None:
     """Return the failure in a file; None if the file is a scenario, or does not exist."""
     saved = SavedFailure.read(path)
     if saved is None:
-        refuse_given(["subject"], f"is not for scenarios, and {path} is no other replay file")
+        refuse_given(["subject"], "cannot be used with a scenario or a token")
         return None
     return attrs.evolve(saved, other_subject=subject)
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
@@ -11,9 +10,9 @@ from typing import IO, TYPE_CHECKING, Any
 import click
 
 from kactors.cli.loading import loading_modules
-from kactors.cli.output import echo, warns_unwritten, write_text
+from kactors.cli.output import echo
 from kactors.evidence.verdict import EXIT_STATUS
-from kactors.safe_output import printable, replace_file
+from kactors.safe_output import printable, replace_file, warns_unwritten, write_text
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -72,7 +71,7 @@ why_option = click.option(
     "pods",
     metavar="POD",
     multiple=True,
-    help="Also explain the history of a pod; a Deployment's name stands for its pods.",
+    help="Also explain what happened to a pod, or to the pods of a Deployment.",
 )
 
 
@@ -96,8 +95,8 @@ images_option = click.option(
     metavar="[NAME=]PATH",
     multiple=True,
     callback=_unpack_images,
-    help="Run the containers of these images as real programs: an archive of 'docker save', or a "
-    "folder. A Python file has stand-ins that answer HTTP instead. Can be repeated."
+    help="Run the containers of these images as real programs. PATH is an archive from `docker "
+    "save`, a directory, or a Python file with stubs that answer HTTP requests. Can be repeated."
     "  [default: the images of the scenario]",
 )
 
@@ -128,11 +127,6 @@ def show_explanations(explanations: Iterable[Explanation], *, indent: int = 0) -
     for explanation in explanations:
         for line in explanation.lines():
             echo(" " * indent + line)
-
-
-def dump(value: Any, file: IO[str]) -> None:
-    """Write JSON with a final newline."""
-    write_text(json.dumps(value, indent=2) + "\n", file)
 
 
 def write_report(outcome: Outcome, file: IO[str] | None) -> None:

@@ -15,7 +15,7 @@ import click
 
 from kactors import platforms
 from kactors.cli.options import json_option, strict_option
-from kactors.cli.output import echo, is_stdout, write_json, write_text
+from kactors.cli.output import echo
 from kactors.cli.progress import Terminal
 from kactors.cli.shared_options import (
     fault_option,
@@ -27,7 +27,7 @@ from kactors.cli.shared_options import (
     shared_option,
 )
 from kactors.errors import KactorsError
-from kactors.safe_output import printable
+from kactors.safe_output import is_stdout, printable, write_json, write_text
 from kactors.search.cpu_limit import EndlessLoop
 from kactors.search.dask_workers import DaskWorkers, EngineError, Workers
 from kactors.search.failure_files import FailureFiles

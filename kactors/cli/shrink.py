@@ -13,7 +13,7 @@ import attrs
 import click
 
 from kactors.cli.options import json_option, replay_seed_option
-from kactors.cli.output import echo, is_stdout, warn_unwritten, write_json
+from kactors.cli.output import echo
 from kactors.cli.progress import StatusLine, Terminal
 from kactors.cli.saved_failures import opened, saved_failure_in, subject_option, write_explanation
 from kactors.cli.scenarios import (
@@ -25,7 +25,7 @@ from kactors.cli.scenarios import (
     write_report,
 )
 from kactors.cli.shared_options import max_time_option, refuse_given, report_option, shared_option
-from kactors.safe_output import replace_file
+from kactors.safe_output import is_stdout, replace_file, warn_unwritten, write_json
 from kactors.search.delta_debugging import RUNS_MAX
 from kactors.search.job_files import YAML_SUFFIXES, split_selector
 from kactors.search.replay_file import SavedFailure

@@ -9,9 +9,10 @@ from typing import IO, TYPE_CHECKING
 import attrs
 import click
 
-from kactors.cli.output import OutputPath, write_text
+from kactors.cli.output import OutputPath
 from kactors.cli.progress import progress
 from kactors.cli.searching import Search, search_options, shrink_option
+from kactors.safe_output import write_text
 from kactors.search_options import MAX_TIME, RUNS
 
 if TYPE_CHECKING:
@@ -50,8 +51,8 @@ if TYPE_CHECKING:
     "--history",
     type=OutputPath(),
     metavar="FILE",
-    help="Write the requests and answers of the failing or only run, or else of schedule 0, as "
-    "JSON lines for kactors check.",
+    help="Write the history of the failing or only run, or else of schedule 0, to FILE as "
+    "JSON lines for `kactors check`.",
 )
 @click.option(
     "--logs", is_flag=True, help="Print more of each member's output in a failing or single run."

@@ -87,13 +87,13 @@ def images_of(runtime: str | None, images: Path | None) -> str | None:
     multiple=True,
     metavar="COMPONENT.NAME=VALUE",
     callback=parse_knobs,
-    help="Set a component option of a new cluster, such as etcd.tick_seconds=0.2. Repeatable.",
+    help="Set a component option of a new cluster, such as etcd.tick_seconds=0.2. Can be repeated.",
 )
 @click.option(
     "--without",
     multiple=True,
     type=click.Choice(OPTIONAL),
-    help="Leave a component out of a new cluster. Repeatable: without both, only the API runs.",
+    help="Leave a component out of a new cluster. Can be repeated.",
 )
 @click.option(
     "--etcd-port",
@@ -111,8 +111,8 @@ def images_of(runtime: str | None, images: Path | None) -> str | None:
 @click.option(
     "--cri-socket",
     type=click.Path(exists=True, dir_okay=False, path_type=Path),
-    help="Socket of a containerd or CRI-O that runs already, for a new cluster of one node with "
-    "real containers.  [default: a containerd for each node]",
+    help="Socket of a containerd or CRI-O that is already running, for a new cluster of one node "
+    "with real containers.  [default: a containerd for each node]",
 )
 @click.option(
     "--images",
@@ -144,7 +144,7 @@ def images_of(runtime: str | None, images: Path | None) -> str | None:
 )
 @click.option(
     "--address",
-    help="IP address of this machine, at which others reach it to join; with real containers.",
+    help="IP address at which other machines can join this one; needs real containers.",
 )
 @click.option("--json", "as_json", is_flag=True, help="Print each event as a line of JSON.")
 def up(

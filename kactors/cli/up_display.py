@@ -1,9 +1,7 @@
 """The display of ``kactors up``: a table that is updated in place, or lines."""
 
 import json
-import shlex
 from contextlib import suppress
-from pathlib import Path
 from typing import Protocol
 
 import attrs
@@ -14,25 +12,15 @@ from rich.table import Table as RichTable
 from rich.text import Text
 
 from kactors.cluster.live.events import (
+    EVENT_NAMES,
     ClusterEvent,
     ProcessEnded,
     ProcessStarted,
     Reachable,
-    Ready,
     Seen,
-    Stopping,
+    in_words,
 )
 from kactors.cluster.live.settings import NODES_PROCESS
-
-#: The names of events in JSON.
-EVENT_NAMES = {
-    ProcessStarted: "started",
-    ProcessEnded: "ended",
-    Reachable: "reachable",
-    Seen: "seen",
-    Ready: "ready",
-    Stopping: "stopping",
-}
 
 
 class Display(Protocol):
@@ -45,30 +33,6 @@ class Display(Protocol):
     def close(self) -> None:
         """Release the terminal."""
         ...
-
-
-def in_words(event: ClusterEvent) -> str:
-    """Describe an event in a sentence."""
-    match event:
-        case ProcessStarted(process, pid, starts):
-            return f"{process}: {'started' if starts == 1 else 'restarted'}, pid {pid}"
-        case ProcessEnded(process, why, None):
-            return f"{process}: {why}"
-        case ProcessEnded(process, why, again_s):
-            return f"{process}: {why}; restarting in {again_s:g} s"
-        case Seen(leader, apiservers, nodes):
-            serving = ", ".join(apiservers) or "none"
-            return (
-                f"etcd leader: {leader or 'none'}; API servers: {serving}; {len(nodes)} nodes ready"
-            )
-        case Reachable(_, kubeconfig):
-            return (
-                f"to use kubectl: export KUBECONFIG={shlex.quote(str(Path(kubeconfig).resolve()))}"
-            )
-        case Ready(seconds):
-            return f"ready after {seconds:.1f} s"
-        case Stopping(why):
-            return f"{why}: stopping"
 
 
 class Lines:

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import IO, TYPE_CHECKING
+from typing import IO
 
 import click
 
 from kactors.cli.detail import at_detail, detail_options
 from kactors.cli.options import json_option, replay_seed_option
-from kactors.cli.output import echo, is_stdout, write_json
+from kactors.cli.output import echo
 from kactors.cli.scenarios import (
     VIOLATED,
     ScenarioFile,
@@ -17,9 +17,7 @@ from kactors.cli.scenarios import (
     images_option,
 )
 from kactors.cli.shared_options import replays_option
-
-if TYPE_CHECKING:
-    from kactors.scenario.loader import LoadedScenario
+from kactors.safe_output import is_stdout, write_json
 
 
 @click.command()
@@ -33,7 +31,7 @@ if TYPE_CHECKING:
 @click.option(
     "--paranoid",
     is_flag=True,
-    help="Also compare with a run that decodes each object separately for every receiver.",
+    help="Also compare with a run in which each receiver gets its own copy of an object.",
 )
 @images_option
 @detail_options
@@ -57,8 +55,8 @@ def verify(
 
     SCENARIO is a file, or a name that `kactors list` shows. It is run in several interpreters with
     different values of PYTHONHASHSEED. With programs, two runs in one interpreter are compared,
-    too. If runs differ, the first event that does is shown, and a replay file is written. Ctrl-C
-    ends the command with what is known by then.
+    too. If runs differ, the first different event is shown, and a replay file is written. Ctrl-C
+    ends the command with the results so far.
 
     Examples:
       kactors verify my_scenario.py --seed 7
@@ -66,10 +64,11 @@ def verify(
     Exit status:
       0  all runs were the same
       1  runs differ, or the command was interrupted
-      2  usage error, or a broken file
+      2  usage error, or an invalid file
     """
     from kactors.scenario.campaigns.verify import verify as verify_scenario
     from kactors.scenario.loader import load
+    from kactors.scenario.run_files import save_unrepeatable
 
     with broken_files_end(context):
         loaded = at_detail(load(scenario, images), detail, lean)
@@ -79,7 +78,7 @@ def verify(
         def differs(window: tuple[int, int]) -> None:
             """Report the range of events in which the runs differ."""
             why = f"runs differ between events {window[0]} and {window[1]}"
-            path = _save(loaded, chosen, why, replays)
+            path = save_unrepeatable(loaded, chosen, why, replays)
             saved = "" if path is None else f"\n  saved: {path}"
             click.echo(f"{why}: looking for the first one{saved}", err=True)
 
@@ -94,7 +93,7 @@ def verify(
             on_difference=differs,
         )
         if verification.difference is not None:
-            _save(loaded, chosen, str(verification.difference), replays)
+            save_unrepeatable(loaded, chosen, str(verification.difference), replays)
     difference = None if verification.difference is None else str(verification.difference)
     compared = verification.complete or difference is not None
     answer = {
@@ -111,13 +110,3 @@ def verify(
         else:
             echo(difference)
     context.exit(0 if verification.same else VIOLATED)
-
-
-def _save(loaded: LoadedScenario, seed: int, why: str, folder: Path) -> Path | None:
-    """Write the replay file of an irreproducible run; return its path, or None on failure."""
-    from kactors.scenario.replay import replay_source
-    from kactors.search.failure_files import FailureFiles
-
-    drawn = loaded.scenario.drawn(seed)
-    source = replay_source(loaded, drawn, seed, why)
-    return FailureFiles(folder).write_source(drawn.name, seed, "not repeatable", source)

@@ -11,9 +11,10 @@ import attrs
 import click
 
 from kactors.cli.options import DURATION, json_option, namespace_option, seed_option
-from kactors.cli.output import error_text, is_stdout, write_json
+from kactors.cli.output import error_text
 from kactors.cli.progress import progress
 from kactors.errors import KactorsError
+from kactors.safe_output import is_stdout, write_json
 
 if TYPE_CHECKING:
     from kactors.scheduler.config import SchedulerConfig
@@ -52,30 +53,6 @@ def show_notes(notes: Iterator[str] | Sequence[str]) -> None:
     """Print the assumptions of an answer to standard error."""
     for note in notes:
         click.echo(f"Note: {note}", err=True)
-
-
-def read_config(file: Path | None) -> SchedulerConfig | None:
-    """Read a ``KubeSchedulerConfiguration``."""
-    from kactors.scheduler.config import SchedulerConfig
-    from kactors.wire.documents import MalformedDocument, read_documents
-
-    if file is None:
-        return None
-    try:
-        documents = [
-            document.value for document in read_documents(file.read_bytes()) if document.value
-        ]
-        if len(documents) != 1 or not isinstance(documents[0], dict):
-            raise click.ClickException(f"{file}: write one KubeSchedulerConfiguration in this file")
-        config = SchedulerConfig.from_object(documents[0])
-    except MalformedDocument as problem:
-        raise click.ClickException(f"{file}:{problem.line}: {problem.problem}") from problem
-    except KactorsError as problem:
-        raise click.ClickException(f"{file}: {problem}") from problem
-    if config.extenders:
-        urls = ", ".join(extender.url_prefix for extender in config.extenders)
-        show_notes([f"the scheduler's extenders are not asked: {urls}"])
-    return config
 
 
 def show_answer(answer: Answer, json_file: IO[str] | None) -> None:
@@ -133,13 +110,13 @@ _DUMPS: Final = click.Path(exists=True, dir_okay=False, allow_dash=True)
     "--config",
     type=_FILE,
     metavar="FILE",
-    help="Place all pods anew with this KubeSchedulerConfiguration, and compare.",
+    help="Reschedule all pods with this KubeSchedulerConfiguration, and compare.",
 )
 @click.option(
     "--against",
     type=_FILE,
     metavar="FILE",
-    help="Compare --config with this configuration.  [default: the present nodes of the pods]",
+    help="Compare --config with this configuration.  [default: the current placement]",
 )
 @click.option(
     "--lose",
@@ -159,7 +136,7 @@ _DUMPS: Final = click.Path(exists=True, dir_okay=False, allow_dash=True)
 @click.option(
     "--fit",
     metavar="POD|FILE",
-    help="Count how many more pods fit that are like a pod of the dump, or like a manifest's.",
+    help="Count how many more replicas of a pod in the dump, or in a manifest, would fit.",
 )
 @click.option("--removable", is_flag=True, help="List the nodes that could be removed together.")
 @click.option(
@@ -185,25 +162,25 @@ _DUMPS: Final = click.Path(exists=True, dir_okay=False, allow_dash=True)
     "--metrics-period",
     metavar="DURATION",
     type=DURATION,
-    help="Time over which the counters of --metrics have increased.  [default: as they tell]",
+    help="Period that the counters of --metrics cover.  [default: read from the files]",
 )
 @click.option(
     "--masters",
     type=click.IntRange(min=1),
     metavar="N",
-    help="For --load: number of masters.  [default: as in the dump, or 3]",
+    help="For --load: number of control plane nodes.  [default: as in the dump, or 3]",
 )
 @click.option(
     "--cores",
     type=click.FloatRange(min=0, min_open=True),
     metavar="N",
-    help="For --load: cores of each master.  [default: as in the dump, or 8]",
+    help="For --load: cores of each control plane node.  [default: as in the dump, or 8]",
 )
 @click.option(
     "--memory-gib",
     type=click.FloatRange(min=0, min_open=True),
     metavar="N",
-    help="For --load: memory of each master in GiB.  [default: as in the dump, or 32]",
+    help="For --load: GiB of each control plane node.  [default: as in the dump, or 32]",
 )
 @namespace_option
 @seed_option
@@ -221,8 +198,8 @@ def whatif(
     """Answer what-if questions about a cluster from a dump of it.
 
     Nothing is changed anywhere. FILE is the output of `kubectl get ... -A -o yaml` or `-o json`,
-    which may be compressed; `-` reads standard input. Ask one question at a time. Notes say what
-    an answer leaves out. Together with another question, --config sets the scheduler.
+    which may be compressed; `-` reads standard input. Ask one question at a time. Notes list the
+    assumptions of an answer. Together with another question, --config sets the scheduler.
 
     Examples:
       kubectl get nodes,pods,deployments,pdb,pv,pvc -A -o json > prod.json
@@ -231,6 +208,8 @@ def whatif(
       kactors whatif prod.json --fit shop/web-7
       kactors whatif prod.json --load --metrics metrics.txt
     """
+    from kactors.whatif.config_file import read_config
+
     questions = [bool(add), *(bool(asked[question]) for question in _QUESTIONS)]
     comparing = config is not None and not any(questions)
     if sum(questions) + comparing != 1:
@@ -245,7 +224,7 @@ def whatif(
     if against is not None and not comparing:
         raise click.UsageError("--against needs --config and no other question")
     with problems_end():
-        chosen = read_config(config)
+        chosen = read_config(config, show_notes)
         cluster = open_dump(files, None if comparing else chosen, seed)
         with progress("simulating, in seconds of virtual time") as shown:
 
@@ -256,7 +235,7 @@ def whatif(
             if add:
                 answer = cluster.add(*add, namespace=namespace)
             elif comparing and chosen is not None:
-                answer = cluster.compare(chosen, read_config(against))
+                answer = cluster.compare(chosen, read_config(against, show_notes))
             elif asked["lose"]:
                 answer = cluster.lose(asked["lose"], asked["seconds"], on_progress=on_progress)
             elif asked["drain"]:

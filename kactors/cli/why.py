@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import IO, TYPE_CHECKING
 
-import attrs
 import click
 
 from kactors.cli.detail import at_detail, detail_options
 from kactors.cli.interrupts import interrupts
 from kactors.cli.options import json_option, replay_seed_option
-from kactors.cli.output import is_stdout, warn, write_json
+from kactors.cli.output import warn
 from kactors.cli.progress import StatusLine
 from kactors.cli.scenarios import (
     BROKEN,
@@ -21,9 +19,9 @@ from kactors.cli.scenarios import (
     keep_going_option,
     show_explanations,
 )
+from kactors.safe_output import is_stdout, write_json
 
 if TYPE_CHECKING:
-    from kactors.scenario.loader import LoadedScenario
     from kactors.scenario.runner.run_environment import RunEnvironment
 
 
@@ -50,26 +48,27 @@ def why(
 ) -> None:
     """Explain why a pod ended, was restarted or did not start.
 
-    Repeats a run and shows the chain of causes, from a fault or a command to the pod, as the run
-    has recorded it. POD is the name of a pod or of its Deployment, StatefulSet or other owner; one
-    of another namespace is NAMESPACE/NAME.
+    The command repeats a run, and shows the chain of causes from a fault or a command to the pod.
+    POD is the name of a pod, or of its Deployment, StatefulSet or other owner. Write
+    NAMESPACE/NAME for one outside the default namespace.
 
     Examples:
       kactors why zone-loss web --seed 7
       kactors why replays/storm_3_goal_served.py ledger-0
 
     Exit status:
-      0  the pods were there
-      2  usage error, a broken file, or no such pod
+      0  every pod was found
+      2  usage error, an invalid file, or no such pod
       3  the run was interrupted
     """
     from kactors.scenario.loader import located
-    from kactors.scenario.replaying import image_warnings
+    from kactors.scenario.replaying import Repetition, image_warnings
     from kactors.scenario.runner.run import Options, run
 
     with broken_files_end(context):
-        loaded, chosen = _loaded(source, seed, images)
-        loaded = at_detail(loaded, detail, lean)
+        repetition = Repetition.named(source, images)
+        chosen = repetition.seed if seed is None else seed
+        loaded = at_detail(repetition.loaded, detail, lean)
         warn(image_warnings(loaded))
         with (
             located(loaded.path, loaded.source),
@@ -96,18 +95,3 @@ def why(
     if outcome.interrupted:
         context.exit(INCONCLUSIVE)
     context.exit(0 if all(explanation.known for explanation in outcome.explanations) else BROKEN)
-
-
-def _loaded(source: str, seed: int | None, images: tuple[str, ...]) -> tuple[LoadedScenario, int]:
-    """Return the scenario for a token, file or name, with the seed of the run."""
-    from kactors.scenario.loader import load
-    from kactors.scenario.shipped import find_scenario
-    from kactors.scenario.token import Token
-
-    if source.startswith("kactors-") and not Path(source).exists():
-        token = Token.parse(source)
-        loaded = load(find_scenario(Path(token.scenario)), images)
-        loaded = attrs.evolve(loaded, scenario=token.applied_to(loaded.scenario))
-        return loaded, token.seed if seed is None else seed
-    loaded = load(find_scenario(Path(source)), images)
-    return loaded, (loaded.seed or 0) if seed is None else seed

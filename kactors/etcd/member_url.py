@@ -5,6 +5,7 @@ simulated world. ``tcp://HOST@ADDRESS:PORT/ACTOR`` also contains the address on 
 listens. Both contain the host's name, because certificates and message addresses refer to it.
 """
 
+from collections.abc import Mapping
 from typing import Final, Self
 
 import attrs
@@ -81,3 +82,13 @@ DEFAULT_QUOTA_BYTES: Final = 2 * 1024**3
 
 #: Seconds for one call of a client, repetitions included; etcdctl's default.
 DEFAULT_TIMEOUT: Final = 5.0
+
+
+def urls_of(endpoints: Mapping[str, str]) -> tuple[tuple[str, str], ...]:
+    """Return the names of members with their URLs, for their names with ``ADDRESS:PORT``."""
+    return tuple(
+        [
+            (name, str(MemberUrl(host=name, endpoint=endpoint)))
+            for name, endpoint in endpoints.items()
+        ]
+    )

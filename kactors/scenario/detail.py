@@ -32,7 +32,7 @@ def is_exact_seed(seed: int) -> bool:
     """Return whether a hunt at ``fast`` runs a seed at ``exact``.
 
     The place of that seed moves from block to block, so that seeds with a regular distance, such as
-    those of ``--seeds 20``, get their share, too.
+    those of ``--runs 20``, get their share, too.
 
     Example:
         >>> [seed for seed in range(100) if is_exact_seed(seed)]

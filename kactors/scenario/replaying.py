@@ -10,7 +10,7 @@ from kactors.scenario.errors import UnknownToken
 from kactors.scenario.loader import LoadedScenario, find_files, load, located
 from kactors.scenario.replay import images_digest
 from kactors.scenario.runner.outcome import Outcome
-from kactors.scenario.shipped import named_in
+from kactors.scenario.shipped import find_scenario, named_in
 from kactors.scenario.token import Token, with_fault_names
 from kactors.search.job_files import split_selector
 
@@ -44,6 +44,18 @@ class Repetition:
         return cls(
             attrs.evolve(loaded, scenario=token.applied_to(loaded.scenario)), token.seed, token
         )
+
+    @classmethod
+    def named(cls, source: str, images: Sequence[str]) -> "Repetition":
+        """Return the run of a token, of a file, or of a scenario's name with the seed 0.
+
+        Raises:
+            ScenarioError: there is no such scenario, or it cannot be loaded.
+        """
+        if source.startswith("kactors-") and not Path(source).exists():
+            return cls.of(source, find_scenario(Path(Token.parse(source).scenario)), images)
+        loaded = load(find_scenario(Path(source)), images)
+        return cls(loaded, loaded.seed or 0)
 
     def warnings_before(self) -> Iterator[str]:
         """Yield the reasons why the run may differ from the earlier one."""

@@ -1,8 +1,8 @@
 """The messages and the progress of a search."""
 
 import sys
-from collections.abc import Callable
-from contextlib import AbstractContextManager, nullcontext
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import TypeAlias
 
 from kactors.safe_output import printable
@@ -26,3 +26,16 @@ class Display:
         """Return a context in which the progress of an activity is shown."""
         del label, total
         return nullcontext(lambda _count, _note: None)
+
+    @contextmanager
+    def counting(self, label: str, total: int | None = None) -> Iterator[Callable[..., None]]:
+        """Like `progress`, but yield a function that takes the number of all steps so far."""
+        done = 0
+
+        def reach(count: int, note: str | None = None) -> None:
+            nonlocal done
+            advance(count - done, note)
+            done = count
+
+        with self.progress(label, total) as advance:
+            yield reach

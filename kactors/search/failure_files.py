@@ -9,8 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 import attrs
 
-from kactors.safe_output import replace_file, unwritten_warning
-from kactors.search.display import Display
+from kactors.safe_output import replace_file, warn_unwritten
 from kactors.search.job_files import suffix_for
 
 if TYPE_CHECKING:
@@ -93,7 +92,7 @@ class FailureFiles:
             replace_file(path, text)
         except OSError as problem:
             if not self._warned:
-                Display().say(unwritten_warning(path, problem))
+                warn_unwritten(path, problem)
             self._warned = True
             return None
         return path

@@ -14,7 +14,7 @@ import attrs
 
 from kactors.evidence.verdict import Judgement, judge
 from kactors.plain_text import listed
-from kactors.safe_output import unwritten_warning
+from kactors.safe_output import warns_unwritten
 from kactors.search.dask_workers import SchedulerLost, Workers
 from kactors.search.display import Display
 from kactors.search.workers import JobResult, run_series
@@ -262,10 +262,8 @@ class _Runs(Generic[T]):
         if done.result is not None:
             self._at_once(group, done.result)
             if is_last and self._journal is not None and self._journal.writable:
-                try:
+                with warns_unwritten(self._journal.path):
                     self._journal.add(group.arguments, number, done.result)
-                except OSError as problem:
-                    self._display.say(unwritten_warning(self._journal.path, problem))
         elif is_last:
             self.lost.append((group, number))
             worker = f"the worker on {group.name}, {group.unit} {number},"

@@ -59,7 +59,7 @@ def test_a_history_too_hard_for_the_budget_exits_3(tmp_path: Path) -> None:
 
     assert result.exit_code == 3
     assert result.output.startswith("unknown: 22 operations\n")
-    assert "raise --budget" in result.output
+    assert "raise --max-steps" in result.output
 
 
 def test_a_time_limit_ends_the_search_too(tmp_path: Path) -> None:
@@ -195,10 +195,15 @@ def test_a_model_of_ones_own_is_used(tmp_path: Path, monkeypatch: pytest.MonkeyP
     ]
     (tmp_path / "history.jsonl").write_text("\n".join(lines))
     results = {
-        model: CliRunner().invoke(check, ["history.jsonl", "--model", model])
+        model: CliRunner().invoke(
+            check,
+            ["history.jsonl", "--model", model, "--json", "-", "--report", "r.html"],
+            catch_exceptions=False,
+        )
         for model in ("my_models:Stack", "queue", "my_models:Stak", "gone:Stack")
     }
 
     assert [result.exit_code for result in results.values()] == [0, 1, 2, 2]
+    assert json.loads(results["queue"].stdout)["failure"]["blocked"]["op"] == "pop"
     assert "did you mean 'Stack'?" in results["my_models:Stak"].output
     assert "there is no module 'gone'" in results["gone:Stack"].output

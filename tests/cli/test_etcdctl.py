@@ -5,15 +5,15 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import click
 import pytest
 from click.testing import CliRunner, Result
 
-from kactors.cli.control import plain, text_of
-from kactors.cli.etcdctl_keys import condition, prefix_end
 from kactors.cli.main import main
-from kactors.cli.options import client_name
+from kactors.etcd.ctl.keys import condition
+from kactors.etcd.ctl.output import BadArgument, plain, text_of
+from kactors.etcd.key_range import prefix_end
 from kactors.etcd.messages import Compare, CompareResult, CompareTarget, Header, KeyValue
+from kactors.transport.client_names import NoClientName, client_name
 from tests.etcd.processes import Processes
 
 
@@ -31,7 +31,7 @@ def test_conditions_are_read() -> None:
     assert condition(("value", "k", "!=", "7")) == compare
     assert condition(("mod", "k", ">", "7")).operand == 7
     for words in (("size", "k", "=", "1"), ("mod", "k", "~", "1"), ("mod", "k", "=", "x")):
-        with pytest.raises(click.UsageError):
+        with pytest.raises(BadArgument):
             condition(words)
 
 
@@ -48,7 +48,7 @@ def test_each_client_takes_a_name_of_its_own(tmp_path: Path) -> None:
     with client_name(tmp_path, None) as first, client_name(tmp_path, None) as second:
         assert (first, second) == ("client-0", "client-1")
         with (
-            pytest.raises(click.ClickException, match="kactors certs"),
+            pytest.raises(NoClientName, match="kactors certs"),
             client_name(tmp_path, None),
         ):
             pass

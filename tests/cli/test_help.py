@@ -12,6 +12,8 @@ from kactors.cli.main import COMMANDS, GROUPS, LazyGroup, main
 FRAGMENT = re.compile(r"(Of|And|Or|But|So|Its|Their|It|They|In which|Where|What|Which|Whose|How)\b")
 #: Defaults that are told in other words than the option's type has.
 UNCLEAR = re.compile(r"unless (said|given)|\bsaid\b|\bso many\b|\bwhat is known\b")
+#: Words of our own for things that the field has a name for.
+PRIVATE = re.compile(r"\b(mended|rights|chance|anew|stand-ins?|held)\b|(?<![:-])\bmasters?\b(?!-)")
 #: `kactors --help` has 80 columns.
 SUMMARY_MAX = 64
 
@@ -34,6 +36,9 @@ def objections(command: click.Command) -> Iterator[str]:
     if len(summary) > SUMMARY_MAX:
         yield f"the summary has {len(summary)} characters: {summary}"
     yield from _of_phrase(summary)
+    helps = (getattr(parameter, "help", None) or "" for parameter in command.params)
+    for word in PRIVATE.finditer(" ".join((text, *helps))):
+        yield f"use the field's own word for {word[0]!r}"
     for parameter in command.params:
         if not isinstance(parameter, click.Option) or parameter.hidden:
             continue
@@ -88,7 +93,8 @@ def test_riddles_are_objected_to() -> None:
 
     found = list(objections(riddle))
 
-    assert len(found) == 5
+    assert len(found) == 6
+    assert found.pop(0) == "use the field's own word for 'chance'"
     assert found[0] == "--seed: is no phrase of its own: 'Of all that is chance.'"
     assert found[1].startswith("--seed: its default is not shown")
     assert not any("--fine" in text for text in found)

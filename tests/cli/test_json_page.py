@@ -10,8 +10,7 @@ import pytest
 from benchmarks.report import Report, Row
 from kactors.bench.data_items import as_data_items
 from kactors.checking.linearizability import check
-from kactors.cli.check import outcome_json
-from kactors.cli.up_display import EVENT_NAMES
+from kactors.cluster.live.events import EVENT_NAMES
 from kactors.evidence.verdict import Judgement
 from kactors.operators import Perturbation
 from kactors.operators.report import as_json as perturb_json
@@ -19,8 +18,11 @@ from kactors.resilience.check import Check
 from kactors.scenario.campaigns.corpus import as_json as corpus_json
 from kactors.scenario.runner.run import run
 from kactors.search.campaign import Campaign
+from kactors.search.replay_file import Explanation, SavedFailure
 from kactors.search.runner import Runner
-from kactors.search.saved_runs import Smaller
+from kactors.search.saved_runs import Replayed, Smaller
+from kactors.testing.history_files import outcome_json
+from kactors.testing.maelstrom.report import as_json as maelstrom_json
 from kactors.testing.mutants.report import as_json as mutants_json
 from kactors.testing.raft.hunt_report import as_json as raft_json
 from kactors.testing.raft.hunt_report import states_json
@@ -47,6 +49,10 @@ def written() -> dict[str, dict[str, Any]]:
     return {
         "`kactors run`": outcome.as_json(),
         "A chart or manifests": Check(events=()).run(Web().objects).as_json(),
+        "any other subject": Replayed(Campaign(), Explanation(""), ()).as_json(
+            SavedFailure(PAGE, {})
+        ),
+        "`kactors maelstrom`": maelstrom_json(Campaign(), None, 0.0),
         "`kactors hunt`": Campaign().as_json(1.0),
         "`kactors perturb`": perturb_json("", 0, Perturbation("", {}, ()), ()),
         "`kactors shrink`": {**attrs.fields_dict(Smaller), "file": ""},

@@ -38,7 +38,7 @@ def test_no_cluster(tmp_path: Path, words: tuple[str, ...]) -> None:
     ("words", "said"),
     [
         (("get", "nothing"), "no resource that is called 'nothing'"),
-        (("get", "pod", "a", "-A"), "say which, instead of -A"),
+        (("get", "pod", "a", "-A"), "use -n instead of -A"),
         (("get", "pod", "a", "-l", "b=c"), "names or selectors, not both"),
         (("get", "pods,nodes", "-w"), "only one kind, or one object, can be watched"),
         (("delete",), "give either -f FILE or KIND NAME..."),

@@ -7,11 +7,22 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from kactors.cli.main import COMMANDS, LazyGroup, main
+from kactors.cli.main import COMMANDS, USES, LazyGroup, main
 
 
-@pytest.mark.parametrize("name", COMMANDS)
-def test_each_command_is_listed_with_its_own_help(name: str) -> None:
+def test_the_help_fits_a_screen_and_names_every_command() -> None:
+    text = CliRunner().invoke(main, ["--help"], terminal_width=78).output
+    lines = text.splitlines()
+
+    assert len(lines) <= 24
+    assert max(map(len, lines)) <= 80
+    assert "Deterministic simulation testing for Kubernetes" in lines[2]
+    assert [line[:-1] for line in lines if line.endswith(":")][:3] == list(USES)
+    assert set(COMMANDS) <= set(text.replace(",", " ").split())
+
+
+@pytest.mark.parametrize("name", [name for names in USES.values() for name in names])
+def test_each_main_command_is_listed_with_its_own_help(name: str) -> None:
     """The list is made without the commands; it says the same as they do."""
     assert isinstance(main, LazyGroup)
     context = click.Context(main)
@@ -20,8 +31,7 @@ def test_each_command_is_listed_with_its_own_help(name: str) -> None:
 
     listed = CliRunner().invoke(main, ["--help"], terminal_width=400).output
 
-    width = max(map(len, COMMANDS))
-    assert f"  {name.ljust(width)}  {command.get_short_help_str(400)}\n" in listed
+    assert f"  {name:<8}{command.get_short_help_str(400)}\n" in listed
 
 
 def test_help_loads_no_command() -> None:

@@ -9,9 +9,8 @@ import pytest
 from click.testing import CliRunner
 
 from kactors.cli.options import DURATION, json_option
-from kactors.cli.output import is_stdout, write_json
 from kactors.cli.shared_options import report_option
-from kactors.safe_output import replace_file
+from kactors.safe_output import is_stdout, replace_file, write_json
 
 
 @click.command()

@@ -97,7 +97,7 @@ def test_a_command_with_an_option_of_its_own_making_is_objected_to():
         ("maelstrom", "--test-count", "runs", "7", 7),
         ("maelstrom", "--budget", "max_time", "2m", 120),
         ("mutants", "--budget", "cpu_s", "0.5", 0.5),
-        ("check", "--budget", "budget", "9", 9),
+        ("check", "--budget", "max_steps", "9", 9),
     ],
 )
 def test_an_earlier_spelling_is_hidden_and_keeps_its_meaning(name, earlier, parameter, text, value):

@@ -10,7 +10,7 @@ from kactors.bench.cases import CASES
 from kactors.bench.run import METERS
 from kactors.cli import bench, etcdctl_keys
 from kactors.cli.main import COMMANDS, main
-from kactors.etcd.messages import CompareTarget, SortTarget
+from kactors.etcd.messages import SortTarget
 
 #: Of these each takes a part of a second.
 SLOW = ("cryptography", "google", "numpy", "trio", "yaml", "kactors.api", "kactors.etcd.messages",
@@ -40,7 +40,6 @@ def test_options_offer_what_there_is() -> None:
     assert tuple(CASES) == bench.CASES
     assert tuple(METERS) == bench.METERS
     assert sorted(etcdctl_keys.SORTED_BY) == sorted(target.name.lower() for target in SortTarget)
-    assert sorted(etcdctl_keys.TARGETS) == sorted(target.name.lower() for target in CompareTarget)
 
 
 @pytest.mark.parametrize("command", sorted(COMMANDS))

@@ -6,7 +6,7 @@ import json
 import pytest
 from rich.console import Console
 
-from kactors.cli.up_display import Lines, Table, in_words
+from kactors.cli.up_display import Lines, Table
 from kactors.cluster.live.events import (
     ClusterEvent,
     ProcessEnded,
@@ -14,6 +14,7 @@ from kactors.cluster.live.events import (
     Ready,
     Seen,
     Stopping,
+    in_words,
 )
 
 STORY: list[tuple[ClusterEvent, str, str]] = [

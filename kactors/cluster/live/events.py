@@ -1,6 +1,8 @@
 """The events that a supervisor reports."""
 
+import shlex
 from collections.abc import Callable
+from pathlib import Path
 
 import attrs
 
@@ -85,3 +87,38 @@ class Stopping:
 
 ClusterEvent = ProcessStarted | ProcessEnded | Reachable | Seen | Ready | Stopping
 OnEvent = Callable[[ClusterEvent], None]
+
+
+#: The names of events in JSON.
+EVENT_NAMES = {
+    ProcessStarted: "started",
+    ProcessEnded: "ended",
+    Reachable: "reachable",
+    Seen: "seen",
+    Ready: "ready",
+    Stopping: "stopping",
+}
+
+
+def in_words(event: ClusterEvent) -> str:
+    """Describe an event in a sentence."""
+    match event:
+        case ProcessStarted(process, pid, starts):
+            return f"{process}: {'started' if starts == 1 else 'restarted'}, pid {pid}"
+        case ProcessEnded(process, why, None):
+            return f"{process}: {why}"
+        case ProcessEnded(process, why, again_s):
+            return f"{process}: {why}; restarting in {again_s:g} s"
+        case Seen(leader, apiservers, nodes):
+            serving = ", ".join(apiservers) or "none"
+            return (
+                f"etcd leader: {leader or 'none'}; API servers: {serving}; {len(nodes)} nodes ready"
+            )
+        case Reachable(_, kubeconfig):
+            return (
+                f"to use kubectl: export KUBECONFIG={shlex.quote(str(Path(kubeconfig).resolve()))}"
+            )
+        case Ready(seconds):
+            return f"ready after {seconds:.1f} s"
+        case Stopping(why):
+            return f"{why}: stopping"

@@ -9,7 +9,7 @@ from sybil import Sybil
 from sybil.parsers.markdown import PythonCodeBlockParser
 
 from kactors.cli.main import main
-from kactors.cli.up_display import EVENT_NAMES
+from kactors.cluster.live.events import EVENT_NAMES
 
 PAGE = Path(__file__).parents[3] / "docs" / "guides" / "live_cluster.md"
 JSON_PAGE = PAGE.parents[1] / "json.md"

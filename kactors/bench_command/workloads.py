@@ -5,15 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 import attrs
-import click
 
-from kactors.cli.bench_external import live_table, live_targets
-from kactors.cli.bench_options import BenchOptions
-from kactors.cli.output import echo, write_json, write_text
-from kactors.cli.progress import Progress, progress, say_interrupted
+from kactors.bench.errors import BenchError
+from kactors.bench_command.external import live_table, live_targets
+from kactors.bench_command.options import NODES, PODS, UPSTREAM_FILTER, BenchOptions
+from kactors.safe_output import write_json, write_text
 
 if TYPE_CHECKING:
     from rich.table import Table
@@ -21,10 +20,6 @@ if TYPE_CHECKING:
     from kactors.bench.config import Workload, WorkloadEntry
     from kactors.bench.rounds import Earlier, Rounds
     from kactors.bench.settings import Settings
-
-NODES: Final = 500
-PODS: Final = 1000
-UPSTREAM_FILTER: Final = "performance"
 
 
 @attrs.define
@@ -43,22 +38,22 @@ class _BenchResults:
 
 
 def measure_workloads(options: BenchOptions) -> bool:
-    """Run the chosen workloads, and show the results; return whether all is well."""
+    """Run the chosen workloads, and show the results; return whether all is well.
+
+    Raises:
+        BenchError: the options or their files are invalid.
+    """
     from kactors.bench.data_items import as_data_items
-    from kactors.bench.errors import BenchError
     from kactors.bench.record import LIVE
     from kactors.bench.rounds import read_earlier
     from kactors.bench.settings import Settings
-    from kactors.cli.bench_report import draw_report
+    from kactors.bench_command.report import draw_report
 
-    try:
-        chosen = _chosen_workloads(options)
-        if options.listed:
-            return True
-        settings = Settings() if options.meter == LIVE else options.settings()
-        earlier = {} if options.baseline is None else read_earlier(options.baseline)
-    except BenchError as problem:
-        raise click.UsageError(str(problem)) from None
+    chosen = _chosen_workloads(options)
+    if options.listed:
+        return True
+    settings = Settings() if options.meter == LIVE else options.settings()
+    earlier = {} if options.baseline is None else read_earlier(options.baseline)
     for workload in chosen:
         counts = (
             len(rates)
@@ -70,7 +65,7 @@ def measure_workloads(options: BenchOptions) -> bool:
         all_settings = [Settings(target=target) for target in live_targets(options, chosen)]
     else:
         all_settings = [settings] * len(chosen)
-        _name_gates(chosen)
+        _name_gates(chosen, options)
 
     def keep(session: _BenchResults) -> None:
         """Write the results so far, replacing earlier files."""
@@ -83,12 +78,15 @@ def measure_workloads(options: BenchOptions) -> bool:
     session = _run(chosen, all_settings, options, keep=None if options.takes_stdout else keep)
     keep(session)
     if not options.takes_stdout:
-        _show(session, earlier, live_table if options.meter == LIVE else _table)
+        table = live_table if options.meter == LIVE else _table
+        options.display.show(table(session.results, earlier))
+        if any(result.typical.profile is not None for result in session.results):
+            options.display.show(_plugin_table(session.results))
     failures = list(session.problems)
     if options.fail_on_regression and session.complete:
         failures += _regressions(session.results, earlier, options.tolerated_share)
     for failure in failures:
-        echo(failure, err=True)
+        options.display.say(failure)
     return session.complete and not failures
 
 
@@ -97,17 +95,15 @@ def _chosen_workloads(options: BenchOptions) -> list[Workload]:
     nodes, pods, case, cluster = options.nodes, options.pods, options.case, options.cluster
     if options.config is None:
         if options.workload is not None or options.label_filter is not None or options.listed:
-            raise click.UsageError("--workload, --label-filter and --list need --config FILE")
+            raise BenchError("--workload, --label-filter and --list need --config FILE")
         workload = _workload(cluster, case or "basic", nodes, pods or PODS)
         # The built-in thresholds are those of upstream's CI machines, not of the user's cluster.
         return [attrs.evolve(workload, threshold=None) if options.meter == "live" else workload]
     if (nodes, pods, case, cluster) != (None, None, None, None):
-        raise click.UsageError(
-            "--config cannot be combined with --nodes, --pods, --case or --cluster"
-        )
+        raise BenchError("--config cannot be combined with --nodes, --pods, --case or --cluster")
     entries = _choose(options.config, options.workload, options.label_filter, every=options.listed)
     if options.listed:
-        _list(entries)
+        options.display.show(_listing(entries))
         return []
     return [listing.read() for listing in entries]
 
@@ -122,32 +118,20 @@ def _regressions(results: Sequence[Rounds], earlier: Earlier, tolerance: float) 
             yield f"regression: {result.workload.title}: {comparison.verdict}"
 
 
-def _show(
-    session: _BenchResults, earlier: Earlier, table: Callable[[Sequence[Rounds], Earlier], Table]
-) -> None:
-    """Print the tables."""
-    from rich.console import Console
-
-    Console().print(table(session.results, earlier))
-    if any(result.typical.profile is not None for result in session.results):
-        Console().print(_plugin_table(session.results))
-
-
 def _workload(dump: Path | None, case: str, nodes: int | None, pods: int) -> Workload:
     """Return a workload with these numbers of nodes and pods, or one for a dumped cluster.
 
     Raises:
-        BenchError: the file is not a dump, or the cluster has no free capacity.
-        UsageError: both the dump and the number of nodes are given.
+        BenchError: the file is not a dump, the cluster has no free capacity, or both the dump and
+            the number of nodes are given.
     """
     from kactors.api.objects import field
     from kactors.bench.cases import workload_of, workload_on
-    from kactors.bench.errors import BenchError
 
     if dump is None:
         return workload_of(case, nodes or NODES, pods)
     if nodes is not None:
-        raise click.UsageError("--cluster cannot be combined with --nodes")
+        raise BenchError("--cluster cannot be combined with --nodes")
     from kactors.whatif.dump import read_dump
     from kactors.whatif.errors import BadDump
 
@@ -192,9 +176,8 @@ def _choose(
     return chosen
 
 
-def _list(entries: Sequence[WorkloadEntry]) -> None:
-    """Print the workloads of a file."""
-    from rich.console import Console
+def _listing(entries: Sequence[WorkloadEntry]) -> Table:
+    """Return a table of the workloads of a file."""
     from rich.table import Table
 
     table = Table()
@@ -204,16 +187,16 @@ def _list(entries: Sequence[WorkloadEntry]) -> None:
     for workload in entries:
         threshold = "" if workload.threshold is None else f"{workload.threshold:,.0f}"
         table.add_row(workload.title, ", ".join(workload.labels), threshold)
-    Console().print(table)
+    return table
 
 
-def _name_gates(chosen: Sequence[Workload]) -> None:
+def _name_gates(chosen: Sequence[Workload], options: BenchOptions) -> None:
     """Warn of feature gates in the workloads that have no effect."""
     from kactors.bench.gates import without_effect
 
     gates = dict.fromkeys(gate for workload in chosen for gate in without_effect(workload.gates))
     if gates:
-        click.echo(f"warning: these feature gates have no effect: {', '.join(gates)}", err=True)
+        options.display.say(f"warning: these feature gates have no effect: {', '.join(gates)}")
 
 
 def _run(
@@ -233,31 +216,32 @@ def _run(
         for workload, settings in zip(chosen, all_settings, strict=True):
             result = Rounds(workload)
             session.results.append(result)
-            with progress(f"scheduling pods of {workload.title}", workload.pods * rounds) as shown:
+            label = f"scheduling pods of {workload.title}"
+            with options.display.counting(label, workload.pods * rounds) as reach:
                 for number in range(rounds):
                     record = Record(workload, options.meter)
                     if number:
                         record.baseline = result.records[0].baseline
                     result.records.append(record)
-                    tell = partial(_update_progress, shown, number * workload.pods)
+                    tell = partial(_update_progress, reach, number * workload.pods)
                     problems = run_workload(
                         record, tell, seed=options.seed, masters=options.masters, settings=settings
                     )
                     session.problems += [f"{workload.title}: {problem}" for problem in problems]
             warnings = (warning for record in result.records for warning in record.warnings)
             for warning in dict.fromkeys(warnings):
-                click.echo(f"warning: {workload.title}: {warning}", err=True)
+                options.display.say(f"warning: {workload.title}: {warning}")
             if keep is not None:
                 keep(session)
     except KeyboardInterrupt:
         session.complete = False
-        say_interrupted()
+        options.display.say_interrupted()
     return session
 
 
-def _update_progress(shown: Progress, before: int, count: int) -> None:
+def _update_progress(reach: Callable[[int], None], before: int, count: int) -> None:
     """Update the progress with the scheduled pods of this round."""
-    shown.advance(before + count - shown.done)
+    reach(before + count)
 
 
 def _table(results: Sequence[Rounds], earlier: Earlier) -> Table:

@@ -2,26 +2,50 @@
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Final
 
 import attrs
-import click
 
-from kactors.cli.output import is_stdout
+from kactors.bench.errors import BenchError
+from kactors.safe_output import is_stdout
+from kactors.search.display import Display
 
 if TYPE_CHECKING:
+    from rich.table import Table
+
     from kactors.bench.settings import Settings
 
 #: The percentage by which a result may be worse than the baseline. Between two calls a machine's
 #: speed can drift by a few percent in all rounds alike, which no statistical test can tell.
 TOLERANCE: Final = 10
+#: The defaults of the options.
+NODES: Final = 500
+PODS: Final = 1000
+UPSTREAM_FILTER: Final = "performance"
+NODE_SIZE: Final = "cpu=64,memory=256Gi,gpu=8"
+GENERATED_NODES: Final = 100
+GENERATED_PODS: Final = 10_000
+
+
+class BenchDisplay(Display, ABC):
+    """The terminal of a benchmark."""
+
+    @abstractmethod
+    def show(self, result: str | Table) -> None:
+        """Print a result."""
+
+    @abstractmethod
+    def confirm(self, text: str) -> None:
+        """Ask whether the user agrees to a plan, and end the command unless they do."""
 
 
 @attrs.frozen(kw_only=True)
 class BenchOptions:
     """The values of the options; the help of the command describes them."""
 
+    display: BenchDisplay
     nodes: int | None
     pods: int | None
     case: str | None
@@ -101,14 +125,14 @@ class BenchOptions:
             before: the number of its rounds in the baseline.
 
         Raises:
-            UsageError: the baseline lacks it, or there are too few rounds.
+            BenchError: the baseline lacks it, or there are too few rounds.
         """
         from kactors.bench.comparison import ROUNDS_ENOUGH, can_differ
 
         if self.fail_on_regression and not before:
-            raise click.UsageError(f"the baseline has no results for {name}: record it again")
+            raise BenchError(f"the baseline has no results for {name}: record it again")
         if self.fail_on_regression and not can_differ(before, self.rounds):
-            raise click.UsageError(
+            raise BenchError(
                 f"--fail-on-regression cannot tell a regression of {name} from noise with {before} "
                 f"earlier and {self.rounds} new rounds: use --rounds {ROUNDS_ENOUGH} for both"
             )

@@ -6,7 +6,7 @@ from itertools import groupby
 from typing import Final
 
 from kactors.bench.traces.comparing import Comparison
-from kactors.cli.bench_trace_figures import column_names, figure_table, figure_text, remarks
+from kactors.bench_command.trace_figures import column_names, figure_table, figure_text, remarks
 from kactors.scenario.report.markup import WIDTH, heading, key, path, plot, row, tag, text_at
 from kactors.scenario.report.style import CAMPAIGN_PAGE, STYLE
 

@@ -9,19 +9,17 @@ import sys
 from pathlib import Path
 from typing import Any, Final
 
-import click
 import trio  # noqa: TID251 - live only
 
 from kactors import platforms
-from kactors.cli.output import echo
-from kactors.cli.play_commands import clock_of, line_of
-from kactors.errors import KactorsError
 from kactors.play.directory import PlayDirectory
 from kactors.play.errors import CannotPlay
 from kactors.play.pace import is_busy
 from kactors.play.server import Opened, PlayServer
 from kactors.play.start import play
+from kactors.play.status_text import clock_of, line_of
 from kactors.play.world_process import WorldSettings
+from kactors.safe_output import printable
 
 _LOOK_S: Final = 0.05
 _UPDATE_S: Final = 0.5
@@ -48,27 +46,28 @@ class Session:
         self._failure = ""
 
     def run(self) -> int:
-        """Run until the end; return the exit status."""
+        """Run until the end; return the exit status.
+
+        Raises:
+            KactorsError, OSError: the cluster cannot be started.
+        """
         scenario = self._settings.opening.scenario
         masters, nodes = scenario.topology.masters, scenario.topology.nodes
         self._print_to_stderr(f"starting {masters} control plane nodes and {nodes} nodes ...")
-        try:
-            play(
-                self._directory,
-                self._settings,
-                log=self._print_to_stderr,
-                opened=self._set_opened,
-                until=self._play,
-            )
-        except (KactorsError, OSError) as problem:
-            raise click.ClickException(str(problem)) from problem
+        play(
+            self._directory,
+            self._settings,
+            log=self._print_to_stderr,
+            opened=self._set_opened,
+            until=self._play,
+        )
         if self._failure:
-            raise click.ClickException(self._failure)
+            raise CannotPlay(self._failure)
         return self._status
 
     @staticmethod
     def _print_to_stderr(text: str) -> None:
-        echo(text, err=True)
+        sys.stderr.write(f"{printable(text)}\n")
 
     def _set_opened(self, opened: Opened) -> None:
         self._opened = opened
@@ -113,8 +112,8 @@ class Session:
         assert opened is not None, "the server says so before the cluster is ready"
         for note in self._settings.opening.notes:
             self._print_to_stderr(note)
-        click.echo(f"kubeconfig: {opened.kubeconfig}")
-        click.echo(f"page:       {opened.page}")
+        sys.stdout.write(f"kubeconfig: {opened.kubeconfig}\npage:       {opened.page}\n")
+        sys.stdout.flush()
         if self._command is None:
             self._print_to_stderr("")
             self._print_to_stderr("In another terminal:")
@@ -124,14 +123,14 @@ class Session:
                 "  kactors play forward 10m    # also: back, stop, step, speed, fault, save"
             )
             self._print_to_stderr("")
-        sys.stdout.flush()
 
     async def _watch(self, server: PlayServer) -> None:
         """Display the virtual time until a signal arrives."""
         terminal = sys.stderr.isatty()
         while True:
             if terminal and server.worlds.now:
-                click.echo(f"\r\x1b[K{line_of(server.worlds.now)}", nl=False, err=True)
+                sys.stderr.write(f"\r\x1b[K{line_of(server.worlds.now)}")
+                sys.stderr.flush()
             await trio.sleep(_UPDATE_S)
 
     async def _execute(self, server: PlayServer, command: str) -> None:

@@ -6,25 +6,20 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from math import isfinite
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 import attrs
-import click
 
-from kactors.cli.bench_external import external_schedulers
-from kactors.cli.bench_options import BenchOptions
-from kactors.cli.output import echo, write_json, write_text
-from kactors.cli.progress import progress, say_interrupted
+from kactors.bench.errors import BenchError
+from kactors.bench_command.external import external_schedulers
+from kactors.bench_command.options import GENERATED_NODES, GENERATED_PODS, NODE_SIZE, BenchOptions
+from kactors.safe_output import write_json, write_text
 
 if TYPE_CHECKING:
     from kactors.api.objects import Object
     from kactors.bench.traces.comparing import Comparison, Contender
     from kactors.bench.traces.events import Trace
     from kactors.bench.traces.policies import Policy
-
-NODE_SIZE: Final = "cpu=64,memory=256Gi,gpu=8"
-GENERATED_NODES: Final = 100
-GENERATED_PODS: Final = 10_000
 
 
 def compare_on_trace(options: BenchOptions) -> bool:
@@ -35,7 +30,7 @@ def compare_on_trace(options: BenchOptions) -> bool:
     """
     from kactors.bench.traces.comparing import Comparison, earlier_rounds, read_baseline
     from kactors.bench.traces.policies import read_policies
-    from kactors.cli.bench_trace_figures import as_text
+    from kactors.bench_command.trace_figures import as_text
 
     has_ours = options.policies or options.plugins or not options.schedulers
     policies = read_policies(options.policies, options.settings()) if has_ours else []
@@ -50,21 +45,22 @@ def compare_on_trace(options: BenchOptions) -> bool:
         for contender in contenders:
             options.require_rounds(contender.name, len(earlier_rounds(earlier, contender.name)))
         for note in trace.notes:
-            echo(f"warning: {note}", err=True)
+            options.display.say(f"warning: {note}")
         comparison = Comparison(trace, options.seed, earlier)
         try:
-            with progress("replaying pods", trace.pods * len(contenders) * rounds) as shown:
+            total = trace.pods * len(contenders) * rounds
+            with options.display.counting("replaying pods", total) as reach:
                 comparison.run(
                     contenders,
                     rounds,
-                    lambda name, pods: shown.advance(pods - shown.done, name.replace("[", "(")),
+                    lambda name, pods: reach(pods, name.replace("[", "(")),
                     lambda: None if options.takes_stdout else _write_files(comparison, options),
                 )
         except KeyboardInterrupt:
-            say_interrupted()
+            options.display.say_interrupted()
     _write_files(comparison, options)
     if not options.takes_stdout:
-        echo(as_text(comparison))
+        options.display.show(as_text(comparison))
     failures = list(comparison.problems())
     if options.fail_on_regression:
         failures += [
@@ -74,7 +70,7 @@ def compare_on_trace(options: BenchOptions) -> bool:
             if change.regressed(options.tolerated_share)
         ]
     for line in (*(f"warning: {warning}" for warning in comparison.warnings()), *failures):
-        echo(line, err=True)
+        options.display.say(line)
     return comparison.complete and not failures
 
 
@@ -87,18 +83,17 @@ def _with_executables(policies: Sequence[Policy], options: BenchOptions) -> list
     schedulers = external_schedulers(options)
     for scheduler in schedulers if policies and options.kubernetes is None else ():
         if scheduler.minor is not None and scheduler.minor < options.minor:
-            echo(
+            options.display.say(
                 f"warning: {scheduler.name} is of Kubernetes 1.{scheduler.minor}, and the policies "
                 f"are of 1.{options.minor}: to compare like with like, add --kubernetes "
-                f"1.{scheduler.minor}",
-                err=True,
+                f"1.{scheduler.minor}"
             )
     # An executable tries all waiting pods after each change, so the policies do the same.
     contenders: list[Contender] = [attrs.evolve(policy, backlog=False) for policy in policies]
     contenders += [ExternalContender(other, options.minor) for other in schedulers]
     names = [contender.name for contender in contenders]
     if twice := next((name for name in names if names.count(name) > 1), None):
-        raise click.UsageError(
+        raise BenchError(
             f"two schedulers are called {twice!r}: name one, as in --scheduler 'other=COMMAND'"
         )
     return contenders
@@ -106,8 +101,8 @@ def _with_executables(policies: Sequence[Policy], options: BenchOptions) -> list
 
 def _write_files(comparison: Comparison, options: BenchOptions) -> None:
     """Write the results so far, replacing earlier ones."""
-    from kactors.cli.bench_trace_figures import as_csv
-    from kactors.cli.bench_trace_report import draw_trace_report
+    from kactors.bench_command.trace_figures import as_csv
+    from kactors.bench_command.trace_report import draw_trace_report
 
     if options.report is not None:
         write_text(draw_trace_report(comparison), options.report)
@@ -125,9 +120,9 @@ def _open_trace(options: BenchOptions) -> Iterator[Trace]:
         yield _generated_trace(options, options.generate)
         return
     if not isfinite(options.speedup or 1.0):
-        raise click.UsageError("--speedup must be a finite number")
+        raise BenchError("--speedup must be a finite number")
     with ExitStack() as stack:
-        with progress("reading pods") as shown:
+        with options.display.counting("reading pods") as reach:
             trace = stack.enter_context(
                 load_trace(
                     options.traces,
@@ -135,7 +130,7 @@ def _open_trace(options: BenchOptions) -> Iterator[Trace]:
                     priorities=_priorities(options.priorities),
                     pods=options.pods,
                     speedup=options.speedup or 1.0,
-                    progress=lambda pods: shown.advance(pods - shown.done),
+                    progress=reach,
                 )
             )
         yield trace
@@ -148,7 +143,7 @@ def _generated_trace(options: BenchOptions, description: str) -> Trace:
     from kactors.bench.traces.loading import read_events
 
     if options.speedup is not None or options.priorities:
-        raise click.UsageError("--speedup and --priority are for files: set rate= and priority=")
+        raise BenchError("--speedup and --priority are for files: set rate= and priority=")
     default = None if options.traces or options.cluster else GENERATED_NODES
     changes = initial_nodes(_nodes(options, options.nodes or default))
     texts: list[str] = []
@@ -156,9 +151,7 @@ def _generated_trace(options: BenchOptions, description: str) -> Trace:
         notes = Notes(str(file))
         for event in read_events(file, notes, {}):
             if not isinstance(event, NodeChange):
-                raise click.UsageError(
-                    f"{file} has pods: with --generate, --trace gives only nodes"
-                )
+                raise BenchError(f"{file} has pods: with --generate, --trace gives only nodes")
             changes.append(event)
         texts += notes
     changes.sort(key=lambda change: change.at_ns)
@@ -172,21 +165,21 @@ def _nodes(options: BenchOptions, count: int | None) -> list[Object]:
     from kactors.bench.traces.events import make_node
 
     if count is None and options.node_size is not None:
-        raise click.UsageError("--node-size needs --nodes")
+        raise BenchError("--node-size needs --nodes")
     capacity = []
     try:
         for key, text in cells.pairs(options.node_size or NODE_SIZE).items():
             name = cells.resource_name(key)
             if name is None:
-                raise click.UsageError(f"--node-size: {key!r} is no resource: write {NODE_SIZE}")
+                raise BenchError(f"--node-size: {key!r} is no resource: write {NODE_SIZE}")
             capacity.append((name, cells.whole_amount(text, name)))
     except ValueError as problem:
-        raise click.UsageError(f"--node-size: {problem}") from None
+        raise BenchError(f"--node-size: {problem}") from None
     nodes = [make_node(f"node-{number}", tuple(capacity)) for number in range(count or 0)]
-    return nodes if options.cluster is None else [*_dumped_nodes(options.cluster), *nodes]
+    return nodes if options.cluster is None else [*_dumped_nodes(options.cluster, options), *nodes]
 
 
-def _dumped_nodes(file: Path) -> list[Object]:
+def _dumped_nodes(file: Path, options: BenchOptions) -> list[Object]:
     from kactors.bench.traces.objects import replayed_node
     from kactors.whatif.dump import read_dump
     from kactors.whatif.errors import BadDump
@@ -194,9 +187,11 @@ def _dumped_nodes(file: Path) -> list[Object]:
     try:
         dump = read_dump(file)
     except BadDump as problem:
-        raise click.UsageError(str(problem)) from None
+        raise BenchError(str(problem)) from None
     if dump.of("Pod"):
-        echo(f"warning: {file}: only the nodes are used; the replay starts without pods", err=True)
+        options.display.say(
+            f"warning: {file}: only the nodes are used; the replay starts without pods"
+        )
     return [replayed_node(node) for node in dump.nodes]
 
 
@@ -206,7 +201,7 @@ def _until_ns(text: str | None) -> int | None:
     try:
         return None if text is None else max(cells.duration(text), 1)
     except ValueError as problem:
-        raise click.UsageError(f"--until: {problem}") from None
+        raise BenchError(f"--until: {problem}") from None
 
 
 def _priorities(texts: tuple[str, ...]) -> Mapping[str, int]:
@@ -216,4 +211,4 @@ def _priorities(texts: tuple[str, ...]) -> Mapping[str, int]:
         named = cells.pairs(",".join(texts))
         return {name: cells.integer(text, -(2**31), 2**31 - 1) for name, text in named.items()}
     except ValueError as problem:
-        raise click.UsageError(f"--priority: {problem}") from None
+        raise BenchError(f"--priority: {problem}") from None

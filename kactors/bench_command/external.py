@@ -3,16 +3,12 @@
 from __future__ import annotations
 
 import shlex
-import sys
 from collections.abc import Sequence
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-import click
-
-from kactors.cli.bench_options import BenchOptions
-from kactors.cli.output import echo
+from kactors.bench.errors import BenchError
+from kactors.bench_command.options import BenchOptions
 
 if TYPE_CHECKING:
     from rich.table import Table
@@ -49,7 +45,6 @@ def external_schedulers(
 def _manifests(options: BenchOptions) -> tuple[Object, ...]:
     if not options.scheduler_manifests:
         return ()
-    from kactors.bench.errors import BenchError
     from kactors.scenario.errors import InvalidScenario
     from kactors.scenario.manifest_files import manifests
 
@@ -66,8 +61,7 @@ def live_targets(options: BenchOptions, workloads: Sequence[Workload]) -> list[L
     """Return the target of each workload; ask before a cluster that kactors did not start is used.
 
     Raises:
-        BenchError: the kubeconfig or the scheduler is invalid.
-        UsageError: options contradict each other, or there is nobody to ask.
+        BenchError: the kubeconfig or the scheduler is invalid, or options contradict each other.
     """
     from kactors.bench.external import DEFAULT_NAME
     from kactors.bench.live.kubeconfig import Kubeconfig
@@ -76,16 +70,16 @@ def live_targets(options: BenchOptions, workloads: Sequence[Workload]) -> list[L
     from kactors.bench.process_usage import is_running
 
     if len(options.schedulers) > 1:
-        raise click.UsageError(
+        raise BenchError(
             "a live measurement takes one --scheduler: compare several with --json and --baseline"
         )
     if options.scheduler_config is not None and not options.schedulers:
-        raise click.UsageError(
+        raise BenchError(
             "a live cluster has its own configuration: --scheduler-config needs --scheduler there"
         )
     for pid in options.pids:
         if not is_running(pid):
-            raise click.UsageError(f"--pid: there is no process {pid} of this user")
+            raise BenchError(f"--pid: there is no process {pid} of this user")
     kubeconfig = None if options.kubeconfig is None else Kubeconfig.read(options.kubeconfig)
     targets = []
     for workload in workloads:
@@ -98,7 +92,7 @@ def live_targets(options: BenchOptions, workloads: Sequence[Workload]) -> list[L
                 scheduler_name=name,
                 manifests=scheduler.manifests if scheduler else _manifests(options),
                 pids=options.pids,
-                say=partial(echo, err=True),
+                say=options.display.say,
             )
         )
     if kubeconfig is not None:
@@ -107,11 +101,10 @@ def live_targets(options: BenchOptions, workloads: Sequence[Workload]) -> list[L
         if options.schedulers:
             plan += f", and run {options.schedulers[0]} with the same credentials"
         _ask(options, kubeconfig, plan)
-        echo(
+        options.display.say(
             f"All new objects get the label {LABEL}. If this command is killed, remove them with:\n"
             f"  kactors bench scheduler --kubeconfig {shlex.quote(str(options.kubeconfig))} "
-            "--remove-leftovers",
-            err=True,
+            "--remove-leftovers"
         )
     return targets
 
@@ -124,17 +117,16 @@ def remove_leftovers(options: BenchOptions, file: Path) -> None:
 
     kubeconfig = Kubeconfig.read(file)
     _ask(options, kubeconfig, f"delete all objects with the label {LABEL}")
-    echo(f"removed {run.remove_leftovers(kubeconfig):,} objects with the label {LABEL}")
+    count = run.remove_leftovers(kubeconfig)
+    options.display.show(f"removed {count:,} objects with the label {LABEL}")
 
 
 def _ask(options: BenchOptions, kubeconfig: Kubeconfig, plan: str) -> None:
     if options.yes or kubeconfig.is_of_kactors:
         return
-    text = f"kactors did not start the cluster at {kubeconfig.server}. This command would {plan}."
-    if not sys.stdin.isatty():
-        raise click.UsageError(f"{text} There is no terminal to ask on: add --yes to agree.")
-    echo(text, err=True)
-    click.confirm("Go on?", abort=True, err=True)
+    options.display.confirm(
+        f"kactors did not start the cluster at {kubeconfig.server}. This command would {plan}."
+    )
 
 
 def live_table(results: Sequence[Rounds], earlier: Earlier) -> Table:

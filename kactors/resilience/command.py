@@ -1,0 +1,106 @@
+"""What ``kactors run PATH`` does around the check of a release: its input, and its files.
+
+The options are those of the command, by the names of its parameters.
+"""
+
+import sys
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import IO, Any, Final
+
+import attrs
+
+from kactors import platforms
+from kactors.errors import KactorsError
+from kactors.resilience import page, text
+from kactors.resilience.check import Check
+from kactors.resilience.event_files import event_files
+from kactors.resilience.limits import Baseline
+from kactors.resilience.patches import MARK
+from kactors.resilience.result import Result
+from kactors.safe_output import replace_file, warns_unwritten, write_json, write_text
+from kactors.scenario.manifest_files import Source, parse_source, read_source
+from kactors.scenario.manifest_rendering import ChartOptions, is_chart
+from kactors.scenario.path_kinds import STDIN
+from kactors.whatif.dump import read_dump
+
+_OF_CHARTS: Final = ("values", "settings", "release")
+
+
+class BadOptions(KactorsError):
+    """An option does not fit the release."""
+
+
+def check_release(path: Path, options: Mapping[str, Any], look: Callable[[str], bool]) -> Result:
+    """Read a release and check it.
+
+    Args:
+        look: takes the progress; returns True to end the check early.
+
+    Raises:
+        KactorsError: the release or an option is invalid.
+    """
+    _refuse_foreign_folder(options["patches"])
+    source, baseline = _read(path, options), options["baseline"]
+    chosen = {
+        key: options[key]
+        for key in ("namespace", "kubernetes", "seed", "detail", "events")
+        if options.get(key)
+    }
+    check = Check(
+        name="standard input" if path == STDIN else str(path),
+        dump=options["cluster"] and read_dump(options["cluster"]),
+        images=options["images"],
+        assume=options["assume"],
+        max_outage=options["max_outage"],
+        max_lost=options["max_lost"],
+        baseline=baseline and Baseline.parse(baseline.read_bytes(), str(baseline)),
+        processes=platforms.usable_cores(),
+        ignored=source.ignored,
+        **chosen,
+    )
+    result = check.run(source.objects, lambda activity: look(f"{check.name}, {activity}"))
+    return attrs.evolve(result, strict=options["strict"])
+
+
+def _refuse_foreign_folder(folder: Path | None) -> None:
+    """Refuse a folder in which the patches would replace files of the user's."""
+    if folder is None or not any(folder.glob("*.yaml")):
+        return
+    index = folder / "kustomization.yaml"
+    if not index.is_file() or not index.read_bytes().startswith(MARK.encode()):
+        raise BadOptions(f"--patches: {folder} has YAML files of yours; give a new folder.")
+
+
+def _read(path: Path, options: Mapping[str, Any]) -> Source:
+
+    if any(options[key] for key in _OF_CHARTS) and not (
+        is_chart(path) or path.name == "Chart.yaml"
+    ):
+        raise BadOptions(f"--values, --set and --release are for charts, and {path} is not one.")
+    if path == STDIN or path.is_fifo():
+        data = sys.stdin.buffer.read() if path == STDIN else path.read_bytes()
+        return parse_source(data, "standard input" if path == STDIN else str(path))
+    chosen = {key: options[key] for key in (*_OF_CHARTS, "namespace", "kubernetes") if options[key]}
+    return read_source(path, ChartOptions(**chosen))
+
+
+def write_files(result: Result, options: Mapping[str, Any]) -> None:
+    """Write every file that the options ask for."""
+    writers: Mapping[str, Callable[[Result], str]] = {
+        "report": page.draw, "junit": text.junit, "markdown": text.markdown,
+    }  # fmt: skip
+    for name, writer in writers.items():
+        file: IO[str] | None = options[name]
+        if file is not None:
+            write_text(writer(result), file)
+    write_json(result.as_json(), options["json_file"])
+    files: dict[Path, str] = {}
+    if folder := options["patches"]:
+        files |= {folder / name: content for name, content in result.patched_files().items()}
+    if options["write_events"] and result.trial.runs:
+        files |= event_files(result.trial, options["write_events"])
+    for file_path, content in files.items():
+        with warns_unwritten(file_path):
+            file_path.parent.mkdir(parents=True, exist_ok=True)
+            replace_file(file_path, content)

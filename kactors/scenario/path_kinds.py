@@ -1,0 +1,23 @@
+"""Tells a scenario from a chart or manifests, without loading either."""
+
+import os
+import re
+from pathlib import Path
+from typing import Final
+
+STDIN: Final = Path("-")
+
+
+def is_release(path: Path) -> bool:
+    """Return whether a path stands for manifests, and not for a scenario."""
+    if path.suffix == ".py":
+        return path.is_dir()
+    if path == STDIN or path.is_dir() or path.is_fifo():
+        return True
+    from kactors.scenario.yaml_format import is_scenario_file  # most scenarios are Python
+
+    if not path.is_file() or is_scenario_file(path):
+        return False
+    if path.suffix.lower() in {".yaml", ".yml", ".json", ".tgz"} or path.name == "Kustomization":
+        return True
+    return os.access(path, os.R_OK) and bool(re.search(rb"(?m)^kind: ", path.read_bytes()))

@@ -1,0 +1,85 @@
+"""The files around a single run of a scenario: its fault plan, its failure, JUnit and traces."""
+
+import shlex
+from pathlib import Path
+
+import attrs
+
+from kactors.errors import KactorsError
+from kactors.evidence.trace import Recorder
+from kactors.safe_output import warns_unwritten
+from kactors.scenario.campaigns.seed_runs import run_of
+from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.loader import LoadedScenario
+from kactors.scenario.replay import replay_source
+from kactors.scenario.runner.outcome import Outcome
+from kactors.scenario.runner.run_environment import RunEnvironment
+from kactors.search.campaign import Campaign
+from kactors.search.failure_files import FailureFiles
+
+
+def with_fault_plan(loaded: LoadedScenario, text: str) -> tuple[LoadedScenario, list[str]]:
+    """Return the scenario with the faults from a file instead of its own, and what was left out.
+
+    Raises:
+        InvalidScenario: the file contains no faults.
+    """
+    from kactors.scenario.chaos_manifests import read_fault_file
+
+    scenario = loaded.scenario
+    try:
+        fault_file = read_fault_file(
+            text, scenario.hosts, scenario.chaos_s, scenario.topology.zones
+        )
+        changed = attrs.evolve(scenario, faults=fault_file.plan)
+    except KactorsError as problem:
+        raise InvalidScenario(f"--fault-plan: {problem}") from problem
+    left_out = [f"left out: {note}" for note in fault_file.ignored]
+    return attrs.evolve(loaded, scenario=changed), left_out
+
+
+def save_first(loaded: LoadedScenario, environment: RunEnvironment, files: FailureFiles) -> str:
+    """Save the replay file of a run that continues after its first violation; return a message."""
+    first = environment.violations[0]
+    source = replay_source(loaded, environment.scenario, environment.seed, why=first.text)
+    name = environment.scenario.name
+    path = files.write_source(name, environment.seed, first.signature, source)
+    again = "" if path is None else f"\n  kactors replay {path}"
+    return f"violated at {first.at_s:.1f} s: {first.text}{again}"
+
+
+def save_failure(loaded: LoadedScenario, outcome: Outcome, files: FailureFiles) -> Path | None:
+    """Write the replay file and the report of a failed run; return the replay file."""
+    if not outcome.violations:
+        return None
+    from kactors.scenario.report import draw  # only failures need it
+
+    return files.write(attrs.evolve(run_of(loaded, outcome), page=draw(outcome)))
+
+
+def junit_of(loaded: LoadedScenario, outcome: Outcome, saved: Path | None) -> str:
+    """Return a run as JUnit XML; ``saved`` is its replay file."""
+    from kactors.search.junit import as_junit  # few runs need it
+
+    campaign, again = Campaign(), outcome.again
+    if saved and outcome.command:
+        again = shlex.join(("kactors", "replay", str(saved)))
+    campaign.add(attrs.evolve(run_of(loaded, outcome), command=again))
+    return as_junit(campaign, judgement=outcome.judgement)
+
+
+def write_trace(recorder: Recorder, path: Path) -> None:
+    """Write the messages of a run: for Perfetto if the name ends in .json, else as JSON lines."""
+    from kactors.evidence.chrome import write_chrome
+    from kactors.evidence.trace import write_lines
+
+    writer = write_chrome if path.suffix == ".json" else write_lines
+    with warns_unwritten(path), path.open("w", encoding="utf-8") as file:
+        writer(recorder.records, file)
+
+
+def save_unrepeatable(loaded: LoadedScenario, seed: int, why: str, folder: Path) -> Path | None:
+    """Write the replay file of an irreproducible run; return its path, or None on failure."""
+    drawn = loaded.scenario.drawn(seed)
+    source = replay_source(loaded, drawn, seed, why)
+    return FailureFiles(folder).write_source(drawn.name, seed, "not repeatable", source)

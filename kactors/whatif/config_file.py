@@ -1,0 +1,39 @@
+"""Reads the configuration of a scheduler from a file."""
+
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+from kactors.errors import KactorsError
+from kactors.scheduler.config import SchedulerConfig
+from kactors.wire.documents import MalformedDocument, read_documents
+
+
+class BadConfig(KactorsError):
+    """A file is not one valid ``KubeSchedulerConfiguration``."""
+
+
+def read_config(
+    file: Path | None, show_notes: Callable[[Sequence[str]], None]
+) -> SchedulerConfig | None:
+    """Read a ``KubeSchedulerConfiguration``; ``show_notes`` is told what is ignored.
+
+    Raises:
+        BadConfig: the file is invalid.
+    """
+    if file is None:
+        return None
+    try:
+        documents = [
+            document.value for document in read_documents(file.read_bytes()) if document.value
+        ]
+        if len(documents) != 1 or not isinstance(documents[0], dict):
+            raise BadConfig("write one KubeSchedulerConfiguration in this file")
+        config = SchedulerConfig.from_object(documents[0])
+    except MalformedDocument as problem:
+        raise BadConfig(f"{file}:{problem.line}: {problem.problem}") from problem
+    except KactorsError as problem:
+        raise BadConfig(f"{file}: {problem}") from problem
+    if config.extenders:
+        urls = ", ".join(extender.url_prefix for extender in config.extenders)
+        show_notes([f"the scheduler's extenders are not asked: {urls}"])
+    return config
