@@ -1,4 +1,4 @@
-"""What ``kactors bench scheduler`` does with its options: measurements, comparisons and reports.
+"""The work of ``kactors bench scheduler``: measurements, comparisons and reports.
 
 It lies above `kactors.bench`, because it also reads dumps of clusters and manifests, and draws its
 pages as scenarios do. `options` has the values of the options; `workloads` measures throughput,

@@ -1,4 +1,4 @@
-"""What ``kactors run PATH`` does around the check of a release: its input, and its files.
+"""The input and the files of ``kactors run PATH``, around the check of a release.
 
 The options are those of the command, by the names of its parameters.
 """

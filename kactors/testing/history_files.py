@@ -18,12 +18,13 @@ import attrs
 from kactors.checking.any_history import AnyHistory, read_any_history
 from kactors.checking.drawing import draw, draw_cycles
 from kactors.checking.fields import Json
-from kactors.checking.history import Operation, to_json
+from kactors.checking.history import to_json
 from kactors.checking.isolation import Isolation, check_isolation
 from kactors.checking.linearizability import Check, Verdict
 from kactors.checking.linearizability import check as check_history
 from kactors.checking.model import Model
 from kactors.checking.object_models import OBJECT_MODELS, Call
+from kactors.checking.operation import Operation
 from kactors.search.cpu_limit import interrupted_after
 from kactors.search.user_code import CannotLoad, import_from, load_named
 
