@@ -17,7 +17,7 @@ from kactors.cli.scenarios import BROKEN
 from kactors.cli.searching import search_errors
 from kactors.cli.shared_options import refuse_given
 from kactors.errors import KactorsError
-from kactors.safe_output import write_text
+from kactors.safe_output import printable, write_text
 from kactors.search.replay_file import BrokenReplayFile, SavedFailure, open_saved
 
 if TYPE_CHECKING:
@@ -42,9 +42,21 @@ subject_option: Final = click.option(
 )
 
 
+def is_raft_text(path: Path) -> bool:
+    """Return whether a file is the text that ``raft hunt`` writes beside a diagram."""
+    return path.name.startswith("raft-failure-") and path.suffix == ".txt" and path.is_file()
+
+
 def saved_failure_in(path: Path, subject: str) -> SavedFailure | None:
     """Return the failure in a file; None if the file is a scenario, or does not exist."""
     saved = SavedFailure.read(path)
+    if is_raft_text(path):
+        from kactors.testing.raft.failure_text import read_failure_text
+
+        try:
+            saved = read_failure_text(path)
+        except BrokenReplayFile as problem:
+            raise click.UsageError(printable(str(problem))) from None
     if saved is None:
         refuse_given(["subject"], "cannot be used with a scenario or a token")
         return None

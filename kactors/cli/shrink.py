@@ -15,7 +15,13 @@ import click
 from kactors.cli.options import json_option, replay_seed_option
 from kactors.cli.output import echo
 from kactors.cli.progress import StatusLine, Terminal
-from kactors.cli.saved_failures import opened, saved_failure_in, subject_option, write_explanation
+from kactors.cli.saved_failures import (
+    is_raft_text,
+    opened,
+    saved_failure_in,
+    subject_option,
+    write_explanation,
+)
 from kactors.cli.scenarios import (
     INCONCLUSIVE,
     VIOLATED,
@@ -40,7 +46,9 @@ class _FailureFile(ScenarioFile):
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Path:
         """Return the path."""
-        return Path(value) if SavedFailure.read(Path(value)) else super().convert(value, param, ctx)
+        path = Path(value)
+        is_saved = is_raft_text(path) or SavedFailure.read(path)
+        return path if is_saved else super().convert(value, param, ctx)
 
 
 @click.command()

@@ -142,8 +142,8 @@ def _import_file(path: Path) -> ModuleType:
         spec.loader.exec_module(module)
     except (Exception, SystemExit) as problem:  # whatever a user's script raises
         del sys.modules[name]
-        raise CannotLoad(
-            f"{path} cannot be imported: {type(problem).__name__}: {located(problem)}. A script "
-            "has to start its hunt below `if __name__ == '__main__':`"
-        ) from problem
+        reason = f"{type(problem).__name__}: {located(problem)}"
+        if isinstance(problem, SystemExit):
+            reason = "it exits; start its hunt only below `if __name__ == '__main__':`"
+        raise CannotLoad(f"{path} cannot be imported: {reason}") from problem
     return module

@@ -134,7 +134,7 @@ def test_an_interrupt_loses_no_failure(tmp_path: Path) -> None:
 def test_seeds_are_a_number_or_a_range(tmp_path: Path, seeds: str) -> None:
     done = call("hunt", tmp_path, "--seeds", seeds)
     assert done.exit_code == 2
-    assert "neither a number of seeds, such as 20, nor a range" in " ".join(done.output.split())
+    assert "is not a range A:B with A below B" in " ".join(done.output.split())
 
 
 def test_a_hunt_counts_runs_and_starts_of_clusters(tmp_path: Path) -> None:

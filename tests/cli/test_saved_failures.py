@@ -226,6 +226,21 @@ def test_the_file_of_a_store_that_does_not_name_it_is_replayed():
     assert call("replay", "renamed.json", "--subject=late.py").exit_code == 1
 
 
+def test_the_text_that_earlier_releases_saved_of_a_raft_failure_is_replayed():
+    text = (
+        "The schedule, as Python for a test:\nSchedule(\n    knobs=Knobs(members=2),\n"
+        "    faults=(\n        Fault(kind=Kind.CRASH, after_ms=10),\n    ),\n)\n\n"
+        "The whole schedule again: kactors raft replay 7 --seed 0\n"
+    )
+    Path("raft-failure-1.txt").write_text(text)
+    Path("raft-failure-2.txt").write_text(text.replace("Knobs(", "print("))
+
+    result = call("replay", "raft-failure-1.txt")
+
+    assert (result.exit_code, "Kind.REBOOT, after_ms=10" in result.stdout) == (0, True)
+    assert "is not the text of a Raft failure" in call("shrink", "raft-failure-2.txt").stderr
+
+
 @pytest.mark.parametrize(
     ("fields", "message"),
     [

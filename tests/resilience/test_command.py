@@ -81,7 +81,7 @@ def test_a_manifest_is_not_read_as_python():
     [
         ("run web.yaml --live", "--live is for scenarios"),
         ("run zone-loss --assume start=1s", "--assume is for charts and manifests"),
-        ("run web.yaml --values web.yaml", "are for charts, and web.yaml is none"),
+        ("run web.yaml --values web.yaml", "are for charts, and web.yaml is not one"),
         ("run web.yaml --baseline web.yaml", "web.yaml is not a result"),
         ("run web.yaml --cluster web.yaml", "the dump has no nodes"),
         ("run web.yaml --patches .", "has YAML files of yours"),
