@@ -1,6 +1,6 @@
 """Five operators with a race each, and what corrects it.
 
-``pytest -k broken`` finds each race; ``pytest -k corrected --kactors-seeds=200`` finds none.
+``pytest -k broken`` finds each race; ``pytest -k corrected --kactors-runs=200`` finds none.
 """
 
 from collections import Counter
