@@ -8,6 +8,9 @@ from typing import Any, Final
 
 from kactors.api.custom.schema import CustomStructure
 from kactors.api.errors import ApiError
+from kactors.api.manifests import (
+    MANIFEST_SUFFIXES,
+)
 from kactors.api.meta import kind_of, name_of, namespace_of
 from kactors.api.objects import Object, deep_copy
 from kactors.api.resource import Resource
@@ -18,7 +21,6 @@ from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import files_in, objects_in, read_source
 from kactors.scenario.manifest_rendering import ChartOptions, is_chart, is_kustomization
 
-_SUFFIXES: Final = (".yaml", ".yml", ".json")
 _SAMPLES: Final = ("samples", "examples")
 _NOT_SOURCES: Final = (".git", ".github", ".kactors", "node_modules", "vendor")
 _REASON_MAX: Final = 300
@@ -109,7 +111,11 @@ class Repository:
                 yield from self._try_rendering(entry) or self._files(files_in(entry))
             elif entry.is_dir() and not entry.is_symlink():
                 yield from self._folder(entry, renders=False)
-            elif entry.is_file() and entry.suffix in _SUFFIXES and not is_kustomization(entry):
+            elif (
+                entry.is_file()
+                and entry.suffix in MANIFEST_SUFFIXES
+                and not is_kustomization(entry)
+            ):
                 yield from self._files([entry])
 
     def _try_rendering(self, package: Path) -> tuple[Object, ...]:

@@ -7,6 +7,12 @@ from typing import Any, Final
 
 import attrs
 
+from kactors.api.manifests import (
+    MANIFEST_SUFFIXES,
+    MalformedManifest,
+    ManifestEntry,
+    manifest_entries,
+)
 from kactors.api.objects import Object, deep_copy
 from kactors.api.other_tools import other_tool_advice
 from kactors.plain_text import listed
@@ -20,7 +26,6 @@ from kactors.scenario.manifest_rendering import (
 )
 from kactors.wire.documents import MalformedDocument, read_documents
 
-_SUFFIXES: Final = (".yaml", ".yml", ".json")
 _NAMED_MAX: Final = 5
 
 
@@ -112,10 +117,7 @@ def parse_source(data: bytes, origin: str) -> Source:
     Raises:
         InvalidScenario: the output is malformed.
     """
-    try:
-        return Source(tuple(map(deep_copy, _parse_manifests(data, strict=False))))
-    except MalformedDocument as problem:
-        raise InvalidScenario(f"line {problem.line} of {origin}: {problem.problem}") from problem
+    return Source(tuple(map(deep_copy, _parse_manifests(data, origin, strict=False))))
 
 
 def _entries_of(folder: Path) -> Iterator[Path]:
@@ -126,7 +128,7 @@ def _entries_of(folder: Path) -> Iterator[Path]:
         raise InvalidScenario(f"{folder}: {problem.strerror}") from problem
     for entry in entries:
         if not entry.is_dir():
-            if entry.suffix.lower() in _SUFFIXES:
+            if entry.suffix.lower() in MANIFEST_SUFFIXES:
                 yield entry
         elif is_chart(entry) or is_kustomization(entry):
             yield entry
@@ -154,7 +156,7 @@ def files_in(path: Path) -> list[Path]:
     """
     if path.is_dir():
         return sorted(
-            file for file in path.rglob("*") if file.suffix in _SUFFIXES and file.is_file()
+            file for file in path.rglob("*") if file.suffix in MANIFEST_SUFFIXES and file.is_file()
         )
     if not path.is_file():
         raise InvalidScenario(
@@ -167,52 +169,32 @@ def objects_in(file: Path, *, strict: bool = False) -> tuple[Object, ...]:
     """Return the objects of a file, which must not be changed.
 
     Args:
-        strict: whether to refuse duplicate keys, as today's kubectl does. Older ones took the
-            last, and manifests of those years rely on it.
+        strict: whether to refuse duplicate keys.
 
     Raises:
         InvalidScenario: the file is malformed, or has something other than objects.
     """
     try:
-        return _parse_manifests(file.read_bytes(), strict)
+        return _parse_manifests(file.read_bytes(), str(file), strict)
     except OSError as problem:
         raise InvalidScenario(f"{file}: {problem.strerror}") from problem
-    except MalformedDocument as problem:
-        if advice := other_tool_advice(file):
-            raise InvalidScenario(f"{file}: {advice}") from problem
-        raise InvalidScenario(f"{file}:{problem.line}: {problem.problem}") from problem
 
 
-@lru_cache(maxsize=256)  # each workload of an operator reads its definitions, which take seconds
-def _parse_manifests(data: bytes, strict: bool) -> tuple[Object, ...]:
-    documents = read_documents(data, repeated=None if strict else [])
-    return tuple(
-        obj
-        for document in documents
-        if document.value
-        for obj in _objects_in_document(document.value, document.line)
-    )
+@lru_cache(maxsize=256)  # each workload of an operator reads its CRDs, which takes seconds
+def _parse_manifests(data: bytes, origin: str, strict: bool) -> tuple[Object, ...]:
+    try:
+        return tuple(map(_named, manifest_entries(data, origin, strict=strict)))
+    except MalformedManifest as problem:
+        raise InvalidScenario(str(problem)) from problem
 
 
-def _objects_in_document(value: Any, line: int) -> Iterator[Object]:
-    metadata = value.get("metadata") if isinstance(value, dict) else None
-    if isinstance(metadata, dict) and "name" not in metadata and "generateName" in metadata:
-        # Steps know their objects by name.
-        value = {**value, "metadata": {"name": f"{metadata['generateName']}{line}", **metadata}}
-        del value["metadata"]["generateName"]
-    if isinstance(value, dict) and value.get("kind") == "List":
-        items = value.get("items") or []
-        for item in items if isinstance(items, list) else [None]:
-            yield from _objects_in_document(item, line)
-    elif (
-        isinstance(value, dict)
-        and isinstance(value.get("metadata"), dict)
-        and all(isinstance(value.get(key), str) for key in ("apiVersion", "kind"))
-        and isinstance(value["metadata"].get("name"), str)
-    ):
-        yield value
-    else:
-        raise MalformedDocument("an object needs apiVersion, kind and metadata.name", line)
+def _named(entry: ManifestEntry) -> Object:
+    """Return an object with a name in place of ``generateName``, since steps know it by name."""
+    metadata = dict(entry.obj["metadata"])
+    if metadata.get("name"):
+        return entry.obj
+    metadata["name"] = f"{metadata.pop('generateName')}{entry.line}"
+    return {**entry.obj, "metadata": metadata}
 
 
 def leaves_of(

@@ -3,14 +3,16 @@
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
-from typing import Any
 
 import attrs
 
 from kactors.api.errors import ApiError
+from kactors.api.manifests import (
+    MalformedManifest,
+    manifest_entries,
+)
 from kactors.api.meta import key_of, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field, replaced
-from kactors.api.other_tools import other_tool_advice
 from kactors.api.registry import REGISTRY
 from kactors.api.schema.conform import conform
 from kactors.whatif.admission import Admission
@@ -19,7 +21,6 @@ from kactors.whatif.errors import WhatIfError
 from kactors.whatif.kinds import CLUSTER_WIDE, is_known, modernised, qualified_kind
 from kactors.whatif.storage import bound_at_once
 from kactors.whatif.workloads import WORKLOADS, expand, with_defaults
-from kactors.wire.documents import MalformedDocument, read_documents
 
 
 @attrs.frozen
@@ -71,28 +72,17 @@ def read_objects(
 
 
 def _objects_of(path: Path) -> Iterator[tuple[str, Object]]:
-    if advice := other_tool_advice(path):
-        raise WhatIfError(f"{path}: {advice}")
+    # The kinds that only the scheduler knows need no apiVersion.
+    entries = manifest_entries(path.read_bytes(), str(path), required=("kind", "metadata.name"))
     try:
-        for document in read_documents(path.read_bytes()):
-            if document.value is not None:
-                yield from _flatten_lists(f"{path}:{document.line}", document.value)
-    except MalformedDocument as problem:
-        raise WhatIfError(f"{path}:{problem.line}: {problem.problem}") from problem
-
-
-def _flatten_lists(location: str, value: Any) -> Iterator[tuple[str, Object]]:
-    if not isinstance(value, dict) or not isinstance(kind := value.get("kind"), str):
-        raise WhatIfError(
-            f"{location}: this is no object of Kubernetes: give it apiVersion and kind"
-        )
-    if kind.endswith("List") and isinstance(value.get("items"), list):
-        for item in value["items"]:
-            yield from _flatten_lists(location, item)
-        return
-    if not isinstance(value.get("metadata"), dict) or not name_of(value):
-        raise WhatIfError(f"{location}: this {kind} has no metadata.name: give it one")
-    yield location, value
+        for obj, line in entries:
+            if not name_of(obj):
+                raise WhatIfError(
+                    f"{path}:{line}: give this {obj['kind']} a name, not generateName"
+                )
+            yield f"{path}:{line}", obj
+    except MalformedManifest as problem:
+        raise WhatIfError(str(problem)) from problem
 
 
 def _with_namespace(obj: Object, namespace: str) -> Object:

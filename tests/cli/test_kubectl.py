@@ -57,7 +57,7 @@ def test_bad_manifests(data: Path) -> None:
     given = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n---\nkind: Pod\n"
     status, said = run("apply", "-f", "-", "--data", str(data), given=given)
     assert status == 1
-    assert "standard input:5: an object says its apiVersion and its kind" in said
+    assert "standard input:5: an object needs apiVersion, kind and metadata.name" in said
     assert "created" not in said
 
 

@@ -34,6 +34,7 @@ def _round_trips(cls: type) -> None:
     round_trip()
 
 
+@pytest.mark.kubernetes
 def test_every_message_comes_back_equal() -> None:
     """Few examples are enough: `test_round_trip` tries each kind of field at length."""
     declared = _declared()

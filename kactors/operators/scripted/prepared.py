@@ -41,7 +41,7 @@ def environment_for(options: Options) -> RunEnvironment:
     if _PREPARED.environment is None or _PREPARED.key != key:
         close()
         scenario = Scenario(name="test", topology=options.cluster)
-        environment = RunEnvironment(scenario, 0, options.oracles, takes_images=True)
+        environment = RunEnvironment.simulated(scenario, 0, options.oracles, takes_images=True)
         serve_http(environment.world, environment.cluster.blueprint)
         # What is entered there changes this process, and so the tests that are not ours.
         threshold = gc.get_threshold()

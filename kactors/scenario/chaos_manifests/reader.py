@@ -5,9 +5,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 import attrs
-import yaml
 
 from kactors.api.cron_schedule import MalformedSchedule, parse_schedule
+from kactors.api.manifests import MalformedManifest, manifest_entries
 from kactors.api.other_tools import other_tool_advice
 from kactors.faults import FaultPlan, from_yaml
 from kactors.faults.errors import InvalidFaultError
@@ -62,13 +62,15 @@ def read_chaos_manifests(text: str, hosts: Sequence[str], until_s: float) -> Cha
     if advice := other_tool_advice(text):
         raise InvalidManifest(advice)
     try:
-        documents = [document for document in yaml.safe_load_all(text) if document is not None]
-    except yaml.YAMLError as problem:
-        raise InvalidManifest(f"this is not YAML: {problem}") from problem
+        entries = manifest_entries(text, "the manifest", strict=False, required=())
+        documents = [entry.obj for entry in entries]
+    except MalformedManifest as problem:
+        raise InvalidManifest(str(problem)) from problem
     if not documents:
         raise InvalidManifest("there is no manifest")
     reader = _Reader(Hosts(hosts), until_s)
-    for document in _manifests_of(documents):
+    # Litmus' experiments hold the defaults of its engines, so they come first.
+    for document in sorted(documents, key=lambda obj: not _is_of_kind(obj, "ChaosExperiment")):
         reader.read(document)
     if not reader.faults:
         why = "; ".join(reader.ignored) or "no manifest runs an experiment"
@@ -95,15 +97,6 @@ def read_fault_file(
     plan = from_yaml(text)
     plan.check((*hosts, *zones))
     return ChaosPlan(plan, ())
-
-
-def _manifests_of(documents: Sequence[Any]) -> list[Any]:
-    """Return the manifests, including those in lists, with Litmus' defaults first."""
-    flattened = []
-    for document in documents:
-        inner = document.get("items") if isinstance(document, Mapping) else None
-        flattened += _manifests_of(inner) if isinstance(inner, list) else [document]
-    return sorted(flattened, key=lambda document: not _is_of_kind(document, "ChaosExperiment"))
 
 
 def _is_of_kind(document: Any, kind: str) -> bool:

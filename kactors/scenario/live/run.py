@@ -6,7 +6,7 @@ Source: as `kactors.scenario.runner.run`, whose phases, goals and oracles these 
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from pathlib import Path
-from typing import Any, Final, cast
+from typing import Any, Final
 
 import attrs
 import trio  # noqa: TID251 - live-only module
@@ -73,25 +73,23 @@ class LiveOptions:
     without: Callable[[str], None] = lambda _: None
 
 
-class _NoRestarter:
-    """Does nothing, because the supervisor restarts processes."""
-
-    def look(self, among: object = None) -> None:
-        """Do nothing."""
-
-
 class LiveEnvironment(RunEnvironment):
     """The environment of a run on a live cluster."""
 
-    def __init__(  # without the base class's, which would make a simulated cluster
+    def __init__(
         self, scenario: Scenario, seed: int, cluster: LiveCluster, target: ClusterTarget,
         options: LiveOptions,
     ) -> None:  # fmt: skip
-        untyped: Any = cluster
-        self._observe(scenario, seed, untyped, untyped.truth, ORACLES)
-        self.keep_going, self._paranoid = options.keep_going, False
-        self._each_second = lambda _: options.progress(self.progress)
-        self._restarter = cast("Any", _NoRestarter())
+        like_simulated: Any = cluster
+        super().__init__(
+            scenario,
+            seed,
+            like_simulated,
+            like_simulated.truth,
+            ORACLES,
+            keep_going=options.keep_going,
+            each_second=lambda _: options.progress(self.progress),
+        )
         self._target = target
 
     @property

@@ -123,7 +123,7 @@ def prepare(scenario: Scenario, seed: int, options: Options | None = None) -> Ru
         options: the options of the run.
     """
     options = options or Options()
-    environment = RunEnvironment(
+    environment = RunEnvironment.simulated(
         scenario,
         seed,
         options.oracles,

@@ -16,7 +16,7 @@ change.
 from collections.abc import Callable, Generator, Sequence
 from contextlib import ExitStack, contextmanager
 from time import perf_counter  # noqa: TID251 - how long a run takes, which nothing in it sees
-from typing import TYPE_CHECKING, Final, Self
+from typing import TYPE_CHECKING, Any, Final, Self
 
 import attrs
 
@@ -83,16 +83,17 @@ def beginning_of(seed: int) -> int:
 class RunEnvironment:
     """A cluster with its workload, oracles and records; a context manager.
 
+    `simulated` makes one with a new simulated cluster.
+
     Args:
         scenario: the scenario, of which topology, workload, controllers and programs are used.
         seed: the seed of the run, or of one with the same beginning.
+        cluster: a simulated cluster that has not started, or a live one with the same interface.
+        truth: follows the cluster's stored objects.
         oracles: the oracles that check the run.
         paranoid: whether to decode every object separately for each receiver.
-        trace: whether to record a structured trace.
-        digest: records every delivery.
         keep_going: whether to continue after violations; each signature is reported once.
-        each_second: called after each second of virtual time; returns whether to abort the run.
-        takes_images: whether images can be added to the cluster later.
+        each_second: called after each second; returns whether to abort the run.
 
     Attributes:
         violations: the violations so far.
@@ -114,45 +115,16 @@ class RunEnvironment:
         self,
         scenario: Scenario,
         seed: int,
-        oracles: Sequence[Callable[[Scene], Oracle]],
-        *,
-        paranoid: bool = False,
-        trace: bool = False,
-        digest: Digest | None = None,
-        keep_going: bool = False,
-        each_second: Callable[["RunEnvironment"], bool] | None = None,
-        takes_images: bool = False,
-    ) -> None:
-        # Neighbouring seeds come up alike, so that a hunt can share one start among them (ADR 8).
-        beginning = beginning_of(seed)
-        cluster = SimulatedCluster(
-            scenario.topology,
-            beginning,
-            controllers=scenario.controllers,
-            plugins=scenario.plugins,
-            images=scenario.images if scenario.images or takes_images else None,
-            trace=trace,
-            digest=digest,
-            probes=Probes(beginning, buggify=False),
-        )
-        with ExitStack() as on_error:  # such as a refused program: nobody else would close it
-            on_error.push(cluster)
-            self._observe(scenario, seed, cluster, GroundTruth(cluster), oracles)
-            on_error.pop_all()
-        self.keep_going, self._paranoid, self._each_second = keep_going, paranoid, each_second
-        self._restarter = ProcessRestarter(self.world)
-        self.logs.follow(cluster, self.truth)
-        cluster.blueprint.on_unstored_event.append(self.records.record_event)
-
-    def _observe(
-        self,
-        scenario: Scenario,
-        seed: int,
         cluster: SimulatedCluster,
         truth: GroundTruth,
         oracles: Sequence[Callable[[Scene], Oracle]],
+        *,
+        paranoid: bool = False,
+        keep_going: bool = False,
+        each_second: Callable[["RunEnvironment"], bool] | None = None,
     ) -> None:
-        """Attach oracles and records to a cluster; runs on live clusters share this."""
+        self.keep_going, self._paranoid, self._each_second = keep_going, paranoid, each_second
+        self._restarter: ProcessRestarter | None = None  # a live cluster has its own supervisor
         self.scenario, self.seed, self.beginning = scenario, seed, beginning_of(seed)
         self.cluster, self.world, self.truth = cluster, cluster.world, truth
         self.interrupted = False
@@ -187,6 +159,47 @@ class RunEnvironment:
         self.admin = Administrator(cluster, self.clock, self.timeline.steps.append)
         self.is_up = False
         self.begun_s = self.wall_s = 0.0
+
+    @classmethod
+    def simulated(
+        cls,
+        scenario: Scenario,
+        seed: int,
+        oracles: Sequence[Callable[[Scene], Oracle]],
+        *,
+        trace: bool = False,
+        digest: Digest | None = None,
+        takes_images: bool = False,
+        **options: Any,
+    ) -> Self:
+        """Return the environment of a run in virtual time.
+
+        Args:
+            trace: whether to record a structured trace.
+            digest: records every delivery.
+            takes_images: whether images can be added to the cluster later.
+            options: the remaining arguments of the class.
+        """
+        # Neighbouring seeds come up alike, so that a hunt can share one start among them (ADR 8).
+        beginning = beginning_of(seed)
+        cluster = SimulatedCluster(
+            scenario.topology,
+            beginning,
+            controllers=scenario.controllers,
+            plugins=scenario.plugins,
+            images=scenario.images if scenario.images or takes_images else None,
+            trace=trace,
+            digest=digest,
+            probes=Probes(beginning, buggify=False),
+        )
+        with ExitStack() as on_error:  # such as a refused program: nobody else would close it
+            on_error.push(cluster)
+            environment = cls(scenario, seed, cluster, GroundTruth(cluster), oracles, **options)
+            on_error.pop_all()
+        environment._restarter = ProcessRestarter(cluster.world)
+        environment.logs.follow(cluster, environment.truth)
+        cluster.blueprint.on_unstored_event.append(environment.records.record_event)
+        return environment
 
     def _make_records(self) -> Records:
         kernel = self.world.simulation.kernel
@@ -395,7 +408,8 @@ class RunEnvironment:
         """Run the oracles and the sampler; for the arguments see `second`."""
         if self.admin.refused is not None:
             raise self.admin.refused
-        self._restarter.look(healed)
+        if self._restarter is not None:
+            self._restarter.look(healed)
         self.logs.read_simulated()
         for oracle in self.oracles:
             oracle.look()

@@ -175,7 +175,7 @@ def test_a_manifest_that_strikes_nothing_is_refused(kind: str, spec: str, ignore
         (manifest("Workflow", "entry: gone"), "there is no template 'gone'"),
         (manifest("Schedule", "schedule: often\nioChaos: {}"), "often"),
         ("kind: PodChaos", "has no spec"),
-        ("kind: [", "this is not YAML"),
+        ("kind: [", "the manifest:2: this is .* YAML"),
         ("# kind: nothing\n", "no fault plan"),
     ],
 )

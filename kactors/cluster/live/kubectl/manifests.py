@@ -1,23 +1,23 @@
-"""Manifests: objects in YAML or JSON files.
-
-They are parsed by `kactors.wire.documents`.
-"""
+"""The objects that ``apply`` and ``delete`` are given, as manifests or by name."""
 
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 import attrs
 
 from kactors.api.errors import UnknownKind
+from kactors.api.manifests import (
+    MANIFEST_SUFFIXES,
+    MalformedManifest,
+    manifest_entries,
+)
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, replaced
-from kactors.api.other_tools import other_tool_advice
 from kactors.api.registry import REGISTRY
 from kactors.api.resource import Resource
 from kactors.cluster.live.errors import LiveClusterError
-from kactors.wire.documents import MalformedDocument, read_documents
 
 
 @attrs.frozen
@@ -70,9 +70,6 @@ class BadName(LiveClusterError, ValueError):
     """A name is not a resource, or not valid for an object."""
 
 
-_SUFFIXES: Final = (".json", ".yaml", ".yml")
-
-
 @attrs.frozen
 class Manifest:
     """An object in a manifest, with its position.
@@ -123,71 +120,47 @@ def read_manifests(
         BadManifest: a document is not an object of a known kind, or is in another namespace.
         OSError: a file cannot be read.
     """
-    for name, line, document in _documents(source):
-        location = f"{name}:{line}"
-        for obj in _flatten_lists(location, document):
-            try:
-                manifest = _build_manifest(location, obj, namespace)
-            except UnknownKindInManifest as problem:
-                if on_unknown is None:
-                    raise
-                on_unknown(problem)
-            else:
-                yield manifest
+    for origin, data in _texts(source):
+        try:
+            for obj, line in manifest_entries(data, origin):
+                try:
+                    manifest = _build_manifest(f"{origin}:{line}", obj, namespace)
+                except UnknownKindInManifest as problem:
+                    if on_unknown is None:
+                        raise
+                    on_unknown(problem)
+                else:
+                    yield manifest
+        except MalformedManifest as problem:
+            raise BadManifest(str(problem)) from problem
 
 
-def _documents(source: str) -> Iterator[tuple[str, int, Any]]:
-    """Yield each document with its file and its first line number."""
+def _texts(source: str) -> Iterator[tuple[str, bytes | str]]:
+    """Yield the name and the contents of each file of a source."""
     if source == "-":
-        stream = getattr(sys.stdin, "buffer", sys.stdin)
-        yield from _documents_of(stream.read(), "standard input")
+        yield "standard input", getattr(sys.stdin, "buffer", sys.stdin).read()
         return
     path = Path(source)
     paths = [path]
     if path.is_dir():
-        paths = sorted(entry for entry in path.iterdir() if entry.suffix in _SUFFIXES)
+        paths = sorted(entry for entry in path.iterdir() if entry.suffix in MANIFEST_SUFFIXES)
         if not paths:
-            raise BadManifest(f"{source}: there is no file *{', *'.join(_SUFFIXES)} in there")
+            raise BadManifest(
+                f"{source}: there is no file *{', *'.join(MANIFEST_SUFFIXES)} in there"
+            )
     for file_path in paths:
-        yield from _documents_of(file_path.read_bytes(), str(file_path))
-
-
-def _documents_of(data: bytes | str, name: str) -> Iterator[tuple[str, int, Any]]:
-    if advice := other_tool_advice(data):
-        raise BadManifest(f"{name}: {advice}")
-    try:
-        for document in read_documents(data):
-            yield name, document.line, document.value
-    except MalformedDocument as problem:
-        raise BadManifest(f"{name}:{problem.line}: {problem.problem}") from problem
-
-
-def _flatten_lists(location: str, document: Any) -> Iterator[Object]:
-    if document is None:
-        return
-    if not isinstance(document, dict):
-        raise BadManifest(
-            f"{location}: an object is expected, with apiVersion and kind; this is "
-            f"{type(document).__name__}"
-        )
-    if document.get("kind") == "List" and document.get("apiVersion") == "v1":
-        for item in document.get("items") or ():
-            yield from _flatten_lists(location, item)
-        return
-    yield document
+        yield str(file_path), file_path.read_bytes()
 
 
 def _build_manifest(location: str, document: Object, namespace: str) -> Manifest:
     obj: Object = _without_null(document)
-    version, kind = obj.get("apiVersion"), obj.get("kind")
-    if not (isinstance(version, str) and isinstance(kind, str)):
-        raise BadManifest(f"{location}: an object says its apiVersion and its kind; this does not")
+    version, kind = obj["apiVersion"], obj["kind"]
     try:
         resource = REGISTRY.of_kind(version, kind)
     except UnknownKind as problem:
         text = f'{location}: there is no kind "{kind}" in version "{version}"'
         raise UnknownKindInManifest(text) from problem
-    if not (isinstance(obj.get("metadata"), dict) and name_of(obj)):
+    if not name_of(obj):
         raise BadManifest(f"{location}: this {kind} has no metadata.name: give it one")
     if resource.namespaced:
         own_namespace = namespace_of(obj)

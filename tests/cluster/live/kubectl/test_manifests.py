@@ -85,10 +85,13 @@ def test_values_are_those_of_json(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("\n- 1\n", r"file\.yaml:2: an object is expected"),
-        ("a: 1\n", r":1: an object says its apiVersion and its kind"),
-        ("apiVersion: v1\nkind: Nothing\n", r':1: there is no kind "Nothing" in version "v1"'),
-        ("apiVersion: v1\nkind: Pod\n", r":1: this Pod has no metadata\.name"),
+        ("\n- 1\n", r"file\.yaml:2: an object needs .* this is a list"),
+        ("a: 1\n", r":1: an object needs .*: add apiVersion and kind and metadata.name"),
+        (
+            "apiVersion: v1\nkind: Nothing\nmetadata: {name: a}\n",
+            r':1: there is no kind "Nothing" in version "v1"',
+        ),
+        ("apiVersion: v1\nkind: Pod\n", r":1: an object needs .*: add metadata\.name"),
         ("apiVersion: v1\nkind: Pod\nkind: Pod\n", r":3: the key 'kind' stands there twice"),
         ("a: {b: 1\n", r"file\.yaml:2: this is no YAML: .*expected ',' or '}'"),
         ("? [a]\n: 1\n", r":1: a key is text: quote it"),
