@@ -11,10 +11,10 @@ import attrs
 import click
 
 from benchmarks.report import Report, Row, machine, show
+from kactors.corpus.planted_bugs import Catch, Planted, catching, load_planted
 from kactors.forks.forked_process import Death, in_copy
 from kactors.scenario import Scenario
 from kactors.scenario.campaigns.branches import Branches
-from kactors.scenario.campaigns.planted_bugs import Catch, Planted, catching, load_planted
 from kactors.scenario.detail import with_detail
 from kactors.scenario.loader import find_files, load
 from kactors.scenario.runner.outcome import Outcome

@@ -55,7 +55,7 @@ def pytest_configure() -> None:
         [
             "kactors.scenario.campaigns.shrink_file",
             "kactors.testing.raft",
-            "kactors.scenario.campaigns.planted_bugs",
+            "kactors.corpus.planted_bugs",
         ]
     )
     forkserver.set_forkserver_preload = lambda _names: None

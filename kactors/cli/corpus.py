@@ -61,10 +61,10 @@ def corpus(
       1  a bug was not revealed, or the campaign was interrupted
       2  usage error, or a bug that does not fit the code
     """
+    from kactors.corpus.campaign import catch_bug, chosen_bugs, corpus_hunt
+    from kactors.corpus.planted_bugs import Limits
     from kactors.faults.names import choose_faults
     from kactors.operators import PATTERNS
-    from kactors.scenario.campaigns.corpus import catch_bug, chosen_bugs, corpus_hunt
-    from kactors.scenario.campaigns.planted_bugs import Limits
     from kactors.scenario.storms.storm import STORM_FAULTS
     from kactors.search.planted_bugs import check_all
     from kactors.search.runner import Group

@@ -167,9 +167,14 @@ def hunt_command(
     ).run(runs)  # fmt: skip
     explanation = "" if failed is None else source.document(failed, search.seed)
     body, judgement = hunt_report.conclude(source, campaign, runner, runs or UNLIMITED, explanation)
-    if failed is not None and failed.file is None:
-        body["replay"] = source.command_of(search.seed, failed.number)
-    search.write(campaign, body, hunt_report.as_text(body, explanation, judgement), judgement)
+    if failed is None:
+        text = hunt_report.as_text(body, explanation, judgement)
+    else:
+        by_number = source.command_of(search.seed, failed.number)
+        shown = body | {"replay": failed.command or by_number}
+        text = hunt_report.as_text(shown, explanation, judgement)
+        body["replay"] = by_number  # as released: programs take the schedule's number from it
+    search.write(campaign, body, text, judgement)
     context.exit(judgement.exit_status)
 
 

@@ -46,6 +46,7 @@ MODULES: Final[Mapping[str, str]] = {
     "pytest_plugin.settling": "operators.scripted.settling",
     "pytest_plugin.text_timeline": "operators.scripted.text_timeline",
     "scenario.campaigns.campaign": "scenario.campaigns.seed_runs",
+    "scenario.campaigns.planted_bugs": "corpus.planted_bugs",
     "scenario.perturbation": "operators",
     "scenario.report.campaign": "scenario.report.campaign_page",
     "scenario.run": "scenario.runner.run",

@@ -386,7 +386,7 @@ class PlayedCluster:
             replay="",
             timeline=timeline,
             pods=tuple(troubled(environment.records, _PODS_MAX)) if explained else (),
-            real_images=environment.real_images,
+            real_images=environment.images.real,
             coverage=coverage,
             logs=environment.logs.sources,
         )

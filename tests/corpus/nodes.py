@@ -3,7 +3,7 @@
 from pathlib import Path
 from typing import Final
 
-from kactors.scenario.campaigns.planted_bugs import Planted
+from kactors.corpus.planted_bugs import Planted
 from kactors.testing.mutants import Edit, edited
 
 SCENARIOS: Final = Path(__file__).parent / "scenarios"

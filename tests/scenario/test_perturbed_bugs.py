@@ -7,8 +7,8 @@ import pytest
 
 from kactors.api.objects import Object
 from kactors.client import Controller
-from kactors.scenario.campaigns import planted_bugs
-from kactors.scenario.campaigns.planted_bugs import Planted, catching
+from kactors.corpus import planted_bugs
+from kactors.corpus.planted_bugs import Planted, catching
 from kactors.search.delta_debugging import ddmin
 from kactors.testing.mutants import Edit, edited
 

@@ -57,8 +57,8 @@ def coverage_of(
     untested = dict(part for goals in checkers for part in goals.untested(view, ended_early=early))
     unused = dict(_unused_images(environment))
     idle = ""
-    is_simulated = unused and environment.simulated_images
-    if is_simulated and not any(map(environment.given_images.find, environment.known.images)):
+    is_simulated = unused and environment.images.simulated
+    if is_simulated and not any(map(environment.images.given.find, environment.known.images)):
         idle = "all containers were simulated: no pod used any of the images"
     if not early:
         untested |= dict((*_untested_steps(environment), *_untested_clients(environment)))
@@ -229,11 +229,11 @@ def _is_address(text: str) -> bool:
 
 
 def _unused_images(environment: RunEnvironment) -> Untested:
-    if not environment.has_images:
+    if not environment.images.are_given:
         return
-    images, named = environment.given_images, environment.known.images
+    images, named = environment.images.given, environment.known.images
     used = [images.find(name) for name in named]
-    simulated = environment.simulated_images
+    simulated = environment.images.simulated
     for image in images:
         if any(image is other for other in used):
             continue
@@ -291,7 +291,7 @@ def _fields_of_later_releases(environment: RunEnvironment) -> Iterator[str]:
 
 def _blind_autoscalers(environment: RunEnvironment) -> Iterator[str]:
     """Yield a warning for each autoscaler that scales real containers by their use of CPU."""
-    real = environment.real_images
+    real = environment.images.real
     if not real:
         return
     truth = environment.truth

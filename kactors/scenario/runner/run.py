@@ -448,9 +448,9 @@ class Course:
             replay=str(token_for(self.scenario, environment.seed)),
             timeline=timeline,
             interrupted=environment.interrupted,
-            real_images=environment.real_images,
+            real_images=environment.images.real,
             pods=tuple(troubled(environment.records, _PODS_MAX)),
-            simulated_images=environment.simulated_images,
+            simulated_images=environment.images.simulated,
             coverage=coverage,
             logs=environment.logs.sources,
         )

@@ -16,7 +16,7 @@ change.
 from collections.abc import Callable, Generator, Sequence
 from contextlib import ExitStack, contextmanager
 from time import perf_counter  # noqa: TID251 - how long a run takes, which nothing in it sees
-from typing import TYPE_CHECKING, Any, Final, Self
+from typing import Any, Final, Self
 
 import attrs
 
@@ -44,6 +44,7 @@ from kactors.scenario.oracle import Finding, Oracle, Scene
 from kactors.scenario.runner.component_failures import ProcessRestarter, bug_of
 from kactors.scenario.runner.convergence import Awaited, core_of, unready, unsettled
 from kactors.scenario.runner.ground_truth import GroundTruth
+from kactors.scenario.runner.images import RunImages
 from kactors.scenario.runner.known_objects import KnownObjects
 from kactors.scenario.runner.logs import Logs
 from kactors.scenario.runner.outcome import Violation
@@ -58,9 +59,6 @@ from kactors.scenario.why.overload import REMEDIES, overload_causes
 from kactors.scenario.why.pods import Explanation, explain, pods_named
 from kactors.scenario.why.records import FaultPeriod, Records
 from kactors.scenario.why.unready import not_created, problem_of
-
-if TYPE_CHECKING:
-    from kactors.images import Images
 
 #: The number of neighbouring seeds that share the start of their cluster.
 SHARED: Final = 10
@@ -101,6 +99,7 @@ class RunEnvironment:
         traffic: calls to Services, by the Service's name.
         load: the results of the requests of each load, by its name.
         records: the records that explain the ends of pods.
+        images: which images were given, and which of them pods have used.
         known: the names of all objects so far.
         logs: the lines that containers and programs have printed.
         histories: the histories of each function of `Clients`, by its name.
@@ -153,6 +152,7 @@ class RunEnvironment:
         self.records = self._make_records()
         self.known = KnownObjects()
         truth.on_change.append(self.known.add)
+        self.images = RunImages(scenario, cluster, self.known)
         self.logs = Logs(lambda: self.scene.now_ns)
         self.histories: dict[str, list[History]] = {}
         self.connections = FailedConnections(self.world.network.tcp, self.records)
@@ -263,33 +263,6 @@ class RunEnvironment:
         ):
             return manifests
         return (default_storage_class(DEFAULT_STORAGE_CLASS), *manifests)
-
-    @property
-    def given_images(self) -> "Images":
-        """The images of the scenario, whose containers are real programs or stand-ins."""
-        from kactors.images import load_images
-
-        # A simulated cluster has them loaded, with those that a test has added since.
-        return load_images(getattr(self.cluster, "images", None) or self.scenario.images)
-
-    @property
-    def has_images(self) -> bool:
-        """True if any image was given."""
-        return bool(self.scenario.images or getattr(self.cluster, "images", None))
-
-    @property
-    def real_images(self) -> tuple[str, ...]:
-        """The images of the pods so far whose containers are real programs, as pods name them."""
-        find = self.given_images.find if self.has_images else lambda _: None
-        named = sorted(self.known.images)
-        return tuple(name for name in named if (image := find(name)) and not image.stand_in)
-
-    @property
-    def simulated_images(self) -> tuple[str, ...]:
-        """The images of the user's pods so far that were not given, so that nothing of them ran."""
-        find = self.given_images.find if self.has_images else lambda _: None
-        named = sorted(self.known.images.items())
-        return tuple(name for name, place in named if place != "kube-system" and not find(name))
 
     @property
     def limits_met(self) -> tuple[str, ...]:

@@ -4,6 +4,7 @@ from pathlib import Path
 
 import attrs
 
+from kactors.corpus.planted_bugs import Planted
 from kactors.scenario import (
     Always,
     At,
@@ -16,7 +17,6 @@ from kactors.scenario import (
     Topology,
     View,
 )
-from kactors.scenario.campaigns.planted_bugs import Planted
 from kactors.testing.mutants import Edit, edited
 
 

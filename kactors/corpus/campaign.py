@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import attrs
 
-from kactors.scenario.campaigns.planted_bugs import (
+from kactors.corpus.planted_bugs import (
     REPLAYS,
     Catch,
     Limits,
