@@ -17,8 +17,8 @@ MARKER: Final = re.compile(r"probe\d{4}")
 SWITCH: Final = re.compile(r"enabled?|create")
 #: Finds the fields that name a Secret or a ConfigMap.
 REFERENCE: Final = re.compile(r"(?i)secret|configmap")
-#: More CPUs than any node has.
-HUGE_CPU: Final = "999"
+#: More CPUs than any node has, and a number that is unlikely to occur elsewhere.
+HUGE_CPU: Final = "7919"
 _VERSION: Final = re.compile(r"(v?\d+\.\d+\.)(\d+)(.*)")
 _COUNT: Final = re.compile(r"replicas|size|count|instances|members")
 _QUANTITY: Final = re.compile(r"(\d+)([MGT]i?)")

@@ -220,7 +220,9 @@ def spec_changes(schema: Object, stored: Object, written: Object) -> list[SpecCh
         is_usual = first.sort == "changed" and value_at(written, first.path) is not None
         step = 0.1 if is_usual or first.sort in {"known", "bad"} else 0.4
         depth = len(first.path) - 1 + len(first.parents) * 0.75
-        priority = _PRIORITIES[first.sort] + step * depth + 0.4 * min(alike[key], 6)
+        # But each part that the sample runs has code of its own for them.
+        repetition = 0.1 if first.sort == "known" and not (first.parents or first.switches) else 0.4
+        priority = _PRIORITIES[first.sort] + step * depth + repetition * min(alike[key], 6)
         alike[key] += 1
         provides = first.sort == "added" and bool(first.references)
         changes.append(SpecChange(tuple(edits), priority, provides))

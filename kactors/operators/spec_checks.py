@@ -240,7 +240,7 @@ class SpecChecks:
             return
         kept = [
             Wrong(fact, is_wanted=False)
-            for fact in sorted(corrected.added)
+            for fact in sorted(corrected.added - self.base)
             if fact.is_of_pods and arrived(markers, [fact])
         ]
         if not kept:

@@ -46,7 +46,7 @@ _DECLINES: Final = re.compile(
 _ACCIDENTS: Final = re.compile(
     r'has been modified|already exists|" is invalid: |Forbidden: updates|Precondition failed'
     r"|dial tcp|connection refused|\bEOF\b|i/o timeout|no such host|executable file not found"
-    r"|command terminated with exit code"
+    r"|command terminated with exit code|deadline exceeded|(?i:waiting for|not ready)"
 )
 
 
@@ -305,12 +305,13 @@ class Experimenter:
             crash = panic_place(log) or "it ends"
         problems = (step.problem for step in environment.timeline.steps[done:] if not step.done)
         has_new_template = any(fact.part != fact.title for fact in reaction.changed)
+        asked = observation.calls_made() > calls
         return attrs.evolve(
             reaction,
             refused=next(problems, ""),
             crash=crash,
-            objection=self._objection(log),
-            asked=observation.calls_made() > calls,
+            objection=self._objection(log, only_explicit=asked and has_new_template),
+            asked=asked,
             moved_pods=self._pod_moves > moves or has_new_template,
             spec=json.dumps(self._resource.get("spec"), sort_keys=True),
             started_pods=self._pod_starts > starts,
@@ -360,17 +361,23 @@ class Experimenter:
         pods = self._environment.truth.objects("pods").values()
         return any(not field(pod, "spec", "nodeName") for pod in pods)
 
-    def _objection(self, log: Sequence[tuple[float, str]]) -> str:
-        """Return the words with which the operator has declined a change, if it has."""
+    def _objection(self, log: Sequence[tuple[float, str]], *, only_explicit: bool) -> str:
+        """Return the words with which the operator has declined a change, if it has.
+
+        Args:
+            only_explicit: whether other errors do not count. An operator that has changed a pod
+                template often goes on to call its database, and fails there.
+        """
         usual = self._baseline.log_shapes
         texts = [
             text
             for _, text in readable(log)
-            if (is_error(text) or _DECLINES.search(text)) and shape_of(text) not in usual
-            if not _ACCIDENTS.search(text)
+            if _DECLINES.search(text) or (is_error(text) and not only_explicit)
+            if shape_of(text) not in usual and not _ACCIDENTS.search(text)
         ]
         status = json.dumps(self._resource.get("status"))
-        texts += [self._warning] * (shape_of(self._warning) not in usual)
+        is_meant = not only_explicit or bool(_DECLINES.search(self._warning))
+        texts += [self._warning] * (is_meant and shape_of(self._warning) not in usual)
         texts += [status] * bool(_DECLINES.search(status) and not self._baseline.always_declines)
         return next(filter(None, texts), "")[-300:]
 
