@@ -36,6 +36,7 @@ class Backend:
         custom_forms: returns a custom resource in each of its served versions.
         custom_form: returns a custom resource in one version.
         resolve_service: connects to servers behind Services.
+        webhooks_fail_open: see `ApiServerConfig`.
         authorizer: checks the rights of users.
         extension_problems: returns why an APIService's server is unavailable, by the APIService's
             name; empty if it is available.
@@ -50,6 +51,7 @@ class Backend:
     custom_forms: Callable[[Resource], Sequence[Resource]] = attrs.field(init=False)
     custom_form: Callable[[Resource, str], Resource | None] = attrs.field(init=False)
     resolve_service: ResolveService = attrs.field(init=False)
+    webhooks_fail_open: bool = attrs.field(init=False, default=False)
     authorizer: Authorizer = attrs.field(init=False)
     extension_problems: dict[str, str] = attrs.field(init=False, factory=dict)
 

@@ -72,6 +72,8 @@ class ApiServerConfig:
         admission_control_config_file: a file with an ``AdmissionConfiguration``; empty for none.
         service_hosts: whether a host named ``NAME.NAMESPACE.svc`` serves the webhooks of that
             Service. In the live world that name would be resolved by the machine's DNS.
+        webhooks_fail_open: whether every admission webhook that cannot be called is skipped, as if
+            its ``failurePolicy`` were ``Ignore``. Upstream has no such setting.
         api_services: whether to create APIServices for the apiserver's own groups.
         proxy_certificate: the files of the client certificate, and of its key, for requests to
             extension servers; upstream's ``--proxy-client-cert-file`` and
@@ -110,6 +112,7 @@ class ApiServerConfig:
     fault_log: Callable[[str], None] | None = None
     audit_log: AuditLogConfig = attrs.Factory(AuditLogConfig)
     audit_webhook: AuditWebhookConfig = attrs.Factory(AuditWebhookConfig)
+    webhooks_fail_open: bool = False
 
     @etcd.validator
     def _check_etcd(self, _: object, members: tuple[Address, ...]) -> None:

@@ -146,6 +146,7 @@ class ApiServer(Actor):
         )
         resolver = ServiceResolver(self.backend, self, hosts=config.service_hosts)
         self.backend.resolve_service = resolver.resolve
+        self.backend.webhooks_fail_open = config.webhooks_fail_open
         self.aggregator = Aggregator(
             self.backend, self._conditions.changed, config.proxy_certificate
         )

@@ -132,7 +132,7 @@ class _Campaign:
             while not stages.is_crowded and (following := self._next_job()):
                 self._running += 1
                 begun.append(following)
-                yield following[1].run
+                yield following[1].run_or_fail
 
         with closing(in_copies(functions(), self.faults.processes)) as results:
             for number, result in results:

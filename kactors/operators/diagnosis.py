@@ -126,6 +126,16 @@ def may_still_come(
     return bool(objects) and all(map(is_ahead, objects))
 
 
+def awaits_replacement(violation: str, observed: Observed) -> bool:
+    """Return whether a run has only failed to settle because of old pods that are ready.
+
+    An operator that replaces its pods itself asks the database first, and may be held up there.
+    """
+    reasons = violation.partition("did not settle: ")[2].split("; ")
+    is_ready = not observed.unready and all("updatedReplicas" in reason for reason in reasons)
+    return is_ready and waits_at_end(observed)
+
+
 def waits_at_end(observed: Observed) -> bool:
     """Like `is_held_up`, without the errors that a fault may have caused."""
     return bool(observed.calls) or any(map(unfinished_state, observed.custom))

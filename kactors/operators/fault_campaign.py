@@ -14,7 +14,12 @@ from kactors.faults.fault import Fault
 from kactors.faults.plan import FaultPlan
 from kactors.forks.forked_process import Death, in_copy
 from kactors.operators.component import component_of
-from kactors.operators.diagnosis import lasting_error, may_still_come, waits_at_end
+from kactors.operators.diagnosis import (
+    awaits_replacement,
+    lasting_error,
+    may_still_come,
+    waits_at_end,
+)
 from kactors.operators.findings import Found, Tried, evidence_of
 from kactors.operators.ledger import Job, Ledger
 from kactors.operators.moments import Rank
@@ -232,12 +237,16 @@ class FaultCampaign:
     def _unless_held_up(self, prepared: Prepared, perturbed: Perturbed, trial: Trial) -> Trial:
         """Return a run without its violation, if that is only work that may still come."""
         outcome, observations = trial.outcome, (trial.observed, prepared.trial.observed)
-        is_end = any(violation.by == SameEnd.name for violation in outcome.violations[:1])
-        if not (is_end and may_still_come(trial.differences, *observations, perturbed.at_s)):
+        if not outcome.violations:
+            return trial
+        text, is_end = outcome.violations[0].text, outcome.violations[0].by == SameEnd.name
+        if is_end and may_still_come(trial.differences, *observations, perturbed.at_s):
+            text = trial.differences[0].text
+        elif not awaits_replacement(text, trial.observed):
             return trial
         self.ledger.warn(
             f"{outcome.scenario.name}: this was not judged, as {self.stages.name} may wait for its "
-            f"database before it gets there: after a fault, {trial.differences[0].text}"
+            f"database before it gets there: after a fault, {text}"
         )
         return attrs.evolve(trial, outcome=attrs.evolve(outcome, violations=()))
 

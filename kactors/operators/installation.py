@@ -70,6 +70,7 @@ class Installation:
         kubernetes: the release for which charts are rendered.
         added: further manifests, which replace given ones of the same name.
         omitted: the kinds and names of manifests to leave out.
+        namespace: a namespace into which all custom resources are moved.
 
     Attributes:
         objects: the workload of a scenario.
@@ -97,10 +98,11 @@ class Installation:
         kubernetes: str = DEFAULT_RELEASE,
         added: Sequence[Object] = (),
         omitted: Collection[str] = (),
+        namespace: str = "",
     ) -> None:
         self.notes: list[str] = []
         self.left_out: list[str] = []
-        self._command = command
+        self._command, self._moved_to = command, namespace
         self._root = self._directory = ""
         self._unused: dict[str, list[str]] = {}
         repository = Repository(ChartOptions(values=values, kubernetes=kubernetes))
@@ -365,9 +367,10 @@ class Installation:
         is_global = not built_in.namespaced if built_in else kind.startswith("Cluster")
         if definition is not None:
             is_global = definition["spec"].get("scope") == "Cluster"
-        if is_global or namespace_of(obj):
+        namespace = (definition and self._moved_to) or namespace_of(obj) or self._namespace
+        if is_global or namespace == namespace_of(obj):
             return obj
-        return {**obj, "metadata": {**obj["metadata"], "namespace": self._namespace}}
+        return {**obj, "metadata": {**obj["metadata"], "namespace": namespace}}
 
     def _needed_manifests(self, manifests: Sequence[Object]) -> Iterator[Object]:
         """Yield the built-in objects that can be applied, and note why the others cannot."""

@@ -18,6 +18,7 @@ from kactors.node.runtime.access import SimulatedCall
 from kactors.operators.diagnosis import calls_text
 from kactors.operators.findings import Found, Tried
 from kactors.operators.plans import Perturbed
+from kactors.programs.errors import ProgramError
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.runner.outcome import Outcome
 
@@ -44,6 +45,13 @@ class Job:
 
     run: Callable[[], Any]
     finish: Callable[[Any], float]
+
+    def run_or_fail(self) -> Any:
+        """Run the job. If it cannot be done, the campaign loses this job and not all others."""
+        try:
+            return self.run()
+        except (InvalidScenario, ProgramError) as problem:
+            return Death(f"has failed: {problem}")
 
 
 class Checkpoint:

@@ -31,6 +31,7 @@ Labels = tuple[tuple[str, str], ...]
 _KINDS: Final = {"secrets": "Secret", "configmaps": "ConfigMap"}
 #: The error of client-go for a kind without a CRD; loggers may have escaped its quotes.
 _NO_MATCH: Final = re.compile(r'no matches for kind \\*"(\w+)\\*" in version \\*"([\w.-]+)/(\w+)')
+_FAILED_WEBHOOK: Final = re.compile(r'failed calling webhook \\*"([\w.-]+)')
 _NAME: Final = re.compile(r"[a-z0-9]([a-z0-9.-]*[a-z0-9])?")
 _REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
 _MORE_NODES: Final = 4
@@ -46,6 +47,8 @@ class Provisions:
         omitted: the kinds and names of manifests that are not applied.
         node_labels: the labels of each further pool of nodes.
         more_nodes: the number of further nodes in each pool.
+        skips_webhooks: whether webhooks that cannot be called are skipped.
+        namespace: the namespace into which the samples are moved, if any.
     """
 
     added: tuple[Object, ...] = ()
@@ -53,6 +56,8 @@ class Provisions:
     node_labels: tuple[Labels, ...] = ()
     more_nodes: int = 0
     cert_manager: bool = False
+    skips_webhooks: bool = False
+    namespace: str = ""
 
     def adding(self, *objects: Object) -> "Provisions":
         """Return the provisions with further manifests."""
@@ -82,7 +87,9 @@ class Needs:
             yield from self._definitions(self.observed)
             yield from self._nodes(self.observed)
             yield from self._secrets(self.observed)
+            yield from self._namespaces(self.observed)
             yield from self._permissions(self.observed)
+            yield from self._webhooks(self.observed)
 
     def _without_refused(self) -> Iterator[tuple[str, Provisions]]:
         step, _, reason = self.failure.partition(" is refused: ")
@@ -157,6 +164,41 @@ class Needs:
             more = self.provisions.more_nodes + _MORE_NODES
             text = f"{_MORE_NODES} nodes were added for pods that do not share a node"
             yield text, attrs.evolve(self.provisions, more_nodes=more)
+
+    def _namespaces(self, observed: Observed) -> Iterator[tuple[str, Provisions]]:
+        """Yield the namespaces that an operator may be watching, if it has ignored the sample."""
+        old, program = namespace_of(self.sample), self.installation.program()
+        if observed.writes or not observed.custom or not (old and program.pod):
+            return
+        pods = [obj for obj in self.installation.objects if kind_of(obj) == "Pod"]
+        variables = (
+            variable.get("value", "").partition(",")[0]
+            for pod in pods
+            for variable in pod["spec"]["containers"][0].get("env") or ()
+            if "NAMESPACE" in variable["name"]
+        )
+        needed = [
+            obj
+            for obj in self.installation.objects
+            if namespace_of(obj) == old and name_of(obj) in texts_in(self.sample.get("spec"))
+        ]
+        for new in dict.fromkeys((*filter(None, variables), program.pod.partition("/")[0])):
+            if new != old and not self.provisions.namespace:
+                moved = (
+                    {**obj, "metadata": {**obj["metadata"], "namespace": new}} for obj in needed
+                )
+                text = f"the operator has ignored the sample in {old}, so it was moved to {new}"
+                yield text, attrs.evolve(self.provisions.adding(*moved), namespace=new)
+
+    def _webhooks(self, observed: Observed) -> Iterator[tuple[str, Provisions]]:
+        """Yield the setting for webhooks in simulated containers, which cannot answer."""
+        texts = " ".join((self.failure, *lasting_errors(observed)))
+        if (call := _FAILED_WEBHOOK.search(texts)) and not self.provisions.skips_webhooks:
+            text = (
+                f"the webhook {call[1]} cannot be called, so such webhooks are skipped; a finding "
+                "may have a spec that they would refuse"
+            )
+            yield text, attrs.evolve(self.provisions, skips_webhooks=True)
 
     def _permissions(self, observed: Observed) -> Iterator[tuple[str, Provisions]]:
         refusals = [text for text in observed.failed_calls if " was refused: " in text]

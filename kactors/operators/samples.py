@@ -49,6 +49,7 @@ _KNOBS: Final = {
     "kubelet.lease_seconds": 600,
     "node-lifecycle.grace.monitor": 1800,
 }
+_SKIPS_WEBHOOKS: Final = "apiserver.webhooks_fail_open"
 #: Names of fields that do not help to tell workloads apart.
 _FILLERS: Final = (0, "enabled", "persistentVolumeClaim", "requests", "resources", "spec")
 _CERTIFIED: Final = "cert-manager"
@@ -138,7 +139,7 @@ class Samples:
             "images": self.images,
             "kubernetes": self.kubernetes,
         }
-        options |= {"added": self.provisions.added, "omitted": self.provisions.omitted}
+        options |= {key: getattr(self.provisions, key) for key in ("added", "omitted", "namespace")}
         return {name: value for name, value in options.items() if value}
 
     def workloads(self) -> list[Workload]:
@@ -182,7 +183,9 @@ class Samples:
                 self.loaded |= other.loaded
                 other.loaded, other.names = self.loaded, self.names
 
-            return other._creation_workload(sample), adopt
+            moved = {**sample["metadata"], "namespace": provisions.namespace}
+            same = {**sample, "metadata": moved} if provisions.namespace else sample
+            return other._creation_workload(same), adopt
 
         needs = Needs(self.provisions, self.installation, sample, observed, failure)
         for text, provisions in needs.remedies():
@@ -372,7 +375,8 @@ class Samples:
         for number, labels in enumerate(self.provisions.node_labels, 1):
             pools.append(f"NodePool(name='labelled-{number}', {size}, labels={dict(labels)})")
         release = f", kubernetes={self.kubernetes!r}" if self.kubernetes else ""
-        settings = f"knobs={_KNOBS}{release}, detail={self.detail!r}"
+        knobs = _KNOBS | ({_SKIPS_WEBHOOKS: True} if self.provisions.skips_webhooks else {})
+        settings = f"knobs={knobs}{release}, detail={self.detail!r}"
         return f"masters=1, pools=({', '.join(pools)},), dns_replicas=1, {settings}"
 
 

@@ -324,6 +324,7 @@ class Experimenter:
         is_bad = experiment.is_bad and not is_last
         may_be_brief = baseline.is_prompt and experiment.returns and not (is_last or is_bad)
         facts, pod_changes = self.snapshot(), self._pod_changes
+        seen = {facts}  # some operators alternate between two states for ever
         # After a change without effect, there is nothing to wait for when it is taken back.
         is_idle = is_last and len(experiment.steps) > 1 and facts == before
         seconds = changed_s = written_s = stepped_s = delay_s = 0
@@ -331,12 +332,14 @@ class Experimenter:
             view = environment.second()
             seconds += 1
             earlier, facts = facts, self.snapshot()
+            news = facts ^ earlier if facts not in seen else ()
+            seen.add(facts)
             if environment.admin.pending:
                 changed_s = written_s = stepped_s = seconds
-            elif not all(fact.follows for fact in facts ^ earlier):
+            elif not all(fact.follows for fact in news):
                 changed_s = written_s = seconds
                 delay_s = delay_s or seconds - stepped_s
-            elif facts != earlier or self._pod_changes != pod_changes:
+            elif news or self._pod_changes != pod_changes:
                 changed_s = seconds
             pod_changes = self._pod_changes
             quiet_s = baseline.patience_s(has_reacted=bool(delay_s) or is_idle)

@@ -10,7 +10,7 @@ import pytest
 from kactors.node.runtime.access import SimulatedCall
 from kactors.operators import perturb
 from kactors.operators.component import Component
-from kactors.operators.diagnosis import lasting_error, may_still_come
+from kactors.operators.diagnosis import awaits_replacement, lasting_error, may_still_come
 from kactors.operators.fault_campaign import _unanswered_step
 from kactors.operators.observation import Effect, ObjectEvent, Observed, Written
 from kactors.operators.plans import Perturbed, Planner
@@ -165,3 +165,13 @@ def test_an_operator_that_is_held_up_is_blamed_only_for_work_that_it_has_gone_pa
     differences = [Difference("missing", missing, "")]
 
     assert may_still_come(differences, crashed, attrs.evolve(usual, calls=calls), 2) == is_excused
+
+
+def test_old_pods_that_are_ready_are_excused_only_while_the_operator_waits_for_its_database():
+    old = "the cluster did not settle: statefulsets/db: updatedReplicas is 0, 3 are wanted"
+    seen = Observed((), (), (), 0, reads_caches=True, log=())
+    waiting = attrs.evolve(seen, calls=(SimulatedCall("db", 6379, ""),))
+
+    assert awaits_replacement(old, waiting)
+    assert not awaits_replacement(old, seen)
+    assert not awaits_replacement(f"{old}; pod db-0 is pending", waiting)

@@ -8,6 +8,7 @@ import pytest
 from kactors.operators.installation import Installation
 from kactors.operators.operator_pod import arguments_of
 from kactors.scenario import manifests
+from tests.operators import test_operators
 from tests.operators.test_spec_changes import perturbed
 
 pytestmark = pytest.mark.usefixtures("widgets")
@@ -40,6 +41,31 @@ def test_an_operator_gets_the_crd_of_another_project_without_which_it_does_not_s
 
     assert result["workloads"] == ["w-create"]
     assert "needs ServiceMonitor.monitoring.coreos.com" in result["warnings"][-1]
+
+
+WEBHOOK = """
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingWebhookConfiguration
+metadata: {name: absent}
+webhooks:
+- name: absent.example.test
+  clientConfig: {service: {namespace: default, name: absent}}
+  admissionReviewVersions: [v1]
+  sideEffects: None
+  rules: [{apiGroups: [example.com], apiVersions: [v1], resources: ["*"], operations: ["*"]}]
+"""
+
+
+def test_a_sample_gets_past_a_webhook_that_nobody_serves_and_into_the_watched_namespace(deploy):
+    (deploy / "webhook.yaml").write_text(WEBHOOK)
+    text = (deploy / "sample.yaml").read_text()
+    (deploy / "sample.yaml").write_text(text.replace("{name: db}", "{name: db, namespace: other}"))
+    _, result = test_operators.perturbed("", "--deployment=deploy/operator.yaml", "--budget=0.001s")
+
+    assert result["workloads"] == ["db-create"]
+    warnings = "\n".join(result["warnings"])
+    assert "the webhook absent.example.test cannot be called" in warnings
+    assert "the sample in other, so it was moved to system" in warnings
 
 
 def test_the_schema_comes_from_the_crd_that_the_operator_creates():

@@ -151,7 +151,7 @@ class _Webhooks(Plugin):
             if answer.get("allowed") is True:
                 return _operations(answer.get("patch") or "")
         except WebhookFailed as problem:
-            if webhook.get("failurePolicy") == "Ignore":
+            if webhook.get("failurePolicy") == "Ignore" or self.backend.webhooks_fail_open:
                 request.note(f"failed-open.{self.domain}{call_name}", name)
                 return []
             raise InternalError(f'failed calling webhook "{name}": {problem}') from problem
