@@ -102,7 +102,7 @@ def may_still_come(
     It cannot be blamed for work that it has not come to. It has come to an object if, after the
     fault, it has made a write that comes later than that object's in the run without faults.
     """
-    if not (differences and is_held_up(faultless) and waits_at_end(observed)):
+    if not (differences and _both_wait(observed, faultless)):
         return False
     usual = [event for _, event in faultless.writes if not event.is_custom]
     made = {(event.title, event.effect) for _, event in observed.writes if event.at_s > fault_s}
@@ -126,18 +126,24 @@ def may_still_come(
     return bool(objects) and all(map(is_ahead, objects))
 
 
-def awaits_replacement(violation: str, observed: Observed) -> bool:
+def awaits_replacement(violation: str, observed: Observed, faultless: Observed) -> bool:
     """Return whether a run has only failed to settle because of old pods that are ready.
 
     An operator that replaces its pods itself asks the database first, and may be held up there.
     """
     reasons = violation.partition("did not settle: ")[2].split("; ")
     is_ready = not observed.unready and all("updatedReplicas" in reason for reason in reasons)
-    return is_ready and waits_at_end(observed)
+    return is_ready and _both_wait(observed, faultless)
+
+
+def _both_wait(observed: Observed, faultless: Observed) -> bool:
+    """Return whether a run ends in the same wait as that without faults, and not in a new one."""
+    mine, usual = (any(map(unfinished_state, run.custom)) for run in (observed, faultless))
+    return waits_at_end(observed) and waits_at_end(faultless) and mine <= usual
 
 
 def waits_at_end(observed: Observed) -> bool:
-    """Like `is_held_up`, without the errors that a fault may have caused."""
+    """Return whether an operator has called a simulated container, or says that it is not done."""
     return bool(observed.calls) or any(map(unfinished_state, observed.custom))
 
 

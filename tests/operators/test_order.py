@@ -171,7 +171,9 @@ def test_old_pods_that_are_ready_are_excused_only_while_the_operator_waits_for_i
     old = "the cluster did not settle: statefulsets/db: updatedReplicas is 0, 3 are wanted"
     seen = Observed((), (), (), 0, reads_caches=True, log=())
     waiting = attrs.evolve(seen, calls=(SimulatedCall("db", 6379, ""),))
+    stuck = attrs.evolve(waiting, custom=({"status": {"phase": "Pending"}},))
 
-    assert awaits_replacement(old, waiting)
-    assert not awaits_replacement(old, seen)
-    assert not awaits_replacement(f"{old}; pod db-0 is pending", waiting)
+    assert awaits_replacement(old, waiting, waiting)
+    assert not awaits_replacement(old, seen, waiting)
+    assert not awaits_replacement(old, stuck, waiting)
+    assert not awaits_replacement(f"{old}; pod db-0 is pending", waiting, waiting)
