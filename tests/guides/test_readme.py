@@ -21,10 +21,11 @@ def test_every_block_of_the_first_steps_runs() -> None:
     assert len(examples) == 3
 
 
-def test_links_of_the_readme_lead_somewhere() -> None:
+@pytest.mark.parametrize("page", sorted(path.name for path in ROOT.glob("*.md")))
+def test_links_lead_somewhere(page: str) -> None:
     """Into the repository, where a clone has them."""
-    links = re.findall(r"\]\(([^)#]+)\)", (ROOT / "README.md").read_text(encoding="utf-8"))
-    assert len(links) > 20
+    links = re.findall(r"\]\(([^)#]+)[)#]", (ROOT / page).read_text(encoding="utf-8"))
+    assert links
     assert [link for link in links if not (ROOT / link).exists()] == []
 
 
@@ -35,7 +36,7 @@ def test_every_page_of_the_manual_is_in_the_readme() -> None:
     assert [name for name in sorted(names) if f"]({name}" not in text] == []
 
 
-@pytest.mark.parametrize("page", ["README.md", "ARCHITECTURE.md"])
+@pytest.mark.parametrize("page", ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md"])
 def test_commands_that_are_shown_exist(page: str) -> None:
     text = (ROOT / page).read_text(encoding="utf-8")
     shown = re.findall(r"^\$ (?:.*/)?kactors ([a-z]+)", text, re.MULTILINE)

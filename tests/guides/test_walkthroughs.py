@@ -8,7 +8,7 @@ import pytest
 from click.testing import CliRunner
 
 from kactors.cli.main import main
-from tests.guides.programs import GUIDES
+from tests.guides.programs import GUIDES, ROOT
 
 
 @pytest.fixture(autouse=True)
@@ -37,6 +37,14 @@ def test_the_first_scenario_fails_is_replayed_and_passes_with_two_replicas():
     assert_prints_what_is_shown(replay)
     Path("node-down.yaml").write_text(scenario.replace("replicas: 1", "replicas: 2"))
     assert_prints_what_is_shown(fixed)
+
+
+def test_the_scenario_of_the_readme_fails_as_shown():
+    example = (ROOT / "examples/node-down.yaml").read_text()
+    Path("examples").symlink_to(ROOT / "examples")
+
+    assert blocks(ROOT / "README.md", "yaml") == blocks("first_steps.md", "yaml") == [example]
+    assert_prints_what_is_shown(blocks(ROOT / "README.md", "console")[2])
 
 
 @pytest.mark.slow
