@@ -118,7 +118,8 @@ def guessed_properties(schema: Object, present: Any) -> Object:
     """Return the schemas of fields that an object may have although nothing says so."""
     is_open = not (schema.get("properties") or isinstance(schema.get("additionalProperties"), dict))
     has_pods = isinstance(present, dict) and any(key in present for key in _POD_SIGNS)
-    return _USUAL_FOR_PODS if is_open and has_pods and "requests" not in present else {}
+    is_claim = has_pods and "storage" in str(present.get("resources"))
+    return _USUAL_FOR_PODS if is_open and has_pods and not is_claim else {}
 
 
 def _with_type(schema: Object, present: Any) -> Object:

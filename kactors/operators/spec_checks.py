@@ -414,7 +414,10 @@ class SpecChecks:
             edits = [edit for edit in probe.change.edits if arrived(edit.markers, [fact])][:1]
             needed = attrs.evolve(probe.change, edits=tuple(edits))
             own = attrs.evolve(probe, changes=(needed,)) if edits else probe
-            has_control = partial(_has_control, rule, fact, control)
+            # An operator removes a StatefulSet only after its database has given up the data.
+            holds_data = any(one.fact.kind == "StatefulSet" and not one.is_wanted for one in group)
+            is_removal = fact.path == EXISTS and holds_data and self.asks
+            has_control = partial(_has_control, rule, fact, set() if is_removal else control)
             is_open = rule == "not applied" and not has_control() and self._may_get_control(fact)
             if is_open and fact.title not in self._victims:
                 self._victims.add(fact.title)

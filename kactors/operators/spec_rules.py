@@ -88,6 +88,10 @@ def _is_telling(wrong: Wrong, markers: Sequence[str], *, asked: bool) -> bool:
     return fact.kind in ACTIVE_KINDS and not _MAY_REMEMBER.search(fact.path)
 
 
+def _is_about_members(fact: Fact) -> bool:
+    return fact.path == "spec.replicas" or (fact.kind, fact.path) == ("pod", EXISTS)
+
+
 def _telling(wrongs: Iterable[Wrong], change: SpecChange, *, asked: bool) -> list[Wrong]:
     """Return the telling differences, one for each field; of a whole object only that it exists."""
     markers = markers_of(change)
@@ -99,7 +103,11 @@ def _telling(wrongs: Iterable[Wrong], change: SpecChange, *, asked: bool) -> lis
             wrong.fact,
         ),
     )
+    # Until the database has agreed to another number of members, their other objects wait, too.
     whole = {wrong.fact.title for wrong in ordered if wrong.fact.path == EXISTS}
+    facts = [one.fact for one in ordered if one.fact.title not in whole or one.fact.kind == "pod"]
+    if asked and not change.edits[1:] and any(map(_is_about_members, facts)):
+        return []
     fields: dict[tuple[str, str], Wrong] = {}
     for wrong in ordered:
         fact = wrong.fact
@@ -210,7 +218,8 @@ def by_area(wrongs: Iterable[Wrong]) -> Iterator[list[Wrong]]:
     """Yield the differences in groups that probably have one cause."""
     groups = defaultdict(list)
     for wrong in wrongs:
-        groups[wrong.area].append(wrong)
+        # Whole objects that are missing, or left behind, usually belong to one part of the spec.
+        groups[EXISTS if wrong.fact.path == EXISTS else wrong.area].append(wrong)
     yield from groups.values()
 
 

@@ -276,3 +276,19 @@ def test_an_operator_gets_as_much_time_for_a_change_as_it_has_needed_for_others(
 
     assert (prompt.patience_s(has_reacted=False), prompt.is_prompt) == (4, True)
     assert (slow.patience_s(has_reacted=False), slow.is_prompt) == (18, False)
+
+
+@pytest.mark.parametrize("asks", [False, True])
+def test_the_objects_of_a_removed_part_are_one_finding_unless_its_data_may_still_be_moved(asks):
+    left = Reaction([Fact("StatefulSet db-ui", EXISTS, ""), UI], (), spec="{}")
+    (suspicion,) = checks_after(left, left, asks=asks).suspicions
+
+    assert suspicion.text == "Service db-ui still exists; StatefulSet db-ui still exists"
+    assert suspicion.has_control() != asks
+
+
+@pytest.mark.parametrize("asks", [False, True])
+def test_the_service_of_a_member_may_stay_while_the_database_has_not_released_it(asks):
+    left = Reaction([Fact("StatefulSet db", "spec.replicas", "4"), UI], (), spec="{}")
+
+    assert bool(checks_after(left, left, asks=asks).suspicions) != asks
