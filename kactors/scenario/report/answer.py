@@ -144,12 +144,19 @@ def _cause_of(violation: Violation, disturbances: Sequence[Disturbance]) -> Dist
     return named[-1] if named else earlier[0] if len(earlier) == 1 else None
 
 
+def _shortened(headline: str) -> str:
+    """Return a headline that fits, without its last clauses if it has some; details follow it."""
+    while len(headline) > _SENTENCE_MAX and "; " in headline:
+        headline = headline.rpartition("; ")[0]
+    return shorten(headline, _SENTENCE_MAX, placeholder=" ...")
+
+
 def answer_of(outcome: Outcome) -> str:
     """Return the result of a run as one sentence."""
     if findings := findings_of(outcome):
         count = len(findings) - 1
         more = f" ({count} more {'finding' if count == 1 else 'findings'} below)" if count else ""
-        text = shorten(findings[0].headline, _SENTENCE_MAX, placeholder=" ...") + more
+        text = _shortened(findings[0].headline) + more
         return text if text.endswith(".") else f"{text}."
     if outcome.verdict != "held":
         reason = outcome.judgement.reason or "the run was cut short"
