@@ -164,7 +164,9 @@ def _check_form(
     if handler.kind is HandlerKind.STREAMS and not (handler.is_async and parameters == 2):
         raise HandlerError(f"{handler_name} must be async and take (self, request, out)")
     if handler.kind is HandlerKind.SERVES_LATER and (handler.is_async or parameters != 2):
-        raise HandlerError(f"{handler_name} must be plain and take (self, request, reply)")
+        raise HandlerError(
+            f"{handler_name} must not be async, and must take (self, request, reply)"
+        )
     if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
         raise HandlerError(f"{handler_name} yields, which is never read: put events into a stream")
 
@@ -195,10 +197,10 @@ def _check_type(message_type: type, kind: HandlerKind, handler_name: str) -> Non
     try:
         tag_of(message_type)
     except EncodeError as error:
-        raise HandlerError(f"{handler_name} takes what is no message: {error}") from error
+        raise HandlerError(f"{handler_name} takes a type that is not a message: {error}") from error
     base = {HandlerKind.SERVES: Request, HandlerKind.STREAMS: StreamRequest}.get(kind.answers_with)
     if base is not None and not issubclass(message_type, base):
         raise HandlerError(
-            f"{handler_name} takes {message_type.__qualname__}, which is no {base.__name__}: "
+            f"{handler_name} takes {message_type.__qualname__}, which is not a {base.__name__}: "
             f"derive it from {base.__name__}[...], or mark the method otherwise"
         )

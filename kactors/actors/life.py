@@ -293,7 +293,7 @@ class Timer:
         scope: CancelScope,
     ) -> None:
         if not seconds >= 0:
-            raise ValueError(f"a timer takes a number of seconds from 0 on, not {seconds!r}")
+            raise ValueError(f"a timer takes a non-negative number of seconds, not {seconds!r}")
         self._seconds = seconds
         self._function = function
         self._args = args

@@ -138,7 +138,7 @@ class Outgoing:
         runtime = current.runtime
         seconds = REQUEST_TIMEOUT if timeout is None else timeout
         if not seconds >= 0:
-            raise ValueError(f"a timeout is a number of seconds from 0 on, not {seconds!r}")
+            raise ValueError(f"a timeout is a non-negative number of seconds, not {seconds!r}")
         deadline = runtime.current_effective_deadline()
         if deadline == inf:
             allowed = seconds

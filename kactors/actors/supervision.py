@@ -22,7 +22,7 @@ def at_least(least: float) -> Validator:
 
     def validate_field(instance: object, field: Any, value: Any) -> None:
         if not (isinstance(value, (int, float)) and least <= value < math.inf):
-            raise _invalid_field_error(instance, field, value, f"a number from {least} on")
+            raise _invalid_field_error(instance, field, value, f"a number of at least {least}")
 
     return validate_field
 

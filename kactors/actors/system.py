@@ -200,10 +200,10 @@ class System:
             NotAliveError: the system does not run.
         """
         if name in self.cells:
-            raise NameTakenError(f"{self.host.name}/{name} lives already: choose another name")
+            raise NameTakenError(f"{self.host.name}/{name} already exists: choose another name")
         nursery = nursery or self._nursery
         if nursery is None:
-            raise NotAliveError(f"{self!r} does not run: it can start no actors")
+            raise NotAliveError(f"{self!r} is not running: it cannot start actors")
         address = Address(self.host.name, name)
         lives = self._lives.get(name, 0)
         cell = self.cells[name] = Cell(self, address, factory, policy or RestartPolicy(), lives)

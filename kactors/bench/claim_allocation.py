@@ -52,7 +52,9 @@ def allocate_claims(
             if devices is None:
                 left.pop(0)  # nothing is given back, so it stays full
         if devices is None:
-            raise Stuck(f"claim {claim['metadata']['name']} finds no devices: offer more")
+            raise Stuck(
+                f"there are no devices for ResourceClaim {claim['metadata']['name']}: add more"
+            )
         ready = allocated(claim, devices[0], class_of, left[0].name)
         view.put("ResourceClaim", ready)
         yield ready

@@ -215,7 +215,7 @@ class WorkloadEntry:
         unused = [name for name in params.unused if name not in _OF_HOOKS]
         if unused:
             raise (params_part or workload).broken(
-                f"the parameters {', '.join(unused)} are used nowhere: leave them out"
+                f"the parameters {', '.join(unused)} are not used: remove them"
             )
         scheduler_file = _scheduler_file(case)
         return Workload(
@@ -251,7 +251,7 @@ def read_entries(file: Path) -> list[WorkloadEntry]:
             own = workload.text("name")
             if own in seen:
                 raise workload.broken(
-                    f"the workload {own!r} stands in line {seen[own]}, too: rename one"
+                    f"the workload {own!r} is also defined in line {seen[own]}: rename one"
                 )
             seen[own] = workload.line
             labels = (*case.texts("labels"), *workload.texts("labels"))
@@ -295,7 +295,9 @@ def _test_cases(file: Path) -> Iterator[Part]:
             raise case.broken(f"a test case is {case.value!r}: write a mapping of fields")
         name = case.text("name")
         if name in names:
-            raise case.broken(f"the case {name!r} stands in line {names[name]}, too: rename one")
+            raise case.broken(
+                f"the case {name!r} is also defined in line {names[name]}: rename one"
+            )
         names[name] = case.line
         yield case
 
@@ -320,7 +322,7 @@ def read_scheduler_config(file: Path) -> SchedulerConfig:
     """
     document = read_document(file)
     if not isinstance(document.value, dict):
-        raise document.broken("this is no KubeSchedulerConfiguration")
+        raise document.broken("this is not a KubeSchedulerConfiguration")
     try:
         return SchedulerConfig.from_object(document.value)
     except SchedulerError as problem:

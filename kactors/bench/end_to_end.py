@@ -175,7 +175,7 @@ def _check_objects(workload: Workload) -> None:
         elif not obj.get("status") and any(
             "resourceClaimTemplateName" in claim for claim in claims
         ):
-            problem = "has no controller that creates claims from templates"
+            problem = "has no controller that creates ResourceClaims from templates"
         else:
             continue
         raise BenchError(

@@ -184,7 +184,7 @@ def _create_pods(op: Part, index: int, params: Params, default: Template | None)
             "steadyState and skipWaitToCompletion exclude each other: leave one of them out"
         )
     if operation.claim is not None and operation.volume is None:
-        raise op.broken("persistentVolumeTemplatePath is missing: each claim needs a volume")
+        raise op.broken("persistentVolumeTemplatePath is missing: each PVC needs a volume")
     return operation
 
 

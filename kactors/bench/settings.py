@@ -37,7 +37,9 @@ def load_plugin(text: str) -> type[Plugin]:
     except (ImportError, AttributeError) as problem:
         raise BenchError(f"the plugin {text!r} cannot be imported: {problem}") from problem
     if not (isinstance(attribute, type) and issubclass(attribute, Plugin)):
-        raise BenchError(f"{text!r} is no plugin: inherit from kactors.scheduler.framework.plugin")
+        raise BenchError(
+            f"{text!r} is not a plugin: inherit from kactors.scheduler.framework.plugin"
+        )
     return attribute
 
 

@@ -236,8 +236,9 @@ def check_controllers(workload: Workload, place: str) -> None:
         )
         if needs:
             raise BenchError(
-                f"{workload.title}: {type(operation).__name__} needs claims, devices or changes, "
-                f"for which there are no controllers {place}: measure it with --meter algorithm"
+                f"{workload.title}: {type(operation).__name__} needs ResourceClaims, devices or "
+                f"changes, for which there are no controllers {place}: measure it with --meter "
+                "algorithm"
             )
 
 

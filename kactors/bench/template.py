@@ -175,8 +175,10 @@ def _parse_object(file: Path, text: str) -> Object:
     document = read_document(file, text)
     value = document.value
     if not isinstance(value, dict) or not isinstance(value.get("kind"), str):
-        raise document.broken("makes no object: write apiVersion, kind, metadata and so on")
+        raise document.broken(
+            "does not produce an object: write apiVersion, kind, metadata and so on"
+        )
     if not isinstance(value.get("metadata") or {}, dict):
-        raise document.broken("metadata is no mapping: write a name, or generateName")
+        raise document.broken("metadata is not a mapping: write a name, or generateName")
     obj: Object = value
     return obj

@@ -42,7 +42,7 @@ def draw_report(results: Sequence[Rounds], earlier: Earlier, problems: Sequence[
     wrong = "".join(tag("li", tag("b", escape(problem))) for problem in problems)
     keys = (
         key("running", "pods scheduled"),
-        key("p50", "from the 50th to the 99th percentile, on a scale of powers of ten"),
+        key("p50", "from the 50th to the 99th percentile, on a logarithmic scale"),
         key("served", "time in a plugin"),
         key("open", "earlier rounds"),
         key("kept", "these rounds"),

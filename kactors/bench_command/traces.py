@@ -171,7 +171,7 @@ def _nodes(options: BenchOptions, count: int | None) -> list[Object]:
         for key, text in cells.pairs(options.node_size or NODE_SIZE).items():
             name = cells.resource_name(key)
             if name is None:
-                raise BenchError(f"--node-size: {key!r} is no resource: write {NODE_SIZE}")
+                raise BenchError(f"--node-size: {key!r} is not a resource: write {NODE_SIZE}")
             capacity.append((name, cells.whole_amount(text, name)))
     except ValueError as problem:
         raise BenchError(f"--node-size: {problem}") from None

@@ -94,7 +94,7 @@ class LazyGroup(click.Group):
         module, _, name = reference.partition(":")
         with loading_modules():
             command = getattr(import_module(module), name)
-        assert isinstance(command, click.Command), f"{reference} is no command"
+        assert isinstance(command, click.Command), f"{reference} is not a command"
         return keep_lists(command)
 
     def invoke(self, ctx: click.Context) -> Any:

@@ -173,7 +173,7 @@ def _check_usage(context: click.Context, jobs: Workers, subject: dict[str, Any])
     elif subject["scenario"] and (subject["controller"] is None) == (subject["program"] is None):
         problem = "give either --controller NAME or --program COMMAND"
     elif misplaced and not subject["samples"]:
-        problem = f"--{misplaced[0]} needs --samples; a scenario says this in its file"
+        problem = f"--{misplaced[0]} needs --samples; a scenario sets this in its file"
     elif not isinstance(jobs, int):
         problem = "perturb cannot use --engine: its runs continue from one cluster on this machine"
     if problem:

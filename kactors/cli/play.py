@@ -140,7 +140,7 @@ def start(
     from kactors.play.world_process import WorldSettings
 
     if source is not None and incident is not None:
-        raise click.UsageError("--incident brings its own cluster: leave out the scenario")
+        raise click.UsageError("--incident has its own cluster: leave out the scenario")
     try:
         opening: Opening
         if incident is not None:

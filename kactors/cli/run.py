@@ -192,8 +192,8 @@ def run(
     coverage = outcome.coverage
     # A file of faults that does not fit the scenario is a broken file, not only an untested part.
     if faults and coverage.faults_listed and not (coverage.faults_started or coverage.ended_early):
-        why = "no pod that they are aimed at was there, or their time did not come"
-        click.echo(f"Error: the faults of {faults.name} struck nothing: {why}", err=True)
+        why = "no pod matched them, or the run ended before their start"
+        click.echo(f"Error: the faults of {faults.name} affected nothing: {why}", err=True)
         context.exit(BROKEN)
     context.exit(outcome.judgement.exit_status)
 
@@ -255,7 +255,8 @@ def _run_live(loaded: LoadedScenario, seed: int, runtime: str, *, keep_going: bo
                 check_tools()
             live_options = LiveOptions(
                 data=Path(directory), runtime=runtime if real else "", keep_going=keep_going,
-                progress=look, without=lambda part: click.echo(f"no live form: {part}", err=True),
+                progress=look,
+                without=lambda part: click.echo(f"not supported in a live run: {part}", err=True),
             )  # fmt: skip
             return run_live(loaded.scenario, seed, live_options)
         except (LiveClusterError, ImageError) as problem:

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 @click.argument("name", metavar="STORE")
 @search_options(
     50,
-    faults_text="those that the store names",
+    faults_text="the store's own list",
     earlier={RUNS: ["--schedules"], MAX_TIME: ["--time-limit"]},
 )
 @shrink_option()

@@ -34,14 +34,14 @@ def user_of(user: User | str | None, groups: Iterable[str], service_account: str
     if service_account:
         namespace, slash, name = service_account.partition("/")
         if user is not None or groups:
-            raise ValueError("give a user, or a service_account: a client asks as one of them")
+            raise ValueError("give a user, or a service_account: a client needs one identity")
         if not (slash and namespace and name):
             raise ValueError(f"service_account is {service_account!r}: give 'NAMESPACE/NAME'")
         return service_account_user(namespace, name)
     if isinstance(user, str):
         return User(user, tuple(dict.fromkeys((*groups, AUTHENTICATED))))
     if groups:
-        raise ValueError("groups are of a user: give user='jane', too")
+        raise ValueError("groups need a user: give user='jane', too")
     return user or admin_user()
 
 

@@ -109,7 +109,7 @@ class ControlPlaneProgram(Actor):
             why = f"in {time:.0f} s it has not taken the Lease kube-system/{self.name}"
         else:
             return
-        raise ClusterError(f"{self._line!r} is no {self.name}: {why}")
+        raise ClusterError(f"{self._line!r} does not work as a {self.name}: {why}")
 
 
 def control_plane_programs(

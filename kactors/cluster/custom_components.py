@@ -33,7 +33,7 @@ class CustomPlugin:
     def __attrs_post_init__(self) -> None:
         if not (isinstance(self.factory, type) and issubclass(self.factory, Plugin)):
             raise InvalidTopology(
-                f"{self.factory!r} is no plugin: give a class below those of "
+                f"{self.factory!r} is not a plugin: subclass a class of "
                 "kactors.scheduler.framework.plugin, such as ScorePlugin"
             )
         if not isinstance(getattr(self.factory, "name", None), str):
@@ -129,8 +129,8 @@ class CustomProgram:
     def __attrs_post_init__(self) -> None:
         if not (isinstance(self.program, str) or callable(self.program)):
             raise InvalidTopology(
-                f"{self.program!r} is no program: give a command line, or a function that returns "
-                "the main coroutine"
+                f"{self.program!r} is not a program: give a command line, or a function that "
+                "returns the main coroutine"
             )
 
     def __repr__(self) -> str:

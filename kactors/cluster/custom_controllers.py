@@ -60,7 +60,8 @@ class CustomController:
     def __attrs_post_init__(self) -> None:
         if not callable(self.factory):
             raise InvalidTopology(
-                f"{self.factory!r} is no controller: give a class below kactors.client.Controller"
+                f"{self.factory!r} is not a controller: give a subclass of "
+                "kactors.client.Controller"
             )
         if self.replicas < 1:
             raise InvalidTopology(f"replicas of {self.name} is {self.replicas!r}: give at least 1")
@@ -108,7 +109,9 @@ def custom_controllers(definitions: Iterable[Any]) -> tuple[CustomController, ..
     hosts = controller_hosts(controllers)
     twice = next((name for name in hosts if hosts.count(name) > 1), None)
     if twice is not None:
-        raise InvalidTopology(f"two controllers are to be on {twice!r}: give one another name=")
+        raise InvalidTopology(
+            f"two controllers would run on {twice!r}: give one of them a different name="
+        )
     return controllers
 
 

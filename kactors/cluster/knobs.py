@@ -193,7 +193,7 @@ def _check_type(name: str, value: Any) -> None:
         InvalidTopology: the value has the wrong type.
     """
     if isinstance(value, (int, float)) and not 0 <= value < math.inf:
-        raise InvalidTopology(f"the knob {name} is {value!r}: give a finite number from 0 on")
+        raise InvalidTopology(f"the knob {name} is {value!r}: give a finite number of at least 0")
     knob = KNOBS.get(name)
     if knob is None:
         return

@@ -48,7 +48,9 @@ def _minimum_validator(least: float) -> Any:
             or not isinstance(value, int | float)
             or not least <= value < inf
         ):
-            raise InvalidTopology(f"{attribute.name} is {value!r}: give a number from {least:g} on")
+            raise InvalidTopology(
+                f"{attribute.name} is {value!r}: give a number of at least {least:g}"
+            )
 
     return validate_field
 
@@ -203,7 +205,7 @@ class Topology:
     def _check_machine(self, _: object, machine: object) -> None:
         if not isinstance(machine, Machine):
             raise InvalidTopology(
-                f"master_machine is {machine!r}: give Machine(cores=8, memory_gib=32) or the like"
+                f"master_machine is {machine!r}: give Machine(cores=8, memory_gib=32) or similar"
             )
 
     @stands_for.validator
@@ -211,7 +213,7 @@ class Topology:
         for resource, weight in weights:
             if not isinstance(weight, int) or weight < 1:
                 raise InvalidTopology(
-                    f"stands_for has {weight!r} for {resource}: give a whole number from 1 on"
+                    f"stands_for has {weight!r} for {resource}: give a whole number of at least 1"
                 )
 
     def __repr__(self) -> str:
@@ -226,7 +228,9 @@ class Topology:
         if unknown := [name for name in self.without if name not in OPTIONAL]:
             raise InvalidTopology(f"without is {unknown!r}: give some of {', '.join(OPTIONAL)}")
         if twice := [name for name in self.without if name in self.replaced]:
-            raise InvalidTopology(f"{twice[0]} is given a program, and is in without: give one")
+            raise InvalidTopology(
+                f"{twice[0]} has a program, and is also listed in without: use only one of the two"
+            )
         if self.etcd_clients and len(self.etcd_client_urls) != self.masters:
             raise InvalidTopology(
                 f"etcd_clients is {self.etcd_clients!r}: give a URL for each of {self.masters} "
@@ -239,7 +243,8 @@ class Topology:
             )
         if not 1 <= self.masters <= ETCD_MEMBERS_MAX:
             raise InvalidTopology(
-                f"masters is {self.masters!r}: give 1 to {ETCD_MEMBERS_MAX}, best an odd number"
+                f"masters is {self.masters!r}: give 1 to {ETCD_MEMBERS_MAX}, preferably an odd "
+                "number"
             )
         if not self.zones or len(set(self.zones)) < len(self.zones):
             raise InvalidTopology(f"zones is {self.zones!r}: give at least one, each once")

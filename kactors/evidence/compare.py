@@ -194,6 +194,8 @@ def compare_runs(
     difference = first_difference(again[0].kept, again[1].kept, first=window[0])
     if difference is None:
         lines = [f"events {window[0]} to {window[1]} differed, and were the same when run again"]
-        lines += ["a run does not repeat even itself: look for real time, chance or threads"]
+        lines += [
+            "the run is not deterministic: look for real time, unseeded randomness or threads"
+        ]
         return Difference(window[0], lines[0], lines[1], (), ())
     return difference

@@ -73,7 +73,7 @@ class Digest:
 
     def __init__(self, *, every: int = 4096, keep: tuple[int, int] | None = None) -> None:
         if every < 1:
-            raise WindowError(f"a checkpoint every {every} events: at least 1 lies between two")
+            raise WindowError(f"a checkpoint every {every} events: the interval must be at least 1")
         if keep is not None and not 0 <= keep[0] <= keep[1]:
             raise WindowError(f"events {keep[0]} to {keep[1]}: ask for 0 <= first <= end")
         self.kept: list[DigestEvent] = []

@@ -199,7 +199,7 @@ def _parse_record(number: int, line: str) -> Record:
     for name, value in record["fields"].items():
         if value is not None and not isinstance(value, (str, int, float)):
             raise TraceFormatError(
-                f"line {number}: the field {name!r} is {value!r}: give a text, a number, a truth "
-                "value or null"
+                f"line {number}: the field {name!r} is {value!r}: give a string, a number, a "
+                "boolean or null"
             )
     return Record(**record)

@@ -81,7 +81,7 @@ def check_address(instance: object, field: Field, value: object) -> None:
 def check_text(instance: object, field: Field, value: object) -> None:
     """Accept a non-empty string."""
     if not is_text(value):
-        raise refuse(instance, field, value, "give a text that is not empty")
+        raise refuse(instance, field, value, "give a non-empty string")
 
 
 def check_flag(instance: object, field: Field, value: object) -> None:

@@ -73,7 +73,7 @@ def _require_disk(target: FaultTarget, host: str, fault: "DiskFault") -> FaultyD
     disk = target.disk(host)
     if disk is None:
         raise UnsupportedFaultError(
-            f"{fault!r}: {host} has no disk that fails on command, use a simulated one"
+            f"{fault!r}: {host} has no disk that supports injected faults: use a simulated one"
         )
     return disk
 

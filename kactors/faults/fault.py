@@ -292,8 +292,8 @@ class Fault:
                 raise InvalidFaultError(f"{self!r} happens at once: give no end, and not forever")
         elif self.end is None and not self.forever:
             raise InvalidFaultError(
-                f"{self!r} has no end: give end=For(seconds), Until(seconds) or When(trigger), "
-                "or say forever=True"
+                f"{self!r} has no end: give end=For(seconds), Until(seconds) or When(trigger), or "
+                "set forever=True"
             )
         elif self.end is not None and self.forever:
             raise InvalidFaultError(f"{self!r} has an end and lasts forever: give one of them")

@@ -274,7 +274,7 @@ class _Jumped(_WrongClock):
 
     def begin(self) -> bool:
         """Set the clock."""
-        assert isinstance(self._fault, ClockJump), f"{self._fault!r} is no jump"
+        assert isinstance(self._fault, ClockJump), f"{self._fault!r} is not a jump"
         self._before = self._progress()
         self._target.clock(self._fault.host).jump(round(self._fault.seconds * 1e9))
         return True
@@ -319,7 +319,7 @@ class _Drifting(_WrongClock):
 
 def _check_jump(instance: object, field: Field, value: object) -> None:
     if not is_number(value) or not value:
-        remedy = "give seconds, below 0 to set the clock back; 0 is no jump"
+        remedy = "give seconds, below 0 to set the clock back; 0 is not a jump"
         raise refuse(instance, field, value, remedy)
 
 

@@ -76,7 +76,7 @@ class _Intercepted(Effect["Drop | Hold"]):
 
 def _check_messages(instance: object, field: Field, value: object) -> None:
     if type(value) is not Messages:
-        remedy = "say which with Messages(tag, source, target, where)"
+        remedy = "select the messages with Messages(tag, source, target, where)"
         raise refuse(instance, field, value, remedy)
 
 

@@ -94,7 +94,7 @@ class LinkFault(NetworkFault):
     def __attrs_post_init__(self) -> None:
         super().__attrs_post_init__()
         if self.source == self.target != "*":
-            raise InvalidFaultError(f"{self!r}: a host's way to itself is no link, name two hosts")
+            raise InvalidFaultError(f"{self!r}: a host has no link to itself: name two hosts")
 
     @property
     @abstractmethod
@@ -336,7 +336,7 @@ class Bridge(NetworkFault):
         super().__attrs_post_init__()
         names = (*self.left, *self.bridge, *self.right)
         if len(set(names)) != len(names):
-            raise InvalidFaultError(f"{self!r}: a host stands on two sides, name it once")
+            raise InvalidFaultError(f"{self!r}: a host is on both sides: name it only once")
 
     @property
     def rules(self) -> tuple[DirectedRule, ...]:
@@ -361,7 +361,7 @@ class Ring(NetworkFault):
     def __attrs_post_init__(self) -> None:
         super().__attrs_post_init__()
         if len(self.members) < 3:
-            raise InvalidFaultError(f"{self!r}: a ring parts nobody below 3 hosts, name more")
+            raise InvalidFaultError(f"{self!r}: a ring needs at least 3 hosts: name more")
 
     def heard_by(self, member: str) -> tuple[str, ...]:
         """Return the members that a member hears besides itself."""

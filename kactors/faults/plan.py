@@ -38,7 +38,7 @@ def _sorted_faults(faults: Any) -> Any:
     listed = tuple(faults)
     for fault in listed:
         if not isinstance(fault, Fault):
-            raise InvalidFaultError(f"{fault!r} is no fault: a plan is made of faults")
+            raise InvalidFaultError(f"{fault!r} is not a fault: a plan consists of faults")
     return tuple(sorted(listed, key=sort_key))
 
 

@@ -40,7 +40,7 @@ def _as_texts(value: object) -> object:
 
 def _check_texts(instance: object, field: Field, value: object) -> None:
     if not isinstance(value, tuple) or not all(map(is_text, value)):
-        raise refuse(instance, field, value, "give one text, or several")
+        raise refuse(instance, field, value, "give one string, or several")
 
 
 @attrs.frozen(repr=False)

@@ -21,7 +21,7 @@ OF_HOSTS: Final = (Bounce, Crash, LoseDisk, Pause, Reboot, Restart, Stop)
 def why_not_started(fault: Fault, hosts: Mapping[str, WorldHost]) -> str:
     """Return why a fault could not start at its time or trigger, as a sentence in lower case."""
     symbols = [name for name in fault.hosts() if name.startswith(SYMBOL)]
-    opening = "its time came" if isinstance(fault.start, At) else "its trigger came"
+    opening = "its time came" if isinstance(fault.start, At) else "its trigger occurred"
     match fault:
         case _ if symbols:
             return f"{opening} when no host was {' or '.join(symbols)}"
@@ -39,7 +39,7 @@ def why_not_started(fault: Fault, hosts: Mapping[str, WorldHost]) -> str:
         case _ if isinstance(fault, OF_HOSTS):
             return f"{opening} when {fault.hosts()[0]} was down"
         case ServiceFault():
-            return f"{opening} when there was nothing that it could concern"
+            return f"{opening} when there was nothing that it could affect"
     return f"{opening} when its target was not there"
 
 
@@ -47,12 +47,12 @@ def why_no_effect(fault: Fault) -> str:
     """Return why a fault that has started had no effect, to follow the words "It began, but"."""
     match fault:
         case Drop() | Hold():
-            return "met no message"
+            return "no message matched it"
         case NetworkFault():
             return "nothing was sent over these links while it lasted"
         case PodNetworkFault():
-            return "it selected no pod with a network of its own, or no packet met it"
+            return "it selected no pod with a network of its own, or affected no packet"
         case ServiceFault():
-            return "no call has met it while it lasted"
+            return "it affected no call while it lasted"
     lasted = " while it lasted" if fault.lasting else ""
-    return f"nothing has met it on {', '.join(fault.hosts())}{lasted}"
+    return f"it affected nothing on {', '.join(fault.hosts())}{lasted}"

@@ -47,7 +47,7 @@ def from_plain(value: object) -> FaultPlan:
         SchemaError: the values are not a valid plan; the message contains the path of the error.
     """
     if not isinstance(value, Mapping) or "faults" not in value:
-        raise SchemaError("this is no fault plan: it needs a list under 'faults'")
+        raise SchemaError("this is not a fault plan: it needs a list under 'faults'")
     _check_names(value, ["faults"], "a fault plan", "")
     faults = value["faults"]
     if not isinstance(faults, list):
@@ -211,7 +211,7 @@ def _load_yaml(text: str) -> Any:
         line = mark.line + 1 if mark is not None else None
         raise SchemaError(f"this is not YAML ({problem}): correct it", line=line) from exc
     except RecursionError as exc:
-        raise SchemaError("this nests too deep for a fault plan: flatten it") from exc
+        raise SchemaError("this is nested too deeply for a fault plan: flatten it") from exc
 
 
 def _load_json(text: str) -> Any:
@@ -220,7 +220,7 @@ def _load_json(text: str) -> Any:
     except json.JSONDecodeError as exc:
         raise SchemaError(f"this is not JSON ({exc.msg}): correct it", line=exc.lineno) from exc
     except RecursionError as exc:
-        raise SchemaError("this nests too deep for a fault plan: flatten it") from exc
+        raise SchemaError("this is nested too deeply for a fault plan: flatten it") from exc
 
 
 def _refuse_repeated_keys(node: yaml.Node) -> None:

@@ -168,7 +168,7 @@ class LiveTarget(WorldTarget):
         super().__init__(world)
         if world.rules is None:
             raise UnsupportedFaultError(
-                "this live world has no rules for its links: make it with LiveWorld(faults=True)"
+                "this live world has no rules for its links: create it with LiveWorld(faults=True)"
             )
         self._world = world
         self.rules: LinkRules = world.rules

@@ -44,7 +44,9 @@ def cache_folder() -> Path:
             if own.stat().st_uid == os.getuid():
                 (own / "images").mkdir(mode=0o700, exist_ok=True)
                 return own / "images"
-    raise ImageError("there is no folder to unpack images in: set XDG_CACHE_HOME to one of yours")
+    raise ImageError(
+        "there is not a folder to unpack images in: set XDG_CACHE_HOME to a writable folder"
+    )
 
 
 def size_limit() -> int:

@@ -43,7 +43,9 @@ def load_images(
 def _images_of(source: ImageSource, progress: Progress | None) -> list[Image]:
     if isinstance(source, Image):
         if source.root and not Path(source.root).is_dir():
-            raise ImageError(f"the root of {', '.join(source.names)} is no folder: {source.root}")
+            raise ImageError(
+                f"the root of {', '.join(source.names)} is not a folder: {source.root}"
+            )
         return [attrs.evolve(source, root=source.root and str(Path(source.root).resolve()))]
     text = os.fspath(source)
     name, named, rest = text.partition("=")

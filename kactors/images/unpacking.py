@@ -53,7 +53,9 @@ def images_in_archive(path: Path, progress: Progress | None) -> list[Image]:
             with _explained(path, folder):
                 images = _leased(note, state)
     if images is None:
-        raise ImageError(_cache_problem(path, folder, "its files are deleted or changed meanwhile"))
+        raise ImageError(
+            _cache_problem(path, folder, "its files were deleted or changed in the meantime")
+        )
     with _explained(path, folder):
         if roots := cache.surplus(folder, limit):
             _with_all_users(partial(cache.remove_unused, roots))

@@ -90,14 +90,14 @@ def command(directory: PlayDirectory, name: str, /, **arguments: Any) -> Any:
         link = connected(directory.control)
     except OSError as problem:
         raise NoPlayedCluster(
-            f"no cluster is played in {str(directory.root)!r}: start one with `kactors play`, or "
-            "say where it is with --data"
+            f"no `kactors play` session is running in {str(directory.root)!r}: start one with "
+            "`kactors play`, or say where it is with --data"
         ) from problem
     with link, link.makefile("rb") as answers:
         link.sendall(json.dumps({"name": name, "arguments": arguments}).encode() + b"\n")
         line = answers.readline()
     if not line:
-        raise CannotPlay("the cluster has ended meanwhile")
+        raise CannotPlay("the cluster has stopped in the meantime")
     answer = json.loads(line)
     if "error" in answer:
         raise CannotPlay(answer["error"])

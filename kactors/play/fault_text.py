@@ -102,4 +102,6 @@ def _evaluate_argument(node: ast.expr) -> Any:
     try:
         return ast.literal_eval(node)
     except ValueError:
-        raise CannotPlay(f"{ast.unparse(node)} is no text, number or list: quote names") from None
+        raise CannotPlay(
+            f"{ast.unparse(node)} is not a string, a number or a list: quote names"
+        ) from None

@@ -224,7 +224,7 @@ def standing(played: PlayedCluster, *, tell: bool = False) -> dict[str, Any]:
         CannotPlay: no incident is being rehearsed.
     """
     if played.incident is None:
-        raise CannotPlay("no incident is rehearsed: start with `kactors play --incident`")
+        raise CannotPlay("this session has no incident: start with `kactors play --incident`")
     incident, begun_s = played.incident
     since_s = begun_s + _BREAKS_S
     samples = [sample for sample in played.environment.timeline.samples if sample.at_s >= since_s]

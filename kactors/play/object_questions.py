@@ -154,7 +154,9 @@ class ObjectQuestions:
         try:
             return self._truth.objects(kind)
         except KeyError:
-            raise CannotPlay(f"there is no kind {kind!r}: give a plural name, as pods") from None
+            raise CannotPlay(
+                f"there is no kind {kind!r}: give a plural name, such as pods"
+            ) from None
 
 
 def _state_of(kind: str, obj: Object) -> str:

@@ -86,8 +86,8 @@ class PlayServer:
         except OSError:
             return
         raise CannotPlay(
-            f"a cluster is played in {str(self._directory.root)!r} already: end it, or give "
-            "another directory with --data"
+            f"a `kactors play` session is already running in {str(self._directory.root)!r}: end "
+            "it, or give another directory with --data"
         )
 
     @staticmethod

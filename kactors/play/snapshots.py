@@ -184,7 +184,7 @@ class Worlds:
         return frame["value"]
 
     def _why_unanswered(self) -> str:
-        return self.failed or "time was taken back meanwhile"
+        return self.failed or "the cluster was rewound in the meantime"
 
     async def back(self, to_ns: int) -> None:
         """Set the time back; later inputs are removed from the record.
@@ -197,7 +197,7 @@ class Worlds:
         earlier = [snapshot for snapshot in self.snapshots if snapshot.at_ns <= to_ns]
         if not earlier:
             oldest = min((snapshot.at_s for snapshot in self.snapshots), default=0.0)
-            raise CannotPlay(f"the cluster begins at {oldest:.0f} s: time goes back no further")
+            raise CannotPlay(f"the cluster begins at {oldest:.0f} s: it cannot be rewound further")
         chosen = earlier[-1]
         revision = int(self.now.get("revision", 0)) + _REVISIONS_AHEAD
         before, self._current, self.ready = self._current, None, trio.Event()

@@ -320,9 +320,7 @@ class _World:
     def _rehearse(self, name: str) -> None:
         """Start an incident, and run until clients notice it."""
         if self._settings.opening.incident is None:
-            raise CannotPlay(
-                "this cluster is not made for it: start with `kactors play --incident`"
-            )
+            raise CannotPlay("this session has no incident: start with `kactors play --incident`")
         self._record_input("incident", text=name)
         self._pace.until_ns = self.played.now_ns + round(AHEAD_S * NANOSECONDS)
 

@@ -26,7 +26,7 @@ _BEGINNINGS: Final = {
 }
 _DELETIONS: Final = {
     "EvictionByEvictionAPI": "evicted from {node}",
-    "DeletionByTaintManager": "evicted from {node}, as the toleration of a lost node has run out",
+    "DeletionByTaintManager": "evicted from {node}, as the toleration for the lost node expired",
 }
 _LENGTH_MAX: Final = 12
 

@@ -149,7 +149,7 @@ class Check:
             yield f"no calls were made to Service {listed(names)}: {reason}"
         yield from _untested_workloads(trial, findings, self.events)
         if left_out := [event for event in EVENTS if event not in self.events]:
-            yield f"these events were not asked for: {', '.join(left_out)}"
+            yield f"these events were not selected: {', '.join(left_out)}"
         if "zone-loss" in self.events and len({n.zone for n in installation.cluster.nodes}) == 1:
             yield "the loss of a zone was not tested, because the cluster has only one"
         if self.images:

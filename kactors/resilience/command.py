@@ -69,7 +69,10 @@ def _refuse_foreign_folder(folder: Path | None) -> None:
         return
     index = folder / "kustomization.yaml"
     if not index.is_file() or not index.read_bytes().startswith(MARK.encode()):
-        raise BadOptions(f"--patches: {folder} has YAML files of yours; give a new folder.")
+        raise BadOptions(
+            f"--patches: {folder} contains YAML files that kactors did not write; give a new "
+            "folder."
+        )
 
 
 def _read(path: Path, options: Mapping[str, Any]) -> Source:

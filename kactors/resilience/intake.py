@@ -105,7 +105,9 @@ def take_in(
         located = _in_namespace(obj, namespace, resource is None or resource.namespaced)
         name, identity = f"{obj['kind']} {name_of(obj)}", identity_of(located)
         if identity in given:
-            left_out.setdefault("of objects with one name, the last counts", []).append(name)
+            left_out.setdefault(
+                "of several objects with the same name, the last one was used", []
+            ).append(name)
         given[identity] = located
         if resource is not None:
             located, unknown = validated(located, resource, minor)

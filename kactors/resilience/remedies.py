@@ -94,7 +94,7 @@ def _readiness_probe(installation: Installation, workload: Workload) -> Remedy |
     }
     if not probes:
         return None
-    caveat = "An HTTP probe is better, if the application has a path that tells its health."
+    caveat = "An HTTP probe is better, if the application has a health check path."
     return Remedy("add a readiness probe", (_container_patch(workload, probes),), caveat)
 
 

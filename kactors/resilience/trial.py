@@ -118,5 +118,5 @@ def _observe(
     with environment.bugs_found():
         impacts |= Observation(environment, installation, event).run()
     if not impacts:
-        return Death(f"met a bug of kactors: {environment.violations[-1].text}")
+        return Death(f"hit a bug in kactors: {environment.violations[-1].text}")
     return impacts, environment.limits_met

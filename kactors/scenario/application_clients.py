@@ -46,7 +46,7 @@ class Clients:
         defined = inspect.isfunction(function) and inspect.isfunction(inspect.unwrap(function))
         if not defined or not self.function.__name__.isidentifier():
             raise InvalidScenario(
-                f"{self.function!r} is no client: give a function that is defined with def"
+                f"{self.function!r} is not a client: give a function that is defined with def"
             )
         try:
             inspect.signature(self.function).bind(None)
@@ -54,7 +54,7 @@ class Clients:
             name = self.function.__name__
             raise InvalidScenario(f"a client takes one argument: write {name}(history)") from None
         if type(self.count) is not int or self.count < 1:
-            raise InvalidScenario(f"count is {self.count!r}: give a number from 1 on")
+            raise InvalidScenario(f"count is {self.count!r}: give a number of at least 1")
         if self.model and not (isinstance(self.model, type) and issubclass(self.model, Model)):
             raise InvalidScenario(f"model is {self.model!r}: give a class, such as KeyValue")
 

@@ -65,7 +65,9 @@ class Calls:
         if self.protocol not in {"TCP", "UDP", "SCTP"}:
             raise InvalidScenario(f"protocol is {self.protocol!r}: give TCP, UDP or SCTP")
         if self.path and not re.fullmatch("/[!-~]*", str(self.path)):
-            raise InvalidScenario(f"path is {self.path!r}: give that of a URL, such as '/health'")
+            raise InvalidScenario(
+                f"path is {self.path!r}: give the path of a URL, such as '/health'"
+            )
 
     def __repr__(self) -> str:
         return as_call(self)

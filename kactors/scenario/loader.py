@@ -171,7 +171,7 @@ def load(path: Path, images: Sequence[str] = (), text: str | None = None) -> Loa
         exec(code, vars(module))  # noqa: S102 - scenario files are programs, and their users' own
     declared = getattr(module, "SCENARIO", None)
     if not isinstance(declared, Scenario):
-        have = "SCENARIO is no Scenario" if declared is not None else "there is no SCENARIO"
+        have = "SCENARIO is not a Scenario" if declared is not None else "there is no SCENARIO"
         raise BrokenFile(path, 0, f"{have}: end the file with SCENARIO = Scenario(...)")
     seed = getattr(module, "SEED", None)
     if seed is not None and not isinstance(seed, int):
@@ -299,4 +299,4 @@ def _suggestion(name: str, known: list[str]) -> str:
     near = get_close_matches(name, known, n=1, cutoff=0.5)
     if near:
         return f"did you mean {near[0]!r}?"
-    return f"it has {', '.join(known)}" if known else "take it away"
+    return f"it has {', '.join(known)}" if known else "remove it"

@@ -101,7 +101,7 @@ def read_source(path: Path, options: ChartOptions | None = None) -> Source:
             f"give one of {listed(packages, _NAMED_MAX)}"
         )
     ignored = (
-        [f"not read, as they are no manifests: {listed(others, _NAMED_MAX)}"] if others else []
+        [f"not read, as they are not manifests: {listed(others, _NAMED_MAX)}"] if others else []
     )
     ignored += [f"{file}: {advice}" for file in others if (advice := other_tool_advice(file))]
     if packages:

@@ -123,8 +123,8 @@ def noisy_client(
         pause_s >= 0 and start_s >= 0 and (until_s is None or until_s > start_s)
     ):
         raise InvalidScenario(
-            f"{name} cannot write: give at least one writer, pause_s and start_s from 0 on, and "
-            "until_s after start_s"
+            f"{name} cannot write: give at least one writer, pause_s and start_s of at least 0, "
+            "and until_s after start_s"
         )
     factory: Callable[[ControllerContext], Controller] = partial(
         NoisyClient, writers=writers, pause_s=pause_s, start_s=start_s, until_s=until_s

@@ -11,7 +11,7 @@ WORDS: Final[Mapping[str, str]] = {
     "In a manifest it is an annotation that begins with `behaviour.kactors.dev/`.",
     "bounce": "A power loss after which the host boots again by itself. After a crash, the host "
     "stays down until it is restarted. In both cases, writes that were not synced can be lost.",
-    "cluster start": "The boot of a simulated cluster, until its workload is ready. To save time, "
+    "cluster boot": "The boot of a simulated cluster, until its workload is ready. To save time, "
     "each block of ten seeds (0 to 9, 10 to 19, and so on) reuses one booted cluster.",
     "digest": "A hash of all messages in a run. Two runs with the same digest did the same.",
     "felt": "The number of faults that had an effect, such as dropping a message. In results, "

@@ -38,7 +38,7 @@ class Repetition:
             loaded = load(Path(source), images)
             return cls(loaded, loaded.seed or 0)
         if not source.strip().startswith("kactors-") and Path(source).suffix:
-            raise UnknownToken(f"there is no file {source!r}, and it is no replay token")
+            raise UnknownToken(f"there is no file {source!r}, and it is not a replay token")
         token = Token.parse(source)
         loaded = _load_by_name(folder, token.scenario, images)
         return cls(
@@ -71,8 +71,8 @@ class Repetition:
         """Yield a warning if a token has led to other faults than before."""
         if self.token is not None and Token.parse(outcome.replay).plan != self.token.plan:
             yield (
-                "the scenario, or the faults drawn for this seed, have changed since then: "
-                "this is another run"
+                "the scenario, or the faults drawn for this seed, have changed since then: this "
+                "is a different run"
             )
 
     def with_token(self, outcome: Outcome) -> Outcome:

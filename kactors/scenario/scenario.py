@@ -118,7 +118,7 @@ def _moment(step: AnyStep, nodes: Collection[str]) -> Moment:
 def _require_positive(instance: object, attribute: "attrs.Attribute[float]", value: float) -> None:
     del instance
     if not value > 0:
-        raise InvalidScenario(f"{attribute.name} is {value!r}: give seconds above 0")
+        raise InvalidScenario(f"{attribute.name} is {value!r}: give a positive number of seconds")
 
 
 def _choice_validator(*choices: str) -> Any:
@@ -221,8 +221,8 @@ class Scenario:
         for step in self.script:
             if step.at_s > self.chaos_s:
                 raise InvalidScenario(
-                    f"{step!r} begins after chaos has ended, at {self.chaos_s:g} s: "
-                    "begin it earlier, or give a longer chaos_s"
+                    f"{step!r} begins after chaos has ended, at {self.chaos_s:g} s: start it "
+                    "earlier, or give a longer chaos_s"
                 )
 
     def __repr__(self) -> str:
@@ -324,7 +324,7 @@ class Scenario:
         for name, values, kind, remedy in kinds:
             for value in values:
                 if not isinstance(value, kind):
-                    raise InvalidScenario(f"{name} has {value!r}: it consists of {remedy}")
+                    raise InvalidScenario(f"{name} has {value!r}: it must consist of {remedy}")
         if not isinstance(self.api_clients, ApiClients):
             raise InvalidScenario(
                 f"api_clients is {self.api_clients!r}: give ApiClients, such as ApiClients(3)"
@@ -357,13 +357,14 @@ class Scenario:
         for name in own:
             if own.count(name) > 1:
                 raise InvalidScenario(
-                    f"two controllers or programs are to be on {name!r}: give one another name=",
+                    f"two controllers or programs would run on {name!r}: give one of them a "
+                    "different name=",
                     literal=name,
                 )
             if name in taken:
                 raise InvalidScenario(
-                    f"a controller is to be on {name!r}, which is another host: give it another "
-                    "name=",
+                    f"a controller would run on {name!r}, which is an existing host: give it a "
+                    "different name=",
                     literal=name,
                 )
 
@@ -372,7 +373,7 @@ class Scenario:
         for clients in self.clients:
             if names.count(clients.hosts[0]) > 1:
                 raise InvalidScenario(
-                    f"two hosts are to be named {clients.hosts[0]!r}: give each function once, "
+                    f"two hosts would be named {clients.hosts[0]!r}: give each function once, "
                     "with count=, or rename it",
                     literal=clients.name,
                 )
@@ -390,7 +391,7 @@ class Scenario:
             if name.startswith(SYMBOL) and name not in ROLES and not name.startswith(POD):
                 near = get_close_matches(name, ROLES, n=1) or ROLES
                 raise InvalidScenario(
-                    f"a fault is aimed at {name!r}, and no host plays that part: did you mean "
+                    f"a fault is aimed at {name!r}, and no host has that role: did you mean "
                     f"{' or '.join(map(repr, near))}?",
                     literal=name,
                 )
@@ -408,6 +409,6 @@ class Scenario:
             if fault.forever:
                 raise InvalidScenario(
                     f"{fault!r} never ends, and the budget is 'recoverable': give it an end, or "
-                    "say budget='beyond', where only safety is judged",
+                    "set budget='beyond', which checks only safety",
                     literal="forever",
                 )

@@ -53,7 +53,9 @@ def find_scenario(path: Path) -> Path:
         return local
     near = get_close_matches(path.stem.replace("_", "-"), shipped_scenarios(), n=1)
     hint = f"did you mean {near[0]!r}? " if near else ""
-    raise BrokenFile(path, 0, f"there is no such file or scenario: {hint}`kactors list` has all")
+    raise BrokenFile(
+        path, 0, f"there is no such file or scenario: {hint}`kactors list` shows them all"
+    )
 
 
 def replay_command(token: str, name: str, file: Path | None, images: Iterable[str] = ()) -> str:

@@ -77,7 +77,7 @@ class Token:
         parts = [schema, build, *rest.rsplit(":", 2)]
         if len(parts) != 5 or schema != _SCHEMA:
             raise UnknownToken(
-                f"{text!r} is no replay token: give {_SCHEMA}:BUILD:SCENARIO:SEED:PLAN as "
+                f"{text!r} is not a replay token: give {_SCHEMA}:BUILD:SCENARIO:SEED:PLAN as "
                 "`kactors run` printed it, or a file"
             )
         first, *later = parts[3].split("+")

@@ -280,8 +280,8 @@ class Campaign:
     def starts_text(self) -> str:
         """The number of cluster starts without a violation, as a phrase."""
         return (
-            f"{self.starts_held} of {self.starts} cluster starts led to no violation "
-            f"(up to {self.alike} neighbouring seeds share one)"
+            f"{self.starts_held} of {self.starts} cluster boots led to no violation (up to "
+            f"{self.alike} neighbouring seeds share one)"
         )
 
     @property

@@ -73,5 +73,6 @@ def endless_loops_end(seconds: float) -> Iterator[None]:
             yield
     except TookTooLong as problem:
         raise EndlessLoop(
-            f"no end after {seconds:g} s of CPU time: is there an endless loop? {located(problem)}"
+            f"still running after {seconds:g} s of CPU time: is there an endless loop? "
+            f"{located(problem)}"
         ) from None

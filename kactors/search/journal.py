@@ -98,7 +98,9 @@ class Journal(Generic[T]):
         except OSError as problem:
             raise JournalError(f"{self.path}: {problem.strerror}: {_REMEDY}") from problem
         except UnicodeDecodeError as problem:
-            raise JournalError(f"{self.path}: this is no journal of runs: {_REMEDY}") from problem
+            raise JournalError(
+                f"{self.path}: this is not a journal of runs: {_REMEDY}"
+            ) from problem
 
     def _parse_records(self) -> Iterator[tuple[_Key, T]]:
         for number, line in enumerate(self._text.split("\n"), 1):
@@ -118,7 +120,7 @@ class Journal(Generic[T]):
                 begin = line[: len(_BEGIN)]
                 if isinstance(problem, json.JSONDecodeError) and _BEGIN.startswith(begin):
                     continue  # the command was killed while it wrote this line
-                message = f"this line is no run of a journal: {_REMEDY}"
+                message = f"this line is not a valid journal entry: {_REMEDY}"
                 raise JournalError(f"{self.path}:{number}: {message}") from problem
             yield key, result
 

@@ -59,7 +59,7 @@ def _add_failure(case: ET.Element, campaign: Campaign, result: Result) -> None:
     failure = campaign.failures[result.scenario, result.signature]
     parts = [result.text, failure.run.why, failure.again]
     if result.seed != failure.run.seed:
-        parts[1:] = [f"{campaign.unit} {failure.run.seed} fails alike: {failure.again}"]
+        parts[1:] = [f"{campaign.unit} {failure.run.seed} fails in the same way: {failure.again}"]
     element = ET.SubElement(case, "failure", message=xml_text(result.signature))
     element.text = xml_text("\n".join(filter(None, parts)))
 

@@ -48,7 +48,7 @@ def as_plain(value: Any, home: ModuleType) -> Any:
         return {"plan": to_plain(value)}
     arguments = _arguments_of(cls)
     if arguments is None or "<locals>" in cls.__qualname__:
-        raise TypeError(f"{cls.__qualname__} is not a class of data at the top level of a module")
+        raise TypeError(f"{cls.__qualname__} is not a data class at the top level of a module")
     module = "" if import_module(cls.__module__) is home else cls.__module__
     fields = {argument: as_plain(getattr(value, name), home) for argument, name in arguments}
     return {"class": f"{module}:{cls.__qualname__}", "fields": fields}
@@ -68,7 +68,7 @@ def from_plain_value(plain: Any, home: ModuleType) -> Any:
     module, _, name = plain["class"].partition(":")
     cls: Any = reduce(getattr, name.split("."), import_module(module) if module else home)
     if not isinstance(cls, type) or _arguments_of(cls) is None:
-        raise TypeError(f"{plain['class']} is not a class of data")
+        raise TypeError(f"{plain['class']} is not a data class")
     return cls(**{key: from_plain_value(field, home) for key, field in plain["fields"].items()})
 
 

@@ -74,7 +74,7 @@ def replay_saved(saved: SavedFailure, source: SubjectSource, schedule: Any) -> R
     for failure in campaign.failures.values():
         failure.file = saved.path
         if (earlier := saved.fields.get("signature")) not in {None, failure.run.signature}:
-            warnings.append(f"this is another failure than the saved one, which was: {earlier}")
+            warnings.append(f"this failure differs from the saved one, which was: {earlier}")
     return Replayed(campaign, source.explain(schedule, outcome), tuple(warnings))
 
 

@@ -232,7 +232,7 @@ def shrink(
         is_late: asked after each try; the search ends if it returns True.
     """
     wanted = subject.signature(outcome)
-    assert wanted is not None, "a run that broke nothing cannot be made smaller"
+    assert wanted is not None, "a run that did not fail cannot be shrunk"
     tried: set[ScheduleT] = set()
     size, fruitless = subject.size(outcome.schedule), 0
     quicker: Callable[[ScheduleT], ScheduleT]

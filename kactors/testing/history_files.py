@@ -70,7 +70,7 @@ def _model_of(name: str) -> Model[Any] | None:
     except CannotLoad as problem:
         raise CannotLoad(f"--model: {problem}") from problem
     if not (isinstance(model_class, type) and issubclass(model_class, Model)):
-        raise CannotLoad(f"{name} is no subclass of kactors.checking.model.Model")
+        raise CannotLoad(f"{name} is not a subclass of kactors.checking.model.Model")
     model: Model[Any] = model_class()
     return model
 

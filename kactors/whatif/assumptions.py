@@ -52,7 +52,7 @@ class Assumptions:
             self._groups[f"{namespace_of(pod)}/{group}"] = None
         name = field(pod, "spec", "priorityClassName")
         if name and "priority" not in pod["spec"] and name not in {*self._classes, *_OWN_CLASSES}:
-            self._missing[f"the priority class {name!r}, taken as priority 0"] += 1
+            self._missing[f"the priority class {name!r}, assumed to be priority 0"] += 1
         pod = with_priority(pod, self._classes)
         if not pod["spec"].get("nodeName"):
             return pod
@@ -67,7 +67,7 @@ class Assumptions:
         present = [volume for volume in volumes if self._volume_exists(pod, volume)]
         if len(present) == len(volumes):
             return pod
-        self._missing["persistentvolumeclaims, taken as reachable from all nodes"] += 1
+        self._missing["persistentvolumeclaims, assumed to be reachable from all nodes"] += 1
         return replaced(pod, present, "spec", "volumes")
 
     def _volume_exists(self, pod: Object, volume: Object) -> bool:
@@ -89,7 +89,7 @@ class Assumptions:
         ]
         if all(name and f"{namespace_of(pod)}/{name}" in self._devices for name in names):
             return pod
-        self._missing["resourceclaims, taken as available on all nodes"] += 1
+        self._missing["resourceclaims, assumed to be available on all nodes"] += 1
         return replaced(pod, [], "spec", "resourceClaims")
 
     def notes(self) -> Iterator[str]:

@@ -65,7 +65,7 @@ def _control_plane(
         for requested, seen in zip((masters, cores, memory_gib), measured, strict=True)
     ):
         return plane, []
-    return plane, ["the dump shows no masters: give theirs with --masters, --cores, --memory-gib"]
+    return plane, ["the dump shows no masters: describe them with --masters, --cores, --memory-gib"]
 
 
 def _smallest_capacity(nodes: list[Object], resource: str) -> float:
@@ -97,7 +97,7 @@ def load_report(
     else:
         demand = measured_demand(dump, plane.masters, metrics)
         measured_cores = sum(value for _, value in metrics.of(CPU)) * plane.masters or None
-    notes += [*demand.notes, f"pods are taken to have {costs.POD_SIZE / 1000:g} KB as JSON"]
+    notes += [*demand.notes, f"pods are assumed to have {costs.POD_SIZE / 1000:g} KB as JSON"]
     cases = tuple(_scaled_case(name, factors, demand, plane) for name, factors in _CASES.items())
     return LoadReport(
         masters=plane.masters,

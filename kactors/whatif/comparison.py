@@ -238,7 +238,7 @@ FIGURES: Final[Mapping[str, tuple[str, str]]] = {
     "memory": ("memory requested", "%"),
     "cpu_deviation": ("deviation of nodes' CPU", "%"),
     "memory_deviation": ("deviation of nodes' memory", "%"),
-    "fragmentation": ("free room in useless pieces", "%"),
+    "fragmentation": ("fragmented free capacity", "%"),
     "zone_skew": ("skew of zones in pods", "pods"),
 }
 

@@ -35,5 +35,5 @@ def read_config(
         raise BadConfig(f"{file}: {problem}") from problem
     if config.extenders:
         urls = ", ".join(extender.url_prefix for extender in config.extenders)
-        show_notes([f"the scheduler's extenders are not asked: {urls}"])
+        show_notes([f"the scheduler's extenders are not called: {urls}"])
     return config

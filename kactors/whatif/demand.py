@@ -46,7 +46,7 @@ _WITHOUT: Final = {
     names.ETCD_RETURNED: "the objects that lists return from etcd are guessed or left out",
     names.ETCD_READ: "the objects that lists scan in etcd are left out",
     names.EVENTS: "the work for watch events is left out",
-    names.EVENT_BYTES: "watch events are taken to be small",
+    names.EVENT_BYTES: "watch events are assumed to be small",
     names.OBJECTS: "only the dump's pods and nodes are counted as objects",
     names.OPEN_REQUESTS: "the memory for watches and for informers that list at once is left out",
     names.CPU: "the calculated CPU time is not compared with the measured one",
@@ -161,7 +161,7 @@ def guessed_demand(dump: Dump, masters: int) -> Demand:
     )
     notes = (
         f"rates are guessed, and operators are left out; --metrics gives real ones: {method}",
-        f"{agents:,} pods of DaemonSets have service accounts: each is taken to watch all pods",
+        f"{agents:,} pods of DaemonSets have service accounts: each is assumed to watch all pods",
     )
     # A kubelet watches pods, its node, Services and more, and a kube-proxy three resources.
     watches = 8 * nodes + len(pods) + agents
@@ -190,7 +190,7 @@ def measured_demand(dump: Dump, masters: int, metrics: Metrics) -> Demand:
     uncounted = {"pods", "nodes", *costs.UNCACHED_RESOURCES}
     notes = (
         f"rates are averages over {metrics.seconds:,.0f} s, and equal on all API servers",
-        "metrics do not name clients: all lists and watches are taken to grow with the agents",
+        "metrics do not name clients: all lists and watches are assumed to grow with the agents",
         *(
             f"the metrics lack {metric}, so {consequence}"
             for metric, consequence in _WITHOUT.items()

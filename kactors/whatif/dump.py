@@ -74,8 +74,7 @@ class Dump:
         place = place and f"{place}: "
         if not isinstance(obj, dict):
             raise BadDump(
-                f"{place}this is {_describe_value(obj)}, not an object of Kubernetes: give the "
-                "output "
+                f"{place}this is {_describe_value(obj)}, not a Kubernetes object: give the output "
                 f"of '{_KUBECTL}'"
             )
         kind, items = obj.get("kind"), obj.get("items")
@@ -83,7 +82,7 @@ class Dump:
             raise BadDump(f"{place}{CUT_OFF}")
         if not isinstance(kind, str) or not kind:
             raise BadDump(
-                f"{place}this is no object of Kubernetes, it has no kind: give the output of "
+                f"{place}this is not a Kubernetes object, as it has no kind: give the output of "
                 f"'{_KUBECTL}'"
             )
         if isinstance(items, list):

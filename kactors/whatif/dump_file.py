@@ -183,7 +183,7 @@ def _json_items(
             obj = orjson.loads(data[start:stop] + b"}")
         except orjson.JSONDecodeError as problem:
             location = f"{name}:{line + problem.lineno - 1}"
-            message = f"this is no JSON: {problem.msg}"
+            message = f"this is not valid JSON: {problem.msg}"
             if "UTF-8" in problem.msg:
                 message = "this text is not UTF-8: save it as UTF-8"
             raise BadDump(f"{location}: {message}") from problem
@@ -277,7 +277,7 @@ class _ItemReader:
         if shared is None:
             shared = self._shared[spec] = self._reader.read(spec.split("\n"))
         if not isinstance(shared, dict):
-            raise UnusualYaml("the spec is no mapping")
+            raise UnusualYaml("the spec is not a mapping")
         pod = self._parse_item(own)
         pod["spec"] = shared
         if node is not None:
@@ -300,5 +300,5 @@ class _ItemReader:
     def _parse_item(self, text: str) -> Object:
         obj = self._reader.read(text.split("\n"))
         if not isinstance(obj, dict):
-            raise UnusualYaml("this is no mapping")
+            raise UnusualYaml("this is not a mapping")
         return obj

@@ -151,7 +151,7 @@ def _conclusion(
     if here and here in best:
         same = (
             f"; {_join_first_few([node_name for node_name in best if node_name != here])} would "
-            "do as well" * (len(best) > 1)
+            "be equally good" * (len(best) > 1)
         )
         return f"{key} would stay on {here}{same}"
     if len(best) > 1:
@@ -281,7 +281,7 @@ def _resource_remedies(pod: PodInfo, nodes: Sequence[NodeInfo]) -> Iterator[str]
         return
     missing = [shortage for shortage in lacking(needs, best) if shortage[0] != "pods"]
     if len(missing) < len(list(lacking(needs, best))):
-        yield f"remove a pod from {best.name}, which runs as many as it may"
+        yield f"remove a pod from {best.name}, which is at its pod limit"
     asked = " and ".join(amount_text(name, needs.get(name)) for name, _, _ in missing)
     free = " and ".join(amount_text(name, free) for name, free, _ in missing)
     if missing and all(free for _, free, _ in missing):

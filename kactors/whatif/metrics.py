@@ -140,7 +140,7 @@ def read_metrics(*files: str | Path, seconds: float | None = None) -> Metrics:
     if seconds is None or seconds <= 0:
         period = "between the two files" if earlier.values else "since the API server's start"
         raise WhatIfError(
-            f"the metrics do not tell the time {period}: give it with --metrics-period, such as 5m"
+            f"the metrics do not show the time {period}: give it with --metrics-period, such as 5m"
         )
     values = {}
     for series, value in later.values.items():
@@ -149,7 +149,7 @@ def read_metrics(*files: str | Path, seconds: float | None = None) -> Metrics:
             if value < 0:
                 raise WhatIfError(
                     f"{series.metric} is lower in the later file: the files are of different API "
-                    "servers, or of different lives of one: give one of them"
+                    "servers, or it restarted between them: give only one file"
                 )
         values[series] = value
     return Metrics(values, seconds)
@@ -202,8 +202,8 @@ def _parse_sample(line: str, location: str) -> tuple[dict[str, str], float, floa
         [sample] = family.samples
     except (ValueError, IndexError) as problem:
         raise WhatIfError(
-            f"{location}: this is no sample in Prometheus' text format: {line.strip()[-60:]!r}: "
-            f"write the file again with '{_KUBECTL}'"
+            f"{location}: this is not a sample in Prometheus' text format: "
+            f"{line.strip()[-60:]!r}: write the file again with '{_KUBECTL}'"
         ) from problem
     if not math.isfinite(sample.value):
         raise WhatIfError(f"{location}: the value is {sample.value}: delete this line")

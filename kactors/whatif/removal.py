@@ -92,7 +92,7 @@ def _obstacle(node: Object, pods: list[Object], budgets: Budgets) -> str:
         return "it runs the control plane"
     for pod in pods:
         if owner_of_controller(pod) is None:
-            return f"{key_of(pod)} has no controller that would create it anew"
+            return f"{key_of(pod)} has no controller that would recreate it"
         if annotations_of(pod).get(_SAFE) == "false":
             return f"{key_of(pod)} is annotated as not safe to evict"
         for name in budgets.objecting(pod):
@@ -131,9 +131,8 @@ def drain_notes(pods: Sequence[Object]) -> Iterator[str]:
     alone = [key_of(pod) for pod in pods if owner_of_controller(pod) is None]
     if alone:
         yield (
-            f"no controller creates {_pod_names_text(alone)} anew: 'kubectl drain' needs "
-            "--force, and "
-            "deletes them for good"
+            f"no controller recreates {_pod_names_text(alone)}: 'kubectl drain' needs --force, "
+            "and deletes them permanently"
         )
     local = [key_of(pod) for pod in pods if _has_local_data(pod)]
     if local:
@@ -235,7 +234,7 @@ def evicted(cluster: DumpedCluster, named: Sequence[str], namespace: str) -> Evi
             reason = f"the budget {never[0]} never allows an eviction ({rule})"
             evicted.append(EvictedPod(key, here, here, reason))
         elif owner_of_controller(pod) is None:
-            reason = "it has no controller that would create it anew"
+            reason = "it has no controller that would recreate it"
             evicted.append(EvictedPod(key, here, here, reason))
         else:
             completed = assumptions.completed(pod)

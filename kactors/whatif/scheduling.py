@@ -179,4 +179,4 @@ def unattempted(core: SchedulerCore, pod: Object) -> str:
         return f"it waits until its scheduling gates are removed: {', '.join(gates)}"
     if is_being_deleted(pod):
         return "it is being deleted"
-    return "the scheduler has not come to it"
+    return "the scheduler has not tried it yet"

@@ -60,7 +60,7 @@ def find_pod(dump: Dump, named: str, namespace: str = "") -> Object:
     ]
     if len(matches) > 1:
         places = ", ".join(f"{namespace_of(pod)}/{short}" for pod in matches[:5])
-        raise UnknownObject(f"{named!r} is the name of several pods: say one of {places}")
+        raise UnknownObject(f"{named!r} is the name of several pods: give one of {places}")
     if matches:
         return matches[0]
     near = [pod for pod in dump.of("Pod") if name_of(pod).startswith(short)][:3]

@@ -309,7 +309,7 @@ def _pending_reason(pod: Object) -> str:
         for condition in conditions
         if condition["type"] == "PodScheduled"
     ]
-    return messages[0] if messages else "the scheduler has not come to it"
+    return messages[0] if messages else "the scheduler has not tried it yet"
 
 
 def _blocking_budgets(cluster: SimulatedCluster, pods: Sequence[Object]) -> list[str]:

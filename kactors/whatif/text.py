@@ -158,7 +158,7 @@ def _load_lines(answer: LoadReport) -> Iterator[str]:
             f"{answer.measured_apiserver_cores:.2f} by their metrics."
         )
     yield ""
-    yield "Besides, the control plane bears one of these:"
+    yield "In addition, the control plane can sustain one of these:"
     yield f"  {spare.pods_per_second:,.0f} replaced pods a second"
     yield (
         f"  {spare.lists_per_second:,.1f} lists of all pods a second, and at most "

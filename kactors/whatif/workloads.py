@@ -44,7 +44,7 @@ def expand(obj: Object, nodes: Iterable[Object]) -> Iterator[Object]:
     """
     kind = obj["kind"]
     if kind not in WORKLOADS:
-        raise WhatIfError(f"a {kind} stands for no pods: give one of {', '.join(WORKLOADS)}")
+        raise WhatIfError(f"a {kind} does not create pods: give one of {', '.join(WORKLOADS)}")
     obj = with_defaults(obj)
     obj["metadata"].setdefault("uid", f"{kind}/{namespace_of(obj)}/{name_of(obj)}")
     for expanded in _EXPANSIONS[kind](obj, nodes):

@@ -81,7 +81,7 @@ def remote_error(tag: str, *, registry: Registry = REGISTRY) -> Callable[[type[E
 
     def declare_error(cls: type[E]) -> type[E]:
         if not issubclass(cls, Exception):
-            raise DeclarationError(f"{cls.__qualname__} is no exception: use @message")
+            raise DeclarationError(f"{cls.__qualname__} is not an exception: use @message")
         _refuse_constructor(cls)
         exception = attrs.define(cls, slots=False, auto_exc=True)
         if exception.__str__ in (BaseException.__str__, Exception.__str__):

@@ -156,7 +156,7 @@ def _json_value(text: str, start: int, line: int) -> tuple[Any, int] | None:
         if not _JSON_BEGINS.match(text, start):
             return None
         message, error_line = (
-            f"this is no JSON: {problem.msg}",
+            f"this is not valid JSON: {problem.msg}",
             line + text.count("\n", start, problem.pos),
         )
         if not text[problem.pos :].strip() or problem.msg.startswith("Unterminated"):
@@ -183,12 +183,12 @@ def _dict_with_unique_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     if len(mapping) < len(pairs):
         names = [name for name, _ in pairs]
         twice = next(name for name in names if names.count(name) > 1)
-        raise _NoJson(f"the key {twice!r} stands there twice: keep one")
+        raise _NoJson(f"the key {twice!r} occurs twice: keep one")
     return mapping
 
 
 def _refuse_constant(name: str) -> Any:
-    raise _NoJson(f"{name} is no number that JSON has")
+    raise _NoJson(f"{name} is not a number that JSON supports")
 
 
 _DECODER: Final = json.JSONDecoder(

@@ -243,10 +243,10 @@ def _first_unhashable(shapes: tuple[Shape, ...]) -> Shape | None:
 
 
 _INSTEAD: dict[object, str] = {
-    list: "say of what, as in list[int]",
-    tuple: "say of what, as in tuple[int, ...]",
-    dict: "say of what, as in dict[str, int]; what JSON could hold is Any",
-    frozenset: "say of what, as in frozenset[str]",
+    list: "give the type of its items, as in list[int]",
+    tuple: "give the type of its items, as in tuple[int, ...]",
+    dict: "give the type of its items, as in dict[str, int]; what JSON could hold is Any",
+    frozenset: "give the type of its items, as in frozenset[str]",
     set: "messages are frozen, use frozenset[X]",
     bytearray: "use bytes",
     memoryview: "use bytes",

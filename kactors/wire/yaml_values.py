@@ -68,10 +68,10 @@ def yaml_documents(
         if (character := getattr(problem, "character", None)) is not None:
             code = character if isinstance(character, int) else ord(character)
             message = (
-                f"the control character U+{code:04X} stands here: remove it, or quote and escape"
+                f"the control character U+{code:04X} is not allowed: remove it, or quote and escape"
             )
-            raise MalformedDocument(f"this is no YAML: {message} it", line) from problem
-        raise MalformedDocument(f"this is no YAML: {problem}", line) from problem
+            raise MalformedDocument(f"this is not valid YAML: {message} it", line) from problem
+        raise MalformedDocument(f"this is not valid YAML: {problem}", line) from problem
 
 
 def _error_with_cause(problem: yaml.MarkedYAMLError, text: str) -> str:
@@ -84,12 +84,18 @@ def _error_with_cause(problem: yaml.MarkedYAMLError, text: str) -> str:
         if line.startswith("```"):
             return "this line is a code fence of Markdown, not YAML: remove it"
         if "\xa0" in "".join(lines[max(0, mark.line - 1) : mark.line + 1]):
-            return f"this is no YAML: {message}: there is a no-break space, type a usual one"
+            return (
+                f"this is not valid YAML: {message}: there is a no-break space, use an ordinary "
+                "space"
+            )
         if "cannot start any token" in message and "\t" in line[: mark.column + 1]:
-            return f"this is no YAML: {message}: a tab indents this line, use spaces"
+            return f"this is not valid YAML: {message}: a tab indents this line, use spaces"
         if not "\n".join(lines[mark.line :]).strip():
-            return f"this is no YAML: {message}: the text ends too early, it may have been cut off"
-    return f"this is no YAML: {message}"
+            return (
+                f"this is not valid YAML: {message}: the text ends too early, it may have been "
+                "cut off"
+            )
+    return f"this is not valid YAML: {message}"
 
 
 class _GoParser(yaml.reader.Reader, yaml.scanner.Scanner, yaml.parser.Parser):
@@ -276,7 +282,7 @@ class _Builder:
         frame = self.frames[-1]
         if key in frame.seen_keys:
             if self.repeated is None:
-                raise MalformedDocument(f"the key {key!r} stands there twice: keep one", line)
+                raise MalformedDocument(f"the key {key!r} occurs twice: keep one", line)
             self.repeated.append((line, key))
         frame.seen_keys.add(key)
         frame.key = key
@@ -331,7 +337,9 @@ def _scalar_value(event: Any, plain: bool, line: int) -> Any:
             return base64.b64decode(digits, validate=True).decode("utf-8", "replace")
         return resolve_tagged(tag, text) if tag in _TYPES else text
     except Infinite as problem:
-        raise MalformedDocument(f"{text} is no number that JSON has: quote it", line) from problem
+        raise MalformedDocument(
+            f"{text} is not a number that JSON supports: quote it", line
+        ) from problem
     except binascii.Error as problem:
         raise MalformedDocument("!!binary wants base64", line) from problem
     except ValueError as problem:

@@ -31,10 +31,10 @@ def test_what_makes_sense_is_accepted(good: dict[str, Any]) -> None:
 @pytest.mark.parametrize(
     ("wrong", "wanted"),
     [
-        ({"number": 0.99}, "a number from 1 on"),
-        ({"number": math.inf}, "a number from 1 on"),
-        ({"number": math.nan}, "a number from 1 on"),
-        ({"number": "1"}, "a number from 1 on"),
+        ({"number": 0.99}, "a number of at least 1"),
+        ({"number": math.inf}, "a number of at least 1"),
+        ({"number": math.nan}, "a number of at least 1"),
+        ({"number": "1"}, "a number of at least 1"),
         ({"more": 0}, "a number above 0"),
         ({"more": None}, "a number above 0"),
         ({"part": 1.01}, "a number from 0 to 1"),

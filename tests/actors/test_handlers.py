@@ -161,21 +161,21 @@ def takes_note(self: Any, note: Note) -> Answer:
 @pytest.mark.parametrize(
     ("mark", "function", "says"),
     [
-        (handles, anything, "no message"),
+        (handles, anything, "not a message"),
         (handles, several, "name the message class"),
         (handles, too_many, "takes 3 arguments"),
         (handles, too_few, "takes 0 arguments"),
-        (handles, no_message, "no message"),
-        (handles, maybe, "no message"),
+        (handles, no_message, "not a message"),
+        (handles, maybe, "not a message"),
         (handles, unknown, "cannot be read"),
         (handles, yields, "yields"),
         (handles, yields_async, "yields"),
         (streams, plain_stream, "must be async"),
         (streams, no_outbox, "must be async"),
-        (serves, takes_note, "no Request"),
-        (serves_later, waits_later, "must be plain"),
-        (serves_later, no_asker, "must be plain"),
-        (serves_later, takes_note_later, "no Request"),
+        (serves, takes_note, "not a Request"),
+        (serves_later, waits_later, "must not be async"),
+        (serves_later, no_asker, "must not be async"),
+        (serves_later, takes_note_later, "not a Request"),
     ],
 )
 def test_a_wrong_declaration_is_refused(
@@ -212,5 +212,5 @@ def test_a_wrong_declaration_ends_the_run() -> None:
 
     world = small_world()
 
-    with pytest.raises(HandlerError, match="no message"):
+    with pytest.raises(HandlerError, match="not a message"):
         serve(world, Wrong)

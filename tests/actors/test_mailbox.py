@@ -24,7 +24,7 @@ from tests.loops import every_world
 @pytest.mark.parametrize("wrong", [{"capacity": 0}, {"requests_max": 0}, {"capacity": -3}])
 def test_a_policy_that_lets_nothing_in_is_refused(wrong: dict[str, Any]) -> None:
     """The error names the field and says what it takes."""
-    with pytest.raises(PolicyError, match=f"MailboxPolicy.{next(iter(wrong))} .*from 1 on"):
+    with pytest.raises(PolicyError, match=f"MailboxPolicy.{next(iter(wrong))} .*of at least 1"):
         MailboxPolicy(**wrong)
 
 

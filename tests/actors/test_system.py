@@ -40,7 +40,7 @@ class TestLife:
         serve(world)
         system = world.hosts["b"].system
 
-        with pytest.raises(NameTakenError, match="b/server lives already"):
+        with pytest.raises(NameTakenError, match="b/server already exists"):
             system.start(Server, "server")
         assert system.stop("server")
         world.run_for(1)
@@ -62,7 +62,7 @@ class TestLife:
         system = world.hosts["b"].system
         world.crash("b")
 
-        with pytest.raises(NotAliveError, match="does not run"):
+        with pytest.raises(NotAliveError, match="is not running"):
             system.start(Server, "server")
         assert not system.running
 

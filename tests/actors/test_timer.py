@@ -93,5 +93,5 @@ def test_the_past_is_refused_where_it_is_asked_for(seconds: float) -> None:
     world = small_world()
     alarm = serve(world, Idle).last
 
-    with pytest.raises(ValueError, match="from 0 on"):
+    with pytest.raises(ValueError, match="non-negative"):
         alarm.after(seconds, print)

@@ -83,7 +83,7 @@ def test_thresholds_may_depend_on_the_topic(tmp_path: Path) -> None:
         ("countParam: $nodes", "countParam: $node", 5, "'node' is not among .* add it there"),
         ("countParam: $nodes", "countParam: nodes", 5, "write \\$ and its name"),
         ("params: {nodes: 5}", "params: {nodes: x}", 5, "'\\$nodes' is 'x'"),
-        ("params: {nodes: 5}", "params: {nodes: 5, more: 1}", 17, "more are used nowhere"),
+        ("params: {nodes: 5}", "params: {nodes: 5, more: 1}", 17, "more are not used"),
         ("prefix: ns, ", "", 6, "'prefix' is missing"),
         ("prefix: ns", "prefix: ns, color: x", 6, "unknown field 'color'"),
         ("Attempted", "Bound", 8, "Scheduled or Attempted"),

@@ -85,7 +85,7 @@ def test_upstreams_threshold_is_in_the_data(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "says"),
     [
-        ("- name: [", "config.yaml:2: this is no YAML"),
+        ("- name: [", "config.yaml:2: this is not valid YAML"),
         (CONFIG.replace("createNodes", "makeNodes"), "config.yaml:4: the opcode 'makeNodes'"),
         (CONFIG.replace("params: {pods: 9}", "params: {}"), "config.yaml:5: the parameter 'pods'"),
     ],

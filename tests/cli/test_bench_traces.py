@@ -138,7 +138,7 @@ def test_a_check_that_could_not_fail_is_refused(workload):
         ((*ON_NODES, "--policy=default", "--policy=default"), "two policies"),
         ((*ON_NODES, "--case=basic"), "--case cannot be combined"),
         ((*ON_NODES, "--baseline=t.csv"), "is not what"),
-        (("--generate=", "--node-size=cores=1"), "'cores' is no resource"),
+        (("--generate=", "--node-size=cores=1"), "'cores' is not a resource"),
         (("--policy=default",), "--policy needs --trace"),
         (("--fail-on-regression",), "needs --baseline"),
     ],

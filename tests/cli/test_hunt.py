@@ -146,12 +146,12 @@ def test_a_hunt_counts_runs_and_starts_of_clusters(tmp_path: Path) -> None:
     found = json.loads((tmp_path / "out.json").read_text())
     alike = call(*common, "--seeds", "0:2")
 
-    assert "2 runs: 0 held, 2 violated\n0 of 2 cluster starts led to no violation" in spread.stdout
+    assert "2 runs: 0 held, 2 violated\n0 of 2 cluster boots led to no violation" in spread.stdout
     assert (found["runs"], found["starts"], found["starts_held"]) == (2, 2, 0)
     assert found["failures"][0]["starts"] == 2
     assert found["scenarios"]["tiny"]["virtual_s"] > json_virtual_s(alike)
-    assert "0 of 1 cluster starts led to no violation" in alike.stdout
-    assert "seed 0, 2 runs after 1 cluster starts: goal: all run" in alike.stdout
+    assert "0 of 1 cluster boots led to no violation" in alike.stdout
+    assert "seed 0, 2 runs from 1 cluster boots: goal: all run" in alike.stdout
 
 
 def json_virtual_s(done: Result) -> float:
@@ -183,7 +183,7 @@ def test_shrinking_does_not_begin_after_the_time_limit(tmp_path: Path) -> None:
                 "--time-limit", "0.001s", "--shrink")  # fmt: skip
 
     assert "1 runs: 0 held, 1 violated" in done.stdout
-    assert "The time limit has ended the shrinking" in done.stderr
+    assert "The time limit ended the shrinking" in done.stderr
 
 
 def test_shrinking_ends_at_its_time_with_the_smallest_run_so_far(tmp_path: Path) -> None:
@@ -200,7 +200,7 @@ def test_broken_files_are_found_before_the_hunt(tmp_path: Path) -> None:
     (tmp_path / "b.py").write_text("SCENARIO = 3\n")
     done = call("hunt", tmp_path)
     assert done.exit_code == 2
-    assert "b.py: SCENARIO is no Scenario" in done.output
+    assert "b.py: SCENARIO is not a Scenario" in done.output
 
 
 def test_a_hunt_goes_on_where_an_earlier_one_ended(tmp_path: Path) -> None:

@@ -77,8 +77,8 @@ def test_nobody_answers(data: Path) -> None:
 @pytest.mark.parametrize(
     ("words", "said"),
     [
-        (("--masters", "3"), "was made with masters 1, not 3"),
-        (("--set", "etcd.tick_seconds=1"), "was made with knobs {}"),
+        (("--masters", "3"), "was created with masters 1, not 3"),
+        (("--set", "etcd.tick_seconds=1"), "was created with knobs {}"),
         (("--set", "nonsense"), "is not COMPONENT.NAME=VALUE"),
         (("--masters", "9"), "9 is not in the range"),
     ],

@@ -133,7 +133,7 @@ def test_faults_of_a_manifest_are_repeated_and_an_error_if_they_strike_nothing(
     assert "DeletePods 1/1/1" in struck.stdout
     assert f"replay: kactors {command}\n" in struck.stdout
     assert missed.exit_code == 2
-    assert f"the faults of {manifest} struck nothing: no pod" in missed.stderr
+    assert f"the faults of {manifest} affected nothing: no pod" in missed.stderr
 
 
 def test_a_trace_and_a_timeline_are_written_if_wanted(folder: Path) -> None:
@@ -171,12 +171,12 @@ def test_a_run_is_replayed_from_its_token(folder: Path) -> None:
     other = ":".join([parts[0], "0.0+other", *parts[2:]])
     done = call("replay", other, "--scenarios", folder)
     assert "this was run by kactors 0.0+other" in done.output
-    assert "this is another run" in done.output
+    assert "this is a different run" in done.output
 
 
 @pytest.mark.parametrize(
     ("token", "problem"),
-    [("nonsense", "is no replay token"), ("kactors-1:a:nobody:1:b", "there is no ")],
+    [("nonsense", "is not a replay token"), ("kactors-1:a:nobody:1:b", "there is no ")],
 )
 def test_what_cannot_be_replayed_ends_with_2(folder: Path, token: str, problem: str) -> None:
     done = call("replay", token, "--scenarios", folder)

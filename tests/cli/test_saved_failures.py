@@ -193,7 +193,9 @@ def test_a_saved_failure_is_replayed_and_shrunk_by_the_same_commands(fail, reque
     smaller = json.loads(shrunk.stdout)
 
     assert (again.exit_code, json.loads(again.stdout)["verdict"]) == (1, "violated")
-    assert not any("another failure" in warning for warning in json.loads(again.stdout)["warnings"])
+    assert not any(
+        "differs from the saved one" in warning for warning in json.loads(again.stdout)["warnings"]
+    )
     assert (shrunk.exit_code, smaller["runs"] <= 2) == (1, True)
     assert Path(smaller["file"]).read_text() == smaller["source"]
     assert "<html" in Path("report.html").read_text()
@@ -254,7 +256,7 @@ def test_the_text_that_earlier_releases_saved_of_a_raft_failure_is_replayed():
             "[1, 7]",
         ),
         ({"subject": "maelstrom", "settings": {"workload": "echo", "command": []}}, "not a valid"),
-        ({"subject": "store", "store": "gone.py"}, "no replay file of a store"),
+        ({"subject": "store", "store": "gone.py"}, "not a replay file of a store"),
         ({"subject": "python", "make": "gone.py:Toy"}, "there is no file 'gone.py'"),
         ({"subject": "pytest", "test": "gone.py::test"}, "there is no file 'gone.py'"),
     ],
@@ -296,7 +298,7 @@ def test_a_schedule_of_any_classes_of_data_is_stored():
     )
 
     assert from_plain_value(json.loads(json.dumps(as_plain(value, home))), home) == value
-    with pytest.raises(TypeError, match="not a class of data"):
+    with pytest.raises(TypeError, match="not a data class"):
         as_plain(_Outer((object(),)), home)
-    with pytest.raises(TypeError, match="not a class of data"):
+    with pytest.raises(TypeError, match="not a data class"):
         from_plain_value({"class": "io:StringIO", "fields": {}}, home)

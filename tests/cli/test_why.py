@@ -29,7 +29,7 @@ def test_the_answer_leads_from_the_fault_to_the_pods(scenario: Path) -> None:
     done = _call("why", scenario, "web", "--seed", 3)
     assert done.exit_code == 0, done.output
     assert done.stdout.count("was restarted at") == 2
-    assert "as host n1 had been down\n      2.0 s  the fault Bounce('n1') struck" in done.stdout
+    assert "as host n1 had been down\n      2.0 s  the fault Bounce('n1') began" in done.stdout
 
 
 def test_a_run_and_its_replay_answer_as_well(scenario: Path) -> None:
@@ -37,11 +37,11 @@ def test_a_run_and_its_replay_answer_as_well(scenario: Path) -> None:
     found = json.loads(Path("run.json").read_text())
     again = _call("replay", found["replay"], "--scenarios", scenario, "--why", "web", "--json", "-")
 
-    assert "the fault Bounce('n1') struck" in done.stdout
+    assert "the fault Bounce('n1') began" in done.stdout
     told = found["why"][0]
     assert told["causes"][0] == {
         "at_s": 2.0,
-        "text": "the fault Bounce('n1') struck",
+        "text": "the fault Bounce('n1') began",
         "source": "fault",
     }
     assert json.loads(again.stdout)["why"] == found["why"]

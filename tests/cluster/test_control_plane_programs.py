@@ -97,7 +97,7 @@ def test_a_program_that_ends_is_no_component(tmp_path: Path) -> None:
     topology = Topology.of(1, 1, controller_manager=f"python3 {program}")
     with (
         SimulatedCluster(topology) as cluster,
-        pytest.raises(ClusterError, match="no kube-controller-manager: it ends with status 3"),
+        pytest.raises(ClusterError, match="a kube-controller-manager: it ends with status 3"),
     ):
         cluster.wait_until_ready()
 
@@ -114,5 +114,5 @@ def test_a_program_that_never_leads_is_no_component(tmp_path: Path) -> None:
 
 
 def test_a_component_is_left_out_or_replaced() -> None:
-    with pytest.raises(InvalidTopology, match="is given a program, and is in without"):
+    with pytest.raises(InvalidTopology, match="has a program, and is also listed in without"):
         Topology.of(1, 0, scheduler="./kube-scheduler", without=("kube-scheduler",))

@@ -160,7 +160,7 @@ def test_anybody_can_be_the_one_who_asks(cluster: SimulatedCluster) -> None:
         size(cluster, "web", user="jane")
     with pytest.raises(ValueError, match="NAMESPACE/NAME"):
         cluster.client(service_account="robot")
-    with pytest.raises(ValueError, match="one of them"):
+    with pytest.raises(ValueError, match="needs one identity"):
         cluster.client(user="jane", service_account="default/robot")
 
 
@@ -174,9 +174,9 @@ def test_who_gives_up_is_named_when_a_cluster_does_not_come_up() -> None:
 @pytest.mark.parametrize(
     ("options", "why"),
     [
-        ({"controllers": [Labeller, Labeller]}, "two controllers are to be on 'labeller'"),
-        ({"controllers": ["labeller"]}, "is no controller: give a class"),
-        ({"plugins": [Labeller]}, "is no plugin: give a class"),
+        ({"controllers": [Labeller, Labeller]}, "two controllers would run on 'labeller'"),
+        ({"controllers": ["labeller"]}, "is not a controller: give a subclass"),
+        ({"plugins": [Labeller]}, "is not a plugin: subclass a class"),
         ({"plugins": [ScorePlugin]}, "has no name: give its class one"),
     ],
 )

@@ -100,5 +100,5 @@ def test_another_violation_is_not_the_same() -> None:
 
 def test_what_breaks_nothing_cannot_be_made_smaller() -> None:
     """The error says that the schedule broke nothing."""
-    with pytest.raises(AssertionError, match="broke nothing"):
+    with pytest.raises(AssertionError, match="did not fail"):
         shrink(outcome(BIG, None))

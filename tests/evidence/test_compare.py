@@ -173,4 +173,4 @@ def test_a_run_that_does_not_repeat_itself_is_told_so() -> None:
     difference = compare_runs(run, run)
 
     assert difference is not None
-    assert "a run does not repeat even itself" in str(difference)
+    assert "the run is not deterministic" in str(difference)

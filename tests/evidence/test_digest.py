@@ -91,7 +91,7 @@ def test_a_window_of_events_can_be_kept() -> None:
 
 
 def test_a_window_that_cannot_be_is_refused() -> None:
-    with pytest.raises(WindowError, match="at least 1 lies between"):
+    with pytest.raises(WindowError, match="must be at least 1"):
         Digest(every=0)
     with pytest.raises(WindowError, match="ask for 0 <= first <= end"):
         Digest(keep=(5, 4))

@@ -57,7 +57,7 @@ def test_faults_are_sorted_by_their_start() -> None:
 
 
 def test_a_plan_is_made_of_faults() -> None:
-    with pytest.raises(InvalidFaultError, match="'crash' is no fault"):
+    with pytest.raises(InvalidFaultError, match="'crash' is not a fault"):
         FaultPlan(("crash",))
 
 

@@ -83,8 +83,8 @@ CRASH = "faults:\n- kind: Crash\n  host: a\n"
 @pytest.mark.parametrize(
     ("text", "says"),
     [
-        ("", "this is no fault plan: it needs a list under 'faults'"),
-        ("- a", "line 1: this is no fault plan"),
+        ("", "this is not a fault plan: it needs a list under 'faults'"),
+        ("- a", "line 1: this is not a fault plan"),
         ("faults: 5", "line 1, faults: found 5: give a list of faults"),
         ("plan: x\nfaults: []", "line 1, plan: a fault plan has no 'plan': give one of faults"),
         ("faults:\n- 5\n", "line 2, faults[0]: found 5: give a fault, a mapping with its kind"),
@@ -120,7 +120,7 @@ CRASH = "faults:\n- kind: Crash\n  host: a\n"
         (CRASH + "  host: b\n", "line 4: 'host' is given twice: keep one of them"),
         ("faults: [", "line 1: this is not YAML ("),
         ("faults: !!python/object:x y", "line 1: this is not YAML ("),
-        ("[" * 2000, "this nests too deep for a fault plan: flatten it"),
+        ("[" * 2000, "this is nested too deeply for a fault plan: flatten it"),
     ],
 )
 def test_yaml_that_is_no_plan_is_explained(text: str, says: str) -> None:
@@ -136,7 +136,7 @@ def test_yaml_that_is_no_plan_is_explained(text: str, says: str) -> None:
             '{"faults": [\n{"kind": "Crash",\n "hos": "a"}]}',
             "line 3, faults[0].hos: a Crash has no",
         ),
-        ("[" * 100_000, "this nests too deep for a fault plan: flatten it"),
+        ("[" * 100_000, "this is nested too deeply for a fault plan: flatten it"),
         ('{"faults": "\\ud83d"}\t', "faults: found '\\ud83d': give a list"),
     ],
 )

@@ -56,7 +56,7 @@ def test_the_past_comes_back_to_an_operator_that_runs_as_its_deployment_says() -
 
     (failure,) = result["failures"]
     assert failure["text"] == (
-        "Data was deleted: Secret system/db of a living resource was deleted and made again "
+        "Data was deleted: Secret system/db was deleted and recreated while its owner existed "
         "2 times; without faults 1"
     )
     assert "reads a cache of databases from before delete secrets" in failure["what"]

@@ -84,7 +84,7 @@ def test_a_manifest_is_not_read_as_python():
         ("run web.yaml --values web.yaml", "are for charts, and web.yaml is not one"),
         ("run web.yaml --baseline web.yaml", "web.yaml is not a result"),
         ("run web.yaml --cluster web.yaml", "the dump has no nodes"),
-        ("run web.yaml --patches .", "has YAML files of yours"),
+        ("run web.yaml --patches .", "contains YAML files that kactors did not write"),
     ],
 )
 def test_a_misused_option_is_a_usage_error(command, message):

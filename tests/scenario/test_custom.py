@@ -92,7 +92,7 @@ def test_storms_hit_users_controllers_and_leave_the_rest_as_it_is() -> None:
 
 
 def test_a_controller_needs_a_host_of_its_own() -> None:
-    with pytest.raises(InvalidScenario, match="another host"):
+    with pytest.raises(InvalidScenario, match="an existing host"):
         tiny(controllers=(CustomController(Labeller, name="n1"),))
     with pytest.raises(InvalidScenario, match="no such host"):
         tiny(faults=FaultPlan((Bounce("labeller", start=At(1), end=For(1)),)))

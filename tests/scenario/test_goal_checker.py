@@ -93,7 +93,7 @@ def test_a_goal_that_was_never_asked_is_not_met() -> None:
     """The run was shorter than its author thought."""
     _, reported, finish = judged(Eventually("far", Later(0), after=50), until=5)
     finish(5.0)
-    assert "before it was asked" in reported[0].text
+    assert "before it was checked" in reported[0].text
 
 
 def test_where_liveness_is_not_judged_nothing_has_to_come_about() -> None:
@@ -119,13 +119,13 @@ def test_predicates_can_be_put_together() -> None:
     assert AnyOf((Later(7), Later(2))).missing(view) == ""
     assert AnyOf((Later(7), Later(8))).missing(view) == "it is only 5 and it is only 5"
     assert Not(Later(7)).missing(view) == ""
-    assert Not(Later(1)).missing(view) == "Later(1) holds, and should not"
+    assert Not(Later(1)).missing(view) == "Later(1) is true, but should be false"
 
 
 def test_a_goal_asks_a_predicate_in_a_span() -> None:
     with pytest.raises(InvalidScenario, match="give a predicate"):
         Always("x", cast("Predicate", "web is up"))
-    with pytest.raises(InvalidScenario, match="not before the beginning"):
+    with pytest.raises(InvalidScenario, match="must not be before the start"):
         Always("x", Later(1), after=5, until=4)
 
 

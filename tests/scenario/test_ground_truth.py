@@ -125,6 +125,6 @@ def test_a_member_that_holds_something_else_is_found_out() -> None:
 
     assert truth.contradictions
     assert all(
-        "has other data than the members before it" in contradiction.text
+        "has different data from the members before it" in contradiction.text
         for contradiction in truth.contradictions
     )

@@ -125,14 +125,14 @@ def test_a_load_that_the_api_refuses_ends_the_run() -> None:
 @pytest.mark.parametrize(
     ("make", "message"),
     [
-        (lambda: Listers("My Agent"), "small letters"),
+        (lambda: Listers("My Agent"), "lowercase letters"),
         (lambda: Listers("a", count=0), "count of a is 0"),
         (lambda: Listers("a", period_s=0), "period_s of a is 0"),
         (lambda: Listers("a", period_s=float("nan")), "period_s of a is nan"),
         (lambda: Listers("a", "podz"), "a cannot read its objects"),
         (lambda: Listers("a", label_selector="a in"), "a cannot read its objects"),
         (lambda: Watchers("a", "nodes", own_node=True), "own_node selects pods"),
-        (lambda: Watchers("a", start_s=5, until_s=5), "an end after the beginning"),
+        (lambda: Watchers("a", start_s=5, until_s=5), "must be after the start"),
         (lambda: Writers("a", {"kind": "ConfigMap"}), "metadata.name"),
         (lambda: tiny(load=(Listers("a"), Watchers("a"))), "two loads are named 'a'"),
         (lambda: tiny(load=("agent",)), "Listers, Watchers and Writers"),

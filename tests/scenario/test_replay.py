@@ -175,7 +175,7 @@ def test_a_difference_that_does_not_come_again_is_told_as_such(
     monkeypatch.setattr(verify, "fingerprints", fingerprints)
     found = verify.verify(tmp_path / "x.py", 0)
     assert made == ["None", "(1, 2)"]
-    assert "does not repeat even itself" in str(found.difference)
+    assert "is not deterministic" in str(found.difference)
 
 
 @pytest.mark.slow

@@ -42,7 +42,7 @@ def test_its_repr_is_its_source(scenario: Scenario) -> None:
     ("fields", "problem", "literal"),
     [
         ({"faults": FaultPlan((Crash("n9", start=At(1)),))}, "'n9'.*did you mean", "n9"),
-        ({"faults": FaultPlan((Crash("@boss", start=At(1)),))}, "no host plays", "@boss"),
+        ({"faults": FaultPlan((Crash("@boss", start=At(1)),))}, "no host has that role", "@boss"),
         (
             {"faults": FaultPlan((Isolate("n1", start=At(1), forever=True),))},
             "never ends.*budget='beyond'",
@@ -50,7 +50,7 @@ def test_its_repr_is_its_source(scenario: Scenario) -> None:
         ),
         ({"budget": "huge"}, "one of 'recoverable', 'beyond'", "huge"),
         ({"core": "mine"}, "one of 'everything', 'random'", "mine"),
-        ({"chaos_s": 0}, "seconds above 0", ""),
+        ({"chaos_s": 0}, "a positive number of seconds", ""),
         ({"script": (Scale("web", replicas=3, at_s=9),)}, "after chaos has ended", ""),
         ({"goals": (Eventually("a", Ready("x")),) * 2}, "two goals are named 'a'", "a"),
         ({"goals": (Ready("x"),)}, "goals has Ready", ""),

@@ -127,10 +127,16 @@ _SENTENCES: tuple[tuple[Predicate, str], ...] = (
     ),
     (Logged("web", "ready"), "no line of web* matches 'ready'"),
     (ApiAnswers(2), "the API answered 1 requests in 5 s, and should answer 2"),
-    (NoWriteAcknowledged(), "the API told client-0 that put 'k' = 'v' succeeded, and should not"),
+    (
+        NoWriteAcknowledged(),
+        "the API told client-0 that put 'k' = 'v' succeeded, but should not have",
+    ),
     (ApiFasterThan(1), "of 1 requests to the API in 5 s, 1 took up to 7 s"),
-    (LoadServed("agent"), "there is no load agent: add Listers('agent') or the like to load"),
-    (Not(Ready("web", 1)), "Ready('web', replicas=1) holds, and should not"),
+    (
+        LoadServed("agent"),
+        "there is no load agent: add Listers('agent') or a similar entry to load",
+    ),
+    (Not(Ready("web", 1)), "Ready('web', replicas=1) is true, but should be false"),
     (AllOf((Ready("web"), Leads("etcd"))), "1 of 3 pods of web are ready; etcd has no leader"),
     (AnyOf((Ready("web"), Leads("etcd"))), "1 of 3 pods of web are ready and etcd has no leader"),
 )

@@ -205,7 +205,11 @@ def test_knobs_are_turned_in_half_of_the_runs_and_fit_together() -> None:
 
 @pytest.mark.parametrize(
     ("gusts", "most", "problem"),
-    [(("bounse",), 3, "did you mean 'bounce'"), ((), 3, "of nothing"), (("cut",), 0, "at least 1")],
+    [
+        (("bounse",), 3, "did you mean 'bounce'"),
+        ((), 3, "has no patterns"),
+        (("cut",), 0, "at least 1"),
+    ],
 )
 def test_what_no_storm_can_be_is_refused(gusts: tuple[str, ...], most: int, problem: str) -> None:
     with pytest.raises(InvalidScenario, match=problem):

@@ -167,7 +167,7 @@ def misspelt():
         "no call of `wbe` was served: no Service `wbe`; did you mean `web`?",
         "the client `idle` recorded no operation",
         "Bounce('n1') never started: it begins at 90 s, but the faults end at 8 s",
-        "Bounce('m1') never started: its trigger When(Sent(tag='no.such.tag')) never came",
+        "Bounce('m1') never started: its trigger When(Sent(tag='no.such.tag')) never occurred",
         "when no host was @pod:default/app=wbe; did you mean `app=web`?",
         "never started: no running pod matched `default/app=wbe`; did you mean `app=web`?",
     ],

@@ -219,7 +219,7 @@ def test_manifests_are_found_beside_the_file_and_written_as_their_path(tmp_path)
         ("topology:\n  nodes: 3\n  masters: 9", 5, "masters is 9: give 1 to 7"),
         ("topology:\n  nodes: 3\n  pools: []", 5, "'nodes' and 'pools': keep one"),
         ("workload:\n- nowhere.yaml", 4, "nowhere.yaml"),
-        ("chaos: 0s", 3, "chaos is 0: give seconds above 0"),
+        ("chaos: 0s", 3, "chaos is 0: give a positive number of seconds"),
         ("clients: [a]", 3, "write this scenario as a Python file"),
         ("goals: [\n", 5, "ends too early"),
         ("---\napiVersion: v1\nkind: Pod", 4, "this is a Pod, not a scenario"),

@@ -131,7 +131,7 @@ def test_runs_are_limited_and_what_holds_cannot_shrink() -> None:
     shrink(adder, adder.run(large), runs=3)
 
     assert adder.runs <= 4
-    with pytest.raises(AssertionError, match="broke nothing"):
+    with pytest.raises(AssertionError, match="did not fail"):
         shrink(adder, adder.run(Schedule(())))
 
 

@@ -115,7 +115,7 @@ def test_a_pod_is_named_without_doubt() -> None:
     cluster = cluster_of(node("n1"), pod("web"), twin)
 
     assert cluster.explain("shop/web")
-    with pytest.raises(UnknownObject, match="say one of shop/web, other/web"):
+    with pytest.raises(UnknownObject, match="give one of shop/web, other/web"):
         cluster.explain("web")
     with pytest.raises(UnknownObject, match="no pod 'shop/wob'"):
         cluster.explain("shop/wob")

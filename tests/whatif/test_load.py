@@ -168,7 +168,7 @@ def test_a_given_period_replaces_an_unknown_one(report_of) -> None:
     ("texts", "message"),
     [
         (["<html>Forbidden</html>"], "has no apiserver_request_total"),
-        ([METRICS[:100]], "metrics0.txt:2: this is no sample"),
+        ([METRICS[:100]], "metrics0.txt:2: this is not a sample"),
         ([METRICS.replace("} 1000", "} NaN")], "metrics0.txt:3: the value is nan"),
         ([METRICS, METRICS], "between the two files"),
         (

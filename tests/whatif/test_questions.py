@@ -219,7 +219,7 @@ def test_a_drain_names_the_new_node_of_each_pod(tmp_path: Path) -> None:
     ] or [line.split() for line in found.stdout.splitlines()[1:]] == [
         ["POD", "GOES", "TO"], ["shop/web-0", "n3"], ["shop/alone", "-"],
     ]  # fmt: skip
-    assert "no controller creates shop/alone anew" in found.stderr
+    assert "no controller recreates shop/alone" in found.stderr
     assert computed.moves == {"shop/web-0": "n3", "shop/alone": ""}
 
 
@@ -280,7 +280,7 @@ def test_which_nodes_could_be_removed_together(tmp_path: Path) -> None:
 
     answers = {row["node"]: (row["removable"], row["reason"]) for row in found}
     assert sorted(answer for answer, _ in answers.values()) == ["no", "no", "no", "yes"]
-    assert answers["n4"] == ("no", "shop/alone has no controller that would create it anew")
+    assert answers["n4"] == ("no", "shop/alone has no controller that would recreate it")
     assert any("fits nowhere else" in reason for _, reason in answers.values())
 
 
@@ -367,8 +367,11 @@ def test_what_a_dump_lacks_is_assumed_and_said() -> None:
 
     assert found.moves == {"shop/db-0": "n2"}
     assert list(found.notes) == [
-        "not in the dump: 1 pod uses the priority class 'important', taken as priority 0",
-        "not in the dump: 1 pod uses persistentvolumeclaims, taken as reachable from all nodes",
+        "not in the dump: 1 pod uses the priority class 'important', assumed to be priority 0",
+        (
+            "not in the dump: 1 pod uses persistentvolumeclaims, assumed to be reachable "
+            "from all nodes"
+        ),
     ]
 
 

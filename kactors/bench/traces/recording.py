@@ -109,7 +109,7 @@ class Recording:
                 yield from self._of_value(value, line)
             except (KactorsError, *MALFORMED) as problem:
                 raise TraceError(
-                    f"{self._file}:{line}: this is no valid Kubernetes object or watch event: "
+                    f"{self._file}:{line}: this is not a valid Kubernetes object or watch event: "
                     f"{type(problem).__name__}: {problem}"
                 ) from problem
         for pod in self._pods.values():

@@ -109,8 +109,9 @@ def _find_header(
                     notes.add("a line above the header was ignored", line)
             return index, *max(candidates, key=lambda candidate: len(candidate[2].columns))
     raise TraceError(
-        f"{file}:1: this is no known trace. A CSV file needs a header with columns such as "
-        "arrival, duration, cpu and memory; see docs/guides/scheduler_traces.md for all formats"
+        f"{file}:1: this is not a known trace format. A CSV file needs a header with columns such "
+        "as arrival, duration, cpu and memory; see docs/guides/scheduler_traces.md for all "
+        "formats"
     )
 
 

@@ -191,4 +191,4 @@ def describe(status: int, log: Path) -> str:
     with log.open("rb") as file:
         file.seek(max(0, log.stat().st_size - _LAST_LINE_BYTES))
         lines = file.read().decode(errors="replace").splitlines()
-    return f"exit status {status}: {lines[-1] if lines else 'it has said nothing'}"
+    return f"exit status {status}: {lines[-1] if lines else 'it printed nothing'}"

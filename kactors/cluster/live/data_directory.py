@@ -111,7 +111,7 @@ class DataDirectory:
             return LiveSettings.from_json(self._settings_path.read_text(encoding="utf-8"))
         except FileNotFoundError as problem:
             raise NoCluster(
-                f"there is no cluster in {str(self.root)!r}: make one with `kactors up`, or say "
+                f"there is no cluster in {str(self.root)!r}: create one with `kactors up`, or say "
                 "where it is with --data"
             ) from problem
         except (OSError, UnicodeDecodeError, DataDirectoryBroken) as problem:
@@ -269,7 +269,9 @@ class DataDirectory:
         """
         settings = self.settings()
         if not settings.https:
-            raise NoCluster(f"the cluster in {str(self.root)!r} speaks no HTTPS yet: start it once")
+            raise NoCluster(
+                f"the cluster in {str(self.root)!r} does not serve HTTPS yet: start it once"
+            )
         token = identities.token_authority(self.pki).for_user(user)
         return self._build_kubeconfig(settings, token, user.name, namespace)
 

@@ -134,7 +134,7 @@ def _read_pki_file(path: Path) -> bytes:
         return path.read_bytes()
     except OSError as problem:
         raise DataDirectoryBroken(
-            f"cannot read {path}: {problem.strerror}; `kactors up` makes it where it is missing"
+            f"cannot read {path}: {problem.strerror}; `kactors up` creates it if it is missing"
         ) from problem
 
 

@@ -66,7 +66,9 @@ def split_token(token: str) -> tuple[str, str]:
     """Return the secret and the digest in a join token. Raises: `JoinRefused`."""
     secret, dot, digest = token.partition(".")
     if not (secret and dot and len(digest) == hashlib.sha256().digest_size * 2):
-        raise JoinRefused("that is no token: copy it whole from the file 'join' of the cluster")
+        raise JoinRefused(
+            "that is not a valid token: copy all of it from the file 'join' of the cluster"
+        )
     return secret, digest
 
 
@@ -239,9 +241,7 @@ async def join(
             requests = {name: _certificate_request(name, key) for name, key in keys.items()}
             signed, _ = await _ask(host, port, known, {"secret": secret, "requests": requests})
     except (OSError, trio.TooSlowError, trio.BrokenResourceError, ValueError) as problem:
-        raise JoinRefused(
-            f"there is no way into the cluster at {host}:{port}: {problem}"
-        ) from problem
+        raise JoinRefused(f"cannot connect to the cluster at {host}:{port}: {problem}") from problem
     data.pki.mkdir(parents=True, exist_ok=True)
     write_file(data.pki / CA_CERTIFICATE, authority.encode(), mode=0o644)
     for name, key in keys.items():

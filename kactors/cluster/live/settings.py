@@ -202,9 +202,8 @@ class LiveSettings:
         for name, value in asked.items():
             if value is not None and value != (had := getattr(self, name)):
                 raise ContradictingSettings(
-                    f"the cluster there was made with {name} {_as_json_text(had)}, not "
-                    f"{_as_json_text(value)}: "
-                    "leave the option out, or use another directory"
+                    f"the cluster there was created with {name} {_as_json_text(had)}, not "
+                    f"{_as_json_text(value)}: leave the option out, or use another directory"
                 )
 
     def to_json(self) -> str:
@@ -224,13 +223,15 @@ class LiveSettings:
             if written != _FORMAT:
                 raise DataDirectoryBroken(
                     f"the settings are of format {written!r}, this version reads {_FORMAT}: use "
-                    "the version that made the cluster"
+                    "the version that created the cluster"
                 )
             # Before the release could be chosen, every cluster had this one.
             fields.setdefault("kubernetes", "1.36")
             return cls(**fields)
         except (AttributeError, KeyError, TypeError, ValueError) as problem:
-            raise DataDirectoryBroken(f"these are no settings of a cluster: {problem}") from problem
+            raise DataDirectoryBroken(
+                f"these are not the settings of a cluster: {problem}"
+            ) from problem
 
 
 def machine_capacity() -> dict[str, str]:
@@ -273,7 +274,8 @@ def free_endpoints(count: int, seed_text: str) -> list[str]:
         endpoints.append(f"{_ADDRESS}:{port}")
     if len(endpoints) < count:
         raise LiveClusterError(
-            f"{count} free ports are needed between {_PORTS[0]} and {_PORTS[-1]}, {len(endpoints)} "
-            "were found: end what has the others, or make a smaller cluster"
+            f"{count} free ports are needed between {_PORTS[0]} and {_PORTS[-1]}, "
+            f"{len(endpoints)} were found: stop the processes that use the others, or create a "
+            "smaller cluster"
         )
     return endpoints

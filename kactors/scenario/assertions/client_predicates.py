@@ -52,7 +52,7 @@ class Served(Predicate):
             text = f"{self.service} was called {len(calls)} times instead of {self.least}"
             return Undecided(text) if until_s - self.over_s < first_s else text
         if calls and until_s - since_s < min(self.over_s, traffic.target.timeout_seconds):
-            return Undecided(f"{self.service} was called for {until_s - since_s:.1f} s only")
+            return Undecided(f"{self.service} was called for only {until_s - since_s:.1f} s")
         lost = [call for call in calls if call.outcome is not CallOutcome.SERVED]
         if len(calls) - len(lost) >= self.share * len(calls):
             return ""
@@ -231,12 +231,12 @@ class NoWriteAcknowledged(Predicate):
         for operation in _answered(view, view.now_s - self.over_s):
             if not isinstance(operation.action, Get) and operation.result is not False:
                 client, action = operation.client, operation.action
-                text = f"the API told {client} that {action} succeeded, and should not"
+                text = f"the API told {client} that {action} succeeded, but should not have"
                 assert operation.return_ns is not None, "it was answered"
                 early = view.clock.seconds(operation.return_ns) < view.since_s
                 return Undecided(text) if early else text
         if view.now_s < self.over_s:
-            return Undecided(f"clients have been there for {view.now_s:g} s only")
+            return Undecided(f"the clients have run for only {view.now_s:g} s")
         return ""
 
     def unmatched(self, view: View) -> str:

@@ -19,7 +19,8 @@ class _Goal:
         del attribute
         if not isinstance(value, Predicate):
             raise InvalidScenario(
-                f"the goal {self.name!r} asks for {value!r}: give a predicate, such as Ready('web')"
+                f"the condition of the goal {self.name!r} is {value!r}: give a predicate, such as "
+                "Ready('web')"
             )
 
     def __repr__(self) -> str:
@@ -43,8 +44,8 @@ class Always(_Goal):
     def __attrs_post_init__(self) -> None:
         if self.until is not None and self.until < self.after:
             raise InvalidScenario(
-                f"the goal {self.name!r} is judged from {self.after:g} until {self.until:g}: "
-                "give an end that is not before the beginning"
+                f"the goal {self.name!r} is checked from {self.after:g} until {self.until:g}: the "
+                "end must not be before the start"
             )
 
     def applies(self, now_s: float) -> bool:

@@ -31,7 +31,7 @@ class ApiFasterThan(Predicate):
             return unmatched
         since_s = view.now_s - self.over_s
         if since_s < view.since_s:
-            return Undecided(f"the API's latency is judged over {self.over_s:g} s")
+            return Undecided(f"the API's latency is measured over {self.over_s:g} s")
         took: list[float] = []
         failed, error = 0, ""
         for operation in reversed(view.operations):
@@ -91,7 +91,10 @@ class LoadServed(Predicate):
         """Describe the clients that are not served, with the latest error."""
         log = view.load.get(self.name)
         if log is None:
-            return f"there is no load {self.name}: add Listers({self.name!r}) or the like to load"
+            return (
+                f"there is no load {self.name}: add Listers({self.name!r}) or a similar entry to "
+                "load"
+            )
         problem = f": {log.problem}" if log.problem else ""
         if not log.served:
             return Undecided(f"no request of {self.name} has ended{problem}")

@@ -148,7 +148,7 @@ class ScenarioHunt:
         runner.interrupted = shrinking.interrupted
         if groups and time() >= until:
             runner.display.say(
-                "The time limit has ended the shrinking: kactors shrink FILE goes on."
+                "The time limit ended the shrinking: continue with kactors shrink FILE."
             )
 
 

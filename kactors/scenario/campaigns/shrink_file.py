@@ -69,7 +69,7 @@ def shrink_file(
 
     def show_progress(environment: RunEnvironment) -> bool:
         if progress is not None:
-            so_far = "making the whole run"
+            so_far = "running the full scenario"
             if smallest_yet:
                 so_far = f"{smallest_yet[-1].runs} runs, {smallest_yet[-1].faults} faults left"
             progress(f"{so_far}; {environment.progress}")

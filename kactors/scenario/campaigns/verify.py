@@ -256,7 +256,7 @@ def _unlocated_difference(window: tuple[int, int]) -> Difference:
 def _unrepeated_difference(window: tuple[int, int]) -> Difference:
     """Return the difference if repeated runs were equal."""
     text = f"events {window[0]} to {window[1]} differed, and were the same when run again"
-    remedy = "a run does not repeat even itself: look for real time, chance or threads"
+    remedy = "the run is not deterministic: look for real time, unseeded randomness or threads"
     return Difference(window[0], text, remedy, (), ())
 
 

@@ -103,7 +103,9 @@ def network_chaos(
     others = (targets or EVERYWHERE).hosts
     pairs = [(source, other) for source in sources.hosts for other in others if source != other]
     if not pairs:
-        raise NoCounterpart("selector and target mean the same host: there is no link to strike")
+        raise NoCounterpart(
+            "selector and target select the same host: there is no link between them"
+        )
     for of_link, _, arguments in _network_effects(spec):
         for source, other in pairs:
             ends = (other, source) if direction == "from" else (source, other)
@@ -144,7 +146,9 @@ def _network_effects(spec: Spec) -> Iterator[NetworkEffect]:
         return
     parts = ("bandwidth",) if action == "bandwidth" else _NETEM
     if not any(spec.get(part) for part in parts):
-        raise InvalidManifest(f"action {action} has no {' or '.join(parts)} to say how much")
+        raise InvalidManifest(
+            f"action {action} needs the field {' or '.join(parts)} with its settings"
+        )
     for part in parts:
         settings = spec.get(part)
         if not settings:
@@ -223,7 +227,7 @@ def disk_hosts(selection: ChaosTargets) -> tuple[str, ...]:
     if selection.pods:
         raise NoCounterpart(
             "pods have no disk of their own: use the faults VolumeFull, VolumeReadOnly and "
-            "VolumeLost for their claims, or an experiment for whole nodes"
+            "VolumeLost for their PVCs, or an experiment for whole nodes"
         )
     return selection.hosts
 
@@ -244,7 +248,7 @@ def io_chaos(
     if action == "attrOverride":
         raise NoCounterpart("action attrOverride: files have no attributes that change")
     if not share:
-        raise InvalidManifest("percent is 0: no operation would be struck")
+        raise InvalidManifest("percent is 0: no operation would be affected")
     errno = whole(spec.get("errno") or 0, "errno")
     if action == "fault" and not errno:
         raise InvalidManifest("action fault needs an errno, such as 5")

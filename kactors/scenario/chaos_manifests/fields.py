@@ -36,18 +36,18 @@ def _ignored_field(text: str, *silent: str) -> Use:
 
 
 #: Reasons that many fields share.
-_CHANCE: Final = _ignored_field("each message is drawn by itself", "0")
+_CHANCE: Final = _ignored_field("each message is affected independently", "0")
 _DEVICE: Final = _ignored_field("a host has one device", "eth0")
 _HOST_WIDE: Final = _ignored_field("all containers of the node are affected")
 _ELSEWHERE: Final = _ignored_field(
     "the experiment is for another cluster, so it affects nothing here"
 )
-_HELPERS: Final = _ignored_field("no programs in the cluster inject the faults or look after them")
+_HELPERS: Final = _ignored_field("no programs in the cluster inject or manage the faults")
 
 _SELECTOR: Final[Mapping[str, Use]] = {
     "mode": Use("`one`, `all`, `fixed`, `fixed-percent`, `random-max-percent`; the first pods"),
     "value": Use("number or percentage of pods, rounded up"),
-    "selector.namespaces": Use("the experiment's own unless given"),
+    "selector.namespaces": Use("by default the experiment's namespace"),
     "selector.labelSelectors": Use("labels of the pods"),
     "selector.expressionSelectors": Use("`In`, `NotIn`, `Exists`, `DoesNotExist`"),
     "selector.annotationSelectors": Use("annotations of the pods"),
@@ -55,11 +55,11 @@ _SELECTOR: Final[Mapping[str, Use]] = {
     "selector.podPhaseSelectors": Use("phases of the pods"),
     "selector.nodes": Use("names of nodes; alone, the nodes themselves"),
     "selector.nodeSelectors": Use("labels of nodes"),
-    "selector.pods": Use("names of pods by namespace; nothing else counts then"),
+    "selector.pods": Use("names of pods by namespace; other selectors are then ignored"),
 }
 _COMMON: Final[Mapping[str, Use]] = {
     **_SELECTOR,
-    "duration": Use("until the end of the run unless given"),
+    "duration": Use("by default until the end of the run"),
     "remoteCluster": _ELSEWHERE,
 }
 _TARGET: Final = {f"target.{name}": use for name, use in _SELECTOR.items()}
@@ -96,12 +96,12 @@ CHAOS_MESH: Final[Mapping[str, Mapping[str, Use]]] = {
     "PodChaos": {
         "action": Use("`pod-kill`, `pod-failure`, `container-kill`"),
         **_COMMON,
-        "duration": Use("of `pod-failure`; the other actions happen at once"),
-        "gracePeriod": Use("seconds that pods get with `pod-kill`; none unless given"),
+        "duration": Use("duration of `pod-failure`; the other actions happen at once"),
+        "gracePeriod": Use("grace period for `pod-kill` in seconds; by default none"),
         "containerNames": Use("the containers that `container-kill` kills"),
     },
     "TimeChaos": {
-        "timeOffset": Use("`ClockJump` there, and back at the end"),
+        "timeOffset": Use("`ClockJump` by this offset, and back at the end"),
         **_COMMON,
         "clockIds": Use("`CLOCK_REALTIME`; other clocks are left out"),
         "containerNames": _HOST_WIDE,
@@ -109,11 +109,11 @@ CHAOS_MESH: Final[Mapping[str, Mapping[str, Use]]] = {
     "IOChaos": {
         "action": Use("`latency`, `fault`, `mistake`; not `attrOverride`"),
         **_COMMON,
-        "delay": Use("`SlowDisk`: an operation takes so much longer"),
+        "delay": Use("`SlowDisk`: an operation takes this much longer"),
         "errno": Use("28: `DiskFull`; others: `DiskReadError`, `DiskWriteError`, `DiskSyncError`"),
-        "methods": Use("`read`, `write`, `flush`, `fsync`; all unless given"),
+        "methods": Use("`read`, `write`, `flush`, `fsync`; all by default"),
         "percent": Use("share of the operations of `fault` and `mistake`; with `latency` all"),
-        "mistake": Use("`BitRot`: reads find a wrong bit"),
+        "mistake": Use("`BitRot`: reads return a flipped bit"),
         "attr": _ignored_field("files have no attributes that change"),
         "volumePath": _ignored_field("the whole disk of the node is affected"),
         "path": _ignored_field("the whole disk of the node is affected"),
@@ -122,8 +122,8 @@ CHAOS_MESH: Final[Mapping[str, Mapping[str, Use]]] = {
     "BlockChaos": {
         "action": Use("`delay`"),
         **_COMMON,
-        "delay.latency": Use("`SlowDisk`: an operation takes so much longer"),
-        "delay.jitter": _ignored_field("each operation takes equally longer", "0ms", "0s", "0"),
+        "delay.latency": Use("`SlowDisk`: an operation takes this much longer"),
+        "delay.jitter": _ignored_field("every operation gets the same delay", "0ms", "0s", "0"),
         "delay.correlation": _CHANCE,
         "volumeName": _ignored_field("the whole disk of the node is affected"),
         "containerNames": _HOST_WIDE,
@@ -131,7 +131,7 @@ CHAOS_MESH: Final[Mapping[str, Mapping[str, Use]]] = {
     "Schedule": {
         "schedule": Use("cron with five or six fields, `@every 2m`, `@hourly`; time 0 is midnight"),
         "type": Use("kind of the experiment, or `Workflow`"),
-        "concurrencyPolicy": Use("`Forbid` unless given: a run waits for the end of the last one"),
+        "concurrencyPolicy": Use("`Forbid` by default: a run waits for the end of the last one"),
         "startingDeadlineSeconds": Use("how late a run that had to wait may begin"),
         "historyLimit": _ignored_field("no objects of earlier runs are kept"),
     },
@@ -140,7 +140,7 @@ CHAOS_MESH: Final[Mapping[str, Mapping[str, Use]]] = {
         "templates": Use("see the next rows"),
     },
     "Template": {
-        "name": Use("by which others refer to it"),
+        "name": Use("the name by which other templates refer to it"),
         "templateType": Use("`Serial`, `Parallel`, `Suspend`, `Schedule`, or a kind of experiment"),
         "deadline": Use("when it ends at the latest"),
         "children": Use("names of templates"),
@@ -155,8 +155,8 @@ CHAOS_MESH: Final[Mapping[str, Mapping[str, Use]]] = {
 #: Fields of the ``spec`` of a ``ChaosEngine``.
 LITMUS: Final[Mapping[str, Use]] = {
     "engineState": Use("`active`; with `stop` nothing is injected"),
-    "appinfo.appns": Use("namespace of the pods; the engine's own unless given"),
-    "appinfo.applabel": Use("labels of the pods, of which each has one at the least"),
+    "appinfo.appns": Use("namespace of the pods; by default that of the engine"),
+    "appinfo.applabel": Use("labels of the pods; a pod needs at least one of them"),
     "appinfo.appkind": Use("kind of the pods' workload"),
     "selectors.workloads": Use("`kind`, `namespace`, and `names` or `labels`, of workloads"),
     "selectors.pods": Use("`namespace` and `names` of pods"),
@@ -172,7 +172,7 @@ LITMUS: Final[Mapping[str, Use]] = {
 }
 
 _DISK_SPACE: Final = _ignored_field("the load of the disk does not depend on it")
-_PERCENT: Final = Use("share of them, rounded down, but one at the least; one unless given")
+_PERCENT: Final = Use("share of them, rounded down, but at least one; by default one pod")
 #: Environment variables of Litmus' experiments.
 LITMUS_VARIABLES: Final[Mapping[str, Use]] = {
     "TOTAL_CHAOS_DURATION": Use("seconds; each experiment has the default of its chart"),
@@ -183,21 +183,23 @@ LITMUS_VARIABLES: Final[Mapping[str, Use]] = {
     "TARGET_NODE": Use("name of the node"),
     "TARGET_NODES": Use("names of the nodes, all of which are affected"),
     "NODES_AFFECTED_PERC": _PERCENT,
-    "NETWORK_LATENCY": Use("milliseconds, 2000 unless given: `PodDelay`"),
+    "NETWORK_LATENCY": Use("milliseconds, 2000 by default: `PodDelay`"),
     "JITTER": Use("milliseconds"),
-    "NETWORK_PACKET_LOSS_PERCENTAGE": Use("100 unless given: `PodLoss`"),
-    "NETWORK_PACKET_DUPLICATION_PERCENTAGE": Use("100 unless given: `PodDuplicate`"),
-    "NETWORK_PACKET_CORRUPTION_PERCENTAGE": Use("100 unless given: `PodCorrupt`"),
-    "NETWORK_BANDWIDTH": Use("1mbit unless given: `PodThrottle`"),
-    "LIMIT": Use("bytes that may wait, 2mb unless given"),
+    "NETWORK_PACKET_LOSS_PERCENTAGE": Use("100 by default: `PodLoss`"),
+    "NETWORK_PACKET_DUPLICATION_PERCENTAGE": Use("100 by default: `PodDuplicate`"),
+    "NETWORK_PACKET_CORRUPTION_PERCENTAGE": Use("100 by default: `PodCorrupt`"),
+    "NETWORK_BANDWIDTH": Use("1mbit by default: `PodThrottle`"),
+    "LIMIT": Use("bytes that may wait, 2mb by default"),
     "DESTINATION_HOSTS": Use("Services such as `db.shop.svc.cluster.local`: the pods behind them"),
     "POLICY_TYPES": Use("`ingress`, `egress` or `all`"),
     "CHAOS_INTERVAL": Use("seconds between two rounds of `pod-delete` and `container-kill`"),
-    "FORCE": Use("`true` unless given: pods get no time to end"),
-    "TARGET_CONTAINER": Use("that `container-kill` kills; left out elsewhere"),
-    "FILL_PERCENTAGE": Use("share of the node's disk, 80 unless given: `DiskFull`"),
-    "EPHEMERAL_STORAGE_MEBIBYTES": Use("of the node's disk that are filled"),
-    "NUMBER_OF_WORKERS": Use("programs that share the disk, 4 unless given: `SlowDisk`"),
+    "FORCE": Use("`true` by default: pods get no grace period"),
+    "TARGET_CONTAINER": Use(
+        "the container that `container-kill` kills; ignored by other experiments"
+    ),
+    "FILL_PERCENTAGE": Use("share of the node's disk, 80 by default: `DiskFull`"),
+    "EPHEMERAL_STORAGE_MEBIBYTES": Use("mebibytes of the node's disk that are filled"),
+    "NUMBER_OF_WORKERS": Use("programs that share the disk, 4 by default: `SlowDisk`"),
     "SEQUENCE": _ignored_field("all are affected at the same time", "parallel"),
     "DESTINATION_IPS": _ignored_field(
         "addresses are those of another cluster: give DESTINATION_HOSTS"
@@ -275,7 +277,7 @@ def _leaves(
                 yield path, value
         elif any(known.startswith(f"{path}.") for known in uses):
             if value is not None and not isinstance(value, Mapping):
-                raise InvalidManifest(f"{path} is {value!r}: it has fields of its own")
+                raise InvalidManifest(f"{path} is {value!r}: give a mapping of fields")
             yield from _leaves(uses, value or {}, subject, f"{path}.")
         else:
             near = get_close_matches(path, uses, n=1)

@@ -212,7 +212,9 @@ def experiment(
         InvalidManifest: the experiment selects no target.
     """
     if name not in _EXPERIMENTS:
-        raise NoCounterpart(f"experiment {name}: {_INSTEAD.get(name, 'no fault does that')}")
+        raise NoCounterpart(
+            f"experiment {name}: {_INSTEAD.get(name, 'kactors has no equivalent fault')}"
+        )
     variables = {**_EXPERIMENTS[name][1], **{key: value for key, value in values.items() if value}}
     if name.startswith("node-"):
         selection = _nodes(engine, variables, hosts, namespace)
@@ -221,12 +223,12 @@ def experiment(
         selection = _pods(engine, variables, hosts, namespace, everywhere=everywhere)
     left_out = []
     if variables.get("TARGET_CONTAINER") and name != "container-kill":
-        left_out.append("TARGET_CONTAINER: all containers are struck")
+        left_out.append("TARGET_CONTAINER: all containers are affected")
     if not name.startswith("node-") and not selection.pods:
         left_out += hosts.whole_hosts_note(selection)
     targets, unknown = _destinations(variables, hosts, namespace)
     if unknown:
-        left_out.append(f"DESTINATION_HOSTS {', '.join(unknown)}: no Service of the cluster")
+        left_out.append(f"DESTINATION_HOSTS {', '.join(unknown)}: not a Service of the cluster")
     return Experiment(name, variables, selection, targets, tuple(left_out))
 
 
@@ -349,7 +351,7 @@ def _destinations(
     ]
     unknown = [name for name, match in services.items() if match is None]
     if not queries:
-        raise NoCounterpart(f"DESTINATION_HOSTS {', '.join(unknown)}: no Service of the cluster")
+        raise NoCounterpart(f"DESTINATION_HOSTS {', '.join(unknown)}: not a Service of the cluster")
     return _union_of(list(map(hosts.with_pods, queries))), unknown
 
 

@@ -74,7 +74,7 @@ def read_chaos_manifests(text: str, hosts: Sequence[str], until_s: float) -> Cha
         reader.read(document)
     if not reader.faults:
         why = "; ".join(reader.ignored) or "no manifest runs an experiment"
-        raise InvalidManifest(f"nothing would be struck: {why}")
+        raise InvalidManifest(f"nothing would be affected: {why}")
     return ChaosPlan(FaultPlan(tuple(reader.faults)), tuple(reader.ignored))
 
 
@@ -119,7 +119,7 @@ class _Reader:
     def read(self, document: Any) -> None:
         """Convert one manifest."""
         if not isinstance(document, Mapping) or "kind" not in document:
-            raise InvalidManifest(f"{str(document)[:60]!r} is no manifest: it has no kind")
+            raise InvalidManifest(f"{str(document)[:60]!r} is not a manifest: it has no kind")
         kind = str(document["kind"])
         metadata = document.get("metadata") or {}
         self._name = f"{kind} {metadata.get('name', '')}".strip()
@@ -127,7 +127,11 @@ class _Reader:
         group = str(document.get("apiVersion", "")).partition("/")[0]
         if kind not in _KINDS or group not in _GROUPS:
             known = group in _GROUPS[1:] or (not group and kind in _OTHER_KINDS)
-            why = "no fault does that" if known else "it is none of Chaos Mesh or Litmus"
+            why = (
+                ("kactors has no equivalent fault")
+                if known
+                else "it is not a kind of Chaos Mesh or Litmus"
+            )
             self._record_ignored(f"kind {kind}: {why}")
             return
         spec = document.get("spec")
@@ -173,7 +177,7 @@ class _Reader:
     def _add_experiment(self, kind: str, spec: Spec, start_s: float, end_s: float) -> float:
         """Add the faults of one experiment; return its end time."""
         if kind not in KINDS:
-            self._record_ignored(f"kind {kind}: no fault does that")
+            self._record_ignored(f"kind {kind}: kactors has no equivalent fault")
             return start_s
         left_out = [*notes(CHAOS_MESH[kind], spec, kind)]
         once = is_one_shot(kind, spec)

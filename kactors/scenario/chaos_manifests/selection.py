@@ -109,7 +109,7 @@ class Hosts:
             if set(targets.hosts) <= set(self.masters)
             else "the selector names only nodes"
         )
-        return [f"{why}: all of {', '.join(targets.hosts)} is struck, not single pods"]
+        return [f"{why}: all of {', '.join(targets.hosts)} is affected, not individual pods"]
 
     def known(self, name: str) -> str:
         """Return the name of an existing host. Raises: `InvalidManifest`, if there is none."""

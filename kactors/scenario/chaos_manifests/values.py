@@ -23,7 +23,7 @@ def seconds(value: Any) -> float:
     """Parse a Go duration such as ``1m30s`` or ``-10m``; return seconds."""
     nanoseconds = duration_or_none(str(value).strip())
     if nanoseconds is None:
-        raise InvalidManifest(f"{value!r} is no duration: write 30s, 5m or 1h30m")
+        raise InvalidManifest(f"{value!r} is not a duration: write 30s, 5m or 1h30m")
     return nanoseconds / 1e9
 
 
@@ -56,5 +56,5 @@ def bytes_per_second(value: Any) -> float:
     """Parse a rate such as ``1mbps``; as in ``tc``, bps are bytes per second."""
     match = _RATE.fullmatch(str(value).strip())
     if match is None:
-        raise InvalidManifest(f"{value!r} is no rate: write 100kbps or 1mbit")
+        raise InvalidManifest(f"{value!r} is not a rate: write 100kbps or 1mbit")
     return float(match[1]) * _FACTORS[match[2].lower()] / (8 if match[3].lower() == "bit" else 1)

@@ -31,9 +31,9 @@ def _why_no_fault(fault: Fault, shared: Collection[str]) -> str:
         shared: the hosts that share a process.
     """
     if isinstance(fault.start, When) or isinstance(fault.end, When):
-        return "no trigger of the simulated world is there"
+        return "triggers exist only in a simulation"
     if isinstance(fault, disk.LoseDisk) and fault.host in shared:
-        return f"the process of {fault.host} has disks of others, too"
+        return f"the process of {fault.host} also has the disks of other hosts"
     return "" if fault.live else "the machine cannot do that"
 
 
@@ -44,7 +44,7 @@ def _what_is_missing(fault: Fault) -> str:
     if isinstance(fault, NetworkFault) and not all(
         has_live_form(rule) for _, _, rule in fault.rules
     ):
-        return "it meets the messages of components; packets of pods would need tc netem"
+        return "it affects the messages of components; packets of pods would need tc netem"
     return ""
 
 
@@ -73,7 +73,7 @@ def live_scenario(scenario: Scenario, *, containers: bool) -> tuple[Scenario, li
             for part in parts_of(goal.predicate)
         )
         if _SIMULATED_ONLY.intersection(parts) or needs_calls:
-            left_out.append(f"goal {goal.name!r}: only the simulated world can be asked")
+            left_out.append(f"goal {goal.name!r}: it can be checked only in a simulation")
         else:
             goals.append(goal)
     script = [step for step in scenario.script if not isinstance(step, EtcdStep)]

@@ -48,7 +48,7 @@ ORACLES: Final[tuple[type[Oracle], ...]] = (
     Linearizability, OverCommit, OneIdentity, JobCompletions, EndpointsMatch,
 )  # fmt: skip
 _LEFT_OUT: Final = tuple(
-    f"the oracle of {name}: it looks into components"
+    f"the oracle of {name}: it inspects the internals of components"
     for name in ("store agreement", "watch caches", "informers", "garbage collection")
 )
 _CLIENT: Final = "client-15"
@@ -204,7 +204,7 @@ class _Run:
             raise LiveClusterError(
                 f"the cluster did not come up in {self._scenario.come_up_s:g} s: "
                 f"{len(seen.apiservers)} apiservers serve, {len(seen.nodes)} nodes are ready; "
-                "give the scenario more come_up_s, or run it on a machine with less to do"
+                "give the scenario more come_up_s, or run it on a less busy machine"
             )
         return outcomes[0]
 

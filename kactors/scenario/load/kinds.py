@@ -31,7 +31,7 @@ def _number_validator(least: float, most: float = inf, *, whole: bool = False) -
     def validate_field(instance: Any, attribute: "attrs.Attribute[float]", value: object) -> None:
         kinds = int if whole else (int, float)
         if not isinstance(value, kinds) or not least <= value <= most or value == inf:
-            span = f"from {least:g} on" if most == inf else f"from {least:g} to {most:,}"
+            span = f"of at least {least:g}" if most == inf else f"from {least:g} to {most:,}"
             raise InvalidScenario(
                 f"{attribute.name} of {instance.name} is {value!r}: give a "
                 f"{'whole ' if whole else ''}number {span}",
@@ -84,14 +84,15 @@ class Load:
     def _check_name(self, _: object, name: object) -> None:
         if not isinstance(name, str) or not _NAME.fullmatch(name):
             raise InvalidScenario(
-                f"a load is named {name!r}: give small letters, digits and dashes, such as 'agent'"
+                f"a load is named {name!r}: give lowercase letters, digits and dashes, such as "
+                "'agent'"
             )
 
     def __attrs_post_init__(self) -> None:
         if self.until_s is not None and self.until_s <= self.start_s:
             raise InvalidScenario(
-                f"{self.name} runs from {self.start_s:g} until {self.until_s:g} s: give an end "
-                "after the beginning",
+                f"{self.name} runs from {self.start_s:g} until {self.until_s:g} s: the end must "
+                "be after the start",
                 literal="until_s",
             )
 

@@ -85,9 +85,9 @@ class EndpointsMatch(Oracle):
         for address, uid in listed.items():
             if address in ready and uid != ready[address]:
                 text = (
-                    f"Service {name} takes {address} for the address of a pod that had it before; "
-                    f"it is that of {self._pod_at(namespace, address)}, and its EndpointSlice must "
-                    "say so"
+                    f"Service {name} lists {address} for a pod that had this address earlier; it "
+                    f"now belongs to {self._pod_at(namespace, address)}, and its EndpointSlice "
+                    "must say so"
                 )
                 self.object_to("an endpoint names the wrong pod", text)
                 return
@@ -116,9 +116,9 @@ class EndpointsMatch(Oracle):
             }
             if rules and known != wanted:
                 return (
-                    f"Node {node} has an outdated rule for Service {name_of(service)}: it "
-                    f"sends traffic to {_addresses_text(known)}, and the EndpointSlices list "
-                    f"{_addresses_text(wanted)}; kube-proxy should have taken over the change"
+                    f"Node {node} has an outdated rule for Service {name_of(service)}: it sends "
+                    f"traffic to {_addresses_text(known)}, and the EndpointSlices list "
+                    f"{_addresses_text(wanted)}; kube-proxy should have applied the change"
                 )
         return ""
 

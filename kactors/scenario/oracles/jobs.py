@@ -56,7 +56,7 @@ class JobCompletions(Oracle):
             and complete.get("reason") != "SuccessPolicy"
         ):
             text = (
-                f"Job {name} was called complete too early: it counts {counted} completions, and "
+                f"Job {name} was marked complete too early: it counts {counted} completions, and "
                 f"its spec asks for {wanted}"
             )
             self.object_to("a Job completes too early", text)

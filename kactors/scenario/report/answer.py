@@ -76,7 +76,7 @@ def goal_timing(goal: GoalOutcome, disturbances: Sequence[Disturbance]) -> str:
     if goal.true_since_s is None:
         return f"true at its first check, at {_seconds(goal.at_s)}"
     if goal.false_since_s is None:
-        return f"true all along, until its check at {_seconds(goal.at_s)}"
+        return f"true throughout, until its check at {_seconds(goal.at_s)}"
     # What broke the condition is what came before it became false, and not a later fault. If it
     # was false from the start, as before a rollout, the latest step is what made it true.
     cause_s = goal.false_since_s if _until(disturbances, goal.false_since_s) else goal.true_since_s

@@ -96,7 +96,7 @@ def _draw_failure(failure: Failure, unit: str) -> str:
     run = failure.run
     many = "1 run" if failure.count == 1 else f"{failure.count} runs"
     if len(failure.starts) < failure.count:
-        many += f" after {len(failure.starts)} cluster starts"
+        many += f" from {len(failure.starts)} cluster boots"
     shrunk = failure.shrunk_faults
     shrink = "" if shrunk is None else f", {shrunk} {'fault' if shrunk == 1 else 'faults'} left"
     details = f"{run.scenario}, {unit} {run.seed}, {many}{shrink}"
@@ -127,7 +127,7 @@ def _run_rows(campaign: Campaign) -> Iterator[str]:
         details = tag(
             "small",
             f"{held} of {len(results)}{ratio}",
-            title="runs that held, and how much faster than real time one process was",
+            title="runs that passed, and how much faster than real time one process was",
         )
         cells = _cells(results, columns, campaign.unit)
         yield row(scenario, plot(_HEIGHT, cells), details=details, look="runs")
@@ -215,5 +215,5 @@ def _draw_legend() -> str:
         key("unfelt", "faults planned"),
         key("served", "probe was hit"),
     ]
-    scale = tag("small", "bars grow with powers of ten")
+    scale = tag("small", "bars have a logarithmic scale")
     return tag("p", "".join(keys) + scale, class_="legend")

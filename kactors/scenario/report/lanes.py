@@ -85,7 +85,7 @@ def fault_rows(axis: Axis, faults: Sequence[FaultSpan]) -> Iterator[str]:
 def _fault_label(fault: FaultSpan) -> Label:
     hosts = " ".join(fault.targets[:4]) + (" …" if len(fault.targets) > 4 else "")
     mark = "" if fault.felt else "○ no effect"
-    until = "for good" if fault.end_s is None else f"to {fault.end_s:.6g} s"
+    until = "permanent" if fault.end_s is None else f"to {fault.end_s:.6g} s"
     title = f"{fault.fault}\n{fault.begin_s:.6g} s {until}; {mark[2:] or 'it had an effect'}"
     look = "felt" if fault.felt else "unfelt"
     return Label(fault.begin_s, fault.end_s, f"{hosts} {mark}".strip(), title, look)
@@ -219,7 +219,7 @@ def _fault_rectangle(axis: Axis, fault: FaultSpan) -> str:
 
 
 def _span_tooltip(span: HostSpan) -> str:
-    until = "for good" if span.end_s is None else f"to {span.end_s:.6g} s"
+    until = "permanent" if span.end_s is None else f"to {span.end_s:.6g} s"
     return f"{span.host} {span.what}, {span.begin_s:.6g} s {until}"
 
 

@@ -121,7 +121,7 @@ def campaign_lines(campaign: Campaign, wall_s: float, judgement: Judgement) -> I
         yield (line)
     for failure in campaign.failures.values():
         run = failure.run
-        runs = f"{failure.count} runs after {len(failure.starts)} cluster starts"
+        runs = f"{failure.count} runs from {len(failure.starts)} cluster boots"
         yield (f"  {run.scenario}, seed {run.seed}, {runs}: {run.signature}")
         yield (f"    {run.text}")
         for line in run.why.splitlines():

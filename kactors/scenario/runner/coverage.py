@@ -135,11 +135,11 @@ def _is_part_of(fault: Fault, effective: Sequence[Drop]) -> bool:
 def _why_never_started(environment: RunEnvironment, missed: WithoutEffect) -> str:
     fault, known = missed.fault, environment.known
     if not missed.due and not isinstance(fault.start, At):
-        return f"its trigger {fault.start!r} never came"
+        return f"its trigger {fault.start!r} never occurred"
     if not missed.due and isinstance(fault.start, At):
         end_s = environment.timeline.phases.get("converge", environment.clock.now_s)
         return (
-            f"it begins at {fault.start.seconds:g} s, but the faults end at {end_s:g} s; begin it "
+            f"it begins at {fault.start.seconds:g} s, but the faults end at {end_s:g} s; start it "
             "earlier, or give a longer chaos_s"
         )
     if query := getattr(fault, "pods", ""):

@@ -75,10 +75,10 @@ def _lost_data(state: EndState, reference: EndState) -> Iterator[Difference]:
         if times <= usual or title not in state.counts or title not in reference.counts:
             continue
         if ("deleted", "True") in state.facts[title]:
-            yield Difference("data", title, f"{title} of a living resource is being deleted")
+            yield Difference("data", title, f"{title} is being deleted while its owner exists")
         else:
             how_often = f" {times} times; without faults {usual}" if usual else ""
-            text = f"{title} of a living resource was deleted and made again{how_often}"
+            text = f"{title} was deleted and recreated while its owner existed{how_often}"
             yield Difference("data", title, text)
 
 

@@ -183,7 +183,7 @@ class GoalChecker:
             if not isinstance(goal, Eventually) or standing.met_at_s is not None:
                 continue
             if standing.broken_at_s is None:
-                standing.missing = standing.missing or "the run ended before it was asked"
+                standing.missing = standing.missing or "the run ended before it was checked"
                 self._report_late(standing, goal, now_s)
 
     def untested(self, view: View, *, ended_early: bool = False) -> Iterator[tuple[str, str]]:
@@ -215,7 +215,9 @@ class GoalChecker:
         if isinstance(goal, Always):
             if standing.held_once or standing.is_over:
                 return ""
-            return standing.missing or "goals are checked each whole second, and it has none"
+            return standing.missing or (
+                "goals are checked at whole seconds, and its period contains none"
+            )
         if standing.met_at_s is None and not self._liveness:
             return f"it was not met, which budget='beyond' allows: {standing.missing}"
         return "" if standing.is_over else standing.missing

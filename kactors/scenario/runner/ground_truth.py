@@ -189,8 +189,8 @@ class GroundTruth:
 
     def _record_contradiction(self, host: str, text: str) -> None:
         whole = (
-            f"The etcd member on {host} has other data than the members before it: {text}; all "
-            "must apply the same writes in the same order"
+            f"The etcd member on {host} has different data from the members before it: {text}; "
+            "all must apply the same writes in the same order"
         )
         self.contradictions.append(Contradiction(self._now_ns(), host, whole))
 

@@ -379,7 +379,7 @@ class Course:
                 break
         self._finish_run(converged=held >= self.held_s)
         if not waiting:
-            text = f"it was settled for the last {held} s only: give the scenario more converge_s"
+            text = f"it was settled for only the last {held} s: give the scenario more converge_s"
             waiting = [Awaited("time", text)]
         if held < self.held_s and not environment.ends and self.liveness:
             environment.object_to_waiting("did not settle", waiting)

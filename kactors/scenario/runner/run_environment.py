@@ -431,7 +431,7 @@ class RunEnvironment:
     def progress(self) -> str:
         """The progress of the run as text."""
         if not self.is_up:
-            return "the cluster starts"
+            return "starting the cluster"
         phase, end_s = "chaos" if self.scenario.plan else "running", self.scenario.chaos_s
         if "converge" in self.timeline.phases:
             phase, end_s = "converging", end_s + self.scenario.converge_s

@@ -99,7 +99,9 @@ class Storm:
                     literal=name,
                 )
         if not value:
-            raise InvalidScenario("a storm of nothing: name some patterns, or none for all")
+            raise InvalidScenario(
+                "the storm has no patterns: name some, or omit the argument to use all"
+            )
 
     @most.validator
     def _check_most(self, attribute: object, value: int) -> None:

@@ -60,7 +60,7 @@ def api_problem(records: Records, begin_s: float, end_s: float) -> str:
                 texts[cause.text] = None
     for fault in records.faults_between(begin_s, end_s):
         if any(fault.parts(master, records.masters) for master in records.masters):
-            texts[f"the fault {fault.text} parted masters"] = None
+            texts[f"the fault {fault.text} partitioned the masters"] = None
     for cause in reversed(overload_causes(records, begin_s, end_s)):
         texts[cause.text] = None
     return "; ".join([*texts][:_NAMED_MAX])
@@ -161,7 +161,7 @@ class _CallRoute:
             faults = [
                 period.text for period in periods if isinstance(period.fault, PodNetworkFault)
             ]
-            after = f", after the fault {' or '.join(faults[:_NAMED_MAX])} struck" if faults else ""
+            after = f", after the fault {' or '.join(faults[:_NAMED_MAX])} began" if faults else ""
             return f"pod {name} on {host} was not reached: {attempt.problem}{after}"
         if "does not answer" not in attempt.problem and attempt.problem:
             return f"pod {name} on {host} was not reached: {attempt.problem}"

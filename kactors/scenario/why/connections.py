@@ -80,7 +80,7 @@ class FailedConnection:
             return text
         for fault in records.faults_between(begin_s - _RESTART_S, end_s):
             if self.host in fault.fault.hosts():
-                return f"the fault {fault.text} had struck {self.host}"
+                return f"the fault {fault.text} had affected {self.host}"
         return ""
 
 

@@ -98,7 +98,7 @@ def host_down(records: Records, host: str, begin_s: float, end_s: float) -> list
         for fault in records.faults():
             same = abs(fault.begin_s - span.begin_s) <= _SAME_S
             if same and host in fault.fault.hosts():
-                causes.append(Cause(fault.begin_s, f"the fault {fault.text} struck", "fault"))
+                causes.append(Cause(fault.begin_s, f"the fault {fault.text} began", "fault"))
                 break
         until = "" if span.end_s is None else f" until {span.end_s:.1f} s"
         causes.append(Cause(span.begin_s, f"host {host} was {span.what}{until}", "host"))

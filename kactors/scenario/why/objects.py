@@ -126,7 +126,7 @@ def deletion(records: Records, change: Change, depth: int = 0) -> list[Cause]:
     at_s, account = records.seconds(change.at_ns), _account(author)
     obj = change.after or change.before or {}
     if author is None:
-        text = f"{subject} was deleted; no record tells by whom"
+        text = f"{subject} was deleted; there is no record of who deleted it"
         return [Cause(at_s, text, "etcd")]
     if author.subresource == "eviction":
         return [Cause(at_s, f"{author_text(author)} evicted {subject}", "audit")]
@@ -134,7 +134,10 @@ def deletion(records: Records, change: Change, depth: int = 0) -> list[Cause]:
         return _collected(records, change, obj, depth)
     if depth < _DEPTH_MAX and account == _NAMESPACES:
         before = _ended("namespaces", "", change.namespace, records, change.at_ns)
-        text = f"{author_text(author)} deleted {subject}, as namespace {change.namespace} was going"
+        text = (
+            f"{author_text(author)} deleted {subject}, as namespace {change.namespace} was being "
+            "deleted"
+        )
         first = deletion(records, before, depth + 1) if before is not None else []
         return [*first, Cause(at_s, text, "audit")]
     text = f"{author_text(author)} deleted {subject}"
@@ -142,7 +145,7 @@ def deletion(records: Records, change: Change, depth: int = 0) -> list[Cause]:
         struck = [fault for fault in records.faults() if isinstance(fault.fault, DeletePods)]
         latest = [fault for fault in struck if fault.begin_s <= at_s][-1:]
         causes = [
-            Cause(fault.begin_s, f"the fault {fault.text} struck", "fault") for fault in latest
+            Cause(fault.begin_s, f"the fault {fault.text} began", "fault") for fault in latest
         ]
         return [*causes, Cause(at_s, text, "audit")]
     first = _decisions(records, obj, change.at_ns, depth + 1) if account else []

@@ -26,7 +26,7 @@ from kactors.scenario.why.unready import not_created, reason_of, remedy_for, ter
 
 _RESTARTS_TOLD: Final = 3
 _LOST: Final = (
-    "start node {node} again; if it is lost for good, delete its Node, or give it the taint "
+    "start node {node} again; if it is permanently lost, delete its Node, or give it the taint "
     "node.kubernetes.io/out-of-service:NoExecute"
 )
 
@@ -228,7 +228,7 @@ def _deleted(records: Records, life: _PodHistory, mark: Change) -> Explanation:
     remedy = ""
     if life.changes[-1].after is not None and node_trouble(records, node, records.now_s):
         remedy = _LOST.format(node=node)
-        root += "; it stays until its kubelet has confirmed the end"
+        root += "; it stays until its kubelet has confirmed its termination"
     return Explanation(life.called, text + root, tuple(causes), remedy)
 
 
@@ -246,8 +246,8 @@ def _preemptor(records: Records, life: _PodHistory, at_s: float) -> list[Cause]:
                     mine = field(life.last, "spec", "priority", default=0)
                     priority = field(pod, "spec", "priority", default=0)
                     text = (
-                        f"pod {other} of priority {priority} needed the room of "
-                        f"pod {name}, which has priority {mine}"
+                        f"pod {other} of priority {priority} needed the resources of pod {name}, "
+                        f"which has priority {mine}"
                     )
                     return [Cause(at_s, text, "event Preempted")]
     return []
@@ -277,7 +277,7 @@ def _failed(records: Records, life: _PodHistory) -> Explanation:
     disruption = get_condition(pod, "DisruptionTarget") or {}
     if disruption.get("reason") == "DeletionByPodGC":
         causes = gone(records, node, change.at_ns)
-        text = f"pod {life.called} was given up, as its node {node} was gone"
+        text = f"pod {life.called} was garbage collected, as its node {node} was gone"
         cause = Cause(at_s, str(disruption.get("message")), "condition DeletionByPodGC")
         return Explanation(life.called, f"{text} {at_text(at_s)}", (*causes, cause))
     verbs = {
@@ -329,7 +329,7 @@ def _restarted(
     if probe_failures:
         return Explanation(life.called, f"{text}, as its probe had failed", probe_failures)
     killed = [
-        Cause(fault.begin_s, f"the fault {fault.text} struck", "fault")
+        Cause(fault.begin_s, f"the fault {fault.text} began", "fault")
         for fault in records.faults_between(since_s, at_s)
         if isinstance(fault.fault, KillContainers | KillProcess | OutOfMemory)
         and fault.fault.container in {"", name}

@@ -18,13 +18,13 @@ _REPEATED: Final = ("ErrImagePull", "ImagePullBackOff")
 #: Fragments of the scheduler's and the kubelet's messages, each with its remedy.
 _REMEDIES: Final = (
     ("Too many pods", "add nodes, or raise the limit of pods of a node"),
-    ("Insufficient", "add nodes or free room on them, or let the pod request less"),
+    ("Insufficient", "add nodes, free resources on them, or lower the pod's requests"),
     ("unbound immediate PersistentVolumeClaims", "create a PersistentVolume or a StorageClass"),
-    ("persistentvolumeclaim", "create the claim that the pod names"),
+    ("persistentvolumeclaim", "create the PVC that the pod refers to"),
     ("didn't find available persistent volumes", "create a PersistentVolume that fits"),
-    ("volume node affinity conflict", "free room on the nodes that reach its volume"),
+    ("volume node affinity conflict", "free resources on the nodes that can reach its volume"),
     ("exceed max volume count", "add nodes, or use fewer volumes on each"),
-    ("node affinity/selector", "label a node as the pod asks, or change its selector"),
+    ("node affinity/selector", "label a node to match the pod, or change its selector"),
     ("untolerated taint", "remove the taint, or let the pod tolerate it"),
     ("were unschedulable", "uncordon a node"),
     ("free ports", "use another hostPort, or add nodes"),
@@ -66,24 +66,22 @@ def claim_problems(records: Records, pod: Object) -> list[tuple[str, str]]:
         history = records.history("persistentvolumeclaims", namespace, name)
         claim = history[-1].after if history else None
         if claim is None:
-            problems.append(
-                (f"there is no claim {name}", f"create the PersistentVolumeClaim {name}")
-            )
+            problems.append((f"there is no PVC {name}", f"create the PersistentVolumeClaim {name}"))
             continue
         if field(claim, "spec", "volumeName"):
             continue
         wanted = field(claim, "spec", "storageClassName")
         events = records.events("PersistentVolumeClaim", namespace, name)
         detail = f": {events[-1].message}" if events else ""
-        problems.append((f"claim {name} is not bound{detail}", _claim_remedy(wanted)))
+        problems.append((f"PVC {name} is not bound{detail}", _claim_remedy(wanted)))
     return problems
 
 
 def _claim_remedy(wanted: str | None) -> str:
     if wanted:
-        return f"create the StorageClass {wanted}, see to its provisioner, or name another class"
+        return f"create the StorageClass {wanted}, check its provisioner, or name another class"
     if wanted == "":
-        return "create a PersistentVolume without a class that fits, or let the claim name a class"
+        return "create a PersistentVolume without a class that fits, or set a class in the PVC"
     return "create a default StorageClass, or a PersistentVolume that fits"
 
 

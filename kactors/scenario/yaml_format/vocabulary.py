@@ -192,7 +192,7 @@ class _Faults(Form):
         entries = ListOf(self.kinds).read(value, place)
         if any(isinstance(entry, names.Storm) for entry in entries):
             if entries[1:]:
-                raise place.error("a storm draws its own faults: give a storm or other faults")
+                raise place.error("a storm chooses its own faults: give a storm or other faults")
             return entries[0]
         groups = (entry if isinstance(entry, tuple) else (entry,) for entry in entries)
         return names.FaultPlan(tuple(fault for group in groups for fault in group))
@@ -332,7 +332,7 @@ def _topology_form() -> Form:
         pools,
         key="nodes",
         form=Converted(Count(), pools_of, nodes_in),
-        description="the number of equal worker nodes; use pools for different ones",
+        description="the number of identical worker nodes; use pools for different ones",
         writes=is_plain,
     )
     pools = attrs.evolve(pools, writes=lambda value: not is_plain(value))

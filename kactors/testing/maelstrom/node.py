@@ -55,7 +55,7 @@ class Node(Actor):
         ending = f"signal {status - 128}" if status > 128 else f"exit status {status}"
         errors = self._process.last_errors()
         stderr_text = f"; it wrote to standard error:\n{errors}" if errors else ""
-        self._cluster.fail(f"{self._process.name} has ended by itself, with {ending}{stderr_text}")
+        self._cluster.fail(f"{self._process.name} exited unexpectedly, with {ending}{stderr_text}")
 
     def _route_message(self, text: str) -> None:
         message = parse(self._process.name, text)

@@ -111,7 +111,7 @@ def _unwrapped_function(member: Any) -> FunctionType:
     if isinstance(member, property):
         member = member.fget
     member = inspect.unwrap(getattr(member, "__func__", member))
-    assert isinstance(member, FunctionType), f"{member} is no function"
+    assert isinstance(member, FunctionType), f"{member} is not a function"
     return member
 
 

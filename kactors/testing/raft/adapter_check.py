@@ -67,7 +67,7 @@ class _Script:
             raise _Failed(f"propose() of member {leader.member}, the leader, takes no command")
         self.wait(
             lambda: self.world.clients.is_acknowledged(number),
-            "a write that the leader has taken is not committed and handed over",
+            "a write that the leader has accepted is not committed and applied",
         )
         index = leader.machine.index
         for process in self.world.running:
@@ -138,7 +138,8 @@ def _check_state_is_saved(script: _Script) -> None:
         if held != (view.term, view.last_index):
             raise _Failed(
                 f"the disk of member {process.member} holds term {held[0]} and {held[1]} entries, "
-                f"its memory term {view.term} and {view.last_index} entries: not all is saved"
+                f"its memory term {view.term} and {view.last_index} entries: not everything is "
+                "saved"
             )
 
 
@@ -210,8 +211,8 @@ def _adapter_problems(implementation: Implementation) -> Iterator[str]:
             yield f"in a cluster of {members}, {problem}"
     if _digest(implementation) != _digest(implementation):
         yield (
-            "two runs with the same seed differ: take the time from tick() and chance from the "
-            "arguments, and do not iterate over sets"
+            "two runs with the same seed differ: take the time from tick() and the random number "
+            "generator from the arguments, and do not iterate over sets"
         )
 
 

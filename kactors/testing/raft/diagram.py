@@ -186,7 +186,7 @@ def draw(recorder: Recorder, implementation: Implementation, *, title: str, sche
         schedule: the Python code that reproduces the failure.
     """
     layout = lay_out(recorder, MOST_DRAWN)
-    left_out = f"{layout.left_out:,} earlier happenings are not drawn. " if layout.left_out else ""
+    left_out = f"{layout.left_out:,} earlier events are not drawn. " if layout.left_out else ""
     return _PAGE.substitute(
         title=escape(title),
         name=escape(implementation.name),

@@ -59,9 +59,9 @@ def load_implementation(text: str) -> Implementation:
         raise NoImplementation(f"{text} cannot be used: {kind}: {located(problem)}") from problem
     if missing := [name for name in _WANTED if not hasattr(implementation, name)]:
         raise NoImplementation(
-            f"{text} is no implementation of Raft: write a class with tick(), receive(sender, "
-            "message) and propose(command), or inherit from kactors.testing.raft.Adapter, and add "
-            f"{', '.join(missing)}"
+            f"{text} is not a Raft implementation: write a class with tick(), receive(sender, "
+            "message) and propose(command), or inherit from kactors.testing.raft.Adapter, and "
+            f"add {', '.join(missing)}"
         )
     if problem_with_traits := missing_for_traits(implementation):
         raise NoImplementation(f"{text} cannot be tested: {problem_with_traits}")

@@ -33,7 +33,7 @@ _LAST_WORDS: Final = re.compile(
     re.MULTILINE,
 )
 _MEMBER_ENDED: Final = (
-    "A member ended by itself with an error, and was started again. See its output with --logs; "
+    "A member exited with an error, and was restarted. See its output with --logs; "
     "Store(may_exit=False) makes that a failure."
 )
 

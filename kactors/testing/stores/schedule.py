@@ -109,7 +109,7 @@ class Schedule:
             late_reads = max(0, int(body.get("late_reads", 0)))
             processors = max(1, int(body.get("processors", 1)))
         except (ValueError, KeyError, TypeError, OverflowError, KactorsError) as problem:
-            raise StoreError(f"this is no replay file of a store: {problem!r}") from problem
+            raise StoreError(f"this is not a replay file of a store: {problem!r}") from problem
         numbers = type(seed) is int and type(clients) is int
         if not numbers or not 0 < clients <= _MOST_CLIENTS or not 0 < seconds <= _LONGEST_S:
             raise StoreError(

@@ -123,10 +123,10 @@ class Store:
             return
         for name, commands in members.items():
             if not isinstance(name, str) or not name.replace("-", "").isalnum():
-                yield f"members: {name!r} is no name of a host: use letters, digits and '-'"
+                yield f"members: {name!r} is not a valid host name: use letters, digits and '-'"
             texts = isinstance(commands, tuple) and all(isinstance(c, str) for c in commands)
             if not texts or not commands or not all(command.strip() for command in commands):
-                yield f"members: {name} needs a command, or a list of commands, as text"
+                yield f"members: {name} needs a command, or a list of commands, as strings"
         yield from self._problems_of_settings()
 
     def _problems_of_settings(self) -> Iterator[str]:
@@ -143,7 +143,7 @@ class Store:
         for field in ("start", "recovery"):
             value: Any = getattr(self, field)
             if not isinstance(value, int | float) or not 0 < value < 1e6:
-                yield f"{field}: {value!r} is no number of seconds above 0"
+                yield f"{field}: {value!r} is not a positive number of seconds"
         client: Any = self.client
         if not callable(client):
             yield "client: give a class with the methods read, write and, if there is one, cas"

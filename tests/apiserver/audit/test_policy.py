@@ -74,7 +74,7 @@ def test_the_first_rule_that_matches_counts(asked: AuditedRequest, level: int) -
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        (b"a: [", "no YAML"),
+        (b"a: [", "not valid YAML"),
         (b"kind: Policy", "apiVersion must be"),
         (b"{apiVersion: audit.k8s.io/v1, kind: Policy}", "at least one rule"),
         (b"{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: All}]}",

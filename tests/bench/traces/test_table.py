@@ -115,7 +115,7 @@ def test_a_bad_row_is_an_error_with_its_line(tmp_path, row, message):
     ("content", "message"),
     [
         ("", "is empty"),
-        ("1,2,3\n", "no known trace"),
+        ("1,2,3\n", "not a known trace"),
         ("arrival,cpu\n", "there are no pods"),
         ("arrival,cpu,cpus\n1,1,1\n", "mean the same"),
         ("arrival;cpu\n1;1.500\n", "decimals or thousands"),

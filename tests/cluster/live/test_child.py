@@ -20,7 +20,7 @@ def test_pauses_double() -> None:
         (0, "stopped", "exit status 0"),
         (-9, "", "killed by SIGKILL"),
         (1, "before\nended: the disk is full\n", "exit status 1: ended: the disk is full"),
-        (1, "", "exit status 1: it has said nothing"),
+        (1, "", "exit status 1: it printed nothing"),
     ],
 )
 def test_ends_in_words(tmp_path: Path, status: int, said: str, words: str) -> None:

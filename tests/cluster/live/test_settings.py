@@ -52,7 +52,7 @@ def test_the_same_again() -> None:
     settings.check_same(masters=3, nodes=None, knobs={})
     settings.check_same(masters=None, nodes=4, knobs={"kubelet.events": False})
 
-    with pytest.raises(ContradictingSettings, match="was made with masters 3, not 5"):
+    with pytest.raises(ContradictingSettings, match="was created with masters 3, not 5"):
         settings.check_same(masters=5, nodes=4, knobs={})
     with pytest.raises(ContradictingSettings, match='with ip_families \\["IPv4"\\], not'):
         settings.check_same(masters=3, nodes=4, knobs={}, ip_families=["IPv6"])

@@ -76,7 +76,7 @@ def test_modes_count_pods(mode: str, value: str | None, pods: str) -> None:
             "NetworkChaos",
             loss(delay={"latency": "1s", "correlation": "25"}, device="eth1"),
             ["PodDelay('shop/app=shop?count=1', Constant(seconds=1)", "PodLoss("],
-            "delay.correlation: each message is drawn by itself; NetworkChaos x: device: ",
+            "delay.correlation: each message is affected independently; NetworkChaos x: device: ",
         ),
         (
             "NetworkChaos",
@@ -177,7 +177,7 @@ def engine(name: str, *, info: dict[str, str] | None = None, **values: str) -> d
         (
             engine("pod-network-loss", DESTINATION_HOSTS="db.db.svc,x.com", DESTINATION_PORTS="1"),
             ["PodLoss('shop/app=shop?owners=deployment&count=1', 1.0, peers=('db/?services=db',)"],
-            "DESTINATION_HOSTS x.com: no Service",
+            "DESTINATION_HOSTS x.com: not a Service",
         ),
         (
             engine("pod-network-loss", info={"applabel": "a=1,b=2"}, PODS_AFFECTED_PERC="50.5"),
@@ -308,9 +308,9 @@ def test_each_variable_is_used_as_the_table_says() -> None:
         ("BlockChaos", {**SHOP, "action": "delay", "delay": {"latency": "1s"}}, "no disk of"),
         ("ChaosEngine", engine("disk-fill"), "no disk of their own"),
         ("ChaosEngine", engine("pod-io-stress"), "no disk of their own"),
-        ("ChaosEngine", engine("pod-dns-error"), "no fault does that"),
-        ("DNSChaos", SHOP, "no fault does that"),
-        ("StressChaos", SHOP, "no fault does that"),
+        ("ChaosEngine", engine("pod-dns-error"), "kactors has no equivalent fault"),
+        ("DNSChaos", SHOP, "kactors has no equivalent fault"),
+        ("StressChaos", SHOP, "kactors has no equivalent fault"),
     ],
 )
 def test_an_experiment_for_pods_never_strikes_their_node(kind, spec, reason):

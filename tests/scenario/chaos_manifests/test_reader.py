@@ -126,7 +126,7 @@ def test_a_manifest_is_a_plan(kind: str, spec: str, faults: list[str]) -> None:
     assert [re.sub(r"\.0\b", "", repr(fault)) for fault in found.plan] == faults
     # An experiment that strikes whole hosts says so.
     of_hosts = any(fault.hosts() for fault in found.plan)
-    assert [note.endswith("not single pods") for note in found.ignored] == [True] * of_hosts
+    assert [note.endswith("not individual pods") for note in found.ignored] == [True] * of_hosts
 
 
 @pytest.mark.parametrize(
@@ -147,7 +147,7 @@ def test_a_manifest_is_a_plan(kind: str, spec: str, faults: list[str]) -> None:
 )
 def test_a_manifest_that_strikes_nothing_is_refused(kind: str, spec: str, ignored: str) -> None:
     """Beside another one, it is named and left out."""
-    with pytest.raises(InvalidManifest, match="nothing would be struck") as refused:
+    with pytest.raises(InvalidManifest, match="nothing would be affected") as refused:
         read(kind, spec)
     other = manifest("IOChaos", ONE + "action: fault\nerrno: 28")
     found = read_chaos_manifests(f"{manifest(kind, spec)}---\n{other}", HOSTS, 120)
@@ -166,17 +166,17 @@ def test_a_manifest_that_strikes_nothing_is_refused(kind: str, spec: str, ignore
         (manifest("IOChaos", ONE + "acton: latency"), "no field 'acton': did you mean 'action'"),
         (manifest("IOChaos", ONE + "action: latency"), "action latency needs a delay"),
         (manifest("PodChaos", ONE + "action: container-kill"), "needs containerNames"),
-        (manifest("NetworkChaos", ONE + "action: loss"), "has no delay or loss"),
+        (manifest("NetworkChaos", ONE + "action: loss"), "needs the field delay or loss"),
         (
             manifest("IOChaos", ONE.replace("one", "fixed") + "action: fault"),
             "value with mode fixed",
         ),
-        (manifest("TimeChaos", ONE + "timeOffset: soon"), "'soon' is no duration"),
+        (manifest("TimeChaos", ONE + "timeOffset: soon"), "'soon' is not a duration"),
         (manifest("Workflow", "entry: gone"), "there is no template 'gone'"),
         (manifest("Schedule", "schedule: often\nioChaos: {}"), "often"),
         ("kind: PodChaos", "has no spec"),
         ("kind: [", "the manifest:2: this is .* YAML"),
-        ("# kind: nothing\n", "no fault plan"),
+        ("# kind: nothing\n", "not a fault plan"),
     ],
 )
 def test_a_wrong_manifest_is_named_with_its_problem(text: str, problem: str) -> None:
@@ -196,8 +196,8 @@ def test_manifests_of_others_in_the_same_file_are_named() -> None:
 
     assert len(found.plan) == 1
     assert found.ignored[:2] == (
-        "ServiceAccount a: kind ServiceAccount: it is none of Chaos Mesh or Litmus",
-        "Workflow b: kind Workflow: it is none of Chaos Mesh or Litmus",
+        "ServiceAccount a: kind ServiceAccount: it is not a kind of Chaos Mesh or Litmus",
+        "Workflow b: kind Workflow: it is not a kind of Chaos Mesh or Litmus",
     )
 
 
@@ -218,7 +218,7 @@ def test_a_target_that_is_the_selected_host_itself_strikes_nothing() -> None:
     one = "mode: one\nselector: {nodes: [m1]}\n"
     target = "target: {mode: one, selector: {nodes: [m1]}}"
 
-    with pytest.raises(InvalidManifest, match="mean the same host"):
+    with pytest.raises(InvalidManifest, match="select the same host"):
         read_chaos_manifests(
             manifest("NetworkChaos", f"{one}action: partition\n{target}"), HOSTS, 60
         )

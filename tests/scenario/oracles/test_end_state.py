@@ -308,7 +308,7 @@ def after_making_again(obj: Object, *others: Object) -> list[str]:
 @pytest.mark.parametrize("kind", ["PersistentVolumeClaim", "StatefulSet", "Secret"])
 def test_data_that_is_deleted_and_made_again_is_a_failure(kind: str) -> None:
     assert after_making_again(made(kind, "db")) == [
-        f"Data was deleted: {kind} db of a living resource was deleted and made again"
+        f"Data was deleted: {kind} db was deleted and recreated while its owner existed"
     ]
 
 

@@ -140,7 +140,7 @@ _SENTENCES: dict[str, tuple[Callable[[], Stage], str]] = {
     "a member of etcd differs": (
         _store,
         (
-            "The etcd member on m2 has other data than the members before it: it wrote "
+            "The etcd member on m2 has different data from the members before it: it wrote "
             "something else to /registry/pods/default/a at revision 2; all must apply the "
             "same writes in the same order"
         ),
@@ -206,7 +206,7 @@ _SENTENCES: dict[str, tuple[Callable[[], Stage], str]] = {
     "a Job completes too early": (
         lambda: _job(job(1, complete=True)),
         (
-            "Job count was called complete too early: it counts 1 completions, and its spec "
+            "Job count was marked complete too early: it counts 1 completions, and its spec "
             "asks for 2"
         ),
     ),
@@ -243,16 +243,16 @@ _SENTENCES: dict[str, tuple[Callable[[], Stage], str]] = {
     "an address has another pod": (
         lambda: _endpoints({"a": "1", "e": "2"}),
         (
-            "Service web takes 10.0.0.2 for the address of a pod that had it before; it is "
-            "that of pod b (10.0.0.2), which is ready, and its EndpointSlice must say so"
+            "Service web lists 10.0.0.2 for a pod that had this address earlier; it now "
+            "belongs to pod b (10.0.0.2), which is ready, and its EndpointSlice must say so"
         ),
     ),
     "a rule is outdated": (
         lambda: _endpoints({"a": "1", "b": "2"}, {"a": "1"}),
         (
             "Node n1 has an outdated rule for Service web: it sends traffic to 10.0.0.1, "
-            "and the EndpointSlices list 10.0.0.1, 10.0.0.2; kube-proxy should have taken "
-            "over the change"
+            "and the EndpointSlices list 10.0.0.1, 10.0.0.2; kube-proxy should have applied "
+            "the change"
         ),
     ),
     "the end differs": (

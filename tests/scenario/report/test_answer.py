@@ -68,7 +68,7 @@ def test_a_goal_shows_when_it_really_became_true(held):
     assert [goal.at_s for goal in held.goals] == [15, 15, 15]
     assert [goal_timing(goal, disturbances) for goal in held.goals] == [
         f"true at {elected_s:g} s, {elected_s - 5:g} s after {disturbances[0].text}",
-        "true all along, until its check at 15 s",
+        "true throughout, until its check at 15 s",
         "true at its first check, at 15 s",
     ]
     assert answer_of(held) == f"All 3 goals held through {disturbances[0].text}."

@@ -25,7 +25,7 @@ def test_each_fault_has_a_span_with_its_hosts() -> None:
     assert 'class="felt"' in bounce
     assert "Bounce(&#x27;n1&#x27;, start=At(2), end=For(3))" in bounce
     assert "○ no effect" in loss
-    assert "for good" in loss
+    assert "permanent" in loss
 
 
 def test_a_fault_of_many_hosts_names_some() -> None:

@@ -114,7 +114,7 @@ _PROBLEMS: dict[str, tuple[CallOutcome, str]] = {
     "slow": (CallOutcome.REFUSED, "pod slow-* on n5 refused the connection"),
     "crashed": (
         CallOutcome.TIMED_OUT,
-        "pod crashed-* on n2 did not answer: host n2 was down*, after the fault Crash('n2') struck",
+        "pod crashed-* on n2 did not answer: host n2 was down*, after the fault Crash('n2') began",
     ),
     "parted": (
         CallOutcome.TIMED_OUT,

@@ -166,8 +166,8 @@ def _told(records: Records, name: str) -> str:
 _ENDS = {
     "tainted": (
         "pod tainted was evicted at",
-        "it does not tolerate the taints of node n1: the fault Crash('n1') struck",
-        "2.0 s  the fault Crash('n1') struck",
+        "it does not tolerate the taints of node n1: the fault Crash('n1') began",
+        "2.0 s  the fault Crash('n1') began",
         "2.0 s  host n1 was down",
         "node n1 became not ready: Kubelet stopped posting node status",
         "the node controller gave node n1 the taint node.kubernetes.io/unreachable:NoExecute",
@@ -175,7 +175,7 @@ _ENDS = {
     ),
     "low": (
         "pod low was preempted at 3.0 s on node n5",
-        "pod high of priority 1000 needed the room of pod low, which has priority 0",
+        "pod high of priority 1000 needed the resources of pod low, which has priority 0",
         "the scheduler preempted pod low",
     ),
     "writes": (
@@ -199,7 +199,7 @@ _ENDS = {
     ),
     "shop/tenant": (
         "by the namespace controller: kubernetes-admin deleted Namespace shop",
-        "the namespace controller deleted pod shop/tenant, as namespace shop was going",
+        "the namespace controller deleted pod shop/tenant, as namespace shop was being deleted",
     ),
     "removed": (
         "by the garbage collector: kubernetes-admin deleted Deployment removed",
@@ -218,13 +218,13 @@ _ENDS = {
     ),
     "chosen": (
         "pod chosen was deleted at 3.0 s by a fault",
-        "the fault DeletePods('default/chosen') struck",
+        "the fault DeletePods('default/chosen') began",
         "a fault deleted pod chosen",
     ),
     "killed": (
         "was restarted at",
         "as it was killed",
-        "the fault KillContainers('default/killed') struck",
+        "the fault KillContainers('default/killed') began",
     ),
     "hangs": (
         "container hangs of pod hangs was restarted at",
@@ -235,7 +235,7 @@ _ENDS = {
     "exits": ("was restarted at", "container exits ended with Error, exit code 3"),
     "rebooted": (
         "was restarted at 10.0 s, as host n4 had been down",
-        "2.0 s  the fault Reboot('n4') struck",
+        "2.0 s  the fault Reboot('n4') began",
         "2.0 s  host n4 was down until 10.0 s",
     ),
     "too-big": (
@@ -245,9 +245,9 @@ _ENDS = {
     ),
     "nowhere": ("didn't match Pod's node affinity/selector", "To do: label a node"),
     "gated": ("Scheduling is blocked due to non-empty scheduling gates", "To do: remove the gates"),
-    "unclaimed": ("there is no claim lost", "To do: create the PersistentVolumeClaim lost"),
+    "unclaimed": ("there is no PVC lost", "To do: create the PersistentVolumeClaim lost"),
     "ledger-0": (
-        'claim data-ledger-0 is not bound: storageclass.storage.k8s.io "fast" not found',
+        'PVC data-ledger-0 is not bound: storageclass.storage.k8s.io "fast" not found',
         "To do: create the StorageClass fast",
     ),
     "no-image": ("pod no-image is pending: Failed: Failed to pull image", "To do: push the image"),

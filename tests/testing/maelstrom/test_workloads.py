@@ -47,7 +47,7 @@ CASES: list[tuple[str, list[Line], list[Line], str]] = [
     ("unique-ids", [*done(0, "generate", None, [1]), *done(1, "generate", None, [1])], [], "both"),
     ("g-set", done(0, "add", 1), done(0, "read", None, [1]), ""),
     ("g-set", done(0, "add", 1), done(0, "read", None, []), "lost: process 0 did not read 1"),
-    ("g-set", [], done(0, "read", None, [7]), "which nobody has sent"),
+    ("g-set", [], done(0, "read", None, [7]), "which was never sent"),
     ("g-set", done(0, "add", 1), done(0, "read", None, [1, 1]), "more than once"),
     ("g-set", done(0, "add", 1), [], "no read was answered"),
     ("broadcast", done(0, "broadcast", 1), done(1, "read", None, []), "lost"),

@@ -189,7 +189,7 @@ def _restores_no_log(self: Any) -> None:
         ({"wait": _restores_no_log}, "after a restart the log of member"),
         ({"tick": lambda self: None}, "starts no election in 20,000 ticks"),
         ({"on_vote": lambda self, *_: None}, "no leader is elected within 40 election timeouts"),
-        ({"count_copies": lambda self: None}, "is not committed and handed over"),
+        ({"count_copies": lambda self: None}, "is not committed and applied"),
         ({"on_append": lambda self, *_: 1 // 0}, "ZeroDivisionError"),
         ({"receive": lambda self: None}, "takes 0 arguments: use (sender, message)"),
         ({"__init__": lambda self, peers, quorum: None}, "needs the argument 'quorum'"),

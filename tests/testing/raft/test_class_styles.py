@@ -94,7 +94,7 @@ class _Calls:
         (_Threaded, "cannot start threads or timers: send heartbeats and begin elections in tick"),
         (_Sleeping, "a member cannot sleep: return from each method at once"),
         (_Waiting, "waits for asyncio, but no event loop runs: let each method return at once"),
-        (_Itself, "is a thread: let it inherit from nothing"),
+        (_Itself, "is a thread: remove this base class"),
         (_Renamed, "has no method like propose; found fromClient. Rename"),
         (_Calls, "add receive(sender, message), which calls them and sends the answer"),
     ],

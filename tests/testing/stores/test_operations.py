@@ -117,7 +117,7 @@ def test_a_member_that_ends_is_a_warning_or_a_failure_unless_its_disk_has_failed
     excused = in_memory(command, may_exit=False)[0].run(schedule(faults=(broken_disk,)))
 
     assert warned.violation is None
-    assert "A member ended by itself" in warned.limits[0]
+    assert "A member exited with an error" in warned.limits[0]
     assert failed.violation == "m3 has ended by itself with status 2: panic: no term"
     assert excused.violation is None
 

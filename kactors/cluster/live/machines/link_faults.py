@@ -50,7 +50,7 @@ class SwitchRules:
 
     def set(self, owner: str, source: Hosts, target: Hosts, rule: LinkRule) -> None:
         """Add a rule."""
-        assert has_live_form(rule), f"{rule} has no live form"
+        assert has_live_form(rule), f"{rule} is not supported in a live cluster"
         self._settings.append(_Setting(owner, _host_names(source), _host_names(target), rule))
         self._write()
 

@@ -225,8 +225,8 @@ class Machines:
             reply = bytes(await process.stdout.receive_some())
         if reply.strip() != b"ready":
             process.kill()
-            lines = log.read_text(errors="replace").splitlines() or ["it has said nothing"]
-            raise LiveClusterError(f"the machine of {host} cannot be made: {lines[-1]}")
+            lines = log.read_text(errors="replace").splitlines() or ["it printed nothing"]
+            raise LiveClusterError(f"the machine of {host} cannot be created: {lines[-1]}")
         pid = process.pid
         if "--fork" in around:
             children = Path(f"/proc/{pid}/task/{pid}/children").read_text(encoding="ascii")
@@ -251,7 +251,7 @@ async def _run(command: list[str]) -> None:
         command, capture_stderr=True, check=False, stdin=subprocess.DEVNULL
     )
     if done.returncode:
-        raise LiveClusterError(f"the network cannot be made: {done.stderr.decode().strip()}")
+        raise LiveClusterError(f"the network cannot be created: {done.stderr.decode().strip()}")
 
 
 def remove_groups(name: str) -> bool:

@@ -139,7 +139,7 @@ class MachineTransport(TcpTransport):
             for listener in inside:
                 listener.close()
             raise EndpointError(
-                f"cannot listen at 127.0.0.1:{port}: {error}; end whatever has it"
+                f"cannot listen at 127.0.0.1:{port}: {error}; stop the process that uses this port"
             ) from error
 
 

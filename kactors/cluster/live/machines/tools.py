@@ -37,7 +37,7 @@ def plugin_directory() -> str:
     for folder in _PLUGINS:
         if (Path(folder) / _PLUGIN).exists():
             return folder
-    raise CniMissing("real containers need the plugins of CNI: install containernetworking-plugins")
+    raise CniMissing("real containers need the CNI plugins: install containernetworking-plugins")
 
 
 def check_tools(*, own_runtime: bool = True) -> None:
@@ -59,7 +59,8 @@ def check_tools(*, own_runtime: bool = True) -> None:
     missing = {package for name, package in needed.items() if shutil.which(name) is None}
     if missing:
         raise LiveClusterError(
-            f"real containers need programs that are not here: install {' '.join(sorted(missing))}"
+            "real containers need programs that are not installed: install "
+            f"{' '.join(sorted(missing))}"
         )
     if own_runtime:
         plugin_directory()

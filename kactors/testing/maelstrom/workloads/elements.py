@@ -109,7 +109,7 @@ class GrowOnlySet(Workload):
             if made_up:
                 problems.setdefault(
                     "made up",
-                    f"{_process_text(read)} read {_join_first_few(made_up)}, which nobody has sent",
+                    f"{_process_text(read)} read {_join_first_few(made_up)}, which was never sent",
                 )
             if repeated:
                 problems.setdefault(

@@ -155,5 +155,5 @@ class _Logs:
                 self._problems.setdefault(
                     "lost",
                     f"lost write: {text!r} was acknowledged at offset {offset} of log {key}, and "
-                    "nobody has read it there, also after the recovery",
+                    "nobody has read it there, even after the recovery",
                 )

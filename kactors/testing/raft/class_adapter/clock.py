@@ -108,8 +108,8 @@ class _Clock:
 #: One for all members: only one of them runs at a time.
 CLOCK: Final = _Clock()
 _THREADS: Final = (
-    "a member cannot start threads or timers: send heartbeats and begin elections in tick(), which "
-    "is called in equal intervals"
+    "a member cannot start threads or timers: send heartbeats and begin elections in tick(), "
+    "which is called at regular intervals"
 )
 
 
@@ -127,7 +127,7 @@ _REPLACED: Final[dict[Any, Any]] = {
         )
     },
     _original(time.sleep): CLOCK.refuse(
-        time.sleep, "a member cannot sleep: return from each method at once, and go on in tick()"
+        time.sleep, "a member cannot sleep: return from each method at once, and continue in tick()"
     ),
     threading.Thread: CLOCK.refuse(threading.Thread, _THREADS),
     threading.Timer: CLOCK.refuse(threading.Timer, _THREADS),

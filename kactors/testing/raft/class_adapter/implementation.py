@@ -48,7 +48,7 @@ class ClassRaft(Adapter):
         if isinstance(made, type):
             if issubclass(made, Thread):
                 raise UnknownShape(
-                    f"{self.name} is a thread: let it inherit from nothing, and do in tick() what "
+                    f"{self.name} is a thread: remove this base class, and do in tick() what "
                     "run() does in a loop"
                 )
             if missing := missing_methods(made):

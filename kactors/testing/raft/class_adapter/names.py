@@ -149,7 +149,7 @@ def role_of(value: Any) -> Role:
     for role in _ROLES:
         if role.value in text.lower():
             return role
-    raise UnknownShape(f"{value!r} is no role: use 'follower', 'candidate' and 'leader'")
+    raise UnknownShape(f"{value!r} is not a role: use 'follower', 'candidate' and 'leader'")
 
 
 def is_sequence(value: Any) -> bool:

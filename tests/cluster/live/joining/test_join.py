@@ -82,5 +82,5 @@ def test_a_request_that_proves_nothing_is_not_signed() -> None:
 
 
 def test_half_a_token_is_refused() -> None:
-    with pytest.raises(JoinRefused, match="no token"):
+    with pytest.raises(JoinRefused, match="not a valid token"):
         split_token("only-a-secret")
