@@ -1,4 +1,7 @@
-"""Actors: named objects on hosts that communicate by messages only.
+"""An actor framework that runs the same code in a deterministic simulation or in real time.
+
+Subclass `Actor`, mark its handlers with `handles`, `serves` or `streams`, and deploy it on a host
+of a `World` (simulated) or a `LiveWorld` (real time). Actors communicate only by messages.
 
 This package holds the runtime of all actors, and the two worlds to run them in. It does not depend
 on any particular actor. In the order of reading:

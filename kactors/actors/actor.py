@@ -29,12 +29,13 @@ EventT = TypeVar("EventT")
 class Actor(AsyncioUser):
     """A named object on a host that communicates with others by messages only.
 
-    Subclasses mark their handlers with `handles`, `serves` and `streams`. An instance is one
-    *life*: after a failure, the supervisor makes a new one with the same factory. An actor uses
-    the world only through its host, its name, and these methods.
+    Subclasses mark their handlers with `handles`, `serves` and `streams`. An instance is one run of
+    the actor between two restarts, which the API calls a *life*: after a failure, the supervisor
+    creates a new instance with the same factory. An actor accesses its environment only through its
+    host, its name, and these methods.
 
     Attributes:
-        mailbox: the bounds of the mailbox, and what happens when it is full.
+        mailbox: the capacity of the mailbox, and what happens when it is full.
         uses_asyncio: whether the actor needs an asyncio loop in the simulated world and in a guest
             run. By default kactors finds that out from the actor's code.
     """
@@ -75,7 +76,7 @@ class Actor(AsyncioUser):
         )
 
     def random(self, *key: str | int) -> Random:
-        """Return a new random stream for ``key``, specific to this life of the actor."""
+        """Return a new random stream for ``key``, which differs after each restart of the actor."""
         return self.host.random("actor", self.name, self.life.number, *key)
 
     # -- to be overridden ---------------------------------------------------------------
@@ -155,7 +156,7 @@ class Actor(AsyncioUser):
     # -- living -------------------------------------------------------------------------
 
     def start_soon(self, async_fn: AsyncFunction, *args: Any, name: str | None = None) -> None:
-        """Run a task that belongs to this life of the actor and ends with it."""
+        """Run a task that is cancelled when the actor stops or restarts."""
         self.life.start_soon(async_fn, *args, name=name)
 
     def after(self, seconds: float, function: Callable[..., None], *args: Any) -> Timer:

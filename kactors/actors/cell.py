@@ -46,9 +46,9 @@ class Cell:
 
     Attributes:
         handlers: the handlers of the present life by message type; None while it does not run.
-        lives: the number of lives under this name since the host has started, including the present
-            one.
-        last_failure: the error that ended the latest failed life.
+        lives: the number of times that an actor with this name was started since the host booted,
+            including the present one.
+        last_failure: the error of its most recent failure.
         error: the exception, only while the end of that life is reported.
         log: reports crashes, restarts and the final stop to `logging`.
     """

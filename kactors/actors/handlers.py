@@ -70,7 +70,7 @@ def serves(function: FunctionT) -> FunctionT:
     """Mark a method ``(self, request[, sender]) -> answer`` as serving requests.
 
     An ``async`` one runs as a task of its own and interleaves with others where it waits; a
-    plain one runs to its end before anything else happens to the actor.
+    synchronous one runs to completion before anything else happens to the actor.
     """
     setattr(function, _MARK, HandlerKind.SERVES)
     return function
@@ -81,8 +81,8 @@ def serves_later(function: FunctionT) -> FunctionT:
 
     The handler keeps the `kactors.actors.pending_reply.PendingReply` until the answer is known.
     That saves the task of an ``async`` handler, and with it the handling of the request's deadline
-    and cancellation: both are ignored. For work that cannot be cancelled anyway, such as entries
-    appended to a log.
+    and cancellation: both are ignored. Use it for work that cannot be cancelled anyway, such as
+    entries appended to a log.
     """
     setattr(function, _MARK, HandlerKind.SERVES_LATER)
     return function

@@ -276,7 +276,7 @@ class Timer:
     Args:
         seconds: the time from the start of `run` until the call.
         args: the arguments of the call.
-        scope: a fresh one, to wait in.
+        scope: a new cancel scope, in which the timer waits.
 
     Attributes:
         active: whether the call is pending.

@@ -46,13 +46,13 @@ class LiveWorld:
         seed: the seed of the hosts' random numbers; random by default.
         faults: put every transport behind link rules (`rules`), so that fault plans work.
         recorder: keeps a structured trace, if given.
-        probes: the `buggify` sites and `sometimes` probes; off unless given.
+        probes: the `buggify` sites and `sometimes` probes; disabled by default.
 
     Attributes:
         hosts: the hosts by name, in the order in which they were added.
         rules: the rules by which faults affect messages; unused without ``faults``.
         hooks: the hooks for single messages; unused without ``faults``.
-        lives: called when the lives of actors begin and end.
+        lives: called when an actor starts or ends.
         given_up: the hosts on which a root supervisor has given up, with the reasons.
     """
 

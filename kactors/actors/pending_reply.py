@@ -36,9 +36,9 @@ class ServingLife(Protocol):
 class PendingReply(Generic[AnswerT]):
     """The handle for a deferred reply; see `kactors.actors.handlers.serves_later`.
 
-    Only the first answer or refusal counts; later ones are ignored, and so is one after the end of
-    the actor's life. If that life ends first, the request fails. The answer to a cancelled request,
-    or to a host that is down, is dropped.
+    Only the first answer or refusal counts; later ones are ignored, and so is one after the actor
+    has stopped or restarted. If the actor ends first, the request fails. The answer to a cancelled
+    request, or to a host that is down, is dropped.
     """
 
     __slots__ = ("_life", "_request")

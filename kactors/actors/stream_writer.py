@@ -94,7 +94,7 @@ class StreamWriter(Generic[EventT]):
         reader: the address of the actor that requested it.
         scope: the handler's cancel scope; cancelled when the reader is gone.
         heard: whether a message of the reader has arrived since the last round.
-        between: the serving actor, the reader, and the life of the reader's host.
+        between: the serving actor, the reader, and the incarnation of the reader's host.
     """
 
     __slots__ = (

@@ -48,9 +48,9 @@ class System:
 
     Args:
         transport: carries envelopes to other hosts.
-        loopback: whether it carries an envelope to this host itself, too; so it is in the
-            simulated world, where such envelopes take part in the order of events.
-        recorder: records the lives of actors; may be None.
+        loopback: whether it carries an envelope to this host itself, too; this is the case in a
+            simulation, where such envelopes take part in the order of events.
+        recorder: records the starts and ends of actors; may be None.
         on_life: called with ``start``, ``fail`` or ``stop``, and the actor's address; not when the
             host crashes.
         expect_crashes: log the crashes of kactors' own actors as information, not as errors.
@@ -60,7 +60,7 @@ class System:
         outgoing: the outgoing messages, requests and streams of this host's actors.
         dead_letters: the messages that no actor has received.
         large_answers: answers that wait to be fetched.
-        failures: the number of lives of actors that ended with an error.
+        failures: the number of times that an actor ended with an error.
     """
 
     def __init__(

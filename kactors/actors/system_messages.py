@@ -24,11 +24,11 @@ class ActorReport:
 
     Attributes:
         state: the present state in the life cycle.
-        lives: the number of lives under this name since the host has started.
+        lives: the number of times that an actor with this name was started since the host booted.
         queued: one-way messages that wait.
         serving: requests and streams being served by handlers that wait.
-        received: messages that its present life was given, by tag.
-        last_failure: the error that ended the latest failed life; empty if there was none.
+        received: the number of messages received since its last restart, by tag.
+        last_failure: the error of its most recent failure; empty if there was none.
         waiting_at: the source line at which each task waits.
     """
 

@@ -44,12 +44,12 @@ class World:
     A context manager: at its end all tasks end, and their memory is freed.
 
     Args:
-        seed: decides everything.
+        seed: the seed from which all random decisions are derived.
         latency_of: the latency between two hosts; see `kactors.transport.link`.
         disk_latency: the latency of disks; by default that of solid-state disks.
         trace: keep a structured trace in ``recorder``.
-        digest: takes every delivery into account; give one that keeps events to compare runs.
-        probes: the `buggify` sites and `sometimes` probes; off unless given.
+        digest: the hash of all delivered messages; to compare runs, pass one that keeps the events.
+        probes: the `buggify` sites and `sometimes` probes; disabled by default.
         expect_crashes: log the crashes of kactors' own actors as information, not as errors; for
             harnesses whose faults cause them. Crashes that involve users' code remain errors.
         shortcuts: the classes of requests that take shortcuts over healthy links; see
@@ -61,11 +61,12 @@ class World:
         hosts: the hosts by name, in the order in which they were added.
         hardware: the processor and the memory of the hosts that have limits, by name.
         recorder: the trace, if one is kept.
-        lives: called when the lives of actors begin and end.
+        lives: called when an actor starts or ends.
         roles: symbolic targets of faults such as ``@leader``, each with a function that returns
             the host in that role now.
         services: services outside of all hosts, by the types of faults that they support.
-        fault_checks: called with each fault of a plan; they raise if this world cannot have it.
+        fault_checks: called with each fault of a plan; they raise if this world does not support
+            it.
         given_up: the hosts on which a root supervisor has given up, with the reasons; this ends the
             host's process like a crash.
     """
@@ -177,7 +178,7 @@ class World:
         return disk
 
     def crash(self, name: str, *, power: bool = True) -> None:
-        """Crash a host, or shut it down in order.
+        """Crash a host, or shut it down cleanly.
 
         Args:
             power: whether the power fails, so that data that was not synced is lost. Otherwise only
@@ -196,7 +197,7 @@ class World:
 
     @property
     def time(self) -> float:
-        """True time, in seconds since the run began."""
+        """The virtual time since the run began, in seconds, unaffected by clock faults."""
         return self.simulation.time
 
     def _gave_up(self, host: WorldHost, reason: str) -> None:
@@ -207,7 +208,7 @@ class World:
         self.crash(host.name, power=False)
 
     def close(self) -> None:
-        """End every task without consequences; nothing can run in this world afterwards."""
+        """Cancel all tasks silently; nothing can run in this world afterwards."""
         self.simulation.close()
 
     def __enter__(self) -> Self:
@@ -225,7 +226,7 @@ class World:
         return faults.injected_into(self)
 
     def run_for(self, seconds: float) -> None:
-        """Run for ``seconds`` of true time."""
+        """Run for ``seconds`` of virtual time."""
         with probing(self.probes):
             self.simulation.run_for(seconds)
 

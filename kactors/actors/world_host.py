@@ -80,7 +80,7 @@ class WorldHost:
     Args:
         machine: crashes, restarts, pauses; has the clock and the disk.
         new_system: creates the actor system at each start of the machine.
-        gave_up: called when the topmost supervisor of a life has given up.
+        gave_up: called when the host's root supervisor has given up.
         recorder: notes what happens to the machine, if given.
 
     Attributes:

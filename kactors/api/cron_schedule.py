@@ -151,7 +151,7 @@ def parse_schedule(text: str, time_zone: str = "") -> CronSchedule:
 
     Args:
         text: see the module.
-        time_zone: such as ``Europe/Berlin``; UTC unless given.
+        time_zone: such as ``Europe/Berlin``; UTC by default.
 
     Raises:
         MalformedSchedule: ``text`` is malformed.

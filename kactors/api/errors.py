@@ -65,7 +65,7 @@ class ApiError(KactorsError):
     """An error response of an apiserver; subclasses stand for the known reasons.
 
     Attributes:
-        message: the message for a person.
+        message: the human-readable message.
         details: details that programs can read.
         code: the HTTP status code.
         reason: upstream's word for this class of errors.
@@ -189,7 +189,8 @@ class Invalid(ApiError):
     """422: the object is invalid; each error is a cause.
 
     Attributes:
-        errors: the faults; of an error that came as a ``Status``: none, see ``details.causes``.
+        errors: the field errors; empty if the error was received as a ``Status``, see
+            ``details.causes``.
     """
 
     code, reason = 422, "Invalid"

@@ -1,4 +1,4 @@
-"""Benchmarks of the scheduler, compatible with upstream's scheduler_perf."""
+"""Scheduler benchmarks: run workloads of upstream's scheduler_perf, or replay traces."""
 
 from typing import TYPE_CHECKING
 

@@ -1,4 +1,4 @@
-"""The client of the apiservers that every component uses, in client-go's names.
+"""A Kubernetes client, informers and a base class for controllers, modelled on client-go.
 
 This package depends neither on the programs that use it nor on the apiserver's code: both sides
 share only the messages of `kactors.api.requests`. In the order of reading:

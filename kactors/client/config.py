@@ -47,10 +47,10 @@ class ClientConfig:
 
     Attributes:
         replicas: their addresses, at least one.
-        token: the client's bearer token, or a source of tokens; anonymous unless given.
-        timeout: seconds for one call, with all its repetitions.
+        token: the client's bearer token, or a source of tokens; by default the client is anonymous.
+        timeout: the timeout of one call in seconds, including all retries.
         read_timeout: seconds that one replica may take to answer a read before another is tried.
-            A replica may wait three for the requested revision.
+            A replica may wait three seconds for the requested revision.
         write_timeout: seconds after which the outcome of a write counts as unknown; a write that
             calls admission webhooks has the apiserver's limit of 34 seconds instead.
         silence: seconds without a message from a replica with an unanswered request, after which
@@ -62,9 +62,10 @@ class ClientConfig:
         on_warning: called with each warning that an apiserver gives with an answer; upstream's
             ``WarningHandler``.
         qps: requests per second in the long run; further ones wait. No limit if it is 0.
-        burst: requests that may leave at once.
-        own_copies: every object that a call returns may be changed by the caller. Programs that
-            never change them save the copies. What informers hold is always shared.
+        burst: the number of requests that may be sent in a burst.
+        own_copies: whether calls return copies, which the caller may modify. Programs that never
+            modify objects can turn this off to save time. Objects in informers' caches are always
+            shared.
         divert_events: takes the Events that a component records, which are then not written.
     """
 

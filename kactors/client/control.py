@@ -160,7 +160,7 @@ def pod_from_template(template: Object, owner: Object, prefix: str = "") -> Obje
     Args:
         template: a ``PodTemplateSpec``.
         owner: becomes the controller; it must have ``kind`` and ``apiVersion``.
-        prefix: the prefix of the name; the owner's name and a dash unless given.
+        prefix: the prefix of the name; by default the owner's name and a dash.
 
     Source: ``GetPodFromTemplate``.
     """

@@ -56,7 +56,8 @@ class ControllerContext:
     Attributes:
         config: the addresses of the apiservers and this controller's credentials.
         election: the settings of the leader election; None if the controller is always active.
-        informers: shared with others in the same process; its own unless given.
+        informers: informers that are shared with other controllers in the same process; by default
+            the controller has its own.
         guard: checked before each write, if an enclosing manager runs the leader election.
         minor: the second number of the cluster's release.
     """
@@ -103,9 +104,9 @@ class Controller(Actor):
         workers: the number of keys that are processed at the same time.
         max_retries: how often a key that fails is tried again before it is dropped, until something
             changes; ``None`` for ever.
-        component: the source of its Events; the name of the actor, unless given.
-        client: the client to write with; while another leads its writes are refused with
-            `NotLeading`.
+        component: the source of its Events; by default the name of the actor.
+        client: the client to write with; while another replica is the leader, its writes are
+            refused with `NotLeading`.
         informers: the informers to read from.
         recorder: writes Events.
         queue: the keys to process.

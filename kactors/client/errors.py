@@ -38,4 +38,4 @@ class StaleCache(ClientError):
 
 
 class TerminalError(ClientError):
-    """Raised by a reconciler: the key is not to be tried again before something has changed."""
+    """Raised by a reconciler to prevent retries of the key until something has changed."""

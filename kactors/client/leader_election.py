@@ -112,13 +112,13 @@ class LeaderElector:
 
     Args:
         client: reads and writes the Lease.
-        identity: unique among the candidates, and among the lives of one.
+        identity: unique among the candidates, and different after each restart.
         recorder: writes Events about the beginning and the end of each term.
         on_new_leader: called with the identity of each new leader.
 
     Attributes:
-        client: the one to act with as the leader: its writes are refused with `NotLeading` when the
-            time is up.
+        client: the client for the leader's work: its writes are refused with `NotLeading` once the
+            leadership has expired.
         leader: the holder of the Lease when it was last read; empty if it was free.
     """
 

@@ -89,7 +89,7 @@ class Session:
     Args:
         requester: sends the requests.
         config: the apiservers and the timeouts.
-        balancer: chooses the replica for each request; a new one unless given.
+        balancer: chooses the replica for each request; by default a new one.
 
     Attributes:
         waits_for_webhooks: whether writes that call admission webhooks may exceed the timeouts.

@@ -1,4 +1,4 @@
-"""Whole clusters: creates hosts from a topology, with the actors of every component.
+"""Kubernetes clusters for tests: describe one with `Topology`, run it with `SimulatedCluster`.
 
 In the order of reading: `topology` (what a cluster consists of), `knobs` (settings of components),
 `plan` (which actors run on which hosts, the same in both worlds), `components`, `cloud` and `dns`

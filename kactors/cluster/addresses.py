@@ -133,7 +133,7 @@ def connect(
 
     Args:
         underlay: the routes between nodes.
-        topology: the topology, which defines the IP families; IPv4 alone unless given.
+        topology: the topology, which defines the IP families; by default only IPv4.
     """
     topology = topology or Topology()
     for ip in node_ips(topology, number):

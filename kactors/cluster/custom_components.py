@@ -18,7 +18,7 @@ from kactors.scheduler.plugins.registry import default_registry
 
 @attrs.frozen(repr=False)
 class CustomPlugin:
-    """A scheduler plugin of a user, which is enabled in every profile.
+    """A custom scheduler plugin, which is enabled in every profile.
 
     Attributes:
         factory: the plugin's class, whose constructor takes no arguments or ``(args, handle)``.
@@ -97,8 +97,8 @@ class CustomProgram:
     Attributes:
         program: a command line such as ``kopf run -A operator.py``, or a function that returns the
             main coroutine.
-        name: the name of the program and of its host; made from ``program`` unless given.
-        restart_after: seconds until the program is restarted after it has ended by itself; ``None``
+        name: the name of the program and of its host; by default derived from ``program``.
+        restart_after: seconds until the program is restarted after it exits; ``None``
             for no restart.
         pod: ``namespace/name`` of a pod that the program stands for. It starts when the pod does,
             with the service account, and the variables and mounted Secrets and ConfigMaps of the

@@ -39,9 +39,8 @@ class CustomController:
 
     Attributes:
         factory: creates the controller from a `ControllerContext`; usually its class.
-        name: the name of the actor and, unless there are several replicas, of its host; the class'
-            name in
-            small letters with dashes unless given.
+        name: the name of the actor and, unless there are several replicas, of its host; by default
+            the name of the class, in lowercase with dashes.
         replicas: the number of replicas; several ones run on hosts NAME-1, NAME-2, ..., and elect a
             leader.
         service_account: ``namespace/name`` of the service account whose permissions it has. By

@@ -172,7 +172,7 @@ class Observer:
 
         Args:
             resource: the plural name, such as ``pods``.
-            namespace: the namespace; all unless given.
+            namespace: the namespace; all by default.
 
         Raises:
             NotReady: as `store`.

@@ -49,7 +49,7 @@ class ActorPlan:
 
     Attributes:
         factory: creates the actor at each start.
-        policy: the policy of its supervisor; the default unless given.
+        policy: the policy of its supervisor; by default the standard policy.
     """
 
     name: str
@@ -80,7 +80,7 @@ class Blueprint:
 
     Attributes:
         authority: issues the identity of each component; the apiservers' own.
-        cloud: the cloud that the nodes are in, if the topology wants one.
+        cloud: the cloud that the nodes are in, if the topology has one.
         plugins: the user's own plugins for the schedulers.
         audit: the audit log of the apiservers, if there is one.
         signing: signs certificate requests; without it, they wait.

@@ -53,7 +53,7 @@ class PodQuery:
         owners: ``KIND`` or ``KIND/NAME`` of the workload that it belongs to, in small letters.
         count, percent, percent_floor: the number of pods that are chosen: a number; a share of
             them,
-            rounded up; or a share, rounded down, but one at the least. All unless given.
+            rounded up; or a share, rounded down, but at least one. All by default.
     """
 
     namespaces: tuple[str, ...] = ("default",)

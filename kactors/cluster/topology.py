@@ -76,15 +76,15 @@ class NodePool:
     """A group of nodes with the same capacity, labels and taints.
 
     Attributes:
-        name: its nodes carry it as the label ``node-pool``.
+        name: the name of the pool, which its nodes have as the label ``node-pool``.
         count: the number of nodes.
-        capacity: resources of each, as quantities; the others have defaults.
-        labels: the labels of each, besides those of every node.
-        taints: the taints that each is registered with, as ``(key, value, effect)``.
+        capacity: the resources of each node, as quantities; omitted resources have defaults.
+        labels: the labels of each node, in addition to the standard ones.
+        taints: the taints with which each node registers, as ``(key, value, effect)``.
         most: the maximum number of nodes, for a cluster autoscaler in a cloud; 0 for a fixed
             number.
         least: the minimum number of nodes.
-        priority: the priority: the autoscaler enlarges the suitable pool with the highest one.
+        priority: the autoscaler scales up the suitable pool with the highest priority.
     """
 
     name: str = "default"
@@ -148,9 +148,10 @@ class Topology:
         pools: the pools of worker nodes, in the order of their numbers.
         zones: the availability zones, to which all nodes are assigned round-robin.
         dns_replicas: the number of replicas of CoreDNS, which runs in pods; 0 for a cluster without
-            DNS, which is always so without worker nodes.
-        cloud: whether, or in which cloud, nodes are instances, with routes and load balancers kept
-            by a cloud controller manager; otherwise the cluster has no cloud provider.
+            DNS, which is always the case without worker nodes.
+        cloud: True or `CloudOptions` to make the nodes cloud instances, with routes and load
+            balancers that a cloud controller manager maintains; otherwise the cluster has no cloud
+            provider.
         knobs: settings of components by name, such as ``{"etcd.tick_seconds": 0.05}``; see
             `kactors.cluster.knobs`.
         without: components of `OPTIONAL` that the control plane does not run, such as
@@ -167,8 +168,9 @@ class Topology:
         detail: the level of detail in the simulated world. ``exact`` sends every message. ``fast``
             replaces the members of etcd by one store, and takes shortcuts over healthy links; the
             objects, Events and failures are the same.
-        lean: whether to save writes that users can see, for large clusters: built-in components
-            store no Events, and kubelets report a pod as starting only if that takes five seconds.
+        lean: whether to omit some writes that users could see, to speed up large clusters: built-in
+            components store no Events, and kubelets report a pod as starting only if that takes
+            five seconds.
 
     Raises:
         InvalidTopology: the topology is contradictory.
@@ -260,7 +262,7 @@ class Topology:
 
     @classmethod
     def of(cls, masters: int = 3, nodes: int = 10, **more: Any) -> "Topology":
-        """Return a topology with equal nodes; 0 nodes for a control plane alone."""
+        """Return a topology with identical nodes; 0 nodes for a control plane alone."""
         pools = (NodePool(count=nodes),) if nodes else ()
         return cls(masters=masters, pools=pools, **more)
 

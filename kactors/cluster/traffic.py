@@ -102,14 +102,13 @@ class Target:
         name: the name as a program would use it: ``web``, ``web.default``, in full with a dot at
             its end;
             or an address.
-        port: whereto.
+        port: the port to call.
         protocol: TCP, UDP or SCTP.
-        period_seconds: the period between two calls of each client; drawn, half of it to one and a
-            half.
+        period_seconds: the mean time between two calls of each client; it varies by up to 50%.
         timeout_seconds: the timeout of one call, from looking up the name until it is answered.
         namespace: the namespace of the clients, in which short names are resolved first.
-        from_pods: clients are the node's pods whose ``namespace/name`` begins so, in turn; the
-            nodes themselves if empty.
+        from_pods: a prefix of ``namespace/name``: the node's pods that match it take turns as the
+            client. If it is empty, the nodes themselves call.
         host: the host of an HTTP request, if the name or address is that of an Ingress controller.
         page: the path of an HTTP GET that the pod has to answer; without it a call only connects.
     """

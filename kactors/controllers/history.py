@@ -110,7 +110,7 @@ def superfluous(
     Args:
         revisions: all revisions, oldest first.
         live: the names of those in use.
-        limit: ``spec.revisionHistoryLimit``; ten unless given.
+        limit: ``spec.revisionHistoryLimit``; ten by default.
         count: the number to compare with the limit; that of the unused revisions by default.
     """
     unused = [revision for revision in revisions if name_of(revision) not in live]

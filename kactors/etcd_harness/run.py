@@ -43,7 +43,7 @@ class EtcdOutcome:
         leases: the number of granted leases.
         deaths: members that ended by themselves, as they may after some faults.
         counts: the results of the faults by kind.
-        digest: equal runs have equal digests.
+        digest: a hash of the run; identical runs have the same digest.
     """
 
     schedule: Schedule

@@ -1,4 +1,4 @@
-"""Faults as values, and the injector that applies them to a world.
+"""Faults to inject into hosts, networks, disks, clocks and pods, and plans that schedule them.
 
 This package defines faults of hosts, links, disks and clocks, their start and duration, and never
 a component's reaction. Everything that a printed plan mentions can be imported from here, so

@@ -202,7 +202,7 @@ class StalledDisk(DiskFault):
 @kind_of_fault
 @attrs.frozen(repr=False)
 class BitRot(OperationFault):
-    """A share of disk reads finds a bit flipped, permanently."""
+    """A share of disk reads returns a flipped bit; the damage is permanent."""
 
     counter = "bit_rot"
 

@@ -268,9 +268,9 @@ class Fault:
     """The base class of faults: failures that kactors injects, such as a crash or a partition.
 
     Attributes:
-        start: when it begins.
+        start: when the fault begins, `At` or `When`.
         end: the end; None for faults without a duration, and for permanent ones.
-        forever: a fault that lasts is meant to have no end.
+        forever: True to confirm that a fault with a duration is meant to have no end.
     """
 
     lasting: ClassVar[bool] = True
@@ -341,7 +341,7 @@ class Fault:
         return FaultPlan((self,)).injected_into(world)
 
     def resolved(self, resolve: Callable[[str], str]) -> Self:
-        """Return the fault with every name put through ``resolve``."""
+        """Return the fault with each host name replaced by ``resolve(name)``."""
         return attrs.evolve(self, **self._map_names(resolve))
 
     def _map_names(self, function: Callable[[str], str]) -> dict[str, Any]:

@@ -291,7 +291,7 @@ class Isolate(NetworkFault):
 @kind_of_fault
 @attrs.frozen(repr=False)
 class Partition(NetworkFault):
-    """Groups of hosts cannot reach each other; hosts in no group reach everybody.
+    """Groups of hosts cannot reach each other; hosts in no group reach all others.
 
     Attributes:
         groups: the groups of hosts.

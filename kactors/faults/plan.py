@@ -95,17 +95,17 @@ class FaultPlan:
         return FaultPlan(tuple(part for fault in self for part in without_zones(fault, zones)))
 
     def without(self, *indices: int) -> "FaultPlan":
-        """Return the plan less the faults at these places."""
+        """Return the plan without the faults at these indexes."""
         gone = {range(len(self.faults))[index] for index in indices}
         return FaultPlan(tuple(f for n, f in enumerate(self.faults) if n not in gone))
 
     def replaced(self, index: int, fault: Fault) -> "FaultPlan":
-        """Return the plan with another fault at this place; its order may change."""
+        """Return the plan with another fault at this index; its order may change."""
         index = range(len(self.faults))[index]
         return FaultPlan((*self.faults[:index], fault, *self.faults[index + 1 :]))
 
     def parts(self, count: int) -> tuple["FaultPlan", ...]:
-        """Cut the plan into so many parts of nearly equal size, none of them empty.
+        """Split the plan into this many parts of nearly equal size, none of them empty.
 
         Delta debugging tests each part alone, and then the plan without that part (`complement`).
         """
@@ -114,14 +114,14 @@ class FaultPlan:
         return tuple(FaultPlan(self.faults[begin:end]) for begin, end in pairwise(edges))
 
     def complement(self, part: "FaultPlan") -> "FaultPlan":
-        """Return the plan without the faults of ``part``, each taken away once."""
+        """Return the plan without the faults of ``part``, each removed once."""
         left = list(self.faults)
         for fault in part.faults:
             left.remove(fault)
         return FaultPlan(tuple(left))
 
     def milder(self) -> Iterator["FaultPlan"]:
-        """Yield plans in which one fault lasts half as long, or a second at the least."""
+        """Yield plans in which one fault lasts half as long, but at least a second."""
         for index, fault in enumerate(self.faults):
             if isinstance(fault.end, For) and fault.end.seconds > 1:
                 shorter = attrs.evolve(fault, end=For(max(1.0, fault.end.seconds / 2)))
@@ -145,7 +145,7 @@ class FaultPlan:
                     raise _unknown_host_error(index, fault, pattern, known)
 
     def to_python(self) -> str:
-        """Return the plan as source code, one fault a line."""
+        """Return the plan as source code, one fault per line."""
         if not self.faults:
             return "FaultPlan()"
         return "\n".join(["FaultPlan((", *(f"    {fault!r}," for fault in self.faults), "))"])

@@ -152,8 +152,9 @@ class ConflictingWrites(ServiceFault):
 class StaleCaches(ServiceFault):
     """A client that starts during this fault reads from an API server whose cache is frozen.
 
-    Its informers list the objects as they were at the beginning of the fault, and hear of no change
-    until its end. Open watches go on, so the past comes back only after a restart of the client.
+    Its informers list the objects as they were at the beginning of the fault, and receive no
+    changes until it ends. Watches that are already open continue, so a client sees the outdated
+    state only after it restarts.
 
     Attributes:
         host: the host of the client.
@@ -172,7 +173,7 @@ class DeletePods(ServiceFault):
     Attributes:
         pods: a query, as ``NAMESPACE/KEY=VALUE,...`` or ``NAMESPACE/NAME,...``; the conditions of
             `kactors.cluster.pod_query` can follow, such as ``?count=1``.
-        grace: seconds that their containers get to end. [default: each pod's own]
+        grace: the grace period of their containers, in seconds. [default: each pod's own]
     """
 
     lasting: ClassVar[bool] = False
@@ -186,7 +187,7 @@ class DeletePods(ServiceFault):
 @kind_of_fault
 @attrs.frozen(repr=False)
 class KillContainers(ServiceFault):
-    """Containers of pods are killed, and again whenever they are started before the fault ends.
+    """Containers of pods are killed, and killed again if they restart before the fault ends.
 
     Attributes:
         pods: a query, as for `DeletePods`.

@@ -34,7 +34,7 @@ class AwaitedTrigger:
     """One trigger that is waited for.
 
     Attributes:
-        trigger: the awaited trigger.
+        trigger: the event to wait for.
         left: the number of remaining occurrences.
         fire: called when it has.
     """

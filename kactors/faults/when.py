@@ -75,8 +75,8 @@ class Delivered(Messages):
     """A message reaches its receiver.
 
     Attributes:
-        before: fire before the receiver is given the message: a fault that begins at once
-            can still take it away.
+        before: whether to fire before the receiver gets the message, so that a fault that begins
+            immediately can still prevent its delivery.
     """
 
     before: bool = attrs.field(default=False, kw_only=True, validator=check_flag)
@@ -217,9 +217,9 @@ class When:
     If this is the end of a fault, only events after its beginning count.
 
     Attributes:
-        trigger: the awaited trigger.
+        trigger: the event to wait for.
         occurrence: the number of the occurrence, from 1.
-        delay: seconds from then on.
+        delay: the delay after that occurrence, in seconds.
     """
 
     trigger: Trigger = attrs.field(validator=_check_trigger)

@@ -6,7 +6,7 @@ images:
     command: [python3, -m, http.server, $(PORT), --bind, $(HOST)]
     port: 8080                          # if the pod declares none
     environment: {LANG: C.UTF-8}
-    directory: ./site                   # where it runs; its own directory unless given
+    directory: ./site                   # where it runs; by default its own directory
 ```
 
 A pod's ``command`` and ``args`` take the place of the image's, as they do elsewhere.

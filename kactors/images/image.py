@@ -24,7 +24,7 @@ class Image:
         digests: the digests by which the image can be named after ``@``.
         size: the number of bytes that a node pulls.
         port: the value of ``$(PORT)`` for commands of this machine, if the pod declares no port.
-        stand_in: the class that answers for its containers, which then stay simulated.
+        stand_in: a stub class that answers in place of its containers, which then stay simulated.
         file_capabilities: the masks of the capabilities that executables require, by path.
         lease: keeps `root` in the cache of unpacked images for as long as this object exists.
     """

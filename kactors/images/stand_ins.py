@@ -74,7 +74,7 @@ class StandIn:
 
     @property
     def peers(self) -> list[Self]:
-        """The stand-ins of this class whose containers run, with this one, the oldest first."""
+        """The running instances of this class, including this one, the oldest first."""
         return self._running()
 
     def answer(self, call: HttpCall) -> Any:

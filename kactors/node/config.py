@@ -39,7 +39,7 @@ class KubeletConfig:
         status_seconds: the time between two computations of the Node's status.
         report_seconds: the Node's status is reported at least this often, even if unchanged.
         sync_seconds: the period at which mounted ConfigMaps and Secrets are read again.
-        events: whether the course of pods is reported as Events.
+        events: whether the lifecycle of pods is reported as Events.
         pending_seconds: the time for which a starting pod's status is not reported.
         detailed_events: whether Events also report that an image was pulled and that a container
             was created, as upstream's do. Each is a write: simulated clusters save it.

@@ -1,4 +1,4 @@
-"""Tests of operators and controllers.
+"""Fault testing for operators and controllers, and stubs of services that they depend on.
 
 `installation` reads an operator's repository, and `samples` derives workloads from it. A `campaign`
 has two parts. `fault_campaign` runs each workload without faults (`stage`, `observation`), and then

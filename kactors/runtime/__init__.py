@@ -1,4 +1,4 @@
-"""Time, tasks and random numbers: one interface, with a simulated and a live implementation.
+"""Time, tasks, channels, disks and random numbers for actors, with an API like trio's.
 
 Components import only from this package. `kactors.runtime.sim` runs them in virtual time from one
 seed; `kactors.runtime.live` runs them on asyncio or trio.

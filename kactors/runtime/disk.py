@@ -17,7 +17,7 @@ class File(Protocol):
     Every method may raise `OSError` with ``EIO`` or ``ENOSPC``, `ClosedResourceError` after
     `close`, and `BrokenResourceError` after a crash of the host. A write that fails may have
     written a part. After a `sync` that failed, it is unknown what is durable, and another one
-    that succeeds does not change that: reads may show bytes that will never be.
+    that succeeds does not change that: reads may return bytes that will never become durable.
     """
 
     @property

@@ -94,7 +94,7 @@ class Lock:
     """A mutual exclusion lock, equivalent to ``trio.Lock``; an async context manager.
 
     Unlike trio's it does not record its holder. So it cannot detect that another task
-    releases it, nor that the holder acquires it again (which waits for ever).
+    releases it, nor that the holder acquires it again (which deadlocks).
     """
 
     __slots__ = ("_semaphore",)

@@ -1,4 +1,4 @@
-"""Chaos scenarios: the events of a run and its goals, as values.
+"""Chaos tests: a `Scenario` combines a cluster, a workload, faults, steps and assertions.
 
 Everything that a printed scenario mentions can be imported from here, so
 ``eval(repr(scenario), vars(kactors.scenario)) == scenario``.

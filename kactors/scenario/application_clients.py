@@ -32,8 +32,8 @@ class Clients:
     Attributes:
         function: a plain or async function that takes a `History`.
         count: the number of clients that run it.
-        model: the class of the specification, from `kactors.checking`; a key-value store unless
-            given. Clients with the same model share their history.
+        model: the class of the specification, from `kactors.checking`; by default a key-value
+            store. Clients with the same model share their history.
     """
 
     function: Callable[["History"], Any]

@@ -276,7 +276,7 @@ def differences(ours: End, theirs: End, kinds: Collection[str] = ()) -> Iterator
     Args:
         ours: the end with the built-in components.
         theirs: the end with the given programs.
-        kinds: plural names of the kinds that count, without Events; all there are unless given.
+        kinds: plural names of the kinds that count, without Events; all by default.
     """
     for label in sorted({*ours.objects, *theirs.objects}):
         mine, other = ours.objects.get(label), theirs.objects.get(label)

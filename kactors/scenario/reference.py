@@ -180,7 +180,7 @@ def _behaviour_entries() -> Iterator[ReferenceEntry]:
         probe = _PROBES.get(name)
         more = f", container={{'{probe}': {{'httpGet': {{'port': 8080}}}}}}" if probe else ""
         example = f"deployment('web', 1, behaviour={{'{name}': {value!r}}}{more})"
-        kind = "a number or a distribution" if name in POD_KEYS else "a text"
+        kind = "a number or a distribution" if name in POD_KEYS else "a string"
         parameter = Parameter("value", kind, unit_of(name.replace("-", "_")), default)
         yield ReferenceEntry(name, text, (parameter,), example)
 
@@ -189,7 +189,7 @@ def _knob_entry(knob: Knob) -> ReferenceEntry:
     component, *path = knob.name.split(".")
     text = _parameter_phrase(path[-1], _texts(knob.config).get(path[-1], ""))
     extremes = " or ".join(map(repr, knob.extremes))
-    value = Parameter("value", f"storms take {extremes}", unit_of(path[-1]), repr(knob.default))
+    value = Parameter("value", f"storms try {extremes}", unit_of(path[-1]), repr(knob.default))
     example = f"Topology(knobs={{'{knob.name}': {knob.extremes[0]!r}}})"
     return ReferenceEntry(knob.name, f"{component}: {text}", (value,), example)
 
@@ -269,7 +269,7 @@ def phrase(parameter: Parameter) -> str:
     """Return the description of a parameter, with unit and default."""
     unit = f" [{parameter.unit}]" if parameter.unit and parameter.unit != parameter.name else ""
     default = ""
-    if parameter.default not in _SILENT and "unless given" not in parameter.text:
+    if parameter.default not in _SILENT:
         default = f" [default: {parameter.default}]"
     return f"{parameter.name}{unit}: {parameter.text}{default}"
 

@@ -137,43 +137,46 @@ def _choice_validator(*choices: str) -> Any:
 class Scenario:
     """A scenario: a cluster, the events of its run, and the goals that must hold.
 
-    A run has four phases: the cluster starts with its workload; chaos, from scenario time 0 on; the
-        end of the faults; and convergence, in which the healed part of the cluster must settle. All
-    times are seconds of scenario time.
+    A run has four phases. First the cluster boots with its workload. From scenario time 0, faults
+    are injected and the script runs. At ``chaos_s`` the faults end. Finally, the healed part of the
+    cluster must converge. All times are seconds of scenario time.
 
     Attributes:
-        name: that of its file, with dashes.
-        topology: of the cluster.
-        workload: objects that are there before time 0, and settled.
+        name: the name in reports; usually that of its file, with dashes.
+        topology: the nodes, zones and settings of the cluster.
+        workload: objects that are created, and become ready, before time 0.
         setup: objects that are applied in order when the workload has settled, such as the
             resources of an operator that has to run first.
-        setup_s: the least time from then until time 0.
-        script: what an administrator does meanwhile.
-        faults: a plan, or a storm that draws one, and knobs, from the seed.
-        goals: what must hold.
+        setup_s: the minimum time between applying ``setup`` and time 0.
+        script: the actions of an administrator during the run, such as `Scale` or `Drain`.
+        faults: a `FaultPlan`, or a `Storm`, which derives random faults and settings from the seed.
+        goals: the assertions, each an `Always` or an `Eventually`.
         calls: programs that call Services from time 0 on.
         clients: Python functions that use the application from time 0 on; see `Clients`.
         api_clients: clients that read and write through the apiservers from time 0 on.
-        load: many equal clients that load the apiservers: `Listers`, `Watchers` and `Writers`.
-        controllers: the user's own, each a class below `kactors.client.Controller` or a
-            `CustomController`: on hosts of their own, at which faults can be aimed by name.
-        plugins: the user's own for the scheduler, each the plugin's class or a `CustomPlugin`.
+        load: groups of identical clients that put load on the apiservers: `Listers`, `Watchers` and
+            `Writers`.
+        controllers: custom controllers, each a subclass of `kactors.client.Controller` or a
+            `CustomController`. They run on their own hosts, which faults can target by name.
+        plugins: custom scheduler plugins, each a plugin class or a `CustomPlugin`.
         programs: asyncio programs such as operators, each a command line, a function or a
-            `CustomProgram`: on hosts of their own, at which faults can be aimed by name.
-        images: paths of image archives or folders, from the working directory, or `Image`
+            `CustomProgram`. They run on their own hosts, which faults can target by name.
+        images: paths of image archives or folders, relative to the working directory, or `Image`
             objects. Containers of these images are the real programs; ``--images`` replaces them.
-        come_up_s: how long the cluster and its workload may take until time 0.
-        chaos_s: when faults end.
+        come_up_s: how long the cluster and its workload may take to become ready.
+        chaos_s: the time at which the faults end.
         converge_s: how long the healed part of the cluster may take to settle afterwards.
-        budget: ``recoverable``, or ``beyond``: liveness is then not judged, only safety.
-        core: the part that is healed: ``everything``, or a ``random`` quorum with some nodes.
-        later_seeds: whole seconds, each with the seed that replaces the previous one from then on;
-            a storm draws the faults that begin later from it, too.
+        budget: ``recoverable`` if the cluster must recover from the faults; ``beyond`` if it need
+            not, so that only safety is checked, and not liveness.
+        core: the part of the cluster that is healed when the faults end: ``everything``, or a
+            ``random`` quorum with some nodes.
+        later_seeds: pairs of a time in whole seconds and a seed. From that time on, the seed
+            replaces the previous one, including for the later faults of a storm.
         is_drawn: whether a storm has drawn the faults; `drawn` sets it.
         exact_because: why the run is exact although ``fast`` was asked for; `drawn` sets it.
 
     Raises:
-        InvalidScenario: it contradicts itself, or names a host that there is not.
+        InvalidScenario: the scenario is contradictory, or names a host that does not exist.
     """
 
     name: str

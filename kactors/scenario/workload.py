@@ -33,7 +33,7 @@ def pod_template(
 
     Args:
         name: the name of the container, and the pods' label ``app``.
-        image: the image; ``NAME:1`` unless given.
+        image: the image; ``NAME:1`` by default.
         annotations: the annotations of the pods.
         behaviour: the behaviour of the simulated containers, such as ``{"ready-seconds": 5}``.
         container: further fields of the container, such as its probes and resources.

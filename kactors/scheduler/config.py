@@ -99,8 +99,10 @@ class SchedulerConfig:
 
     Attributes:
         profiles: at least one; all share one queue.
-        percentage_of_nodes_to_score: 0 lets it depend on the number of nodes.
-        pod_initial_backoff_ns, pod_max_backoff_ns: after a failed attempt.
+        percentage_of_nodes_to_score: the percentage of nodes to score; with 0 it depends on the
+            number of nodes.
+        pod_initial_backoff_ns, pod_max_backoff_ns: the first and the longest delay before a pod is
+            tried again.
         unschedulable_flush_ns: the maximum time of an unschedulable pod without another attempt.
         extenders: programs outside that have a say.
         ties: the choice among several best nodes: the ``first`` in the order of the scan, or a

@@ -250,7 +250,7 @@ class SchedulerCore:
         Args:
             old: None if the object is new.
             new: None if the object was deleted.
-            now_ns: the time; that of the last attempt unless given.
+            now_ns: the time; by default that of the last attempt.
         """
         if new is not None:
             self.view.put(kind, new)

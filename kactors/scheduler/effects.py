@@ -82,7 +82,7 @@ class RecordEvent:
         type: Normal or Warning.
         reason: Scheduled, FailedScheduling, Preempted.
         action: Binding, Scheduling, Preempting.
-        message: the message for a person.
+        message: the human-readable message.
     """
 
     pod: PodName

@@ -29,7 +29,7 @@ class SubjectOutcome(Protocol):
 
     @property
     def violation(self) -> Any:
-        """The violated property with details; None if all held."""
+        """The violated property with details; None if the run passed."""
 
 
 OutcomeT = TypeVar("OutcomeT", bound=SubjectOutcome)

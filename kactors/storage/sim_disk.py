@@ -105,7 +105,7 @@ class SimDisk:
         self._names = Names()
 
     def rot(self, name: str, offset: int | None = None, *, bit: int | None = None) -> int:
-        """Flip one bit of a file permanently, at random unless given; return the offset.
+        """Flip one bit of a file permanently, by default a random one; return the offset.
 
         Raises:
             ValueError: the file is empty, or ends before ``offset``.

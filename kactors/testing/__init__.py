@@ -1,4 +1,4 @@
-"""Test harnesses for Raft implementations, stores and other protocols.
+"""Test harnesses for replicated stores and other protocols, and a linearizability checker.
 
 Each harness is a subject of `kactors.search`. None of them depends on Kubernetes.
 """

@@ -1,4 +1,4 @@
-"""Transports, which carry envelopes between hosts, and the links that delay or lose them.
+"""Transports that carry messages between hosts: TCP with TLS, Unix sockets, or your own.
 
 This package transports bytes between addresses, and does not depend on actors. Other packages use
 the interface in `kactors.transport.envelope`, and are given one of its implementations.

@@ -87,7 +87,7 @@ def _load_signing_key(
 
 
 class Authority:
-    """Issues the certificates of one cluster's hosts.
+    """A certificate authority (CA) that issues the certificates of one cluster's hosts.
 
     Keys are on the curve P-256, which every TLS 1.3 peer must know.
     """
@@ -111,7 +111,7 @@ class Authority:
             name: the name of the cluster, for operators.
             now: an aware time.
             lifetime: the lifetime from ``now`` on.
-            key: the key that it signs with; a new one unless given.
+            key: the key that it signs with; by default a new one.
         """
         key = key or ec.generate_private_key(ec.SECP256R1())
         subject = _x509_name(name)
@@ -125,7 +125,7 @@ class Authority:
 
     @classmethod
     def ensure(cls, directory: Path, name: str, *, now: datetime) -> "Authority":
-        """Load the authority of a directory; create it, or its certificate, if missing.
+        """Load the CA from a directory; create it, or its certificate, if missing.
 
         If a program is killed in `save`, there may be a key without its certificate. A new
         certificate for the same key is valid for everything that the key has signed.
@@ -147,7 +147,7 @@ class Authority:
 
     @classmethod
     def load(cls, directory: Path) -> "Authority":
-        """Return the authority that `save` wrote.
+        """Return the CA that `save` wrote.
 
         Raises:
             CertificateFileError: a file is missing or holds something else.

@@ -115,7 +115,7 @@ class BaseTransport(ABC):
         return dict(self.__counts)
 
     async def aclose(self, *, drain_seconds: float = 0.0) -> None:
-        """Send queued envelopes for up to ``drain_seconds``, then close; again, do nothing."""
+        """Send queued envelopes for up to ``drain_seconds``, then close; idempotent."""
         self.__closed = True
         if self.__scope is None:
             return

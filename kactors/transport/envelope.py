@@ -45,10 +45,10 @@ class Envelope(NamedTuple):
     Attributes:
         kind: a `Kind`.
         source: the sender's address.
-        source_incarnation: the number of the sender's present life; answers to an earlier life are
-            dropped.
+        source_incarnation: the sender's incarnation, which increases with each restart of its host;
+            answers to an earlier incarnation are dropped.
         target: the receiver's address.
-        target_incarnation: the life that is meant, or 0 for whichever is there.
+        target_incarnation: the intended incarnation of the receiver, or 0 for any.
         id: correlates a request with its answer, a stream with its events; 0 for a send.
         number: the sequence number of a stream's event, or the credit granted; else 0.
         deadline_ns: the remaining time of the request at its sending; -1 for no limit.

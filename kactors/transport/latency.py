@@ -116,7 +116,7 @@ class Exponential(Distribution):
 
     Attributes:
         mean: the mean of the latency as a whole, minimum included.
-        minimum: the shortest possible.
+        minimum: the shortest possible latency.
     """
 
     mean: float = attrs.field(validator=check_seconds)
@@ -143,7 +143,7 @@ class Bimodal(Distribution):
     Source: ``halfLatency`` in ``fdbrpc/sim2.actor.cpp``, both halves together.
 
     Attributes:
-        low: the shortest.
+        low: the shortest latency.
         high: the upper bound of the short latencies.
         tail: the upper bound of the long latencies.
         slow: the probability of a long latency.

@@ -65,8 +65,8 @@ class LinkRule:
 
     Attributes:
         cut: every message is lost.
-        clog: every message waits until the rule is taken back.
-        latency: added to every message's.
+        clog: every message is held back until the rule is removed.
+        latency: the additional latency of every message.
         loss: probability that a message is lost.
         duplicate: probability that a second copy arrives.
         reorder: probability that a message is overtaken by later ones.

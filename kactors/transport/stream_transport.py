@@ -35,12 +35,12 @@ class StreamTransport(ABC):
 
     Args:
         host: the host whose envelopes these are.
-        incarnation: the number of the host's present life.
+        incarnation: the host's incarnation, which increases with each restart.
         listen: the endpoint to listen at, or None for a host that only dials.
         peers: the address book, ``{host: endpoint}``.
         tls: the host's TLS, or None for plain connections, on which any program may pose
             as any host.
-        options: times and bounds.
+        options: timeouts and limits.
         seed: the seed from which the jitter of the backoff is drawn.
 
     Raises:

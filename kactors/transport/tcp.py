@@ -19,13 +19,13 @@ class TcpTransport(StreamTransport):
 
     Args:
         host: the host whose envelopes these are; its certificate names it.
-        incarnation: the number of the host's present life.
+        incarnation: the host's incarnation, which increases with each restart.
         listen: ``host:port`` to listen at, port 0 for any that is free; None for a host
             that only dials.
         peers: the address book, ``{host: "host:port"}``.
-        tls: the host's TLS. None asks for connections in the clear, on which any program may
-            read, and pose as any host.
-        options: times and bounds.
+        tls: the host's TLS. None means unencrypted connections, on which any program can read the
+            traffic and impersonate any host.
+        options: timeouts and limits.
         seed: the seed from which the jitter of the backoff is drawn.
 
     Raises:

@@ -42,11 +42,11 @@ class UnixTransport(StreamTransport):
 
     Args:
         host: the host whose envelopes these are.
-        incarnation: the number of the host's present life.
+        incarnation: the host's incarnation, which increases with each restart.
         listen: ``unix:<path>`` to listen at; None for a host that only dials. A file left
             there by a process that died is replaced.
         peers: the address book, ``{host: "unix:<path>"}``.
-        options: times and bounds.
+        options: timeouts and limits.
         seed: the seed from which the jitter of the backoff is drawn.
 
     Raises:

@@ -1,4 +1,4 @@
-"""Answers questions about a cluster from a dump, such as the effect of changes.
+"""Answers questions about a dump of a real cluster, such as what happens if a node is lost.
 
 Example:
     prod = load("prod.yaml")  # kubectl get nodes,pods,deployments,pdb -A -o yaml > prod.yaml

@@ -23,7 +23,7 @@ def load(*places: str | Path | BinaryIO) -> "DumpedCluster":
     """Return the cluster in files written by ``kubectl get ... -o yaml`` or ``-o json``.
 
     Raises:
-        BadDump: a file is no dump.
+        BadDump: a file is not a dump.
         OSError: the file cannot be read.
     """
     return DumpedCluster(read_dump(*places))
@@ -156,7 +156,7 @@ class DumpedCluster:
     def drain(
         self, node: str, *, patience_s: float = 600.0, on_progress: Progress | None = None
     ) -> DrainReport:
-        """Return the course of a drain; see `kactors.whatif.simulation.drain`."""
+        """Return the progress of a drain over time; see `kactors.whatif.simulation.drain`."""
         return drained(self, node, patience_s, on_progress)
 
 

@@ -39,7 +39,7 @@ class Dump:
     Attributes:
         objects: by kind, in the order of the file.
         left_out: the number of ignored objects by kind.
-        notes: the missing data, and the assumptions instead.
+        notes: the data that is missing, and what was assumed instead.
     """
 
     objects: dict[str, list[Object]] = attrs.field(factory=dict)
@@ -150,7 +150,7 @@ def read_dump(
         on_progress: called at intervals with the number of objects read.
 
     Raises:
-        BadDump: a file is no dump.
+        BadDump: a file is not a dump.
         OSError: the file cannot be read.
     """
     dump = Dump()

@@ -174,7 +174,7 @@ def lost(
 def drained(
     cluster: DumpedCluster, node: str, patience_s: float, on_progress: Progress | None
 ) -> DrainReport:
-    """Return the course of a drain; see `DumpedCluster.drain`."""
+    """Return the progress of a drain over time; see `DumpedCluster.drain`."""
     dump = cluster.dump
     nodes = set(nodes_of(dump, node))
     assumptions = Assumptions(dump)

@@ -65,7 +65,7 @@ def remote_error(tag: str, *, registry: Registry = REGISTRY) -> Callable[[type[E
         registry: another registry, for tests with two versions of a program.
 
     Raises:
-        DeclarationError: the tag is taken, a field has no wire form, or the class is no
+        DeclarationError: the tag is taken, a field has no wire form, or the class is not an
             exception.
 
     Example:

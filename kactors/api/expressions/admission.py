@@ -88,7 +88,7 @@ class Environment:
         """Return why an expression does not compile, or has a wrong type; empty if it is valid.
 
         Args:
-            wanted: the allowed types; all unless given.
+            wanted: the allowed types; all by default.
         """
         fault, result_type = self._problem_and_type(expression)
         shown = "null_type" if result_type.kind == "null" else str(result_type)

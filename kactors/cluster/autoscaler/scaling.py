@@ -71,7 +71,7 @@ class ClusterModel:
 
         Args:
             pod: the pod; its present node is ignored.
-            nodes: the nodes to try; all unless given.
+            nodes: the nodes to try; all by default.
         """
         core = self._core
         info = PodInfo.of(replaced(pod, {**pod["spec"], "nodeName": ""}, "spec"))

@@ -85,7 +85,7 @@ class LiveSettings:
             each node has a runtime of its own.
         address: at which other machines reach this one; empty if none joins.
         peers: addresses of the machines that the cluster's network extends to.
-        here: the hosts whose processes this machine runs; all of them unless given.
+        here: the hosts whose processes this machine runs; all by default.
 
     Raises:
         InvalidTopology: no cluster can be of that size.

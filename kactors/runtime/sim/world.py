@@ -88,7 +88,7 @@ class Simulation:
         return host
 
     def run_for(self, seconds: float) -> None:
-        """Run for ``seconds`` of true time."""
+        """Run for ``seconds`` of virtual time."""
         until = self.kernel.now_ns + int(seconds * NANOSECONDS)
         self.kernel.run(until)
         # The kernel leaves the clock at its last event if the queue runs empty.

@@ -21,8 +21,8 @@ class Gone(Predicate):
         kind: plural name of its kind.
         name: the name of the object; any by default.
         namespace: the namespace of the object; empty for cluster-scoped kinds.
-        may_never_exist: whether it is right that the object is never created. Otherwise that is
-            taken as a mistake in its name, and the result has a warning.
+        may_never_exist: whether it is expected that the object is never created. Otherwise kactors
+            assumes that its name is misspelled, and warns.
     """
 
     kind: str

@@ -30,7 +30,7 @@ class Served(Predicate):
     Attributes:
         service: as in `Calls`.
         share: the minimum share of served calls, from 0 to 1.
-        over_s: the length of the examined period until now.
+        over_s: the length of the time window, which ends now.
         least: the minimum number of calls in that time.
     """
 
@@ -79,8 +79,8 @@ class FasterThan(Predicate):
     Attributes:
         service: a Service as in `Calls`, or the name of a function of `Clients`.
         seconds: the longest acceptable latency.
-        share: the minimum share of calls that are so fast, from 0 to 1.
-        over_s: the length of the examined period.
+        share: the minimum share of calls that must be this fast, from 0 to 1.
+        over_s: the length of the time window.
     """
 
     service: str
@@ -178,7 +178,7 @@ class ApiAnswers(Predicate):
 
     Attributes:
         least: the minimum number of answers.
-        over_s: the length of the examined period until now.
+        over_s: the length of the time window, which ends now.
         writes: count only writes.
     """
 
@@ -219,7 +219,7 @@ class NoWriteAcknowledged(Predicate):
     """No write by a client of the API was acknowledged recently.
 
     Attributes:
-        over_s: the length of the examined period until now.
+        over_s: the length of the time window, which ends now.
     """
 
     over_s: float = attrs.field(default=1.0, validator=above(0))

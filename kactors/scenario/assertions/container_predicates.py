@@ -92,7 +92,8 @@ class Logged(Predicate):
 class Restarts(Predicate):
     """Containers have been restarted at most a number of times during the goal's period.
 
-    The restarts of all the pods are added up. A pod that replaces a deleted one is no restart.
+    The restarts of all the pods are added up. A pod that replaces a deleted one does not count as a
+    restart.
 
     Attributes:
         prefix: the beginning of the names of the pods.

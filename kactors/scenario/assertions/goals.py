@@ -61,7 +61,7 @@ class Eventually(_Goal):
         name: the name in reports.
         predicate: the condition.
         within: the deadline, in seconds after ``after``; by default the end of the run.
-        after: the time from which on it is evaluated.
+        after: the time from which it is evaluated.
     """
 
     within: float | None = None

@@ -17,8 +17,8 @@ class ApiFasterThan(Predicate):
 
     Attributes:
         seconds: the longest acceptable latency.
-        share: the minimum share of requests that are so fast, from 0 to 1.
-        over_s: the length of the examined period until now.
+        share: the minimum share of requests that must be this fast, from 0 to 1.
+        over_s: the length of the time window, which ends now.
     """
 
     seconds: float = attrs.field(default=1.0, validator=above(0))

@@ -45,7 +45,7 @@ class Predicate(ABC):
         """
 
     def unmatched(self, view: View) -> str:
-        """Describe what the predicate names and the run has never had; empty if there is nothing.
+        """Describe the objects of the predicate that never existed in the run; empty if all did.
 
         The text becomes a warning, such as "no Deployment `wbe`; did you mean `web`?".
         """
@@ -444,8 +444,7 @@ class Completed(Predicate):
 
     Attributes:
         name: the name of the Job.
-        completions: exactly how many of its pods succeeded, as it counts itself; any number
-            unless given.
+        completions: the exact number of succeeded pods in the Job's status; any number by default.
     """
 
     name: str

@@ -58,7 +58,8 @@ class Load:
         retry_s: the pause after a failed request.
         backoff_s: the longest pause, if pauses are to double with each failure and to vary at
             random, as those of client-go do up to 30 s.
-        admin: whether the clients are administrators, whom priority and fairness never holds back.
+        admin: whether the clients are administrators, which API Priority and Fairness never
+            throttles.
     """
 
     name: str = attrs.field()

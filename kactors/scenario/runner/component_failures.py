@@ -93,7 +93,7 @@ class ProcessRestarter:
         """Restart the hosts that were down for long enough.
 
         Args:
-            among: the hosts to restart; all unless given.
+            among: the hosts to restart; all by default.
         """
         now_ns = self._world.simulation.kernel.now_ns
         given_up = self._world.given_up

@@ -74,7 +74,7 @@ class Options:
         paranoid: decode every object separately for each receiver: slower, and the same digest.
         trace: keep a structured trace.
         digest: takes every delivery into account.
-        oracles: the oracles that check the run; all there are unless given.
+        oracles: the oracles that check the run; all by default.
         reference: compare the end with that of the same run without faults, which costs as much;
             up to three times as much if they differ.
         keep_going: go on after the first violation, to the end that a run without any would have:

@@ -371,7 +371,7 @@ class RunEnvironment:
         """Run the cluster for a second; return its state.
 
         Args:
-            healed: the failed hosts to restart; all unless given.
+            healed: the failed hosts to restart; all by default.
         """
         with self.logs.capturing():
             self.world.run_for(1.0)

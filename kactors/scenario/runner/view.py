@@ -70,8 +70,8 @@ class View:
         core: the hosts that are healed when faults end.
         traffic: the record of the calls of each Service, by the name that is called.
         operations: the operations of API clients so far.
-        since_s: scenario time from which on the present goal is judged: a predicate that looks
-            back must not blame it for what was before, nor be content with that.
+        since_s: the scenario time from which the current goal is checked. A predicate that looks at
+            the past must ignore everything earlier, whether good or bad.
         records: the records from which predicates explain failures; None for clusters without
             records.
         load: the results of the requests of each load, by its name.

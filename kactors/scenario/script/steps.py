@@ -80,7 +80,7 @@ class ScriptStep:
         return f"{type(self).__name__} {next(filter(None, targets), '')}".strip()
 
     def unmatched(self, view: View) -> str:
-        """Describe what the step names and the run has never had; empty if there is nothing."""
+        """Describe the targets of the step that never existed in the run; empty if all did."""
         del view
         return ""
 
@@ -326,7 +326,7 @@ class Uncordon(_OfNode):
 
 @attrs.frozen(repr=False)
 class Drain(_OfNode):
-    """``kubectl drain --ignore-daemonsets``: cordon a node, evict its pods, wait until they go."""
+    """``kubectl drain --ignore-daemonsets``: cordon a node, evict its pods, and wait for them."""
 
     async def perform(self, client: Client) -> None:
         """Cordon the node, and evict all pods except for static ones and those of DaemonSets."""

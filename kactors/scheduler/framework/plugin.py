@@ -63,7 +63,7 @@ class Status:
 
     Attributes:
         code: the kind of result.
-        reasons: the reasons for a person, one sentence each.
+        reasons: human-readable reasons, one sentence each.
         plugin: the name of the plugin; set by the framework if it is empty.
     """
 

@@ -1,4 +1,4 @@
-"""Tests implementations of Raft: random faults in virtual time, with checks of every step.
+"""A test harness for Raft implementations: random faults in virtual time, checked at each step.
 
 It tests every implementation of `protocol`; `OURS` is the core of kactors. There are three ways to
 use it:

@@ -4,7 +4,7 @@ from kactors.errors import KactorsError
 
 
 class HarnessError(KactorsError):
-    """Base of the errors in the use of the harness; found bugs are `PropertyBroken`."""
+    """Base of errors in the use of the harness; a bug in Raft raises `PropertyBroken`."""
 
 
 class InvalidSchedule(HarnessError, ValueError):

@@ -27,20 +27,20 @@ class Knobs:
     The implementation gets the settings of members, and uses those that it supports.
 
     Attributes:
-        members: initial voters.
-        tick_ms: true time between ticks of an undisturbed clock.
-        chunk_window: settings of members, as `kactors.raft.Config` describes them.
+        members: the number of initial voters.
+        tick_ms: the time between two ticks of a clock without faults.
+        chunk_window: like the other settings of members, described in `kactors.raft.Config`.
         snapshot_every: entries applied between two snapshots of a member, 0 for none.
-        snapshot_keep: entries that compaction leaves.
+        snapshot_keep: the number of entries that compaction keeps.
         durable_state: state machines keep their state on disk, atomically with its index.
         latency_ms: the typical one-way delay; single messages take up to sixteen times longer.
         in_order: links keep messages in order.
-        loss, repeat, echo: messages in a thousand that are lost, that come twice, and that
-            come again seconds later.
+        loss, repeat, echo: how many messages per thousand are lost, duplicated, and delivered again
+            seconds later.
         sync_ms: the time that a disk needs to make a write durable.
         drain_ms: the maximum time for which the driver collects events.
         apply_ms: the delay of the state machine.
-        load_ms: between two wishes of clients, 0 for no clients.
+        load_ms: the time between two client requests; 0 for no clients.
         payload_bytes: size of a command.
         forward: members pass proposals on to their leader; a repeated message then repeats
             the command.
@@ -48,7 +48,7 @@ class Knobs:
             implementation allows that.
         read_thirds: the share of reads among the clients' requests, from 0 to 3 thirds.
         ask_any: clients ask any member, instead of mostly the leader.
-        pending_reads: the most reads that wait at one member.
+        pending_reads: the maximum number of reads that wait at one member.
     """
 
     members: int = 3

@@ -99,9 +99,10 @@ class Change:
     """A membership change; an empty one leaves a joint configuration.
 
     Attributes:
-        voters: become voters.
-        learners: become learners, whatever they were.
-        style: 0 as simple as can be, 1 joint and left automatically, 2 joint until left explicitly.
+        voters: the members that become voters.
+        learners: the members that become learners, whatever their role was.
+        style: 0 for a simple change where possible, 1 for a joint configuration that is left
+            automatically, 2 for one that must be left explicitly.
     """
 
     voters: tuple[int, ...] = ()
@@ -148,13 +149,13 @@ class Seat:
 
     Attributes:
         boot: counts the starts of this member, from 1.
-        chance: ``chance(term, attempt)`` is the stream for one election timeout. Use it
-            rather than a stream of your own: a schedule shrinks better so.
+        chance: ``chance(term, attempt)`` returns the random number generator for one election
+            timeout. Use it instead of your own generator, because schedules then shrink better.
         applied_index: the last log index that the state machine contains.
-        joining: the storage may be empty: the cluster knows the member, it knows nothing.
+        joining: whether the member joins an existing cluster, so that its storage may be empty.
         observe: called with each trace event, by implementations that write traces.
         power: called by members that write to their disk themselves, before each write, with the
-            messages that have left before it: the power may fail there.
+            messages that were sent before it; the harness may cut the power at that point.
     """
 
     member: int
@@ -274,7 +275,7 @@ class Adapter(ABC):
 
     Attributes:
         name: the name of the implementation in failures.
-        capabilities: beyond elections and replication.
+        capabilities: the features that it supports in addition to elections and replication.
     """
 
     name: str = "the Raft under test"
@@ -298,7 +299,7 @@ class Adapter(ABC):
         return self.new_disk(member)
 
     def promises(self, sender: int, to: int, message: Any) -> tuple[Promise, ...]:
-        """Return nothing, so that messages are not compared with disks."""
+        """Return no promises, so that messages are not checked against the sender's disk."""
         del sender, to, message
         return ()
 

@@ -31,9 +31,9 @@ class RaftOutcome:
     Attributes:
         violation: the violated property; ``None`` if there is none.
         virtual_ns: the virtual duration of the run.
-        steps: its events.
-        digest: equal runs have equal digests.
-        acknowledged, served: writes and reads that clients were answered.
+        steps: the number of events in the run.
+        digest: a hash of the run; identical runs have the same digest.
+        acknowledged, served: the numbers of writes and of reads for which clients got a response.
         terms: the newest term that had a leader.
         probes: the abstract states that were reached, each with the count 1.
         history: the history of the clients, if requested.

@@ -195,9 +195,9 @@ class Fault:
 
     Attributes:
         kind, target: the kind of fault, and the member that it affects.
-        after_ms: since the fault before.
+        after_ms: the time since the previous fault.
         span_ms: the duration, for faults that have one.
-        pick: chooses among what the kind leaves open; 0 is the plainest.
+        pick: selects a variant of the fault where its kind allows several; 0 is the simplest.
         when: after ``after_ms``, wait for this moment, but at most three election timeouts.
     """
 
@@ -217,9 +217,10 @@ class Schedule:
     """The settings and faults of a run.
 
     Attributes:
-        warm_up_ms: before the first fault.
-        wind_down_ms: between the last fault and the calm.
-        seed: decides what the schedule leaves open: delays, losses, timeouts.
+        warm_up_ms: the time before the first fault.
+        wind_down_ms: the time between the last fault and the healing of the cluster.
+        seed: the seed for everything that the schedule does not specify: delays, losses and
+            timeouts.
         specification: compare each step with etcd/raft's TLA+ specification, too.
     """
 
@@ -233,7 +234,7 @@ class Schedule:
 
     @property
     def chaos_ms(self) -> int:
-        """The duration of the fault phase, without the waits for moments."""
+        """The duration of the fault phase, not counting waits for a `Moment`."""
         return self.warm_up_ms + self.wind_down_ms + sum(fault.after_ms for fault in self.faults)
 
     def __repr__(self) -> str:

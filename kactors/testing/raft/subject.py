@@ -75,7 +75,7 @@ class Hunt(AnyHunt[RaftOutcome]):
 
     Attributes:
         virtual_ns, steps, acknowledged, served: sums over all runs.
-        tally: the results of all faults.
+        tally: the counts of all faults.
     """
 
     virtual_ns: int = 0

@@ -22,7 +22,7 @@ class PropertyBroken(AssertionError):
     """A schedule violates a property of Raft: the implementation has a bug.
 
     Attributes:
-        schedule: does it again.
+        schedule: the schedule that reproduces the violation.
         violation: the violation.
         page: the space-time diagram; ``None`` if it could not be written.
     """

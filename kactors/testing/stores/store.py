@@ -86,10 +86,11 @@ class Store:
             ``cas(key, expected, new)``, which returns whether it has set the key. They may block.
             An exception means that it is unknown whether a write has happened, unless it is
             `Refused`, or `BrokenPromise`, which ends the run. If the class has ``is_leader()``,
-            faults are aimed by it; if it has ``read_local(key)``, every member has to catch up.
+            faults use it to target the leader; if it has ``read_local(key)``, every member has to
+            catch up.
         promise: ``linearizable``; or ``durable``, if reads may be stale while there are faults,
             and acknowledged writes must not get lost.
-        faults: the kinds of faults that it has to survive: `FAULTS` unless given; any of
+        faults: the kinds of faults that it has to survive, by default `FAULTS`; choose from
             `FAMILIES` and of `kactors.faults.vocabulary.VOCABULARY`.
         start: seconds until clients begin.
         recovery: seconds after the last fault in which it has to answer again.
@@ -97,7 +98,7 @@ class Store:
         operations: those of `OPERATIONS` that the store has. The client needs a method for each:
             ``snapshot()``, and the others with the name of a member.
         spares: members that run from the start, but belong to the group only once they are added.
-        may_exit: False if a member that ends by itself with an error is a failure.
+        may_exit: False to fail the run if a member exits with an error.
     """
 
     members: Mapping[str, tuple[str, ...]] = attrs.field(converter=_commands_as_tuples)

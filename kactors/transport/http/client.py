@@ -114,7 +114,7 @@ class HttpClient:
         network: the network of the client's host.
         host: a name or an address.
         tls: a client's context; None for connections in the clear.
-        server_name: the name that the certificate must contain; ``host`` unless given.
+        server_name: the name that the certificate must contain; by default ``host``.
     """
 
     def __init__(
@@ -261,7 +261,7 @@ def client_context(
     Source: ``crypto/x509/verify.go`` of Go.
 
     Args:
-        authorities: certificates in PEM; those that the machine trusts unless given.
+        authorities: certificates in PEM; by default those that the machine trusts.
         verify: check the servers' certificates.
         certificate: the files of the client's own certificate and of its key, if it has one.
         by_host_clock: check the times of certificates by the clock of the host, not the machine's.

@@ -106,7 +106,7 @@ class StreamNetwork(Protocol):
         Args:
             host: a name or an address.
             tls: a client's context, for a connection under TLS.
-            server_name: the name that the certificate must contain; ``host`` unless given.
+            server_name: the name that the certificate must contain; by default ``host``.
 
         Raises:
             ConnectionRefused: nothing listens at the port.

@@ -138,7 +138,7 @@ def updated(
         old: the object as it was; for a new one, an object without fields.
         managers: the managers before the update.
         writer: the author of the update, in whose version both are.
-        versions: the versions of the kind; unless given, all are the same.
+        versions: the versions of the kind; by default, all are the same.
     """
     changes = _Changes(versions or OneForm(shape), old, new, writer)
     own_changes = changes.of(writer.api_version)
@@ -251,7 +251,7 @@ def applied(
         writer: the author, in whose version all are.
         force: take over fields that others own.
         allowed: fields that may be taken over in any case.
-        versions: the versions of the kind; unless given, all are the same.
+        versions: the versions of the kind; by default, all are the same.
 
     Raises:
         ApplyConflict: the configuration changes fields of others.

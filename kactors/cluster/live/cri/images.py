@@ -320,7 +320,7 @@ def write_image(
 ) -> None:
     """Write an image archive with one layer.
 
-    Every runtime imports them: a tar with a manifest, a configuration and one layer.
+    Every container runtime can import it: a tar with a manifest, a configuration and one layer.
 
     Source: https://github.com/moby/moby/blob/master/image/spec/spec.md.
 
