@@ -1,1 +1,1 @@
-"""The work of ``kactors corpus``: checks that scenarios and `perturb` reveal planted bugs."""
+"""The work of ``kactors corpus``: checks that scenarios and ``perturb`` reveal planted bugs."""
