@@ -49,7 +49,7 @@ def written() -> dict[str, dict[str, Any]]:
     return {
         "`kactors run`": outcome.as_json(),
         "A chart or manifests": Check(events=()).run(Web().objects).as_json(),
-        "any other subject": Replayed(Campaign(), Explanation(""), ()).as_json(
+        "other saved failures": Replayed(Campaign(), Explanation(""), ()).as_json(
             SavedFailure(PAGE, {})
         ),
         "`kactors maelstrom`": maelstrom_json(Campaign(), None, 0.0),
