@@ -58,7 +58,7 @@ def test_roles_terms_votes_and_losses_look_different() -> None:
     assert re.search(r'class="t2" [^>]*height="22"', text)
     assert 'line class="vote"' in text
     assert 'line class="message lost"' in text
-    assert "slow disk</text>" in text
+    assert "slow-disk</text>" in text
     assert "✕</text>" in text
 
 
