@@ -31,6 +31,8 @@ PANIC: Final = re.compile(r"^panic: |^fatal error: |Observed a panic")
 #: A call in a stack trace, which a logger may have escaped: the function and its place.
 _CALL: Final = re.compile(r"(\w+)\([^()\n]*\)(?:\n\t|\\n\\t)(\S+?\.go:\d+)")
 _LIBRARY: Final = re.compile(r"/src/runtime/|^runtime/|k8s\.io/")
+#: Other modules; and the standard library, as builds with ``-trimpath`` name it.
+_DEPENDENCY: Final = re.compile(r"@v\d|/vendor/|^\w+/")
 _SHAPE_MAX: Final = 60
 
 
@@ -95,7 +97,15 @@ def panic_place(log: Sequence[Line]) -> str:
     start = next((number for number, (_, text) in enumerate(log) if PANIC.search(text)), None)
     if start is None:
         return ""
-    for function, place in _CALL.findall("\n".join(text for _, text in log[start:])):
-        if not _LIBRARY.search(place):
-            return f"at {'/'.join(place.split('/')[-2:])} in {function}"
+    calls = _CALL.findall("\n".join(text for _, text in log[start:]))
+    go_roots = tuple(
+        place.rpartition("runtime/")[0] for _, place in calls if "/src/runtime/" in place
+    )
+    calls = [(function, place) for function, place in calls if not _LIBRARY.search(place)]
+    # Different bugs may end in the same function of a library.
+    own = [
+        call for call in calls if not (_DEPENDENCY.search(call[1]) or call[1].startswith(go_roots))
+    ]
+    for function, place in own or calls:
+        return f"at {'/'.join(place.split('/')[-2:])} in {function}"
     return "with a panic"

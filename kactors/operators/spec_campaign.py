@@ -126,6 +126,7 @@ class SpecCampaign:
             quiet_s=min(_QUIET_S[0] + max(0, reaction_s - 1) * 2, _QUIET_S[1]),
             start_s=ceil(max((later - at_s for at_s, later in pairwise(times)), default=0)) + 15,
             status=subject.stored.get("status"),
+            settles=settles,
             log_shapes=frozenset(shape_of(text) for _, text in readable(observed.log)),
         )
         steps = Steps(

@@ -159,7 +159,8 @@ class SpecChecks:
         sort = change.edits[0].sort
         if sort == "bad":
             # An operator that is held up may only read the field when it creates the pods.
-            if forward.changed or (self.asks and not change.edits[0].is_guess):
+            is_read = forward.changed or (self.asks and not change.edits[0].is_guess)
+            if is_read and self.baseline.settles:
                 self._corrections += 1  # most operators treat all bad values alike
                 self.queue.append(
                     Probe("corrected", (change,), probe.priority + self._corrections - 0.5)
@@ -236,7 +237,7 @@ class SpecChecks:
         bad, corrected = reactions
         markers = markers_of(probe.change)
         is_stuck = bad.waiting and corrected.waiting and arrived(markers, bad.added)
-        if not is_stuck or corrected.refused or corrected.objection or self.baseline.unready:
+        if not is_stuck or corrected.refused or corrected.objection:
             return
         kept = [
             Wrong(fact, is_wanted=False)
@@ -267,10 +268,7 @@ class SpecChecks:
                 self._suspect_facts(
                     "no recovery", probe, reactions, kept[:1], self._restored if asked else None
                 )
-            elif (
-                not (wrongs or back.objection or self.baseline.unready)
-                and probe.change.edits[0].sort == "bad"
-            ):
+            elif not (wrongs or back.objection) and probe.change.edits[0].sort == "bad":
                 text = f"{back.waiting}, although the template is valid again"
                 self._suspect("no recovery", "pods", probe, reactions, text)
             return
@@ -341,7 +339,7 @@ class SpecChecks:
         if direct.objection or self.usual.waiting:
             return
         if direct.waiting:
-            has_run = forward.started_pods and not (forward.was_brief or self.baseline.unready)
+            has_run = forward.started_pods and not forward.was_brief
             is_plain = change.edits[0].sort in {"changed", "switched"}
             # While no pod has started, a real database could not have answered either.
             if has_run and is_plain and not (asked and direct.started_pods):

@@ -158,7 +158,8 @@ class Baseline:
         log_shapes: the lines that it prints and the Events that it records anyway; see `shape_of`.
         drifting: the objects and paths whose values change by themselves.
         status: the resource's status after its creation.
-        unready: what has not settled even without a change.
+        settles: whether the sample's pods become ready. If not, they are ignored: the operator
+            may replace them again and again.
         delays: the times that its first reactions to changes have taken so far.
         late_rolls: for each rolling update so far, whether the operator has gone on writing in it.
     """
@@ -170,7 +171,7 @@ class Baseline:
     log_shapes: frozenset[str] = frozenset()
     drifting: frozenset[tuple[str, str]] = frozenset()
     status: Any = None
-    unready: frozenset[str] = frozenset()
+    settles: bool = True
     delays: tuple[int, ...] = ()
     late_rolls: tuple[bool, ...] = ()
 
@@ -223,7 +224,7 @@ class Experimenter:
     def _on_change(self, change: Change) -> None:
         sample, after = self._baseline.sample, change.after or {}
         if change.resource == "pods":
-            self._pod_changes += 1
+            self._pod_changes += self._baseline.settles
             self._pod_moves += change.before is None or change.after is None
             self._pod_starts += is_true(after, "Ready") > is_true(change.before or {}, "Ready")
         elif change.resource == "events":
@@ -240,6 +241,8 @@ class Experimenter:
     def snapshot(self) -> Snapshot:
         """Return the present facts, without those that change by themselves."""
         drifting, facts = self._baseline.drifting, self._snapshots.take()
+        if not self._baseline.settles:
+            facts = frozenset(fact for fact in facts if fact.kind != "pod" and not fact.follows)
         return frozenset(fact for fact in facts if fact[:2] not in drifting) if drifting else facts
 
     def watch(self) -> tuple[Baseline, Snapshot]:
@@ -256,7 +259,6 @@ class Experimenter:
             baseline,
             drifting=frozenset(drifting),
             log_shapes=baseline.log_shapes | set(map(shape_of, texts)),
-            unready=frozenset(unready_pods(view)),
         )
         return self._baseline, self.snapshot()
 
@@ -350,9 +352,8 @@ class Experimenter:
                 may_be_brief = False
             if seconds - changed_s < quiet_s or seconds < experiment.least_s:
                 continue
-            unready = (text for text in unready_pods(view) if text not in baseline.unready)
             needed_s = _PATIENCE_S if is_last and experiment.returns and facts != before else 0
-            if waiting := next(unready, ""):
+            if waiting := next(unready_pods(view), "") * baseline.settles:
                 is_expected = is_bad and self._has_unplaced_pod()
                 needed_s = _HOPELESS_S if is_expected else max(_PATIENCE_S, baseline.start_s)
             if seconds - changed_s >= needed_s:

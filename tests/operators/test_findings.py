@@ -48,6 +48,13 @@ def test_a_panic_is_shown_with_the_places_of_its_calls() -> None:
     assert panic_place([(1.0, recovered)]) == "at src/budget.go:42 in reconcile"
 
 
+def test_the_place_of_a_panic_is_in_the_code_of_the_operator_and_not_in_a_library() -> None:
+    places = ("/go/src/runtime/panic.go", "/go/src/reflect/value.go", "/mod/diff@v1.2/diff.go")
+    frames = [(1.0, f"call(0x1)\n\t{place}:7") for place in (*places, "/build/pkg/rack.go")]
+
+    assert panic_place([(1.0, "panic: bad value"), *frames]) == "at pkg/rack.go:7 in call"
+
+
 def test_the_history_of_a_varying_name_has_all_objects_that_fit_it() -> None:
     events = tuple(
         ObjectEvent(1.0, "secrets", f"Secret {name}", name, "created", (), None)
