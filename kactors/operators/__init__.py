@@ -1,10 +1,11 @@
 """Fault testing for operators and controllers, and stubs of services that they depend on.
 
-`installation` reads an operator's repository, and `samples` derives workloads from it. A `campaign`
-has two parts. `fault_campaign` runs each workload without faults (`stage`, `observation`), and then
-with each of the `plans` that this run suggests. `spec_campaign` changes the specs of the samples
-(`spec_changes`, `spec_runs`), and judges the results (`spec_checks`, `spec_rules`). `scripted` has
-the cluster for tests whose steps a user writes with pytest.
+`installation` reads an operator's repository, `samples` derives workloads from it, and `provisions`
+adds what a sample lacks. A `campaign` has two parts. `fault_campaign` runs each workload without
+faults (`references`, `stage`, `observation`), and then with each of the `plans` that this run
+suggests. `spec_campaign` changes the specs of the samples (`spec_changes`, `spec_runs`), and judges
+the results (`spec_checks`, `spec_rules`, `silent_fields`). `command` and `report` serve ``kactors
+perturb``, and `scripted` serves the pytest plugin.
 
 Source: Sieve (OSDI 2022), which tests controllers by perturbing their view of the cluster's state.
 """

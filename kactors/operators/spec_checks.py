@@ -166,6 +166,7 @@ class SpecChecks:
                     Probe("corrected", (change,), probe.priority + self._corrections - 0.5)
                 )
             return
+        # A guessed field without effect probably does not exist, so its other values can wait.
         absent = {edit.path for edit in silent if edit.is_guess}
         self.queue = [
             attrs.evolve(one, priority=one.priority + 3)
@@ -180,10 +181,14 @@ class SpecChecks:
         if forward.has_failed:
             return
         self.effects.unanswered += silent
+        self._queue_other_ways(probe, forward, silent)
+
+    def _queue_other_ways(self, probe: Probe, forward: Reaction, silent: Sequence[Edit]) -> None:
+        """Queue further ways to the spec of a change; ``silent`` has its edits without effect."""
+        change, sort = probe.change, probe.change.edits[0].sort
         if silent or not probe.is_part:
-            is_promising = sort in {"switched", "removed"} or (
-                len(silent) > len(absent) and sort != "text"
-            )
+            is_ignored = sort != "text" and not all(edit.is_guess for edit in silent)
+            is_promising = sort in {"switched", "removed"} or is_ignored
             delay = 0 if probe.is_part else 0.8 if is_promising else 1.4
             self.queue.append(Probe("created", (change,), probe.priority + delay))
         # The change has only shown how the objects of its part are created, not how they change.
@@ -192,12 +197,9 @@ class SpecChecks:
         if is_inside and new_kinds & ACTIVE_KINDS and not probe.is_part:
             self.queue.append(Probe("in new part", (change,), probe.priority + 0.5))
         # Operators that compare only some fields update all others together with one of these.
-        for edit in effects if len(effects) - len(silent) > 1 else ():
-            if edit not in silent:
-                part = SpecChange((edit,))
-                self.queue.append(
-                    Probe("there and back", (part,), probe.priority + 1.3, is_part=True)
-                )
+        parts = [SpecChange((edit,)) for edit in change.edits if edit not in silent]
+        for part in parts if len(parts) > 1 else ():
+            self.queue.append(Probe("there and back", (part,), probe.priority + 1.3, is_part=True))
 
     def _effects_of(self, edit: Edit, reaction: Reaction) -> list[Fact]:
         if edit.sort == "known":

@@ -103,8 +103,8 @@ def _telling(wrongs: Iterable[Wrong], change: SpecChange, *, asked: bool) -> lis
             wrong.fact,
         ),
     )
-    # Until the database has agreed to another number of members, their other objects wait, too.
     whole = {wrong.fact.title for wrong in ordered if wrong.fact.path == EXISTS}
+    # Until the database has agreed to another number of members, their other objects wait, too.
     facts = [one.fact for one in ordered if one.fact.title not in whole or one.fact.kind == "pod"]
     if asked and not change.edits[1:] and any(map(_is_about_members, facts)):
         return []
