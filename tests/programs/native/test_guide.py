@@ -15,12 +15,12 @@ def test_a_crash_after_a_write_doubles_a_secret(go_program: Compile, tmp_path: P
     manager = go_program(GUIDES / "operators" / "native" / "main.go")
     guide = (GUIDES / "operators.md").read_text()
     scenario = GUIDES / "operators" / "native" / "claims.py"
-    options = ("--program", str(manager), "--pattern", "crash", "--replays", str(tmp_path))
+    options = ("--program", str(manager), "--fault", "crash", "--replays", str(tmp_path))
     command = (sys.executable, "-m", "kactors", "perturb", str(scenario), *options)
 
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
 
-    said = guide.partition("--pattern crash\n...\n")[2].partition("```")[0].splitlines()
+    said = guide.partition("--fault crash\n...\n")[2].partition("```")[0].splitlines()
     assert len(said) == 5
     for line in said[1:]:
         assert line in done.stdout, done.stderr[-2000:]
