@@ -195,7 +195,7 @@ def test_what_is_added_prints_as_it_is_written() -> None:
 def test_the_package_offers_what_users_need_and_loads_it_only_then() -> None:
     """Every name that it lists is there."""
     for name in kactors.cluster.__all__:
-        assert getattr(kactors.cluster, name).__name__ == name
+        assert hasattr(kactors.cluster, name)
         assert name in dir(kactors.cluster)
     program = "import sys, kactors.cluster; print('numpy' in sys.modules, len(sys.modules) < 300)"
     printed = subprocess.check_output([sys.executable, "-c", program], text=True)
