@@ -13,6 +13,6 @@ faults:
 goals:
   - eventually: {served: web}
     name: clients are served again
-    after: 65s
+    after: 65s                       # the test fails unless this happens between 65 s and 95 s
     within: 30s
 chaos: 130s                          # the length of the period with faults
