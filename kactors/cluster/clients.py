@@ -46,7 +46,8 @@ def user_of(user: User | str | None, groups: Iterable[str], service_account: str
 
 
 _REQUEST: Final = "api.request"
-_ANNOTATION: Final = "example.com/changed-by-another-client"
+#: The annotation with which `RivalClient` changes objects.
+RIVAL_ANNOTATION: Final = "example.com/changed-by-another-client"
 
 
 class RivalClient:
@@ -110,7 +111,7 @@ class RivalClient:
     async def _change(self, request: ApiRequest, envelope: Envelope) -> None:
         """Modify the object of a held request, then release the request."""
         self._changes += 1
-        metadata = {"annotations": {_ANNOTATION: str(self._changes)}}
+        metadata = {"annotations": {RIVAL_ANNOTATION: str(self._changes)}}
         names = GroupVersionResource(request.group, request.version, request.resource)
         with suppress(ApiError, ClientError):  # the object may be gone, or the apiserver
             objects = self._connect().resource(names)

@@ -3,10 +3,12 @@
 import json
 from collections.abc import Sequence
 from pathlib import Path
+from types import SimpleNamespace
 
 import attrs
 import pytest
 
+from kactors.cluster.clients import RIVAL_ANNOTATION
 from kactors.node.runtime.access import SimulatedCall
 from kactors.operators import perturb
 from kactors.operators.component import Component
@@ -17,6 +19,7 @@ from kactors.operators.plans import Perturbed, Planner
 from kactors.operators.samples import Samples
 from kactors.scenario import Delete, Scenario
 from kactors.scenario.runner.end_differences import Difference
+from kactors.scenario.runner.end_state import History
 from kactors.scenario.runner.run import prepare
 
 OPERATOR = Component("manager", "manager", "", "*", "*", "program")
@@ -177,3 +180,10 @@ def test_old_pods_that_are_ready_are_excused_only_while_the_operator_waits_for_i
     assert not awaits_replacement(old, seen, waiting)
     assert not awaits_replacement(old, stuck, waiting)
     assert not awaits_replacement(f"{old}; pod db-0 is pending", waiting, waiting)
+
+
+def test_the_annotation_of_a_conflict_is_no_difference_where_an_operator_has_copied_it():
+    history = History(SimpleNamespace(on_change=[]))
+    template = {"metadata": {"annotations": {RIVAL_ANNOTATION: 1, "other": 2}}}
+
+    assert list(history._facts("", template, frozenset())) == [("metadata.annotations.other", "2")]

@@ -32,6 +32,7 @@ from kactors.api.meta import (
 )
 from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
+from kactors.cluster.clients import RIVAL_ANNOTATION
 from kactors.scenario.clients import HISTORIES
 from kactors.scenario.runner.end_omissions import OmissionHistory, Omissions
 from kactors.scenario.runner.ground_truth import Change, GroundTruth
@@ -271,7 +272,8 @@ class History:
         """Yield the paths and plain values in a value; the order of lists does not count."""
         if isinstance(value, dict):
             for key, member in value.items():
-                if key not in chosen:
+                # Many operators rightly copy the annotations of a resource into its pod templates.
+                if key not in chosen and key != RIVAL_ANNOTATION:
                     yield from self._facts(f"{path}.{key}" if path else key, member, chosen)
         elif isinstance(value, list):
             for item in value:
