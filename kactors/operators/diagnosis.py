@@ -5,13 +5,12 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
-from kactors.api.objects import Object, field
+from kactors.api.objects import Object
 from kactors.images.names import without_tag
 from kactors.node.runtime.access import SimulatedCall
 from kactors.operators.logs import is_error, readable, shape_of
 from kactors.operators.observation import Observed
 from kactors.scenario.runner.end_differences import Difference
-from kactors.scenario.runner.end_state import stable_status
 
 _LAST_LINES: Final = 5
 _SHOWN_MAX: Final = 3
@@ -21,6 +20,7 @@ _ERROR_MAX: Final = 300
 #: Operators go on with other objects while they hold these back for their database.
 _WORKLOADS: Final = ("daemonsets", "deployments", "pods", "statefulsets")
 _HTTP: Final = re.compile(r"(GET|HEAD|POST|PUT|PATCH|DELETE) (/[^?]*)")
+_PHASE_NAMES: Final = ("phase", "state", "status")
 #: Phases in which an operator is not done with a resource.
 UNFINISHED: Final = re.compile(
     r"(?i)pending|progress|creating|initiali[sz]ing|reconciling|wait|starting|fail|error|not.?ready"
@@ -149,13 +149,15 @@ def waits_at_end(observed: Observed) -> bool:
 
 def unfinished_state(resource: Object) -> str:
     """Return the part of a status which says that the operator is still waiting; empty if none."""
-    status = stable_status(resource.get("status"))
-    for key in ("phase", "state"):
-        if UNFINISHED.search(str(status.get(key, ""))):
-            return f"the {key} {status[key]}"
-    conditions = (
-        field(resource, "status", "conditions") if isinstance(resource.get("status"), dict) else ()
-    )
+    status = resource.get("status")
+    if not isinstance(status, dict):
+        return ""
+    for key, value in status.items():
+        # Operators name their phase freely, as in `clusterStatus`. A longer text is a message.
+        is_phase = key.lower().endswith(_PHASE_NAMES) and isinstance(value, str)
+        if is_phase and (key in _PHASE_NAMES or " " not in value) and UNFINISHED.search(value):
+            return f"the {key} {value}"
+    conditions = status.get("conditions")
     for condition in conditions if isinstance(conditions, list) else ():
         is_ready = isinstance(condition, dict) and condition.get("type") in {"Ready", "Available"}
         if is_ready and condition.get("status") != "True":

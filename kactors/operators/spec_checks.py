@@ -7,7 +7,7 @@ becomes a finding only if an ordinary scenario with long timeouts shows it again
 
 import json
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final
 
@@ -307,6 +307,10 @@ class SpecChecks:
             parts = [*((change,) for change in traced), *[others] * bool(others)]
         self.queue += (Probe("created", part, priority, is_part=True) for part in parts)
 
+    def _has_updated_anything(self) -> bool:
+        """Return whether the operator follows changes at all; if not, it is stuck unnoticed."""
+        return bool(self._updated)
+
     def _may_get_control(self, fact: Fact) -> bool:
         is_deletable = fact.kind in ACTIVE_KINDS and fact.kind not in _WORKLOAD_KINDS
         return is_deletable or _has_control("not applied", fact, self._updated)
@@ -417,7 +421,10 @@ class SpecChecks:
             # An operator removes a StatefulSet only after its database has given up the data.
             holds_data = any(one.fact.kind == "StatefulSet" and not one.is_wanted for one in group)
             is_removal = fact.path == EXISTS and holds_data and self.asks
+            has_control: Callable[[], bool]
             has_control = partial(_has_control, rule, fact, set() if is_removal else control)
+            if rule == "not applied" and control is None:
+                has_control = self._has_updated_anything
             is_open = rule == "not applied" and not has_control() and self._may_get_control(fact)
             if is_open and fact.title not in self._victims:
                 self._victims.add(fact.title)

@@ -110,7 +110,7 @@ def test_lists_hold_memory_and_make_health_checks_time_out(cluster) -> None:
 @pytest.mark.parametrize(
     ("make", "message"),
     [
-        (lambda: Machine(cores=0), "cores is 0: give a number from 0.05 on"),
+        (lambda: Machine(cores=0), "cores is 0: give a number of at least 0.05"),
         (lambda: Machine(memory_gib="8Gi"), "memory_gib is '8Gi'"),
         (lambda: Topology(master_machine=8), "give Machine"),
         (lambda: Topology(stands_for={"pods": 0.5}), "a whole number"),

@@ -8,6 +8,7 @@ import attrs
 import pytest
 
 from kactors.api.custom.validation import compile_schema
+from kactors.operators.diagnosis import unfinished_state
 from kactors.operators.snapshots import EXISTS, Fact
 from kactors.operators.spec_changes import Edit, SpecChange, spec_changes
 from kactors.operators.spec_checks import SpecChecks
@@ -152,6 +153,34 @@ def test_an_operator_that_may_wait_for_its_database_is_judged_only_after_a_contr
     other = reaction(Fact("StatefulSet db", "spec.template.spec.hostname", "a"))
     checks.learn(Probe("there and back", (BAD,), 0), [other, reaction()])
     assert suspicion.has_control()
+
+
+def test_an_operator_that_has_followed_no_change_at_all_is_not_blamed_for_one():
+    """It is stuck, for example in a creation that waits for a label from its database."""
+    change = SpecChange((Edit("changed", ("port",), 81),))
+    checks = checks_after(reaction(), reaction(), change=change)
+    checks.usual = reaction()
+    port = reaction(Fact("Service db", "spec.ports[].port", "81"))
+    checks.learn(Probe("created", (change,), 0), [port])
+    (suspicion,) = checks.suspicions
+    assert (suspicion.rule, suspicion.has_control()) == ("not applied", False)
+
+    checks.learn(Probe("there and back", (BAD,), 0), [reaction(SELECTOR), reaction()])
+    assert suspicion.has_control()
+
+
+@pytest.mark.parametrize(
+    ("status", "state"),
+    [
+        ({"phase": "Waiting for pods"}, "the phase Waiting for pods"),
+        ({"ClusterStatus": "Creating"}, "the ClusterStatus Creating"),
+        ({"clusterStatus": "Running", "lastError": "failed"}, ""),
+        ({"backupStatus": "no errors so far", "nodeState": {"a": "Pending"}}, ""),
+        ("Pending", ""),
+    ],
+)
+def test_an_unfinished_phase_is_recognized_under_any_name(status, state):
+    assert unfinished_state({"status": status}) == state
 
 
 @pytest.mark.parametrize(
