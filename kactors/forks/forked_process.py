@@ -3,6 +3,7 @@
 Results are pickled and returned through a pipe.
 """
 
+import gc
 import multiprocessing
 import os
 import select
@@ -43,6 +44,10 @@ class Copy(Generic[T]):
 
         def work() -> None:
             self._held.close()
+            # A collection would write to every inherited object, and so copy all memory. While
+            # programs run it is disabled, and which of their objects are collected must not change.
+            if gc.isenabled():
+                gc.freeze()
             leave_signals_to_parent()
             end_with_parent(silent.fileno())
             send(child_end, lambda: (function(),))

@@ -183,7 +183,7 @@ def _dict_with_unique_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     if len(mapping) < len(pairs):
         names = [name for name, _ in pairs]
         twice = next(name for name in names if names.count(name) > 1)
-        raise _NoJson(f"the key {twice!r} occurs twice: keep one")
+        raise _NoJson(f"the key {twice!r} stands there twice: keep one")
     return mapping
 
 

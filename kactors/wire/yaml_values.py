@@ -282,7 +282,8 @@ class _Builder:
         frame = self.frames[-1]
         if key in frame.seen_keys:
             if self.repeated is None:
-                raise MalformedDocument(f"the key {key!r} occurs twice: keep one", line)
+                # A released guide asserts this very text.
+                raise MalformedDocument(f"the key {key!r} stands there twice: keep one", line)
             self.repeated.append((line, key))
         frame.seen_keys.add(key)
         frame.key = key
