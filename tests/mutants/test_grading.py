@@ -10,6 +10,7 @@ from kactors.testing.mutants import MutantError
 from kactors.testing.mutants.corpus import load_corpus
 from kactors.testing.mutants.grading import (
     FailedSchedule,
+    Limits,
     Try,
     grade,
     hunt_mutant,
@@ -40,7 +41,7 @@ class Slow(Subject[int, Any]):
 
 def test_an_easy_mutant_is_found_and_shrunk() -> None:
     """A try says how many schedules it took, and shows a small one."""
-    *_, result = try_mutant("tests.mutants", EASY.name, 60, True, (0,))
+    *_, result = try_mutant("tests.mutants", EASY.name, Limits(60), True, (0,))
 
     assert result.found is not None
     assert result.trials <= 5
