@@ -67,7 +67,7 @@ def hunt(
     """Run scenarios with many seeds to find failures.
 
     PATHS are scenario files, directories, or names that `kactors list` shows. A Python file that
-    defines a kactors.search.Subject instead (FILE.py, or FILE.py:CLASS) is searched in the same
+    defines a kactors.testing.Subject instead (FILE.py, or FILE.py:CLASS) is searched in the same
     way. --fault replaces the faults of a scenario by random ones of the named kinds.
 
     Each block of ten seeds, such as 0 to 9, reuses one booted cluster. --runs spreads its seeds

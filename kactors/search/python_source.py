@@ -107,7 +107,7 @@ def _load_subject(name: str) -> Callable[[], Subject[Any, Any]]:
         kind = type(problem).__name__
         raise CannotLoad(f"{name}() creates no subject: {kind}: {located(problem)}") from problem
     if not isinstance(subject, Subject):
-        raise CannotLoad(f"{name} is not a subclass of kactors.search.Subject")
+        raise CannotLoad(f"{name} is not a subclass of kactors.testing.Subject")
     return make
 
 
