@@ -52,11 +52,14 @@ TESTED: Final = (
 #: These files test the framework's programs as clients of a cluster. Single tests that need the
 #: model have the marker ``kubernetes`` instead.
 IN_CLUSTERS: Final = (
+    "programs/native/test_guide.py",
     "programs/native/test_in_cluster.py",
     "programs/native/test_kubectl.py",
     "programs/native/test_repeating.py",
     "programs/test_in_cluster.py",
+    "programs/test_kinds.py",
     "programs/test_kopf.py",
+    "programs/test_repeating.py",
 )
 
 
