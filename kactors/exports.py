@@ -21,7 +21,7 @@ from typing import Any, NamedTuple
 
 
 class _Origin(NamedTuple):
-    """Where an exported name is defined."""
+    """The module that defines an exported name, and its name there."""
 
     module: str
     name: str

@@ -272,7 +272,7 @@ class SupervisorLog:
 
     def _write(self, level: int, text: str, error: BaseException | None = None) -> None:
         cell = self._cell
-        if cell.system.host.up and not cell.system.silent and not supervisors_are_quiet():
+        if cell.host.up and not cell.system.silent and not supervisors_are_quiet():
             level = min(level, logging.INFO) if self._expected else level
             ActorLogger(LOGGER, lambda: cell).log(level, text, exc_info=error)
 

@@ -21,7 +21,7 @@ LOGGER: Final = logging.getLogger("kactors.actors")
 
 
 class LoggedActor(Protocol):
-    """What a record says about its actor; `kactors.actors.cell.Cell` has it."""
+    """The protocol of an actor in log records; `kactors.actors.cell.Cell` implements it."""
 
     address: Address
     host: Host

@@ -22,7 +22,7 @@ AnswerT = TypeVar("AnswerT")
 
 
 class ServingLife(Protocol):
-    """What a reply needs of the life that owes it; see `kactors.actors.life.Life`."""
+    """The protocol of a life that owes replies; `kactors.actors.life.Life` implements it."""
 
     address: Address
     sender: Sender

@@ -16,7 +16,7 @@ EventT = TypeVar("EventT")
 
 
 class SendingSystem(Protocol):
-    """What a reference needs of the `kactors.actors.system.System` that sends its messages."""
+    """The protocol of a system that sends; `kactors.actors.system.System` implements it."""
 
     outgoing: Outgoing
 

@@ -230,7 +230,7 @@ class _Bench:
 
     @property
     def compares(self) -> bool:
-        """Whether the end of a run is compared with that of the run without faults."""
+        """True if the end of a run is compared with that of the run without faults."""
         return self.planted.reference or bool(self.planted.component)
 
     def try_seeds(self, scenario: Scenario, seeds: Iterable[int]) -> tuple[int, Outcome | None]:

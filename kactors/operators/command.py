@@ -54,7 +54,7 @@ class ReplayFolder(Protocol):
 
 @attrs.frozen(kw_only=True)
 class Target:
-    """What a campaign tests. The attributes are the command's options of the same names."""
+    """The target of a campaign. The attributes are the command's options of the same names."""
 
     scenario: Path | None = None
     controller: str | None = None

@@ -31,7 +31,7 @@ _FIELDS_MIN: Final = 3
 
 @attrs.define
 class Effects:
-    """What the edits of one sample have done.
+    """The effects of the edits of one sample.
 
     Attributes:
         spec: the sample's spec.

@@ -21,7 +21,7 @@ SWEEP_NS: Final = 200_000_000
 
 
 class World(Protocol):
-    """What shortcuts need of a `kactors.actors.world.World`."""
+    """The protocol of a world with shortcuts; `kactors.actors.world.World` implements it."""
 
     simulation: Simulation
     network: SimNetwork

@@ -70,7 +70,7 @@ def read_chaos_manifests(text: str, hosts: Sequence[str], until_s: float) -> Cha
         raise InvalidManifest("there is no manifest")
     reader = _Reader(Hosts(hosts), until_s)
     # Litmus' experiments hold the defaults of its engines, so they come first.
-    for document in sorted(documents, key=lambda obj: not _is_of_kind(obj, "ChaosExperiment")):
+    for document in sorted(documents, key=lambda obj: obj.get("kind") != "ChaosExperiment"):
         reader.read(document)
     if not reader.faults:
         why = "; ".join(reader.ignored) or "no manifest runs an experiment"
@@ -97,10 +97,6 @@ def read_fault_file(
     plan = from_yaml(text)
     plan.check((*hosts, *zones))
     return ChaosPlan(plan, ())
-
-
-def _is_of_kind(document: Any, kind: str) -> bool:
-    return isinstance(document, Mapping) and document.get("kind") == kind
 
 
 class _Reader:
