@@ -15,6 +15,7 @@ from kactors.checking.isolation import Isolation
 from kactors.checking.layout import LANE, Bar, Layout, lay_out
 from kactors.checking.linearizability import Check, Failure, Verdict
 from kactors.checking.transactions import Anomaly
+from kactors.html_page import BASE_STYLE, html_page
 
 #: Maximum operations drawn (those that end last), and maximum listed.
 MOST_DRAWN = 160
@@ -25,13 +26,12 @@ _BAR = LANE - 12
 def draw(check: Check, *, title: str) -> str:
     """Return the HTML page for a linearizability check; ``title`` is the name of the history."""
     body = _draw_failure(check.failure) if check.failure is not None else _NOTHING
-    return _PAGE.substitute(
-        title=escape(title),
-        verdict=escape(check.verdict),
-        tone="bad" if check.verdict is Verdict.NOT_LINEARIZABLE else "plain",
-        facts=escape(_summary_line(check)),
-        body=body,
+    tone = "bad" if check.verdict is Verdict.NOT_LINEARIZABLE else "plain"
+    head = (
+        f"<h1><span class={tone}>{escape(check.verdict)}</span></h1>\n"
+        f"<p class=facts>{escape(title)} · {escape(_summary_line(check))}</p>\n"
     )
+    return html_page(f"{check.verdict}: {title}", head + body, BASE_STYLE + _HISTORY_STYLE)
 
 
 def _summary_line(check: Check) -> str:
@@ -160,24 +160,14 @@ $rows
 </tbody></table>
 """)
 
-_PAGE = Template("""<!doctype html>
-<html lang="en"><head><meta charset="utf-8">
-<meta name="viewport" content="width=device-width, initial-scale=1">
-<title>$verdict: $title</title>
-<style>
-:root { color-scheme: light dark; --ground: #fff; --ink: #1d2430; --soft: #5b6675;
-  --band: #f4f6f9; --edge: #d8dee7; --bar: #cfe0f7; --bar-edge: #7ba3d6; --free: #e6e8ec;
-  --free-edge: #a9b1bd; --bad: #ffd9d6; --bad-edge: #c62f24; --dot: #164a8b; }
-@media (prefers-color-scheme: dark) { :root { --ground: #14181f; --ink: #e4e8ee; --soft: #9aa5b4;
-  --band: #1b212a; --edge: #323b48; --bar: #25405f; --bar-edge: #5183bd; --free: #2a313b;
-  --free-edge: #65707f; --bad: #5c211f; --bad-edge: #ff7a6e; --dot: #a8cdff; } }
-body { margin: 0 auto; padding: 24px; max-width: 1500px; background: var(--ground);
-  color: var(--ink); font: 15px/1.5 system-ui, sans-serif; }
-h1 { font-size: 22px; margin: 0 0 2px; } h2 { font-size: 17px; margin: 28px 0 8px; }
+_HISTORY_STYLE: Final = """
+:root { --bar: #cfe0f7; --bar-edge: #7ba3d6; --dot: #164a8b; }
+@media (prefers-color-scheme: dark) {
+  :root { --bar: #25405f; --bar-edge: #5183bd; --dot: #a8cdff; } }
 .facts, .note, .legend { color: var(--soft); font-size: 13px; margin: 0 0 14px; }
-.bad, .blockedtext { color: var(--bad-edge); }
-.frame { display: flex; border: 1px solid var(--edge); border-radius: 6px; overflow: hidden; }
-.names { flex: none; border-right: 1px solid var(--edge); }
+.bad, .blockedtext { color: var(--bad); }
+.frame { display: flex; border: 1px solid var(--rule); border-radius: 6px; overflow: hidden; }
+.names { flex: none; border-right: 1px solid var(--rule); }
 /* From right to left, so that a long drawing opens at its end, where the failure is. */
 .scroll { overflow-x: auto; flex: 1; direction: rtl; }
 .scroll svg { direction: ltr; margin: 0 auto 0 6px; }
@@ -185,35 +175,28 @@ svg { display: block; } svg text { fill: var(--ink); font: 11px ui-monospace, mo
 .names text { font-weight: 600; font-size: 12px; }
 .band { fill: var(--band); }
 .bar rect { fill: var(--bar); stroke: var(--bar-edge); }
-.unplaced rect { fill: var(--free); stroke: var(--free-edge); }
-.blocked rect { fill: var(--bad); stroke: var(--bad-edge); stroke-width: 2; }
+.unplaced rect { fill: var(--rule); stroke: var(--grey); }
+.blocked rect { fill: var(--bad-band); stroke: var(--bad); stroke-width: 2; }
 .open rect { stroke-dasharray: 4 3; }
 polyline { fill: none; stroke: var(--dot); stroke-opacity: .45; stroke-width: 1.2; }
 .dot circle { fill: var(--dot); }
 .dot text { fill: var(--dot); font-size: 9px; }
-line.until { stroke: var(--bad-edge); stroke-dasharray: 2 4; }
-text.until { fill: var(--bad-edge); }
+line.until { stroke: var(--bad); stroke-dasharray: 2 4; }
+text.until { fill: var(--bad); }
 .key { display: inline-block; width: 22px; height: 10px; border-radius: 3px; border: 1px solid;
   margin: 0 4px 0 12px; } .key:first-child { margin-left: 0; }
 .key.placed { background: var(--bar); border-color: var(--bar-edge); }
-.key.unplaced { background: var(--free); border-color: var(--free-edge); }
-.key.blocked { background: var(--bad); border-color: var(--bad-edge); }
-table { border-collapse: collapse; font: 12px ui-monospace, monospace; }
-th, td { text-align: left; padding: 3px 14px 3px 0; border-bottom: 1px solid var(--edge); }
-th { color: var(--soft); font-weight: 600; } tr.blocked td { color: var(--bad-edge); }
-</style></head><body>
-<h1><span class=$tone>$verdict</span></h1>
-<p class=facts>$title · $facts</p>
-$body
-</body></html>
-""")
-
-
-_STYLE: Final = (
-    "body{font:15px/1.5 system-ui,sans-serif;margin:2em auto;max-width:60em;padding:0 1em}"
-    "pre{background:#f5f5f5;padding:1em;overflow:auto}svg{max-width:100%}"
-    "circle{fill:#eef;stroke:#446}line{stroke:#a33;stroke-width:1.5}text{text-anchor:middle}"
-)
+.key.unplaced { background: var(--rule); border-color: var(--grey); }
+.key.blocked { background: var(--bad-band); border-color: var(--bad); }
+table { font: 12px ui-monospace, monospace; }
+th, td { text-align: left; padding: 3px 14px 3px 0; border-bottom: 1px solid var(--rule); }
+th { color: var(--soft); font-weight: 600; } tr.blocked td { color: var(--bad); }
+"""
+_CYCLE_STYLE: Final = """
+body { max-width: 64em; } svg { max-width: 100%; } text { text-anchor: middle; fill: var(--ink); }
+circle { fill: var(--band); stroke: var(--soft); } line { stroke: var(--bad); stroke-width: 1.5; }
+marker path { fill: var(--bad); }
+"""
 _SIZE: Final = 420
 _RADIUS: Final = 24
 
@@ -227,10 +210,7 @@ def draw_cycles(isolation: Isolation, title: str) -> str:
         if anomaly.cycle:
             parts.append(_draw_cycle(anomaly))
         parts.append(f"<pre>{escape(anomaly.text)}</pre>")
-    return (
-        f'<!doctype html><html lang="en"><meta charset="utf-8"><title>{escape(title)}</title>'
-        f"<style>{_STYLE}</style><h1>{escape(title)}</h1>{''.join(parts)}</html>\n"
-    )
+    return html_page(title, f"<h1>{escape(title)}</h1>{''.join(parts)}", BASE_STYLE + _CYCLE_STYLE)
 
 
 def _draw_cycle(anomaly: Anomaly) -> str:
@@ -263,6 +243,6 @@ def _draw_cycle(anomaly: Anomaly) -> str:
         )
     tip = (
         '<defs><marker id="tip" viewBox="0 0 8 8" refX="7" refY="4" markerWidth="8" '
-        'markerHeight="8" orient="auto"><path d="M0 0L8 4L0 8z" fill="#a33"/></marker></defs>'
+        'markerHeight="8" orient="auto"><path d="M0 0L8 4L0 8z"/></marker></defs>'
     )
     return f'<svg viewBox="0 0 {_SIZE} {_SIZE}" width="{_SIZE}">{tip}{"".join(drawn)}</svg>'

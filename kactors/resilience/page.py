@@ -5,6 +5,7 @@ from html import escape
 from itertools import groupby
 from typing import Final
 
+from kactors.html_page import html_page
 from kactors.resilience import wording
 from kactors.resilience.events import BEGIN_S, EVENTS
 from kactors.resilience.findings import Finding
@@ -79,12 +80,7 @@ def draw(result: Result) -> str:
         *_findings(result),
         *_notes(result),
     )
-    return (
-        '<!doctype html>\n<html lang="en"><head><meta charset="utf-8">\n'
-        '<meta name="viewport" content="width=device-width, initial-scale=1">\n'
-        f"<title>{escape(f'{result.name}: {judgement.verdict}')}</title>\n"
-        f"<style>{STYLE}{_STYLE}</style></head><body>\n" + "\n".join(parts) + "\n</body></html>\n"
-    )
+    return html_page(f"{result.name}: {judgement.verdict}", "\n".join(parts), STYLE + _STYLE)
 
 
 def _fold(summary: str, content: str) -> str:

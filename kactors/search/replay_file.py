@@ -14,6 +14,7 @@ from typing import Any, ClassVar, Final, Self
 import attrs
 
 from kactors.errors import KactorsError
+from kactors.html_page import html_page
 from kactors.safe_output import printable
 from kactors.search.subject import Subject
 
@@ -85,7 +86,6 @@ class Explanation:
         """Return the subject's own page, or else one with the text and the logs."""
         if self.page:
             return self.page
-        title = escape(printable(self.text.partition("\n")[0]))
         sections = {"The run": self.text} | {
             f"Log of {name}": log for name, log in self.logs.items()
         }
@@ -93,7 +93,7 @@ class Explanation:
             f"<h2>{escape(heading)}</h2>\n<pre>{escape(printable(text))}</pre>\n"
             for heading, text in sections.items()
         )
-        return f"<!doctype html>\n<html lang=en><meta charset=utf-8><title>{title}</title>\n{body}"
+        return html_page(self.text.partition("\n")[0], body)
 
 
 class SubjectSource(ABC):

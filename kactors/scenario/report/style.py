@@ -1,27 +1,20 @@
-"""The stylesheet and the script of reports.
-
-The colours are those of Okabe and Ito, which colour-blind people can distinguish, and no
-information depends on a colour alone. In dark mode they are slightly lighter.
-
-Source: Okabe and Ito, "Color Universal Design", 2008.
-"""
+"""The templates, stylesheet and script of reports. No information depends on a colour alone."""
 
 from importlib import resources
 from string import Template
 from typing import Final
 
-_BEGINNING: Final = """<!doctype html>
-<html lang="en"><head><meta charset="utf-8">
-<meta name="viewport" content="width=device-width, initial-scale=1">
-<title>$title</title>
-<style>$style</style></head><body>
-$head
-"""
+from kactors.html_page import BASE_STYLE, html_page
+
+
+def _template(body: str) -> Template:
+    """Return a page with ``$title``, ``$style`` and ``$head``; all values are markup."""
+    return Template(html_page("$title", f"$head\n{body}", "$style"))
+
 
 #: The page of one run.
-PAGE: Final = Template(
-    _BEGINNING
-    + """$tables$violations<div class="tools"><input type="search" id="find" size="28"
+PAGE: Final = _template(
+    """$tables$violations<div class="tools"><input type="search" id="find" size="28"
   placeholder="Search rows, events and logs"
   aria-label="Search rows, events and logs">
 <span id="zoom" role="group" aria-label="Zoom">
@@ -38,21 +31,11 @@ $facts
 $logs$pods
 <details class="plan"><summary>Faults and settings, as Python</summary><pre>$plan</pre></details>
 <script type="application/json" id="data">$readout</script>
-<script>$script</script>
-</body></html>
-"""
+<script>$script</script>"""
 )
 
 #: The page of a campaign.
-CAMPAIGN_PAGE: Final = Template(
-    _BEGINNING
-    + """$failures
-$clients<main>
-$rows</main>
-$legend
-</body></html>
-"""
-)
+CAMPAIGN_PAGE: Final = _template("$failures\n$clients<main>\n$rows</main>\n$legend")
 
 #: The fill colours, by the selectors of drawings and legends.
 _FILLS: Final = {
@@ -95,33 +78,13 @@ _FILLED: Final = "".join(
     for look, colour in _FILLS.items()
 )
 
-_LIGHT: Final = """--page: #fff; --ink: #1b2330; --soft: #5c6778; --rule: #dfe4ec;
-  --band: #f5f7fa; --good: #00734f; --bad: #b3261e; --bad-band: #fdecea; --good-band: #e7f5ef;
-  --shade: #e69f00; --green: #009e73; --sky: #56b4e9; --orange: #e69f00; --blue: #0072b2;
-  --red: #d55e00; --pink: #cc79a7; --yellow: #f0e442; --grey: #a3adba; --down: #333c4a;
-  --pale: #b9dccf; --warn: #7a4b00; --warn-band: #fdf3dc;
-  --fault: #efb73e;"""
-_DARK: Final = """--page: #12161d; --ink: #e5eaf2; --soft: #98a4b6;
-  --rule: #2a3240; --band: #1a202a; --good: #4fd1a1; --bad: #ff7d73; --bad-band: #3a1a1b;
-  --good-band: #12302a; --green: #1fb88c; --sky: #6cc0f0; --blue: #4aa3df; --red: #f0803c;
-  --pink: #dd92bb; --grey: #66717f; --down: #c4ccd8; --pale: #2c5a4c; --fault: #7d5a0c;
-  --warn: #f3c25b; --warn-band: #33290f;"""
-
 STYLE: Final = (
-    _FILLED
+    BASE_STYLE
+    + _FILLED
     + """
-"""
-    + f":root {{ color-scheme: light dark; {_LIGHT} }}\n"
-    + f"@media (prefers-color-scheme: dark) {{ :root {{ {_DARK} }} }}\n"
-    + """* { box-sizing: border-box; -webkit-print-color-adjust: exact; print-color-adjust: exact; }
-body { margin: 0 auto; padding: 14px 24px 40px; max-width: 1700px; background: var(--page);
-  color: var(--ink); font: 14px/1.45 system-ui, sans-serif; }
-h1 { font-size: 24px; margin: 0; }
 h2 { font-size: 12px; letter-spacing: .06em; text-transform: uppercase; color: var(--soft);
   margin: 14px 0 3px; position: sticky; left: 0; width: max-content; z-index: 2; }
-p { margin: 4px 0; } code, pre { font: 12.5px ui-monospace, monospace; }
-code { background: var(--band); padding: 2px 6px; border-radius: 4px; overflow-wrap: anywhere; }
-pre { background: var(--band); padding: 12px; overflow-x: auto; border-radius: 6px; }
+p { margin: 4px 0; }
 .verdict { padding: 1px 12px 3px; border-radius: 6px; margin-right: 6px; }
 .good .verdict { background: var(--good-band); color: var(--good); }
 .bad .verdict { background: var(--bad-band); color: var(--bad); }
@@ -161,7 +124,6 @@ summary { cursor: pointer; } footer { margin-top: 12px; }
 .why span { min-width: 0; overflow-wrap: anywhere; }
 .about { max-width: 80ch; font-size: 16px; margin: 8px 0; }
 .clients { overflow-x: auto; margin: 12px 0 4px; }
-table { border-collapse: collapse; font-variant-numeric: tabular-nums; }
 th, td { padding: 3px 22px 3px 0; text-align: left; font-weight: 400; vertical-align: top; }
 thead th { color: var(--soft); font-size: 12px; white-space: nowrap; }
 tbody th { font-weight: 600; }

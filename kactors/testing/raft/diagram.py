@@ -13,6 +13,7 @@ from string import Template
 import attrs
 
 from kactors.checking.raft_view import MemberView, Role, Vote
+from kactors.html_page import BASE_STYLE, html_page
 from kactors.testing.raft.protocol import Implementation
 from kactors.testing.raft.recorder import RecordedStep, Recorder
 from kactors.testing.raft.transcript import describe_view, transcript
@@ -187,7 +188,7 @@ def draw(recorder: Recorder, implementation: Implementation, *, title: str, sche
     """
     layout = lay_out(recorder, MOST_DRAWN)
     left_out = f"{layout.left_out:,} earlier events are not drawn. " if layout.left_out else ""
-    return _PAGE.substitute(
+    body = _BODY.substitute(
         title=escape(title),
         name=escape(implementation.name),
         left_out=left_out,
@@ -196,6 +197,7 @@ def draw(recorder: Recorder, implementation: Implementation, *, title: str, sche
         schedule=escape(schedule),
         transcript=escape(transcript(recorder, implementation, most_lines=400)),
     )
+    return html_page(title, body, BASE_STYLE + _STYLE)
 
 
 def _draw_member_names(layout: DiagramLayout) -> str:
@@ -293,21 +295,10 @@ def _violation_label(mark: Mark, layout: DiagramLayout) -> str:
     return f'<text class=violation x="{x:.1f}" y="{y:.0f}" text-anchor={anchor}>{name}</text>'
 
 
-_PAGE = Template("""<!doctype html>
-<html lang=en><meta charset=utf-8><title>$title</title>
-<style>
-:root { color-scheme: light dark;
-  --page: #fff; --ink: #1c2430; --soft: #68748a; --rule: #d9dfe8; --bad: #c9302c;
-  --message: #8a94a6; --vote: #7a3fb5; --box: #f4f6f9; }
-@media (prefers-color-scheme: dark) { :root { --page: #12161d; --ink: #e4e9f1; --soft: #93a0b5;
-  --rule: #2b3442; --bad: #ff6b64; --message: #71809a; --vote: #c79bff; --box: #1a212b; } }
-body { background: var(--page); color: var(--ink); font: 15px/1.5 system-ui, sans-serif;
-  margin: 2rem; }
-h1 { font-size: 1.25rem; color: var(--bad); max-width: 70rem; }
-h2 { font-size: 1.05rem; margin-top: 2rem; }
+_STYLE = """:root { --message: #8a94a6; --vote: #7a3fb5; }
+@media (prefers-color-scheme: dark) { :root { --message: #71809a; --vote: #c79bff; } }
+h1 { font-size: 20px; color: var(--bad); max-width: 70rem; }
 p { color: var(--soft); max-width: 70rem; }
-pre { background: var(--box); padding: 1rem; overflow-x: auto; font-size: 13px;
-  border-radius: 6px; }
 .chart { display: flex; border: 1px solid var(--rule); border-radius: 6px; }
 .chart > div { overflow-x: auto; border-left: 1px solid var(--rule); flex: 1;
   direction: rtl; /* a page opens where it broke: at the right end */ }
@@ -325,14 +316,12 @@ line.fault { stroke: var(--soft); stroke-dasharray: 1 5; } text.life { fill: var
 text.violation { fill: var(--bad); }
 line.violation { stroke: var(--bad); stroke-width: 2; }
 circle.violation { stroke: var(--bad); stroke-width: 3; fill: none; }
-</style>
-<h1>$title</h1>
+"""
+_BODY = Template("""<h1>$title</h1>
 <p>$name. ${left_out}Time runs to the right and is not to scale: order is kept, silence is
 shortened. The colour of a lane is the term; leaders are tall, candidates hatched; ✕ is downtime.
 Bold lines are votes granted, dashed stubs are messages that never arrived. The red line is where
 the property broke. Point at anything to read it.</p>
 <div class=chart>$names<div>$drawing</div></div>
 <h2>The schedule</h2><pre>$schedule</pre>
-<h2>The transcript</h2><pre>$transcript</pre>
-</html>
-""")
+<h2>The transcript</h2><pre>$transcript</pre>""")
