@@ -23,6 +23,7 @@ from kactors.faults.fault import KINDS, Fault
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import TRIGGERS, At, For, Messages, Until, When
 from kactors.transport.latency import LATENCIES
+from kactors.wire.yaml_writer import yaml_text
 
 #: The classes of all faults.
 FAULTS: tuple[type[Fault], ...] = tuple(KINDS.values())
@@ -162,8 +163,7 @@ def _suggestion(name: str, known: Iterable[str]) -> str:
 
 def to_yaml(plan: FaultPlan) -> str:
     """Return a plan as a YAML document."""
-    text: str = yaml.safe_dump(to_plain(plan), sort_keys=False, allow_unicode=False)
-    return text
+    return yaml_text(to_plain(plan))
 
 
 def from_yaml(text: str) -> FaultPlan:
@@ -200,6 +200,8 @@ def _load_plan(text: str, load: Callable[[str], Any]) -> FaultPlan:
 
 
 def _load_yaml(text: str) -> Any:
+    # The reader of manifests would change what stored plans mean: it reads a host named y as true,
+    # and 1.0 as 1, which gives a fault another stream of random numbers.
     try:
         node = yaml.compose(text, Loader=yaml.SafeLoader)
         if node is not None:

@@ -3,8 +3,6 @@
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, Protocol
 
-import yaml
-
 from kactors.api.objects import Object, without
 from kactors.api.registry import REGISTRY
 from kactors.api.resource import Resource
@@ -16,6 +14,7 @@ from kactors.scenario.why.pods import explain
 from kactors.scenario.why.records import Records
 from kactors.whatif.cluster import DumpedCluster
 from kactors.whatif.dump import Dump
+from kactors.wire.yaml_writer import yaml_text
 
 #: Maximum rows in an answer.
 LISTED_MAX: Final = 200
@@ -99,7 +98,7 @@ class ObjectQuestions:
         """Return an object as YAML, its history and its events."""
         obj = self._objects_of_kind(kind).get((namespace, name))
         shown = without(obj, "metadata", "managedFields") if obj is not None else None
-        text = yaml.safe_dump(shown, sort_keys=False, allow_unicode=True) if shown else ""
+        text = yaml_text(shown) if shown else ""
         about = f"/{name}"
         events = [
             row

@@ -1,22 +1,17 @@
 """Changes to a release: applied in the simulation, and written as a kustomization."""
 
-import re
 from collections.abc import Iterable, Sequence
-from typing import Any, Final, Literal
+from typing import Final, Literal
 
 import attrs
-import yaml
 
 from kactors.api.objects import Object
 from kactors.api.patch.strategic import apply_strategic_patch
 from kactors.api.registry import REGISTRY
 from kactors.resilience.intake import validated
 from kactors.resilience.release import Release, identity_of
+from kactors.wire.yaml_writer import yaml_text
 
-#: Texts that Go's YAML library would read as something else, although PyYAML would not.
-_AMBIGUOUS: Final = re.compile(
-    r"[yYnN]|[-+.]?[0-9][0-9a-fA-FoOxX_.+-]*|.*[\x85\u2028\u2029].*", re.DOTALL
-)
 #: The first line of our kustomizations, by which they are told from a user's own.
 MARK: Final = "# The release with the patches of kactors. This file is replaced by each run."
 
@@ -102,30 +97,9 @@ def _joined(first: Object, second: Object) -> Object | None:
     return union
 
 
-class _Dumper(yaml.SafeDumper):
-    """A YAML writer without anchors, whose texts Go reads as texts."""
-
-    def represent_str(self, data: str) -> yaml.ScalarNode:
-        """Quote a text if it is ambiguous."""
-        style = '"' if _AMBIGUOUS.fullmatch(data) else "|" if "\n" in data else None
-        return self.represent_scalar("tag:yaml.org,2002:str", data, style=style)
-
-    def ignore_aliases(self, data: Any) -> bool:
-        """Return True: documents have no aliases."""
-        del data
-        return True
-
-
-_Dumper.add_representer(str, _Dumper.represent_str)
-
-
 def as_yaml(documents: Iterable[Object], *, short: bool = False) -> str:
     """Return objects as YAML documents; ``short`` puts each innermost map and list on one line."""
-    text: str = yaml.dump_all(
-        documents, Dumper=_Dumper, sort_keys=False, allow_unicode=True,
-        default_flow_style=None if short else False,
-    )  # fmt: skip
-    return text
+    return yaml_text(*documents, layout="short" if short else "block")
 
 
 def kustomization(

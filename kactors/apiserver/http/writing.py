@@ -8,7 +8,6 @@ from urllib.parse import parse_qs
 
 import attrs
 import orjson
-import yaml
 
 from kactors.api.codec import decode
 from kactors.api.errors import ApiError
@@ -20,6 +19,7 @@ from kactors.apiserver.http.protobuf_answers import encode_protobuf
 from kactors.apiserver.http.table import transformed
 from kactors.runtime import checkpoint
 from kactors.transport.http.messages import Header, Request, Response
+from kactors.wire.yaml_writer import yaml_text
 
 _NO_CACHE: Final[Header] = (b"cache-control", b"no-cache, private")
 
@@ -35,7 +35,6 @@ _YAML_BYTES_MAX: Final = 1 << 18
 #: The number of characters of all warnings of an answer, and of each if they are more.
 _WARNINGS_MAX: Final = 4096
 _LONG_WARNING_MAX: Final = 256
-_TEXT: Final = "tag:yaml.org,2002:str"
 
 
 @attrs.frozen(slots=True)
@@ -56,24 +55,6 @@ class AnswerOptions:
     refused: Form = PLAIN
 
 
-class _Dumper(yaml.SafeDumper):
-    """A YAML writer that quotes strings as Go's library does."""
-
-    def represent_str(self, data: str) -> yaml.ScalarNode:
-        """Choose the quoting style of a string."""
-        tag: str = self.resolve(yaml.ScalarNode, data, (True, False))  # type: ignore[no-untyped-call]
-        plain = tag == _TEXT
-        return self.represent_scalar(_TEXT, data, style=None if plain else '"')
-
-    def ignore_aliases(self, data: Any) -> bool:
-        """Disable YAML aliases."""
-        del data
-        return True
-
-
-_Dumper.add_representer(str, _Dumper.represent_str)
-
-
 def json_response(status: int, value: Any, *headers: Header) -> Response:
     """Return a response with a JSON body."""
     return Response(status, orjson.dumps(value) + b"\n", headers=(_NO_CACHE, *headers))
@@ -89,7 +70,7 @@ def response_in(
         return Response(status, encode_protobuf(value), PROTOBUF, (_NO_CACHE, *headers))
     body = orjson.dumps(value, option=orjson.OPT_SORT_KEYS)
     if len(body) <= _YAML_BYTES_MAX:  # JSON is YAML, too, and does not hold others up
-        body = yaml.dump(value, Dumper=_Dumper, sort_keys=True, allow_unicode=True).encode()
+        body = yaml_text(value, sort=True).encode()
     return Response(status, body, YAML, (_NO_CACHE, *headers))
 
 

@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import Any, Final, TypeAlias
 
 import attrs
-import yaml
 
 from kactors.api.objects import Object
 from kactors.api.other_tools import other_tool_advice
@@ -23,7 +22,8 @@ from kactors.scenario.yaml_format.records import Field, Record, in_yaml_terms
 from kactors.scenario.yaml_format.values import Choice, Count, Flag, Place, Schema, Text
 from kactors.scenario.yaml_format.vocabulary import record_of
 from kactors.search.job_files import YAML_SUFFIXES, split_selector
-from kactors.wire.documents import Document, MalformedDocument, read_documents, resolve_plain
+from kactors.wire.documents import Document, MalformedDocument, read_documents
+from kactors.wire.yaml_writer import yaml_text
 
 API_VERSION: Final = "kactors.dev/v1"
 KIND: Final = "Scenario"
@@ -34,7 +34,6 @@ ManifestReference: TypeAlias = tuple[str | Mapping[str, Any], Sequence[Object]]
 _HEADER: Final = re.compile(
     r"""^\W*(apiVersion\W+kactors\.dev/v\w*|kind\W+Scenario)\W*(#.*)?$""", re.MULTILINE
 )
-_FLOW_WIDTH: Final = 72
 
 
 @attrs.frozen
@@ -265,8 +264,7 @@ def document_text(document: ScenarioDocument, references: Sequence[ManifestRefer
     if "images" in written:
         parts = (image.rpartition("=") for image in written["images"])
         written["images"] = [f"{name}{sign}{Path(path).absolute()}" for name, sign, path in parts]
-    text: str = yaml.dump(written, Dumper=_Dumper, sort_keys=False, allow_unicode=True, width=100)
-    return text
+    return yaml_text(written, layout="readable")
 
 
 @cache
@@ -288,52 +286,6 @@ def _with_references(
                 break
         yield entry
         index += length
-
-
-class _Dumper(yaml.SafeDumper):
-    """Writes YAML as people do: indented lists, short values on one line, and no anchors."""
-
-    def ignore_aliases(self, data: Any) -> bool:
-        return True
-
-    def increase_indent(self, flow: bool = False, indentless: bool = False) -> None:
-        super().increase_indent(flow, indentless=False)
-
-    def represent_str(self, data: str) -> yaml.ScalarNode:
-        """Quote what kubectl's dialect would not read as text, such as ``y`` and ``1e3``."""
-        try:
-            is_text = resolve_plain(data) == data
-        except ValueError:
-            is_text = False
-        style = "|" if "\n" in data else None if is_text else "'"
-        if re.search("[\x85\u2028\u2029\ufeff]", data):
-            style = '"'
-        return self.represent_scalar("tag:yaml.org,2002:str", data, style)
-
-    def represent_dict(self, data: Any) -> yaml.MappingNode:
-        node = super().represent_dict(data)
-        for _, member in node.value:
-            is_entries = isinstance(member, yaml.SequenceNode) and any(
-                isinstance(item, yaml.MappingNode) for item in member.value
-            )
-            if isinstance(member, yaml.CollectionNode) and not is_entries:
-                member.flow_style = _flow_width(member, depth=2) <= _FLOW_WIDTH
-        return node
-
-
-def _flow_width(node: yaml.Node, depth: int) -> int:
-    """Return the width of a value on one line; more than a line if it is nested too deeply."""
-    if isinstance(node, yaml.ScalarNode):
-        return len(node.value) + 2 + _FLOW_WIDTH * ("\n" in node.value)
-    if not depth:
-        return _FLOW_WIDTH + 1
-    is_mapping = isinstance(node, yaml.MappingNode)
-    members = [part for pair in node.value for part in pair] if is_mapping else node.value
-    return sum(_flow_width(member, depth - 1) for member in members)
-
-
-_Dumper.add_representer(str, _Dumper.represent_str)
-_Dumper.add_representer(dict, _Dumper.represent_dict)
 
 
 def json_schema() -> str:

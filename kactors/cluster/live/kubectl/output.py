@@ -5,7 +5,6 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 import attrs
-import yaml
 
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object
@@ -13,37 +12,16 @@ from kactors.api.printers.tables import columns_of, row
 from kactors.api.resource import Resource
 from kactors.cluster.live.kubectl.manifests import label_of
 from kactors.cluster.live.kubectl.output_format import OutputFormat
+from kactors.wire.yaml_writer import yaml_text
 
 _GAP: Final = 3
-
-
-#: Line ends to YAML, which its other styles would not give back.
-_BREAKS: Final = "\x85\u2028\u2029"
-
-
-class _Dumper(yaml.SafeDumper):
-    """A YAML writer without anchors, which escapes unusual line ends."""
-
-    def represent_str(self, data: str) -> yaml.ScalarNode:
-        """Choose the style of a string, where the library's choice would be misread."""
-        style = '"' if any(line_break in data for line_break in _BREAKS) else None
-        return self.represent_scalar("tag:yaml.org,2002:str", data, style=style)
-
-    def ignore_aliases(self, data: Any) -> bool:
-        """Return True: documents have no aliases."""
-        del data
-        return True
-
-
-_Dumper.add_representer(str, _Dumper.represent_str)
 
 
 def document(value: Any, form: OutputFormat) -> str:
     """Return an object or a list as YAML or JSON, with a final newline."""
     if form is OutputFormat.JSON:
         return json.dumps(value, indent=4) + "\n"
-    text: str = yaml.dump(value, Dumper=_Dumper, sort_keys=False, allow_unicode=True)
-    return text
+    return yaml_text(value)
 
 
 @attrs.define
