@@ -4,16 +4,19 @@ import errno
 import json
 import os
 import re
+import shlex
 import stat
 import sys
-from collections.abc import Iterator
-from contextlib import contextmanager
-from io import StringIO
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager, suppress
+from io import BytesIO, StringIO, TextIOWrapper
 from pathlib import Path
-from typing import IO, Any, Final
+from typing import IO, Any, BinaryIO, Final, NamedTuple, TextIO
 
-#: Directories of open files, devices and pipes, which cannot be replaced atomically.
-_DEVICES: Final = ("/dev", "/proc")
+#: The permissions of a file that only its owner may read.
+PRIVATE: Final = 0o600
+#: The names of open files. They may lead to a regular file, which its opener would lose sight of.
+_DESCRIPTOR: Final = re.compile(r"/dev/std(out|err)|/(dev|proc/[^/]+)/fd/\d+")
 #: Control characters other than newline and tab, marks that reverse the direction of text, and
 #: the surrogates that undecodable bytes become.
 _CONTROL: Final = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
@@ -34,69 +37,175 @@ def printable(text: str) -> str:
     return _CONTROL.sub(lambda match: ascii(match[0])[1:-1], plain)
 
 
-def replace_file(path: Path, content: str) -> None:
-    """Write a text file by creating a temporary file and renaming it.
+def shell_command(*words: object) -> str:
+    """Return a command that can be pasted into a shell; a `Path` is never taken for an option.
 
-    Symbolic links and file permissions are preserved. Devices, pipes, and files in directories
-    where no file can be created are written directly.
+    Example:
+        >>> print(shell_command("kactors", "run", Path("-$HOME.yaml"), "--seed", 7))
+        kactors run './-$HOME.yaml' --seed 7
+    """
+    return shlex.join(
+        f"./{word}" if isinstance(word, Path) and str(word).startswith("-") else str(word)
+        for word in words
+    )
+
+
+class NewFile(NamedTuple):
+    """The next contents of a file.
+
+    Attributes:
+        content: the text or the bytes, or a function that writes a long text.
+        mode: the permissions; None keeps those of an existing file.
+    """
+
+    path: Path
+    content: str | bytes | Callable[[TextIO], None]
+    mode: int | None = None
+
+    def write_to(self, stream: BinaryIO) -> None:
+        """Write the content to a stream."""
+        if callable(self.content):
+            text = TextIOWrapper(stream, "utf-8", "backslashreplace")
+            self.content(text)
+            text.detach()
+        elif isinstance(self.content, str):
+            stream.write(self.content.encode(errors="backslashreplace"))
+        else:
+            stream.write(self.content)
+
+
+def replace_file(path: Path, content: str | bytes, mode: int | None = None) -> None:
+    """Replace one file; see `replace_files`."""
+    replace_files([NewFile(path, content, mode)])
+
+
+def replace_files(files: Iterable[NewFile]) -> None:
+    """Write files that belong together; none is replaced before all new ones are complete.
+
+    Symbolic links are followed. Devices, pipes, and files that cannot be replaced by renaming
+    another one are written directly.
 
     Raises:
-        OSError: the file cannot be written; its old content is unchanged.
+        OSError: a file cannot be written; its old content is unchanged.
     """
-    target = path.resolve()
-    special = path.exists() and not path.is_file()
-    if special or str(path).startswith(_DEVICES) or not os.access(target.parent, os.W_OK):
-        path.write_text(content, encoding="utf-8")
-        return
-    new = target.with_name(f".{target.name}.{os.getpid()}.new")
+    staged: list[tuple[NewFile, Path]] = []
+    direct: list[NewFile] = []
     try:
-        new.write_text(content, encoding="utf-8")
-        if target.exists():
-            new.chmod(stat.S_IMODE(target.stat().st_mode))
-        new.replace(target)
-    except OSError as problem:
-        if problem.errno != errno.EBUSY:  # a file that is mounted by itself, as in a container
-            raise
-        target.write_text(content, encoding="utf-8")
+        for file in files:
+            path, target = file.path, Path(os.path.realpath(file.path))
+            if path.exists() and not os.access(path, os.W_OK):
+                raise PermissionError(errno.EACCES, os.strerror(errno.EACCES), str(path))
+            if _is_stream(path) or not os.access(target.parent, os.W_OK):
+                direct.append(file)
+            else:
+                temporary = target.with_name(f".kactors-{os.getpid()}-{len(staged)}.new")
+                staged.append((file._replace(path=target), temporary))
+                _write_temporary(*staged[-1])
+        for file in direct:
+            _overwrite(file)
+        for file, temporary in staged:
+            try:
+                temporary.replace(file.path)
+            except OSError as problem:
+                # The file is mounted by itself, as in a container, or is another user's in /tmp.
+                if problem.errno not in (errno.EBUSY, errno.EPERM):
+                    raise
+                _overwrite(file._replace(content=temporary.read_bytes()))
     finally:
-        new.unlink(missing_ok=True)
+        for _, temporary in staged:
+            temporary.unlink(missing_ok=True)
+
+
+def _is_stream(path: Path) -> bool:
+    return bool(_DESCRIPTOR.fullmatch(str(path))) or (path.exists() and not path.is_file())
+
+
+def _write_temporary(file: NewFile, temporary: Path) -> None:
+    earlier = file.path.stat() if file.path.exists() else None
+    mode = file.mode or (stat.S_IMODE(earlier.st_mode) if earlier else None)
+    temporary.unlink(missing_ok=True)  # left by a killed process with the same number
+    descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode or 0o666)
+    with os.fdopen(descriptor, "wb") as stream:
+        _set_mode(descriptor, mode)
+        file.write_to(stream)
+        if earlier or file.mode:
+            stream.flush()
+            os.fsync(descriptor)  # or a power failure could lose both versions, or a new key
+
+
+def _overwrite(file: NewFile) -> None:
+    """Write to a file itself, which first grows to its new size in case the disk is full."""
+    if _is_stream(file.path):
+        with file.path.open("ab") as stream:
+            file.write_to(stream)
+        return
+    file.write_to(buffer := BytesIO())
+    data = buffer.getvalue()
+    descriptor = os.open(file.path, os.O_WRONLY | os.O_CREAT, file.mode or 0o666)
+    size = os.fstat(descriptor).st_size
+    try:
+        _set_mode(descriptor, file.mode)
+        _write_from(descriptor, data, size)
+        _write_from(descriptor, data, 0)
+        size = len(data)
+    finally:
+        os.ftruncate(descriptor, size)
+        os.close(descriptor)
+
+
+def _write_from(descriptor: int, data: bytes, offset: int) -> None:
+    while offset < len(data):
+        offset += os.pwrite(descriptor, data[offset:], offset)
+
+
+def _set_mode(descriptor: int, mode: int | None) -> None:
+    if mode is not None:
+        with suppress(PermissionError):  # some file systems, such as FAT, have no permissions
+            os.fchmod(descriptor, mode)
+
+
+def append_line(path: Path, line: str, *, private: bool) -> None:
+    """Append a line to a journal; before one that may contain Secrets, make the file `PRIVATE`.
+
+    Raises:
+        OSError: the file cannot be written.
+    """
+    with path.open("a+b") as file:
+        status = os.fstat(file.fileno())
+        if private and stat.S_ISREG(status.st_mode) and stat.S_IMODE(status.st_mode) != PRIVATE:
+            _set_mode(file.fileno(), PRIVATE)
+            note_private(path)
+        # A kill or a full disk may have cut off the last line.
+        is_cut = status.st_size and os.pread(file.fileno(), 1, status.st_size - 1) != b"\n"
+        file.write(b"\n" * is_cut + line.encode() + b"\n")
+
+
+def note_private(files: object) -> None:
+    """Tell the user why files were written with the permissions `PRIVATE`."""
+    _say(f"Note: {files} may contain Secrets, and can be read only by you, the owner.")
+
+
+def _say(line: str) -> None:
+    erase = "\r\x1b[K" if sys.stderr.isatty() else ""  # a line of progress may stand there
+    sys.stderr.write(f"{erase}{printable(line)}\n")
 
 
 class OutputFile(StringIO):
-    """A text buffer whose content replaces a file when it is saved."""
+    """The file of an option. Only `write_text` changes it, so a command that fails leaves it be."""
 
     def __init__(self, path: Path) -> None:
         super().__init__()
         self.name = str(path)
-        self._saved: str | None = None
 
-    def save(self) -> None:
-        """Replace the file with the buffered text, unless it is already saved.
-
-        Raises:
-            OSError: the file cannot be written.
-        """
-        content = self.getvalue()
-        if self._saved != content:
-            replace_file(Path(self.name), content)
-            self._saved = content
-
-    def replace(self, content: str) -> None:
-        """Replace the buffered text, and save it.
-
-        Raises:
-            OSError: the file cannot be written.
-        """
-        self.seek(0)
-        self.truncate()
-        self.write(content)
-        self.save()
+    def write(self, text: str, /) -> int:
+        """Refuse a part of the contents."""
+        raise AssertionError(f"{self.name} needs write_text, not a part such as {text[:20]!r}")
 
 
 def warn_unwritten(path: Path | str, problem: OSError | str) -> None:
     """Warn that a file could not be written, without ending the command."""
     reason = problem if isinstance(problem, str) else problem.strerror or str(problem)
-    sys.stderr.write(f"Warning: cannot write {str(path)!r}: {reason}\n")
+    _say(f"Warning: cannot write {str(path)!r}: {reason}")
 
 
 @contextmanager
@@ -108,24 +217,16 @@ def warns_unwritten(path: Path | str) -> Iterator[None]:
         warn_unwritten(path, problem)
 
 
-def save_or_warn(file: OutputFile, content: str | None = None) -> None:
-    """Save a file, or replace its contents; a failure only costs a warning."""
-    with warns_unwritten(file.name):
-        if content is None:
-            file.save()
-        else:
-            file.replace(content)
-
-
 def write_text(text: str, file: IO[str] | None) -> None:
     """Write the complete contents of an option's file; do nothing for None.
 
     Long commands may call this for every partial result: each replaces the one before.
     """
     if isinstance(file, OutputFile):
-        save_or_warn(file, text)
+        with warns_unwritten(file.name):
+            replace_file(Path(file.name), text)
     elif file is not None:
-        file.write(text)
+        file.write(printable(text) if is_stdout(file) else text)
 
 
 def write_json(value: Any, file: IO[str] | None) -> None:

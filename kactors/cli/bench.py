@@ -19,7 +19,7 @@ from kactors.bench_command.options import (
     BenchOptions,
 )
 from kactors.cli.options import json_file_option, kubernetes_option, seed_option
-from kactors.cli.output import OutputPath, echo
+from kactors.cli.output import OutputPath, echo, echo_table
 from kactors.cli.progress import Terminal
 from kactors.cli.shared_options import report_option
 from kactors.safe_output import printable
@@ -57,9 +57,7 @@ class _Terminal(Terminal, BenchDisplay):
         if isinstance(result, str):
             echo(result)
         else:
-            from rich.console import Console
-
-            Console().print(result)
+            echo_table(result)
 
     def confirm(self, text: str) -> None:
         """Ask on the terminal; without one, end with a usage error."""

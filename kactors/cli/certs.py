@@ -5,7 +5,7 @@ from pathlib import Path
 
 import click
 
-from kactors.cli.output import error_text
+from kactors.cli.output import echo, error_text
 
 
 @click.command()
@@ -34,9 +34,9 @@ def certs(directory: Path, hosts: tuple[str, ...], name: str) -> None:
         is_new = not (directory / CA_CERTIFICATE).exists()
         authority = Authority.ensure(directory, name, now=now)
         if is_new:
-            click.echo(f"{directory / CA_CERTIFICATE} (new certificate authority)")
+            echo(f"{directory / CA_CERTIFICATE} (new certificate authority)")
         for host in hosts:
             authority.issue(host, now=now).save(directory)
-            click.echo(f"{directory / host}.crt")
+            echo(f"{directory / host}.crt")
     except (TlsError, OSError) as problem:
         raise click.ClickException(error_text(problem)) from problem

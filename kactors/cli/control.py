@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 import attrs
 import click
 
-from kactors.cli.output import echo
+from kactors.cli.output import echo, echo_data
 from kactors.errors import KactorsError
 
 if TYPE_CHECKING:
@@ -66,10 +66,10 @@ class Control:
         except EndpointsSilent as problem:
             raise click.exceptions.Exit(EXIT_UNAVAILABLE) from problem
         except OutcomeUnknown as problem:
-            click.echo(f"Unknown: {problem}", err=True)
+            echo(f"Unknown: {problem}", err=True)
             raise click.exceptions.Exit(EXIT_UNKNOWN) from problem
         except (ClusterUnavailable, RequestError) as problem:
-            click.echo(f"Unavailable: {problem}", err=True)
+            echo(f"Unavailable: {problem}", err=True)
             raise click.exceptions.Exit(EXIT_UNAVAILABLE) from problem
         except KactorsError as problem:
             raise click.ClickException(str(problem)) from problem
@@ -81,6 +81,6 @@ class Control:
         from kactors.etcd.ctl.output import plain
 
         if self.as_json:
-            click.echo(json.dumps(plain(answer)))
+            echo(json.dumps(plain(answer)))
         elif text:
-            click.echo(text)
+            echo_data(text)

@@ -10,7 +10,7 @@ from typing import Any, Final, TypeVar
 import click
 
 from kactors.cli.options import ENDPOINTS, parse_endpoints, tls_for
-from kactors.cli.output import error_text
+from kactors.cli.output import echo, error_text
 from kactors.errors import KactorsError
 from kactors.etcd.member_url import (
     DEFAULT_ELECTION_TICKS,
@@ -209,7 +209,7 @@ def etcd(
 
     def log_line(line: str) -> None:
         now = datetime.now(UTC).strftime("%H:%M:%S.%f")[:-3]  # noqa: TID251 - live only
-        click.echo(f"{now} {name}: {line}", err=True)
+        echo(f"{now} {name}: {line}", err=True)
 
     async def run() -> str | None:
         return await run_member(

@@ -8,8 +8,7 @@ import click
 from kactors.cli.options import data_option
 from kactors.cli.output import error_text
 from kactors.errors import KactorsError
-
-_MODE = 0o600
+from kactors.safe_output import PRIVATE, replace_file
 
 
 @click.command()
@@ -42,7 +41,6 @@ def kubeconfig(
     """
     from kactors.apiserver.authentication.user import AUTHENTICATED, User
     from kactors.cluster.live.data_directory import DataDirectory
-    from kactors.transport.ca import write_file
 
     try:
         text = DataDirectory(data).kubeconfig_for(
@@ -51,6 +49,6 @@ def kubeconfig(
         if output is None:
             sys.stdout.write(text)
         else:
-            write_file(output, text.encode(), mode=_MODE)
+            replace_file(output, text, PRIVATE)
     except (KactorsError, OSError) as problem:
         raise click.ClickException(error_text(problem)) from problem

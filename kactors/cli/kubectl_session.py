@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from kactors.cli.output import error_text
+from kactors.cli.output import echo, echo_data, error_text
 from kactors.errors import KactorsError
 
 if TYPE_CHECKING:
@@ -63,10 +63,8 @@ def terminal() -> Terminal:
     """Return the streams of this command."""
     from kactors.cluster.live.kubectl.terminal import Terminal
 
-    return Terminal(
-        functools.partial(click.echo, nl=False), functools.partial(click.echo, err=True)
-    )
+    return Terminal(functools.partial(echo_data, nl=False), functools.partial(echo, err=True))
 
 
 def _warn(warning: str) -> None:
-    click.echo(f"Warning: {warning}", err=True)
+    echo(f"Warning: {warning}", err=True)

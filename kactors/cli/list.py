@@ -7,14 +7,22 @@ import textwrap
 from collections.abc import Sequence
 from difflib import get_close_matches
 from pathlib import Path
-from shutil import copyfile, get_terminal_size
+from shutil import get_terminal_size
 from typing import IO, TYPE_CHECKING, Final
 
 import click
 
 from kactors.cli.options import json_option
+from kactors.cli.output import echo
 from kactors.cli.scenarios import ScenarioFile, broken_files_end
-from kactors.safe_output import is_stdout, write_json, write_text
+from kactors.safe_output import (
+    NewFile,
+    is_stdout,
+    replace_files,
+    shell_command,
+    write_json,
+    write_text,
+)
 
 if TYPE_CHECKING:
     from kactors.scenario.reference import ReferenceEntry
@@ -103,10 +111,10 @@ def _show_overview(context: click.Context, folder: Path | None, json_file: IO[st
     if is_stdout(json_file):
         return
     for heading, lines in overview.items():
-        click.echo(f"{heading.capitalize()}:")
+        echo(f"{heading.capitalize()}:")
         for name, line in lines.items():
-            click.echo(f"  {name:<40} {line}")
-    click.echo(f"More with `kactors list TOPIC`: {', '.join(TOPICS)}")
+            echo(f"  {name:<40} {line}")
+    echo(f"More with `kactors list TOPIC`: {', '.join(TOPICS)}")
 
 
 def _show_topic(topic: str, names: Sequence[str], json_file: IO[str] | None) -> None:
@@ -125,26 +133,26 @@ def _show_topic(topic: str, names: Sequence[str], json_file: IO[str] | None) -> 
     for entry in chosen:
         _show_entry(topic, entry)
     if common := shared(topic):
-        click.echo(f"All {topic} have:")
+        echo(f"All {topic} have:")
         for parameter in common:
-            click.echo(_wrap_text(phrase(parameter), 4))
+            echo(_wrap_text(phrase(parameter), 4))
     if topic == "faults" and not names:
         from kactors.faults.names import MEANINGS
 
-        click.echo("\nNames for --fault and for a Storm; each search accepts those that it has:")
+        echo("\nNames for --fault and for a Storm; each search accepts those that it has:")
         for name, meaning in MEANINGS.items():
-            click.echo(_wrap_text(f"{name}: {meaning}", 4))
+            echo(_wrap_text(f"{name}: {meaning}", 4))
 
 
 def _show_entry(topic: str, entry: ReferenceEntry) -> None:
     from kactors.scenario.reference import own, phrase
 
-    click.echo(_wrap_text(f"{entry.name}: {entry.text}", 0))
+    echo(_wrap_text(f"{entry.name}: {entry.text}", 0))
     for parameter in own(topic, entry):
-        click.echo(_wrap_text(phrase(parameter), 4))
+        echo(_wrap_text(phrase(parameter), 4))
     if entry.example:
-        click.echo(f"    >>> {entry.example}")
-    click.echo()
+        echo(f"    >>> {entry.example}")
+    echo()
 
 
 def _wrap_text(text: str, indent: int) -> str:
@@ -176,13 +184,13 @@ def _copy_to_working_directory(file: Path) -> None:
         raise click.ClickException(f"{target} already exists: move it away, or run it")
     # The remedy of an outage imports the outage's file beside it.
     outage = file.with_name(file.name.replace("_remedy.py", ".py"))
+    needs_outage = outage != file and outage.is_file() and not Path(outage.name).exists()
     try:
-        if outage != file and outage.is_file() and not Path(outage.name).exists():
-            copyfile(outage, outage.name)
-        copyfile(file, target)
+        sources = (outage, file) if needs_outage else (file,)
+        replace_files(NewFile(Path(source.name), source.read_bytes()) for source in sources)
     except OSError as problem:
         raise click.ClickException(f"cannot write {target}: {problem.strerror}") from problem
-    click.echo(f"{target}: run it with `kactors run {target}`")
+    echo(f"{target}: run it with `{shell_command('kactors', 'run', target)}`")
 
 
 def _docstring_summary(documented: type) -> str:

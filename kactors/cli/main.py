@@ -12,8 +12,10 @@ import click
 from kactors import __version__, platforms
 from kactors.cli.interrupts import no_lost_ctrl_c, sigterm_as_ctrl_c
 from kactors.cli.loading import loading_modules
+from kactors.cli.output import echo
 from kactors.errors import KactorsError
 from kactors.evidence.supervision_log import quiet_supervisors
+from kactors.safe_output import printable
 
 #: The three main uses, whose commands ``kactors --help`` describes in a line each.
 USES: Final[Mapping[str, tuple[str, ...]]] = {
@@ -102,12 +104,15 @@ class LazyGroup(click.Group):
         with sigterm_as_ctrl_c(), no_lost_ctrl_c(), quiet_supervisors():
             try:
                 return super().invoke(ctx)
+            except click.ClickException as problem:
+                problem.message = printable(problem.message)
+                raise
             except KactorsError as problem:
                 from kactors.programs import ProgramError  # slow, and most commands need none of it
 
                 if not isinstance(problem, ProgramError):
                     raise
-                click.echo(f"Error: {problem}", err=True)  # it says what the machine lacks
+                echo(f"Error: {problem}", err=True)  # it says what the machine lacks
                 ctx.exit(click.UsageError.exit_code)
 
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:

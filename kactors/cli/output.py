@@ -12,7 +12,7 @@ from typing import IO, TYPE_CHECKING, Any
 
 import click
 
-from kactors.safe_output import OutputFile, printable, save_or_warn, warn_unwritten
+from kactors.safe_output import OutputFile, printable, warn_unwritten
 
 if TYPE_CHECKING:
     _FileType = click.ParamType[IO[str]]
@@ -23,9 +23,9 @@ else:
 class OutputPath(_FileType):
     """A file to write, or '-' for standard output; the command receives it as a text file.
 
-    The file is replaced as a whole, by each `kactors.safe_output.write_text` and at the end. If the
-    command fails or is interrupted before, the file keeps its earlier content. One that cannot be
-    written costs a warning, before the work and after it: the result is on the terminal.
+    The file is replaced as a whole, by each `kactors.safe_output.write_text`. If the command fails
+    or is interrupted before, the file keeps its earlier content. One that cannot be written costs
+    a warning, before the work and after it: the result is on the terminal.
     """
 
     name = "file"
@@ -34,7 +34,7 @@ class OutputPath(_FileType):
         self, value: Any, param: click.Parameter | None, ctx: click.Context | None
     ) -> IO[str]:
         """Return the file; warn immediately if it cannot be written."""
-        del param
+        del param, ctx
         if not isinstance(value, str | os.PathLike):
             opened: IO[str] = value
             return opened
@@ -43,15 +43,29 @@ class OutputPath(_FileType):
         path = Path(value)
         if problem := _problem(path):
             warn_unwritten(path, problem)
-        file = OutputFile(path)
-        if ctx is not None:
-            ctx.with_resource(_saved(file))
-        return file
+        return OutputFile(path)
 
 
 def echo(text: object = "", *, err: bool = False) -> None:
-    """Print a line that may contain output of the programs under test; see `printable`."""
+    """Print a line, which may contain text from users' files and programs; see `printable`."""
     click.echo(printable(str(text)), err=err)
+
+
+def echo_data(text: str, *, nl: bool = True) -> None:
+    """Print stored data: unchanged for a program that reads it, and like `echo` for a terminal."""
+    click.echo(printable(text) if sys.stdout.isatty() else text, nl=nl)
+
+
+def echo_table(table: object) -> None:
+    """Print a table of rich, whose cells are plain text: no markup, and no control characters."""
+    from rich.console import Console
+    from rich.text import Text
+
+    class PlainConsole(Console):
+        def render_str(self, text: str, **options: Any) -> Text:
+            return super().render_str(printable(text), **options)
+
+    PlainConsole(markup=False, emoji=False).print(table)
 
 
 def warn(warnings: Iterable[str]) -> None:
@@ -92,15 +106,3 @@ def _problem(path: Path) -> str:
     if not path.parent.is_dir():
         return f"there is no directory {str(path.parent)!r}"
     return "" if os.access(path.parent, os.W_OK) else "permission denied"
-
-
-@contextmanager
-def _saved(file: OutputFile) -> Iterator[None]:
-    """Save a file at the end of a command, whatever its exit status."""
-    try:
-        yield
-    except click.exceptions.Exit as end:
-        if end.exit_code == 0 or file.tell():
-            save_or_warn(file)
-        raise
-    save_or_warn(file)

@@ -7,6 +7,7 @@ from typing import IO, TYPE_CHECKING, Any, Final, TypeVar
 
 import click
 
+from kactors.cli.output import echo, echo_table
 from kactors.cli.searching import Search
 from kactors.safe_output import is_stdout, write_json, write_text
 
@@ -46,8 +47,6 @@ def hunt_bugs(
     options: str = "",
 ) -> bool:
     """Hunt the bugs and write the results, after each hunt; return whether all were found."""
-    from rich.console import Console
-
     from kactors.search.journal import JournalError
 
     def update_files() -> None:
@@ -68,11 +67,11 @@ def hunt_bugs(
     if search.prints_text or not is_stdout(markdown):
         write_text(bugs.as_markdown(), markdown)
     if search.prints_text and not is_stdout(markdown):
-        Console().print(_as_table(bugs))
+        echo_table(_as_table(bugs))
         for _, command in sorted(bugs.commands.items()):
             if command:
-                click.echo(command)
-        click.echo(f"{count} of {bugs.total} {bugs.label}")
+                echo(command)
+        echo(f"{count} of {bugs.total} {bugs.label}")
     if problem is not None:
         raise problem
     return complete and count == bugs.total

@@ -10,6 +10,7 @@ import click
 from kactors.cli.options import DURATION, data_option, namespace_option
 from kactors.cli.output import echo
 from kactors.play.status_text import change_line, clock_of, incident_lines, line_of, speed_of
+from kactors.safe_output import PRIVATE, note_private, replace_file, shell_command
 
 #: ``data``: a folder.
 play_data_option: Final = click.option(
@@ -49,7 +50,7 @@ def forward(duration: float, data: Path) -> None:
 
     The command returns when that time is reached. DURATION is a time such as 90s, 10m or 1h30m.
     """
-    click.echo(line_of(ask(data, "forward", seconds=duration)))
+    echo(line_of(ask(data, "forward", seconds=duration)))
 
 
 @click.command()
@@ -61,7 +62,7 @@ def back(duration: float, data: Path) -> None:
     The cluster returns to its state at that time, and everything since is discarded. Connections
     are closed, as after a restart of the API server, so clients with watches list again.
     """
-    click.echo(line_of(ask(data, "back", seconds=duration)))
+    echo(line_of(ask(data, "back", seconds=duration)))
 
 
 @click.command()
@@ -71,14 +72,14 @@ def stop(data: Path) -> None:
 
     The API still answers: each request advances time by the milliseconds that it needs.
     """
-    click.echo(line_of(ask(data, "stop")))
+    echo(line_of(ask(data, "stop")))
 
 
 @click.command()
 @play_data_option
 def go(data: Path) -> None:
     """Resume time after a stop."""
-    click.echo(line_of(ask(data, "go")))
+    echo(line_of(ask(data, "go")))
 
 
 @click.command()
@@ -92,7 +93,7 @@ def step(data: Path) -> None:
     reply = ask(data, "step")
     for change in reply["changes"]:
         echo(change_line(change))
-    click.echo(line_of(reply) if reply["changes"] else "nothing has changed for 10 minutes")
+    echo(line_of(reply) if reply["changes"] else "nothing has changed for 10 minutes")
 
 
 @click.command()
@@ -108,7 +109,7 @@ def speed(factor: str, data: Path) -> None:
         new_speed = speed_of(factor)
     except ValueError as problem:
         raise click.UsageError(str(problem)) from problem
-    click.echo(line_of(ask(data, "speed", speed=new_speed)))
+    echo(line_of(ask(data, "speed", speed=new_speed)))
 
 
 @click.command()
@@ -116,7 +117,7 @@ def speed(factor: str, data: Path) -> None:
 def status(data: Path) -> None:
     """Show the time, the speed, the leaders and the active faults."""
     reply = ask(data, "status")
-    click.echo(line_of(reply))
+    echo(line_of(reply))
     for text, _, begun_s in reply["faults"]:
         echo(f"  since {clock_of(begun_s)}  {text}")
     for text in reply["violations"]:
@@ -169,14 +170,14 @@ def fault(description: str, seconds: float | None, data: Path) -> None:
       kactors play fault 'Partition(["m1"], ["m2", "m3"])' --for 30s
       kactors play fault 'Bounce("@leader")' --for 1m
     """
-    click.echo(line_of(ask(data, "fault", text=description, seconds=seconds)))
+    echo(line_of(ask(data, "fault", text=description, seconds=seconds)))
 
 
 @click.command()
 @play_data_option
 def heal(data: Path) -> None:
     """End all faults, and restart the hosts that they crashed."""
-    click.echo(line_of(ask(data, "heal")))
+    echo(line_of(ask(data, "heal")))
 
 
 @click.command()
@@ -190,10 +191,11 @@ def save(file: Path, data: Path) -> None:
     """
     text = ask(data, "save", name=file.stem.replace("_", "-"))
     try:
-        file.write_text(text, encoding="utf-8")
+        replace_file(file, text, PRIVATE)
     except OSError as problem:
         raise click.ClickException(f"cannot write {file}: {problem.strerror}") from problem
-    click.echo(f"saved; run it with: kactors run {file}")
+    note_private(file)
+    echo(f"saved; run it with: {shell_command('kactors', 'run', file)}")
 
 
 @click.command()
@@ -205,7 +207,7 @@ def incident(number: str, data: Path) -> None:
     The cluster must have been started with --incident, and is made healthy first. NUMBER selects
     one of the ten incidents; without it, a random one is chosen.
     """
-    click.echo(ask(data, "rehearse", number=number))
+    echo(ask(data, "rehearse", number=number))
 
 
 @click.command()
@@ -228,9 +230,7 @@ def page(data: Path) -> None:
     try:
         directory.settings()
         with client_name(directory.pki, None) as host:
-            run(
-                partial(serve_page, directory, host, lambda address: click.echo(f"page: {address}"))
-            )
+            run(partial(serve_page, directory, host, lambda address: echo(f"page: {address}")))
     except (KactorsError, OSError) as problem:
         raise click.ClickException(str(problem)) from problem
     except KeyboardInterrupt:

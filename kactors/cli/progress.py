@@ -11,8 +11,9 @@ from time import perf_counter  # noqa: TID251 - real time, which no run sees
 from typing import TYPE_CHECKING, Final, Self
 
 import attrs
-import click
 
+from kactors.cli.output import echo
+from kactors.safe_output import printable
 from kactors.search.display import Advance, Display
 
 if TYPE_CHECKING:
@@ -60,13 +61,13 @@ class Progress:
         self.note = self.note if note is None else note
         if self._bar is not None and self._task is not None:
             text = f"{self.what} ({self.note})" if self.note else self.what
-            self._bar.update(self._task, completed=self.done, description=text)
+            self._bar.update(self._task, completed=self.done, description=printable(text))
         elif time.monotonic() >= self._next:
             self._write_line()
 
     def _write_line(self) -> None:
         now = time.monotonic()
-        click.echo(f"{self} after {now - self._began:.0f} s", err=True)
+        echo(f"{self} after {now - self._began:.0f} s", err=True)
         self._pause = min(2 * self._pause, _LONGEST_S)
         self._next = now + self._pause
 
@@ -99,7 +100,7 @@ def counting_progress() -> Bar:
     from rich.progress import Progress as Bar
 
     return Bar(
-        TextColumn("{task.description}"),
+        TextColumn("{task.description}", markup=False),
         BarColumn(),
         MofNCompleteColumn(),
         TimeElapsedColumn(),
@@ -154,16 +155,18 @@ class StatusLine:
         if now < self._next:
             return
         self._next = now + (_UPDATE_S if self._terminal else _LINE_S)
-        line = f"{text} ({now - self._began:.0f} s elapsed)"
+        line = printable(f"{text} ({now - self._began:.0f} s elapsed)")
         if self._terminal:
             width = get_terminal_size().columns
-            click.echo(f"\r\x1b[K{line[: width - 1]}", nl=False, err=True)
+            sys.stderr.write(f"\r\x1b[K{line[: width - 1]}")
+            sys.stderr.flush()
             self._shown = True
         else:
-            click.echo(line, err=True)
+            echo(line, err=True)
 
     def clear(self) -> None:
         """Remove the line, so that another text can be printed."""
         if self._shown:
-            click.echo("\r\x1b[K", nl=False, err=True)
+            sys.stderr.write("\r\x1b[K")
+            sys.stderr.flush()
             self._shown = False

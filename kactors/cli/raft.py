@@ -13,6 +13,7 @@ from kactors.cli.output import OutputPath, echo
 from kactors.cli.progress import Terminal
 from kactors.cli.searching import Search, search_errors, search_options, shrink_option
 from kactors.cli.shared_options import fault_option, is_given
+from kactors.safe_output import write_text
 from kactors.search.user_code import import_from
 from kactors.search_options import MAX_TIME, RUNS
 
@@ -259,17 +260,17 @@ def replay(
     subject = RaftSubject(implementation, scope)
     schedule = subject.draw(seed, number)
 
-    def write_event(event: TraceEvent) -> None:
-        if trace is not None:
-            trace.write(ndjson(event) + "\n")
+    lines: list[str] = []
+
+    def note_event(event: TraceEvent) -> None:
+        lines.append(ndjson(event) + "\n")
 
     outcome = run(
-        schedule, subject.implementation, observe=write_event if trace is not None else None
+        schedule, subject.implementation, observe=note_event if trace is not None else None
     )
+    write_text("".join(lines), trace)
     if trace is not None and (unknown := unknown_to_the_specification(schedule)):
-        click.echo(
-            f"warning: the trace specification does not support: {', '.join(unknown)}", err=True
-        )
+        echo(f"warning: the trace specification does not support: {', '.join(unknown)}", err=True)
     if shrink and outcome.violation is not None:
         schedule, outcome = shrink_in_time(Runner(display=Terminal()), subject, outcome)
     echo(RaftSource(implementation, scope, pages).explain(schedule, outcome).text)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import shlex
 from pathlib import Path
 from typing import IO, TYPE_CHECKING
 
@@ -29,7 +28,7 @@ from kactors.cli.scenarios import (
     write_report,
 )
 from kactors.cli.shared_options import junit_option, replays_option, report_option
-from kactors.safe_output import is_stdout, write_json, write_text
+from kactors.safe_output import is_stdout, shell_command, write_json, write_text
 
 if TYPE_CHECKING:
     from kactors.evidence.trace import Recorder
@@ -188,12 +187,12 @@ def run(
     if not is_stdout(json_file):
         show(outcome)
         if saved is not None:
-            click.echo(f"  saved: {saved} and {saved.with_suffix('.html')}")
+            echo(f"  saved: {saved} and {saved.with_suffix('.html')}")
     coverage = outcome.coverage
     # A file of faults that does not fit the scenario is a broken file, not only an untested part.
     if faults and coverage.faults_listed and not (coverage.faults_started or coverage.ended_early):
         why = "no pod matched them, or the run ended before their start"
-        click.echo(f"Error: the faults of {faults.name} affected nothing: {why}", err=True)
+        echo(f"Error: the faults of {faults.name} affected nothing: {why}", err=True)
         context.exit(BROKEN)
     context.exit(outcome.judgement.exit_status)
 
@@ -207,9 +206,9 @@ def _command_of(
     lean: bool | None,
 ) -> str:
     """Return the command that repeats a run with a fault plan, which no token describes."""
-    words = ["kactors", "run", str(scenario), "--seed", str(seed), "--fault-plan", plan]
+    words = ["kactors", "run", scenario, "--seed", seed, "--fault-plan", plan]
     words += [f"--images={path}" for path in images]
-    return shlex.join(words + [f"--detail={detail}"] * bool(detail) + ["--lean"] * bool(lean))
+    return shell_command(*words, *[f"--detail={detail}"] * bool(detail), *["--lean"] * bool(lean))
 
 
 def _run(
@@ -256,7 +255,7 @@ def _run_live(loaded: LoadedScenario, seed: int, runtime: str, *, keep_going: bo
             live_options = LiveOptions(
                 data=Path(directory), runtime=runtime if real else "", keep_going=keep_going,
                 progress=look,
-                without=lambda part: click.echo(f"not supported in a live run: {part}", err=True),
+                without=lambda part: echo(f"not supported in a live run: {part}", err=True),
             )  # fmt: skip
             return run_live(loaded.scenario, seed, live_options)
         except (LiveClusterError, ImageError) as problem:

@@ -42,7 +42,7 @@ class ScenarioFile(click.Path):
         try:
             return find_scenario(Path(value))
         except BrokenFile as problem:
-            click.echo(f"Error: {problem}", err=True)
+            echo(f"Error: {problem}", err=True)
             raise click.exceptions.Exit(BROKEN) from None
 
 
@@ -83,7 +83,7 @@ def _unpack_images(
         from kactors.images import ImageError, load_images
 
         try:
-            load_images(paths, lambda line: click.echo(line, err=True))
+            load_images(paths, lambda line: echo(line, err=True))
         except ImageError as problem:
             raise click.BadParameter(str(problem), context, parameter) from problem
     return paths
@@ -157,4 +157,4 @@ def write_log_files(folder: Path, texts: Mapping[str, str], why_none: str) -> No
         for name, text in texts.items():
             replace_file(folder / f"{name.replace('/', '_')}.log", printable(text))
     if not texts:
-        click.echo(f"Warning: there are no logs in {str(folder)!r}: {why_none}", err=True)
+        echo(f"Warning: there are no logs in {str(folder)!r}: {why_none}", err=True)

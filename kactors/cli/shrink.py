@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from math import inf
 from pathlib import Path
-from shlex import quote
 from time import monotonic, time  # noqa: TID251 - a time limit is real time, which no run sees
 from typing import IO, TYPE_CHECKING, Any
 
@@ -31,7 +30,15 @@ from kactors.cli.scenarios import (
     write_report,
 )
 from kactors.cli.shared_options import max_time_option, refuse_given, report_option, shared_option
-from kactors.safe_output import is_stdout, replace_file, warn_unwritten, write_json
+from kactors.safe_output import (
+    PRIVATE,
+    is_stdout,
+    note_private,
+    replace_file,
+    shell_command,
+    warn_unwritten,
+    write_json,
+)
 from kactors.search.delta_debugging import RUNS_MAX
 from kactors.search.job_files import YAML_SUFFIXES, split_selector
 from kactors.search.replay_file import SavedFailure
@@ -114,17 +121,18 @@ def shrink(
                 smallest = _shrink_saved(saved, save_smaller, **options)
         except KeyboardInterrupt:
             line.clear()
-            click.echo("Interrupted before the first run had ended: there is no result.", err=True)
+            echo("Interrupted before the first run had ended: there is no result.", err=True)
             context.exit(INCONCLUSIVE)
     if smallest is None:
-        click.echo("nothing to shrink: the run passes", err=True)
+        echo("nothing to shrink: the run passes", err=True)
         context.exit(0)
     is_written = _write(path, smallest.source)
     write_json({**attrs.asdict(smallest), "file": str(path) if is_written else None}, json_file)
     if not is_stdout(json_file) and not is_stdout(options["report"]):
         echo(f"{smallest.signature}: after {smallest.runs} runs, faults left: {smallest.faults}")
         echo(f"  {smallest.text}")
-        echo(f"  kactors replay {quote(str(path))}" if is_written else f"\n{smallest.source}")
+        again = shell_command("kactors", "replay", path)
+        echo(f"  {again}" if is_written else f"\n{smallest.source}")
     context.exit(VIOLATED)
 
 
@@ -163,7 +171,7 @@ def _shrink_scenario(
         if time() < until:
             Terminal().say_interrupted()
         else:
-            click.echo("The time limit has passed: the run is not fully shrunk.", err=True)
+            echo("The time limit has passed: the run is not fully shrunk.", err=True)
     return smallest
 
 
@@ -193,9 +201,11 @@ def _shrink_saved(
 def _write(path: Path, source: str, *, first: bool = False) -> bool:
     """Write the replay file; return whether that succeeded, and warn of the first failure."""
     try:
-        replace_file(path, source)
+        replace_file(path, source, PRIVATE)
     except OSError as problem:
         if first:
             warn_unwritten(path, problem)
         return False
+    if first:
+        note_private(path)
     return True

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from kactors.cli.output import echo
 from kactors.cli.searching import Search, search_options, shrink_option
 from kactors.evidence.supervision_log import quiet_supervisors
+from kactors.safe_output import shell_command
 from kactors.search_options import MAX_TIME, RUNS
 
 if TYPE_CHECKING:
@@ -75,14 +78,15 @@ def hunt_command(make: Callable[[], Subject[Any, Any]]) -> click.Command:
         if replay is not None:
             subject = source.subject()
             outcome = subject.run(subject.draw(search.seed, replay))
-            click.echo(source.explain(outcome.schedule, outcome).text)
+            echo(source.explain(outcome.schedule, outcome).text)
             context.exit(0 if outcome.violation is None else 1)
         context.with_resource(quiet_supervisors())  # only a replay shows the crashes of actors
 
         def command_of(number: int) -> str:
-            python = "python " if context.command_path.endswith(".py") else ""
-            faults = f" --fault {','.join(search.faults)}" * bool(search.faults)
-            return f"{python}{context.command_path} --seed {search.seed} --replay {number}{faults}"
+            path = context.command_path
+            program = ("python", Path(path)) if path.endswith(".py") else path.split()
+            faults = ("--fault", ",".join(search.faults)) if search.faults else ()
+            return shell_command(*program, "--seed", search.seed, "--replay", number, *faults)
 
         runs = search.runs_wanted
         context.exit(hunt_subject(search, source, runs, shrink=shrink, command_of=command_of))

@@ -5,12 +5,12 @@ from contextlib import suppress
 from typing import Protocol
 
 import attrs
-import click
 from rich.console import Console, Group
 from rich.live import Live
 from rich.table import Table as RichTable
 from rich.text import Text
 
+from kactors.cli.output import echo
 from kactors.cluster.live.events import (
     EVENT_NAMES,
     ClusterEvent,
@@ -51,7 +51,7 @@ class Lines:
         if self._as_json:
             line = json.dumps({"event": EVENT_NAMES[type(event)], **attrs.asdict(event)})
         with suppress(BrokenPipeError):  # the cluster goes on, whether this is read or not
-            click.echo(line)
+            echo(line)
 
     def close(self) -> None:
         """Do nothing."""

@@ -73,14 +73,14 @@ def verify(
     with broken_files_end(context):
         loaded = at_detail(load(scenario, images), detail, lean)
         chosen = seed if seed is not None else loaded.seed or 0
-        click.echo(f"comparing runs of {loaded.scenario.name}, seed {chosen}", err=True)
+        echo(f"comparing runs of {loaded.scenario.name}, seed {chosen}", err=True)
 
         def differs(window: tuple[int, int]) -> None:
             """Report the range of events in which the runs differ."""
             why = f"runs differ between events {window[0]} and {window[1]}"
             path = save_unrepeatable(loaded, chosen, why, replays)
             saved = "" if path is None else f"\n  saved: {path}"
-            click.echo(f"{why}: looking for the first one{saved}", err=True)
+            echo(f"{why}: looking for the first one{saved}", err=True)
 
         verification = verify_scenario(
             scenario,
@@ -103,10 +103,10 @@ def verify(
     }
     write_json(answer, json_file)
     if not compared:
-        click.echo("Interrupted: no two runs were compared.", err=True)
+        echo("Interrupted: no two runs were compared.", err=True)
     elif not is_stdout(json_file):
         if verification.same:
-            click.echo(f"the same: {verification.events} events, digest {verification.digest}")
+            echo(f"the same: {verification.events} events, digest {verification.digest}")
         else:
             echo(difference)
     context.exit(0 if verification.same else VIOLATED)

@@ -11,7 +11,7 @@ import attrs
 import click
 
 from kactors.cli.options import DURATION, json_option, namespace_option, seed_option
-from kactors.cli.output import error_text
+from kactors.cli.output import echo, error_text
 from kactors.cli.progress import progress
 from kactors.errors import KactorsError
 from kactors.safe_output import is_stdout, write_json
@@ -44,7 +44,7 @@ def open_dump(
     nodes, pods = len(dump.of("Node")), len(dump.of("Pod"))
     pending = sum(not pod["spec"].get("nodeName") for pod in dump.of("Pod"))
     waiting = f", {pending:,} of them pending" if pending else ""
-    click.echo(f"{nodes:,} nodes, {pods:,} pods{waiting}", err=True)
+    echo(f"{nodes:,} nodes, {pods:,} pods{waiting}", err=True)
     show_notes(dump.summary())
     return DumpedCluster(dump, config, seed=seed)
 
@@ -52,7 +52,7 @@ def open_dump(
 def show_notes(notes: Iterator[str] | Sequence[str]) -> None:
     """Print the assumptions of an answer to standard error."""
     for note in notes:
-        click.echo(f"Note: {note}", err=True)
+        echo(f"Note: {note}", err=True)
 
 
 def show_answer(answer: Answer, json_file: IO[str] | None) -> None:
@@ -64,10 +64,10 @@ def show_answer(answer: Answer, json_file: IO[str] | None) -> None:
     write_json(list(answer) if isinstance(answer, Table) else attrs.asdict(answer), json_file)
     if is_stdout(json_file):
         if isinstance(answer, Table) and answer.conclusion:
-            click.echo(answer.conclusion, err=True)
+            echo(answer.conclusion, err=True)
         return
     for line in lines_of(answer):
-        click.echo(line)
+        echo(line)
 
 
 class _ManyFiles(click.Command):

@@ -4,7 +4,6 @@ import re
 from collections.abc import Iterator, Sequence
 from functools import partial
 from pathlib import Path
-from shlex import quote
 from tempfile import TemporaryDirectory
 from typing import Any, Final
 
@@ -18,6 +17,7 @@ from kactors.corpus.planted_bugs import (
     catching,
     load_planted,
 )
+from kactors.safe_output import shell_command
 from kactors.scenario.campaigns.planted_marks import with_mark
 from kactors.scenario.campaigns.shrink import RUNS_MAX
 from kactors.scenario.errors import NothingPlanted
@@ -96,7 +96,7 @@ def _write_replay(files: FailureFiles, result: Catch) -> str:
         return ""
     name = re.sub(r"\W", "_", f"{result.scenario}_{result.id}")
     file = files.write_text(f"{name}.py", result.source)
-    return "" if file is None else f"kactors replay {quote(str(file))}"
+    return "" if file is None else shell_command("kactors", "replay", file)
 
 
 def _run_of(package: str, result: Catch) -> Run:
@@ -107,7 +107,7 @@ def _run_of(package: str, result: Catch) -> Run:
         seed=result.seed or 0,
         signature=missed,
         text=missed and f"not caught by {result.runs} runs: {result.breaks}",
-        command=f"kactors corpus --corpus {package} --only {result.id}",
+        command=shell_command("kactors", "corpus", "--corpus", package, "--only", result.id),
         wall_s=result.cpu_s,
     )
 

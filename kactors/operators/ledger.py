@@ -19,6 +19,7 @@ from kactors.operators.diagnosis import calls_text
 from kactors.operators.findings import Found, Tried
 from kactors.operators.plans import Perturbed
 from kactors.programs.errors import ProgramError
+from kactors.safe_output import append_line
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.runner.outcome import Outcome
 
@@ -79,8 +80,8 @@ class Checkpoint:
                     f"{path} was written for another command, program or version of kactors: "
                     "delete it, or give --resume another file"
                 )
-            if not text.endswith("\n"):
-                self._append("" if text else header)
+            if not text:
+                self._append(header)
         except OSError as problem:
             raise InvalidScenario(f"cannot use {path}: {problem.strerror}") from None
         for line in lines:
@@ -101,8 +102,7 @@ class Checkpoint:
 
     def _append(self, line: str) -> None:
         if self._path is not None:
-            with self._path.open("a", encoding="utf-8") as file:
-                file.write(f"{line}\n")
+            append_line(self._path, line, private=True)  # keys contain the specs of samples
 
 
 @attrs.define

@@ -19,7 +19,7 @@ from kactors.play.server import Opened, PlayServer
 from kactors.play.start import play
 from kactors.play.status_text import clock_of, line_of
 from kactors.play.world_process import WorldSettings
-from kactors.safe_output import printable
+from kactors.safe_output import printable, replace_file
 
 _LOOK_S: Final = 0.05
 _UPDATE_S: Final = 0.5
@@ -101,7 +101,7 @@ class Session:
     async def _write_report(self, server: PlayServer, path: Path) -> None:
         try:
             text = await server.command("report", {})
-            await trio.Path(path).write_text(text, encoding="utf-8")
+            await trio.to_thread.run_sync(replace_file, path, text)
         except (CannotPlay, OSError) as problem:
             self._print_to_stderr(f"Warning: no report was written: {problem}")
         else:

@@ -2,13 +2,13 @@
 
 import os
 from pathlib import Path
-from shlex import quote
 
 import pytest
 
 from kactors.operators.scripted.records import Run
 from kactors.operators.scripted.source import TEMPORARY, PytestSource
 from kactors.pytest_plugin.run import node_id_of
+from kactors.safe_output import replace_file, shell_command
 from kactors.search.replay_file import source_text
 
 
@@ -20,15 +20,15 @@ def saved_files(item: pytest.Item, folder: Path, run: Run) -> list[str]:
     text = source_text(PytestSource(node_id_of(item)), schedule, run.signature, run.message)
     try:
         folder.mkdir(parents=True, exist_ok=True)
-        file.write_text(text, encoding="utf-8")
+        replace_file(file, text)
         if run.facts.html:
-            page.write_text(run.facts.html, encoding="utf-8")
+            replace_file(page, run.facts.html)
     except OSError as problem:
-        reason = f"{problem.strerror}: {problem.filename}"
+        reason = f"{problem.strerror}: {folder}"
         return [f"Report: not written, {reason}; name another directory with --kactors-replays"]
     if TEMPORARY in os.environ:
         return []
     return [
         *[f"Report: {page}"] * bool(run.facts.html),
-        f"Replay: kactors replay {quote(str(file))}",
+        f"Replay: {shell_command('kactors', 'replay', file)}",
     ]

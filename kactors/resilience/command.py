@@ -12,19 +12,31 @@ import attrs
 
 from kactors import platforms
 from kactors.errors import KactorsError
+from kactors.plain_text import listed
 from kactors.resilience import page, text
 from kactors.resilience.check import Check
 from kactors.resilience.event_files import event_files
 from kactors.resilience.limits import Baseline
 from kactors.resilience.patches import MARK
 from kactors.resilience.result import Result
-from kactors.safe_output import replace_file, warns_unwritten, write_json, write_text
+from kactors.safe_output import (
+    PRIVATE,
+    NewFile,
+    note_private,
+    replace_files,
+    warn_unwritten,
+    warns_unwritten,
+    write_json,
+    write_text,
+)
 from kactors.scenario.manifest_files import Source, parse_source, read_source
 from kactors.scenario.manifest_rendering import ChartOptions, is_chart
 from kactors.scenario.path_kinds import STDIN
 from kactors.whatif.dump import read_dump
 
 _OF_CHARTS: Final = ("values", "settings", "release")
+#: Reports show what was found until an interruption, but inputs of later commands must be whole.
+_INCOMPLETE: Final = "the check was interrupted, so the earlier result is kept"
 
 
 class BadOptions(KactorsError):
@@ -97,13 +109,32 @@ def write_files(result: Result, options: Mapping[str, Any]) -> None:
         file: IO[str] | None = options[name]
         if file is not None:
             write_text(writer(result), file)
-    write_json(result.as_json(), options["json_file"])
-    files: dict[Path, str] = {}
+    json_file, baseline = options["json_file"], options["baseline"]
+    if json_file and baseline and result.interrupted and _is_same(baseline, Path(json_file.name)):
+        warn_unwritten(baseline, _INCOMPLETE)
+    else:
+        write_json(result.as_json(), json_file)
     if folder := options["patches"]:
-        files |= {folder / name: content for name, content in result.patched_files().items()}
-    if options["write_events"] and result.trial.runs:
-        files |= event_files(result.trial, options["write_events"])
-    for file_path, content in files.items():
-        with warns_unwritten(file_path):
-            file_path.parent.mkdir(parents=True, exist_ok=True)
-            replace_file(file_path, content)
+        patches = {folder / name: content for name, content in result.patched_files().items()}
+        _write_manifests(result, folder, patches)
+    if path := options["write_events"]:
+        if result.trial.runs:
+            _write_manifests(result, path, event_files(result.trial, path))
+        else:
+            warn_unwritten(path, "no event was run")
+
+
+def _is_same(path: Path, other: Path) -> bool:
+    return other.exists() and path.exists() and path.samefile(other)
+
+
+def _write_manifests(result: Result, option: Path, files: Mapping[Path, str]) -> None:
+    """Write the files of one option, which contain the objects of the release."""
+    if result.interrupted and any(map(Path.exists, files)):
+        warn_unwritten(option, _INCOMPLETE)
+        return
+    folder = next(iter(files)).parent
+    with warns_unwritten(option):
+        folder.mkdir(parents=True, exist_ok=True)
+        replace_files(NewFile(path, text, PRIVATE) for path, text in files.items())
+        note_private(f"the files in {folder}" if option == folder else listed(files))

@@ -13,6 +13,7 @@ from typing import Final
 import attrs
 
 from kactors.api.releases import DEFAULT_RELEASE
+from kactors.safe_output import shell_command
 from kactors.scenario.errors import InvalidScenario
 
 _KUSTOMIZATIONS: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
@@ -69,7 +70,8 @@ def render_chart(chart: Path, options: ChartOptions) -> bytes:
     except InvalidScenario as problem:
         if "missing in charts/" not in str(problem):
             raise
-        remedy = f"Download the dependencies with `helm dependency build {chart}`."
+        build = shell_command("helm", "dependency", "build", chart)
+        remedy = f"Download the dependencies with `{build}`."
         raise InvalidScenario(f"{problem}\n{remedy}") from None
 
 

@@ -1,13 +1,13 @@
 """The files around a single run of a scenario: its fault plan, its failure, JUnit and traces."""
 
-import shlex
+from functools import partial
 from pathlib import Path
 
 import attrs
 
 from kactors.errors import KactorsError
 from kactors.evidence.trace import Recorder
-from kactors.safe_output import warns_unwritten
+from kactors.safe_output import NewFile, replace_files, shell_command, warns_unwritten
 from kactors.scenario.campaigns.seed_runs import run_of
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.loader import LoadedScenario
@@ -44,7 +44,7 @@ def save_first(loaded: LoadedScenario, environment: RunEnvironment, files: Failu
     source = replay_source(loaded, environment.scenario, environment.seed, why=first.text)
     name = environment.scenario.name
     path = files.write_source(name, environment.seed, first.signature, source)
-    again = "" if path is None else f"\n  kactors replay {path}"
+    again = "" if path is None else f"\n  {shell_command('kactors', 'replay', path)}"
     return f"violated at {first.at_s:.1f} s: {first.text}{again}"
 
 
@@ -63,7 +63,7 @@ def junit_of(loaded: LoadedScenario, outcome: Outcome, saved: Path | None) -> st
 
     campaign, again = Campaign(), outcome.again
     if saved and outcome.command:
-        again = shlex.join(("kactors", "replay", str(saved)))
+        again = shell_command("kactors", "replay", saved)
     campaign.add(attrs.evolve(run_of(loaded, outcome), command=again))
     return as_junit(campaign, judgement=outcome.judgement)
 
@@ -74,8 +74,8 @@ def write_trace(recorder: Recorder, path: Path) -> None:
     from kactors.evidence.trace import write_lines
 
     writer = write_chrome if path.suffix == ".json" else write_lines
-    with warns_unwritten(path), path.open("w", encoding="utf-8") as file:
-        writer(recorder.records, file)
+    with warns_unwritten(path):
+        replace_files([NewFile(path, partial(writer, recorder.records))])
 
 
 def save_unrepeatable(loaded: LoadedScenario, seed: int, why: str, folder: Path) -> Path | None:

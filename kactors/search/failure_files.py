@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 import attrs
 
-from kactors.safe_output import replace_file, warn_unwritten
+from kactors.safe_output import PRIVATE, note_private, replace_file, warn_unwritten
 from kactors.search.job_files import suffix_for
 
 if TYPE_CHECKING:
@@ -46,6 +46,7 @@ class FailureFiles:
     folder: Path
     found: dict[tuple[str, str], tuple[int, Path | None]] = attrs.field(factory=dict)
     _warned: bool = False
+    _noted: bool = False
 
     def add(self, run: Run) -> bool:
         """Write the files of a new kind of failure; return False if it is known."""
@@ -62,10 +63,13 @@ class FailureFiles:
         seed, path = known
         if seed == run.seed:
             return path
+        if (new := self.write(run)) is None:
+            self.found[run.scenario, run.signature] = known
+            return path
         if path is not None:
             for old in (path, path.with_suffix(".html")):
                 old.unlink(missing_ok=True)
-        return self.write(run)
+        return new
 
     def write(self, run: Run) -> Path | None:
         """Write the replay file and the report of a failure; see `write_source`."""
@@ -78,21 +82,29 @@ class FailureFiles:
 
         Return the replay file; None if it cannot be written.
         """
-        path = self.write_text(file_name(scenario, seed, signature) + suffix_for(source), source)
+        name = file_name(scenario, seed, signature) + suffix_for(source)
+        path = self.write_text(name, source, private=True)
         if path is not None and page:
             self.write_text(path.with_suffix(".html").name, page)
         self.found[scenario, signature] = (seed, path)
         return path
 
-    def write_text(self, name: str, text: str) -> Path | None:
-        """Write a file to the directory; return its path, or None if that fails."""
+    def write_text(self, name: str, text: str, *, private: bool = False) -> Path | None:
+        """Write a file to the directory; return its path, or None if that fails.
+
+        Args:
+            private: whether the text may contain manifests, and so Secrets.
+        """
         path = self.folder / name
         try:
             self.folder.mkdir(parents=True, exist_ok=True)
-            replace_file(path, text)
+            replace_file(path, text, PRIVATE if private else None)
         except OSError as problem:
             if not self._warned:
                 warn_unwritten(path, problem)
             self._warned = True
             return None
+        if private and not self._noted:
+            note_private(f"the replay files in {self.folder}")
+            self._noted = True
         return path

@@ -15,6 +15,7 @@ import cattrs
 from cattrs.errors import BaseValidationError
 
 from kactors.errors import KactorsError
+from kactors.safe_output import append_line
 from kactors.search.job_files import yaml_files_of
 
 T = TypeVar("T")
@@ -50,8 +51,7 @@ class Journal(Generic[T]):
         self._kind = kind
         self._options = options
         self._digests: dict[tuple[Any, ...], str] = {}
-        self._text = self._read_text()
-        self.runs: dict[_Key, T] = dict(self._parse_records())
+        self.runs: dict[_Key, T] = dict(self._parse_records(self._read_text()))
 
     def find(self, arguments: tuple[Any, ...], number: int) -> T | None:
         """Return a result, if it is finished.
@@ -71,16 +71,13 @@ class Journal(Generic[T]):
         key = self._digest_of(arguments)
         self.runs[key, number] = result
         self.writable = False
-        with self.path.open("a", encoding="utf-8") as file:
-            if self._text and not self._text.endswith("\n"):
-                file.write("\n")  # behind the line at which the command was killed
-            self._text = ""
-            # What does not count for equality, such as a page, is not needed again.
-            values = attrs.asdict(
-                result,  # type: ignore[arg-type]  # its class is one of attrs
-                filter=lambda field, _value: bool(field.eq),
-            )
-            file.write(json.dumps({"of": key, "number": number, **values}) + "\n")
+        # What does not count for equality, such as a page, is not needed again.
+        values = attrs.asdict(
+            result,  # type: ignore[arg-type]  # its class is one of attrs
+            filter=lambda field, _value: bool(field.eq),
+        )
+        line = json.dumps({"of": key, "number": number, **values})
+        append_line(self.path, line, private=bool(values.get("source")))  # that of a replay file
         self.writable = True
 
     def _digest_of(self, arguments: tuple[Any, ...]) -> str:
@@ -102,8 +99,8 @@ class Journal(Generic[T]):
                 f"{self.path}: this is not a journal of runs: {_REMEDY}"
             ) from problem
 
-    def _parse_records(self) -> Iterator[tuple[_Key, T]]:
-        for number, line in enumerate(self._text.split("\n"), 1):
+    def _parse_records(self, text: str) -> Iterator[tuple[_Key, T]]:
+        for number, line in enumerate(text.split("\n"), 1):
             if not line.strip():
                 continue
             try:

@@ -19,6 +19,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from kactors import platforms
+from kactors.safe_output import NewFile, replace_files
 from kactors.transport.errors import CertificateFileError, TlsError
 from kactors.transport.framing import HOST_LENGTH_MAX
 from kactors.transport.tls import load_certificate, load_key
@@ -69,9 +70,11 @@ class Credentials:
     def save(self, directory: Path) -> None:
         """Write ``ca.crt``, ``<host>.crt`` and ``<host>.key``, replacing what is there."""
         directory.mkdir(parents=True, exist_ok=True)
-        write_file(directory / CA_CERTIFICATE, self.ca_pem, mode=_CERTIFICATE_MODE)
-        write_file(directory / f"{self.host}.crt", self.certificate_pem, mode=_CERTIFICATE_MODE)
-        write_file(directory / f"{self.host}.key", self.key_pem, mode=_KEY_MODE)
+        replace_files([
+            NewFile(directory / CA_CERTIFICATE, self.ca_pem, _CERTIFICATE_MODE),
+            NewFile(directory / f"{self.host}.crt", self.certificate_pem, _CERTIFICATE_MODE),
+            NewFile(directory / f"{self.host}.key", self.key_pem, _KEY_MODE),
+        ])  # fmt: skip
 
 
 def _load_signing_key(

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from kactors.errors import KactorsError
+from kactors.safe_output import shell_command
 
 #: Certificates for clients are called so, with a number: each running client needs its own.
 CLIENT_PREFIX: Final = "client-"
@@ -43,7 +44,8 @@ def client_name(certs: Path | None, name: str | None) -> Iterator[str]:
                 continue
             yield key.stem
             return
+    issue = shell_command("kactors", "certs", certs, f"{CLIENT_PREFIX}{len(keys)}")
     raise NoClientName(
         f"all {len(keys)} client certificates in {certs} are in use: issue another one with "
-        f"`kactors certs {certs} {CLIENT_PREFIX}{len(keys)}`"
+        f"`{issue}`"
     )

@@ -16,6 +16,7 @@ from kactors.etcd.server.config import MemberConfig
 from kactors.etcd.server.snapshot import load
 from kactors.etcd.server.startup import begin_cluster
 from kactors.runtime import sleep
+from kactors.safe_output import PRIVATE, note_private, replace_file
 from kactors.storage.live_disk import LiveDisk
 
 
@@ -113,9 +114,8 @@ async def snapshot_save(session: Session, *, file: Path) -> None:
     """Save a snapshot of the first endpoint to ``file``."""
     data = b"".join([piece async for piece in session.client.snapshot(session.addresses[0])])
     revision = load([data]).mvcc.revision  # it is whole, or this raises
-    new = file.with_name(f"{file.name}.new")
-    await trio.Path(new).write_bytes(data)
-    await trio.Path(new).replace(file)
+    await trio.to_thread.run_sync(replace_file, file, data, PRIVATE)
+    note_private(file)
     saved = {"file": str(file), "bytes": len(data), "revision": revision}
     session.show(saved, f"{file}: {len(data)} bytes, revision {revision}")
 

@@ -3,9 +3,9 @@
 from collections import defaultdict
 from collections.abc import Sequence
 from functools import partial
-from shlex import quote
 from typing import Any, Final
 
+from kactors.safe_output import shell_command
 from kactors.search.campaign import Run
 from kactors.search.failure_files import FailureFiles
 from kactors.search.planted_bugs import BugHunt, Column
@@ -50,9 +50,8 @@ def _grades(chosen: Sequence[Mutant], results: list[Try]) -> list[Grade]:
 
 
 def _rerun_command(result: Try, package: str) -> str:
-    return (
-        f"kactors mutants --corpus {package} --only {result.mutant} --seed {result.seed} --tries 1"
-    )
+    options = ("--corpus", package, "--only", result.mutant, "--seed", result.seed, "--tries", 1)
+    return shell_command("kactors", "mutants", *options)
 
 
 def _run_of(package: str, result: Try) -> Run:
@@ -82,7 +81,7 @@ def _write_schedule(result: Try, files: FailureFiles, package: str) -> str:
     name = f"mutant_{result.mutant}_{result.seed}"
     files.write_text(f"{name}.txt", text)
     file = files.write_text(f"{name}.json", result.replay_text) if result.replay_text else None
-    return "" if file is None else f"kactors replay {quote(str(file))}"
+    return "" if file is None else shell_command("kactors", "replay", file)
 
 
 def is_found(result: Grade) -> bool:
