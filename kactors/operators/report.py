@@ -6,14 +6,13 @@ from html import escape
 from pathlib import Path
 from shlex import quote
 from typing import Any, Final
-from xml.etree import ElementTree as ET
 
 from kactors.evidence.verdict import Judgement
 from kactors.operators.findings import Found, Perturbation, Tried
 from kactors.operators.logs import Line
 from kactors.scenario.report.markup import heading, tag, verdict_header
 from kactors.scenario.report.style import CAMPAIGN_PAGE, STYLE
-from kactors.search.junit import add_untested, xml_text
+from kactors.search.junit import Case, junit_xml
 
 _LINE_MAX: Final = 200
 #: The findings are the page's content here, and not a short list above charts.
@@ -218,24 +217,18 @@ def as_junit(result: Perturbation, files: Sequence[Path | None], judgement: Judg
 
     Plans that show a finding are left out of their suites, so that one bug is one failure.
     """
-    root = ET.Element("testsuites", name="kactors perturb")
-    count = str(len(result.found))
-    suite = ET.SubElement(root, "testsuite", name="findings", tests=count, failures=count)
-    for finding, file in zip(result.found, files, strict=True):
-        workload, text = finding.outcome.scenario.name, finding.outcome.violations[0].text
-        case = ET.SubElement(
-            suite, "testcase", classname=xml_text(workload), name=xml_text(finding.perturbed.text)
+    findings = [
+        Case(
+            finding.perturbed.text,
+            "failure",
+            finding.outcome.signature,
+            "\n".join((finding.outcome.violations[0].text, *_details(finding, file))),
+            classname=finding.outcome.scenario.name,
         )
-        failure = ET.SubElement(case, "failure", message=xml_text(finding.outcome.signature))
-        failure.text = xml_text("\n".join((text, *_details(finding, file))))
-    for workload, plans in _by_workload(result).items():
-        names = [xml_text(plan.text) for plan in plans if not plan.signature]
-        suite = ET.SubElement(
-            root, "testsuite", name=xml_text(workload), tests=str(len(names)), failures="0"
-        )
-        for name in names:
-            ET.SubElement(suite, "testcase", classname=xml_text(workload), name=name)
-    if judgement.warnings or judgement.reason:
-        add_untested(root, judgement)
-    ET.indent(root)
-    return ET.tostring(root, encoding="unicode", xml_declaration=True) + "\n"
+        for finding, file in zip(result.found, files, strict=True)
+    ]
+    workloads = (
+        (workload, [Case(plan.text) for plan in plans if not plan.signature])
+        for workload, plans in _by_workload(result).items()
+    )
+    return junit_xml("kactors perturb", [("findings", findings), *workloads], judgement)

@@ -4,13 +4,12 @@ import re
 from collections.abc import Iterator, Sequence
 from textwrap import indent, wrap
 from typing import Final
-from xml.etree import ElementTree as ET
 
 from kactors.resilience import wording
 from kactors.resilience.events import EVENTS
 from kactors.resilience.findings import Finding
 from kactors.resilience.result import Result
-from kactors.search.junit import add_untested, xml_text
+from kactors.search.junit import Case, junit_xml
 
 _WIDTH: Final = 96
 _MARKUP: Final = re.compile(r"[\\`*_\[\]<>|&#~$@]")
@@ -126,26 +125,17 @@ def _folded(summary: str, lines: list[str]) -> list[str]:
 
 def junit(result: Result) -> str:
     """Return JUnit XML with a suite for each workload, and a test in it for each event."""
-    root = ET.Element("testsuites", name=xml_text(f"kactors run {result.name}"))
-    for workload in result.workloads:
-        label = workload.label
-        new = [f for f in result.findings if f.workload == label and not f.is_known]
-        events = dict.fromkeys(
-            (*(e for finding in new for e in finding.events), *result.trial.row(label))
-        )
-        suite = ET.SubElement(root, "testsuite", name=xml_text(label), tests=str(len(events)))
-        for event in sorted(events, key=["install", *EVENTS].index):
-            case = ET.SubElement(suite, "testcase", classname=xml_text(label), name=event)
-            shown = [finding for finding in new if event in finding.events]
-            messages = [finding.title for finding in shown]
-            if worse := (result.regressions or {}).get((label, event)):
-                messages.append(f"worse than the baseline: {worse}")
-            if messages:
-                failure = ET.SubElement(case, "failure", message=xml_text("; ".join(messages)))
-                failure.text = xml_text(
-                    "\n\n".join("\n".join(_finding_lines(result, [f])) for f in shown)
-                )
-        suite.set("failures", str(len(suite.findall("*/failure"))))
-    add_untested(root, result.judgement)
-    ET.indent(root)
-    return ET.tostring(root, encoding="unicode", xml_declaration=True) + "\n"
+    suites = ((load.label, list(_cases(result, load.label))) for load in result.workloads)
+    return junit_xml(f"kactors run {result.name}", suites, result.judgement)
+
+
+def _cases(result: Result, label: str) -> Iterator[Case]:
+    new = [f for f in result.findings if f.workload == label and not f.is_known]
+    events = {*(event for finding in new for event in finding.events), *result.trial.row(label)}
+    for event in sorted(events, key=["install", *EVENTS].index):
+        shown = [finding for finding in new if event in finding.events]
+        messages = [finding.title for finding in shown]
+        if worse := (result.regressions or {}).get((label, event)):
+            messages.append(f"worse than the baseline: {worse}")
+        details = "\n\n".join("\n".join(_finding_lines(result, [finding])) for finding in shown)
+        yield Case(event, "failure" if messages else "passed", "; ".join(messages), details)

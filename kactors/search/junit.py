@@ -1,92 +1,121 @@
-"""The results of a campaign as JUnit XML, which CI systems display."""
+"""JUnit XML, which CI systems display: the writer, and the form of a campaign.
+
+Source: jenkinsci/xunit-plugin junit-10.xsd, the schema by which Jenkins validates the files.
+"""
 
 import re
-from typing import Final
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from typing import Final, Literal
 from xml.etree import ElementTree as ET
 
+import attrs
+
 from kactors.evidence.verdict import Judgement
+from kactors.safe_output import printable
 from kactors.search.campaign import Campaign, Result
 
-#: Characters that XML cannot hold.
-_UNFIT: Final = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
+#: The characters that `printable` keeps, but XML cannot hold.
+_UNFIT: Final = re.compile("[\ufffe\uffff]")
+
+
+@attrs.frozen
+class Case:
+    """One test of a suite.
+
+    Attributes:
+        message: the reason for its status, in one line.
+        details: the longer explanation of its status.
+        output: other facts about it. The schema allows no properties in a test.
+        classname: the name under which CI systems list it; by default that of its suite.
+    """
+
+    name: str
+    status: Literal["passed", "failure", "error", "skipped"] = "passed"
+    message: str = ""
+    details: str = ""
+    output: str = ""
+    seconds: float | None = None
+    classname: str = ""
+
+
+def junit_xml(
+    name: str, suites: Iterable[tuple[str, Sequence[Case]]], judgement: Judgement | None
+) -> str:
+    """Return JUnit XML for suites, each of which is a name and its tests.
+
+    If there are warnings, or the verdict is inconclusive, a last suite named ``not tested`` has a
+    skipped test for each warning and an error for the verdict.
+    """
+    suites = list(suites)
+    if judgement is not None and (untested := _untested(judgement)):
+        suites.append(("not tested", untested))
+    counts = _counts([case for _, cases in suites for case in cases])
+    del counts["skipped"]  # the schema has it only for a single suite
+    root = ET.Element("testsuites", {"name": name, **counts})
+    for suite_name, cases in suites:
+        suite = ET.SubElement(root, "testsuite", {"name": suite_name, **_counts(cases)})
+        for case in cases:
+            names = {"classname": case.classname or suite_name, "name": case.name}
+            test = ET.SubElement(suite, "testcase", names | _time([case]))
+            if case.status != "passed":
+                ET.SubElement(test, case.status, message=case.message).text = case.details
+            if case.output:
+                ET.SubElement(test, "system-out").text = case.output
+    for element in root.iter():
+        element.text = _xml_text(element.text or "")
+        element.attrib = {key: _xml_text(value) for key, value in element.items()}
+    ET.indent(root)
+    return ET.tostring(root, encoding="unicode", xml_declaration=True) + "\n"
+
+
+def _untested(judgement: Judgement) -> list[Case]:
+    # Properties and system-out would also hold the warnings, but most CI systems hide both.
+    reason = f"inconclusive: {judgement.reason}"
+    warnings = (f"warning: {warning}" for warning in judgement.warnings)
+    errors = [Case(reason, "error", reason)] if judgement.reason else []
+    return errors + [Case(warning, "skipped", warning) for warning in warnings]
+
+
+def _counts(cases: Sequence[Case]) -> dict[str, str]:
+    statuses = Counter(case.status for case in cases)
+    return {
+        "tests": str(len(cases)),
+        "failures": str(statuses["failure"]),
+        "errors": str(statuses["error"]),
+        "skipped": str(statuses["skipped"]),
+    } | _time(cases)
+
+
+def _time(cases: Sequence[Case]) -> dict[str, str]:
+    times = [case.seconds for case in cases if case.seconds is not None]
+    return {"time": f"{sum(times):.3f}"} if times else {}
+
+
+def _xml_text(text: str) -> str:
+    return _UNFIT.sub("\ufffd", printable(text))
 
 
 def as_junit(
     campaign: Campaign, command: str = "kactors hunt", judgement: Judgement | None = None
 ) -> str:
-    """Return JUnit XML with a suite for each scenario, and a test in it for each seed.
-
-    If there are warnings, or the verdict is inconclusive, a last suite named ``not tested`` has a
-    skipped test for each warning and an error for the verdict.
-    """
-    root = ET.Element("testsuites", name=command)
-    for scenario, results in campaign.by_scenario().items():
-        suite = ET.SubElement(
-            root,
-            "testsuite",
-            name=xml_text(scenario),
-            tests=str(len(results)),
-            failures=str(sum(bool(result.signature) for result in results)),
-            time=f"{sum(result.wall_s for result in results):.3f}",
-        )
-        for result in results:
-            _add_run(suite, campaign, result)
-    if judgement is not None:
-        add_untested(root, judgement)
-    ET.indent(root)
-    return ET.tostring(root, encoding="unicode", xml_declaration=True) + "\n"
-
-
-def _add_run(suite: ET.Element, campaign: Campaign, result: Result) -> None:
-    case = ET.SubElement(
-        suite,
-        "testcase",
-        classname=xml_text(result.scenario),
-        name=f"{campaign.unit} {result.seed}",
-        time=f"{result.wall_s:.3f}",
+    """Return JUnit XML with a suite for each scenario, and a test in it for each seed."""
+    suites = (
+        (scenario, [_case_of(campaign, result) for result in results])
+        for scenario, results in campaign.by_scenario().items()
     )
-    if result.signature:
-        _add_failure(case, campaign, result)
-    if result.detail:
-        properties = ET.SubElement(case, "properties")
-        ET.SubElement(properties, "property", name="detail", value=result.detail)
-        if result.exact_because:
-            reason = xml_text(result.exact_because)
-            ET.SubElement(properties, "property", name="exact_because", value=reason)
+    return junit_xml(command, suites, judgement)
 
 
-def _add_failure(case: ET.Element, campaign: Campaign, result: Result) -> None:
+def _case_of(campaign: Campaign, result: Result) -> Case:
+    name = f"{campaign.unit} {result.seed}"
+    facts = {"detail": result.detail, "exact_because": result.exact_because}
+    output = "\n".join(f"{key}: {value}" for key, value in facts.items() if value)
+    if not result.signature:
+        return Case(name, output=output, seconds=result.wall_s)
     failure = campaign.failures[result.scenario, result.signature]
     parts = [result.text, failure.run.why, failure.again]
     if result.seed != failure.run.seed:
         parts[1:] = [f"{campaign.unit} {failure.run.seed} fails in the same way: {failure.again}"]
-    element = ET.SubElement(case, "failure", message=xml_text(result.signature))
-    element.text = xml_text("\n".join(filter(None, parts)))
-
-
-def add_untested(root: ET.Element, judgement: Judgement) -> None:
-    """Add a suite with the warnings of a verdict and its reason, if it has any."""
-    if not judgement.warnings and not judgement.reason:
-        return
-    # Properties and system-out would also hold the warnings, but most CI systems hide both.
-    entries = [("skipped", f"warning: {warning}") for warning in judgement.warnings]
-    if judgement.reason:
-        entries.insert(0, ("error", f"inconclusive: {judgement.reason}"))
-    suite = ET.SubElement(
-        root,
-        "testsuite",
-        name="not tested",
-        tests=str(len(entries)),
-        failures="0",
-        errors=str(int(bool(judgement.reason))),
-        skipped=str(len(judgement.warnings)),
-    )
-    for tag, sentence in entries:
-        text = xml_text(sentence)
-        case = ET.SubElement(suite, "testcase", classname="not tested", name=text)
-        ET.SubElement(case, tag, message=text)
-
-
-def xml_text(text: str) -> str:
-    """Return a text without the characters that XML cannot hold."""
-    return _UNFIT.sub("\ufffd", text)
+    details = "\n".join(filter(None, parts))
+    return Case(name, "failure", result.signature, details, output, result.wall_s)

@@ -14,6 +14,7 @@ from kactors.search.workers import JobResult
 from tests.cli.test_run import FAILING, call
 from tests.node.busybox import busybox_root
 from tests.scenario.tiny import LINES
+from tests.search.test_junit import assert_fits_jenkins
 
 LATE = LINES.replace("At(2)", "At(90)")
 MISSPELT = LINES.replace("goals=(", 'goals=(Always("kept", NoPodsDeleted("wbe")),').replace(
@@ -55,7 +56,8 @@ def test_a_warning_is_directly_below_the_verdict_and_in_every_format():
     assert warning.endswith("did you mean `web`?")
     text = warning.removeprefix("  warning: ")
     assert json.loads(Path("r.json").read_text())["warnings"] == [text]
-    assert ET.parse("r.xml").find(".//skipped").get("message") == f"warning: {text}"
+    junit = assert_fits_jenkins(Path("r.xml").read_text())
+    assert junit.find(".//skipped").get("message") == f"warning: {text}"
     assert "did you mean `web`?" in Path("r.html").read_text()
 
 

@@ -2,7 +2,6 @@
 
 import json
 from pathlib import Path
-from xml.etree import ElementTree as ET
 
 import attrs
 import pytest
@@ -15,6 +14,7 @@ from kactors.operators.spec_checks import SpecChecks
 from kactors.operators.spec_probes import Probe, Steps
 from kactors.operators.spec_runs import Baseline, Reaction
 from tests.operators.test_operators import kactors
+from tests.search.test_junit import assert_fits_jenkins
 
 
 def perturbed(bugs, *options):
@@ -48,7 +48,7 @@ def test_each_rule_finds_its_bug_once_and_the_reports_have_them():
     }, done.stdout
     replayed = kactors("replay", failures["spec: a value stays after it was removed"]["file"])
     assert (replayed.exit_code, "probe0003" in replayed.stdout) == (1, True)
-    assert len(ET.parse("junit.xml").findall(".//failure")) == 5
+    assert len(assert_fits_jenkins(Path("junit.xml").read_text()).findall(".//failure")) == 5
     assert "widget: 5 findings" in Path("report.html").read_text()
 
 

@@ -17,6 +17,7 @@ from kactors.resilience.check import Check
 from kactors.resilience.events import EVENTS
 from kactors.resilience.patches import as_yaml
 from tests.resilience.releases import MISTAKES, Web
+from tests.search.test_junit import assert_fits_jenkins
 
 GUIDE = (Path(__file__).parents[2] / "docs" / "guides" / "charts.md").read_text(encoding="utf-8")
 EXAMPLE = re.search(r"^```yaml\n(.*?)^```", GUIDE, re.DOTALL | re.MULTILINE)[1]
@@ -100,7 +101,7 @@ def test_the_text_of_users_stays_text_in_pages_and_summaries():
     assert "<b>[" not in page.draw(result)
     assert r"\<b\>\[a\](b)" in text.markdown(result)
     assert r"\<script\>\|\`x\`" in text.markdown(result)
-    assert "<script>" in ET.fromstring(text.junit(result)).find(".//skipped").get("message")
+    assert "<script>" in assert_fits_jenkins(text.junit(result)).find(".//skipped").get("message")
 
 
 def test_the_help_and_the_guide_know_every_event_and_cause():

@@ -117,7 +117,7 @@ def test_results_and_replay_files_name_the_level_of_each_run_of_a_hunt(tmp_path)
     assert hunt["exact_because"] == {"a hunt runs one seed in 20 at exact": 1}
     assert "runs by detail: 1 exact; 2 fast" in output
     assert "1 exact; 2 fast" in (tmp_path / "hunt.html").read_text()
-    assert junit.read_text().count('name="detail" value="fast"') == 2
+    assert junit.read_text().count("<system-out>detail: fast") == 2
     (failure,) = hunt["failures"]
     assert (failure["detail"], Token.parse(failure["replay"]).detail) == ("fast", "fast")
     assert load(tmp_path / failure["file"]).scenario.topology.detail == "fast"
