@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from difflib import get_close_matches
-from itertools import chain
+from itertools import chain, pairwise
 from typing import Any, Final
 
 import attrs
@@ -83,9 +83,8 @@ def read_any_history(
     if format_name == "operations":
         return AnyHistory(format_name, operations=list(parse_history(whole)))
     if format_name == "porcupine":
-        return history_of(
-            "Porcupine's operations", list(_read_porcupine(_numbered_lines(whole))), model, initial
-        )
+        calls = _with_separate_clients(list(_read_porcupine(_numbered_lines(whole))))
+        return history_of("Porcupine's operations", calls, model, initial)
     readers = {"json": json_events, "edn": edn_events, "log": log_events}
     name = {"json": "events in JSON", "edn": "events in EDN", "log": "a log of Jepsen's"}[
         format_name
@@ -205,6 +204,23 @@ def _read_porcupine(lines: Iterator[tuple[int, str]]) -> Iterator[Invocation]:
             )
             end = attrs.evolve(invoke, type="ok", value=answer)
             yield Invocation(invoke, end, int(record["Call"]), int(record["Return"]))
+
+
+def _with_separate_clients(calls: list[Invocation]) -> list[Invocation]:
+    """Give each operation a client of its own if ``ClientId`` was not set.
+
+    Porcupine does not need the field, and Go then writes 0. Overlapping operations show that this
+    is not one client, whose operations would follow each other where they touch.
+    """
+    if any(call.invoke.process != 0 for call in calls):
+        return calls
+    spans = sorted((call.call_ns, call.return_ns or 0) for call in calls)
+    if all(earlier[1] <= later[0] for earlier, later in pairwise(spans)):
+        return calls
+    return [
+        attrs.evolve(call, invoke=attrs.evolve(call.invoke, process=f"0.{number}"))
+        for number, call in enumerate(calls, start=1)
+    ]
 
 
 # The model --------------------------------------------------------------------------------------

@@ -4,14 +4,11 @@ Theory of operation
 ===================
 
 If no two puts write the same value, each get identifies the put that it read. A put and the gets
-that read it are a *cluster*; in any linearization they stand together. Let ``f`` be the first
-return in a cluster and ``s`` its last call. If ``f < s`` the register must hold the value from
-``f`` to ``s``: a *forward zone*. Otherwise there is an instant at which the whole cluster is under
-way, and anything in the *backward zone* ``s .. f`` will do. The history is linearizable exactly if
-
-1. no get returns before the put that it saw was called,
-2. no two forward zones overlap,
-3. no backward zone lies inside a forward zone.
+that read it are a *cluster*; in any linearization they stand together. One cluster has to come
+before another if any of its operations precedes any of the other's: if its first return is before
+the other's last call, or if a client goes from one to the other within an instant
+(`Timeline.follows`). The history is linearizable exactly if no get precedes the put that it saw,
+and the clusters can be sorted accordingly.
 
 That takes O(n log n); the failing case finds its shortest prefix by bisection, because prefixes of
 linearizable histories are linearizable.
@@ -21,7 +18,7 @@ Source: Gibbons and Korach, Testing Shared Memories, SIAM J. Comput. 26(4), 1997
 
 from bisect import bisect_left
 from collections.abc import Sequence
-from itertools import pairwise
+from heapq import heapify, heappop, heappush
 
 import attrs
 
@@ -48,15 +45,23 @@ class Decision:
     blocked: int | None
 
 
-@attrs.define
+@attrs.define(eq=False)
 class _Cluster:
-    """A put and the gets that have read its value, as indices, with their positions in time."""
+    """A put and the gets that have read its value, as indices, with their positions in time.
+
+    Attributes:
+        followers: the clusters that come after it because of `Timeline.follows`.
+        waits: the number of such precedences that lead to it from unplaced clusters.
+    """
 
     put: int
     put_call: int = NEVER
     first_return: int = NEVER
     last_call: int = 0
     gets: list[int] = attrs.field(factory=list)
+    followers: list["_Cluster"] = attrs.field(factory=list)
+    waits: int = 0
+    is_placed: bool = False
 
 
 def decide(operations: Sequence[Operation]) -> Decision | None:
@@ -86,27 +91,41 @@ class _History:
     def order(self, end: int) -> tuple[int, ...] | None:
         """Return a valid order for the events up to position ``end``, or None if there is none."""
         clusters = self._clusters(end)
-        if clusters is None:
+        if clusters is None or (self.time.follows and not self._link(clusters, end)):
             return None
-        forward = sorted(
-            (c for c in clusters if c.first_return < c.last_call), key=lambda c: c.first_return
-        )
-        for earlier, later in pairwise(forward):
-            if later.first_return < earlier.last_call:
-                return None
-        placed: list[tuple[int, int, int, int, int]] = []
-        for number, cluster in enumerate(clusters):
-            point = _linearization_point(cluster, forward)
-            if point is None:
-                return None
-            is_backward = int(cluster.first_return >= cluster.last_call)
+        in_order = _sorted_clusters(clusters)
+        if in_order is None:
+            return None
+        order = []
+        for cluster in in_order:
             if cluster.put != _ABSENT:
-                placed.append((point, is_backward, number, 0, cluster.put))
-            placed += [
-                (max(point, self.time.call[get]), is_backward, number, self.time.call[get], get)
-                for get in cluster.gets
+                order.append(cluster.put)
+            order += sorted(cluster.gets, key=self.time.returned.__getitem__)
+        return tuple(order)
+
+    def _link(self, clusters: Sequence[_Cluster], end: int) -> bool:
+        """Note the clusters' followers; return False if a put follows a get of its own value."""
+        cluster_of = {index: c for c in clusters for index in (c.put, *c.gets)}
+        returned = self.time.returned
+        end = min(end, NEVER - 1)
+        answered: dict[int, Sequence[int]] = {}
+        for index, earlier in self.time.follows.items():
+            # An operation that is pending at the end passes on those that it follows itself.
+            answered[index] = [
+                first
+                for other in earlier
+                for first in ((other,) if returned[other] <= end else answered.get(other, ()))
             ]
-        return tuple([index for *_, index in sorted(placed)])
+            cluster = cluster_of.get(index)
+            if cluster is None:
+                continue
+            for other in answered[index]:
+                if cluster_of[other] is not cluster:
+                    cluster_of[other].followers.append(cluster)
+                    cluster.waits += 1
+                elif index == cluster.put:
+                    return False
+        return True
 
     def _clusters(self, end: int) -> list[_Cluster] | None:
         """Group the operations up to position ``end`` by their value.
@@ -132,12 +151,31 @@ class _History:
         return [c for c in clusters.values() if c.gets or (c.put >= 0 and c.first_return < NEVER)]
 
 
-def _linearization_point(cluster: _Cluster, forward: Sequence[_Cluster]) -> int | None:
-    """Choose when the put of a cluster takes effect; None if forward zones leave no time for it."""
-    if cluster.first_return < cluster.last_call:
-        return cluster.first_return
-    nearest = bisect_left(forward, cluster.last_call, key=lambda zone: zone.first_return) - 1
-    if nearest < 0 or forward[nearest].last_call < cluster.last_call:
-        return cluster.last_call
-    zone_end = forward[nearest].last_call
-    return zone_end if zone_end < cluster.first_return else None
+def _sorted_clusters(clusters: Sequence[_Cluster]) -> list[_Cluster] | None:
+    """Sort clusters topologically; return None if they have a cycle.
+
+    The precedences by time are too many to list. But only the earliest return among the other
+    clusters can hold one back, so the next is the one that returns first or that is called first.
+    """
+    by_return = sorted(clusters, key=lambda cluster: -cluster.first_return)
+    by_call = [(cluster.last_call, cluster) for cluster in clusters if not cluster.waits]
+    heapify(by_call)  # positions are unique, so clusters are never compared
+    result = []
+    while by_return:
+        chosen = by_return.pop()
+        while by_return and by_return[-1].is_placed:
+            by_return.pop()
+        if chosen.waits or (by_return and by_return[-1].first_return < chosen.last_call):
+            while by_call and by_call[0][1].is_placed:
+                heappop(by_call)
+            if not by_call or chosen.first_return < by_call[0][0]:
+                return None
+            by_return.append(chosen)
+            chosen = heappop(by_call)[1]
+        chosen.is_placed = True
+        result.append(chosen)
+        for follower in chosen.followers:
+            follower.waits -= 1
+            if not follower.waits:
+                heappush(by_call, (follower.last_call, follower))
+    return result

@@ -84,7 +84,10 @@ def time(line: dict[str, Json], name: str) -> int:
 
 def optional_count(line: dict[str, Json], name: str) -> int | None:
     """Return an optional number, or None."""
-    return None if line.get(name) is None else time(line, name)
+    number = line.get(name)
+    if number is None or (type(number) is int and 0 <= number < _TIME_BOUND):
+        return number
+    raise FieldFault(f"'{name}' is {show(number)}", "write an integer from 0 to 2**63")
 
 
 def flag(line: dict[str, Json], name: str) -> bool:

@@ -30,6 +30,7 @@ from kactors.checking.actions import (
 from kactors.checking.errors import MalformedLog
 from kactors.checking.model import action_of
 from kactors.checking.operation import Operation, time_text
+from kactors.checking.timeline import timeline, with_usable_numbers
 
 
 @attrs.frozen(kw_only=True)
@@ -285,14 +286,23 @@ def _real_time_order(
     A single pass over time is sufficient: the highest position returned so far is a lower limit for
     later calls.
     """
-    moments = [(operations[index].call_ns, 0, index) for index in positions]
-    moments += [(operations[index].return_ns or 0, 1, index) for index in positions]
-    floor, floor_index = -1, -1
-    for _, is_return, index in sorted(moments):
-        if is_return:
-            floor, floor_index = max((floor, floor_index), (positions[index], index))
-        elif positions[index] < floor and not operations[index].serializable:
-            text = f"a newer state had been answered before: {operations[floor_index]}"
+    indices = sorted(positions)
+    time = timeline(with_usable_numbers([operations[index] for index in indices]))
+    floor = nothing = (-1, -1)
+    own_floors: dict[int, tuple[int, int]] = {}
+    for number, earlier in time.follows.items():
+        own_floors[number] = max(
+            max((positions[indices[other]], indices[other]), own_floors.get(other, nothing))
+            for other in earlier
+        )
+    for event in time.events:
+        index = indices[max(event, ~event)]
+        if event < 0:
+            floor = max(floor, (positions[index], index))
+            continue
+        highest, newer = max(floor, own_floors.get(event, nothing))
+        if positions[index] < highest and not operations[index].serializable:
+            text = f"a newer state had been answered before: {operations[newer]}"
             yield _violation(Breach.STALE, operations[index], text)
 
 

@@ -73,6 +73,17 @@ def _parse_operation(line: dict[str, Json]) -> Operation:
             f"'return' {returned} is before 'call' {call}",
             "give both in nanoseconds of one clock that does not go back",
         )
+    call_sequence = fields.optional_count(line, "call_sequence")
+    return_sequence = None if returned is None else fields.optional_count(line, "return_sequence")
+    if returned is not None and (call_sequence is None) != (return_sequence is None):
+        raise FieldFault(
+            "only one of 'call_sequence' and 'return_sequence' is given", "give both, or neither"
+        )
+    if return_sequence is not None and return_sequence <= (call_sequence or 0):
+        raise FieldFault(
+            f"'return_sequence' {return_sequence} is not after 'call_sequence' {call_sequence}",
+            "take both from one counter that every call and every return increases",
+        )
     result = line.get("result")
     error = None
     if isinstance(result, dict) and "error" in result:
@@ -91,6 +102,8 @@ def _parse_operation(line: dict[str, Json]) -> Operation:
         error=error,
         revision=fields.optional_count(line, "revision"),
         serializable=fields.flag(line, "serializable"),
+        call_sequence=call_sequence,
+        return_sequence=return_sequence,
     )
 
 
@@ -232,6 +245,10 @@ def to_json(operation: Operation) -> dict[str, Json]:
         line["revision"] = operation.revision
     if operation.serializable:
         line["serializable"] = True
+    if operation.call_sequence is not None:
+        line["call_sequence"] = operation.call_sequence
+    if operation.return_sequence is not None:
+        line["return_sequence"] = operation.return_sequence
     return line
 
 

@@ -10,6 +10,8 @@ from typing import Any, Final
 import attrs
 
 from kactors.checking.events import Invocation
+from kactors.checking.operation import Operation
+from kactors.checking.timeline import timeline
 from kactors.checking.transactions import (
     Anomaly,
     Dependency,
@@ -234,18 +236,25 @@ def _add_real_time(transactions: Sequence[Transaction], graph: Graph) -> None:
     Only the last completed transactions are considered each time, because earlier ones precede
     these.
     """
-    events = [(transaction.call_ns, 0, transaction) for transaction in transactions]
-    events += [
-        (transaction.return_ns, 1, transaction)
-        for transaction in transactions
-        if transaction.return_ns is not None and transaction.outcome == "ok"
-    ]
+    time = timeline(
+        [
+            Operation(
+                client=str(transaction.process),
+                action=None,
+                call_ns=transaction.call_ns,
+                return_ns=transaction.return_ns if transaction.outcome == "ok" else None,
+            )
+            for transaction in transactions
+        ]
+    )
     ended: dict[int, Transaction] = {}
     before: dict[int, list[int]] = {}
-    for _, is_end, transaction in sorted(events, key=lambda event: event[:2]):
-        if not is_end:
+    for event in time.events:
+        transaction = transactions[max(event, ~event)]
+        if event >= 0:
             before[transaction.number] = list(ended)
-            for other in ended.values():
+            own = [transactions[index] for index in time.follows.get(event, ())]
+            for other in (*ended.values(), *own):
                 graph.add(other, transaction, "rt", f"had ended before T{transaction.number} began")
             continue
         for number in before.pop(transaction.number, ()):

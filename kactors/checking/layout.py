@@ -74,9 +74,9 @@ class Layout:
 def lay_out(failure: Failure, most: int) -> Layout:
     """Compute the layout for a failure; of many operations, only the ``most`` latest are shown."""
     shown = _latest_operations(failure, most)
-    time = timeline(shown)
+    time = timeline(shown, in_rows=True)
     labels = [_label(operation) for operation in shown]
-    end = max(position for position in time.returned if position < NEVER)
+    end = len(time.events)
     columns = _event_positions(time, labels, end)
     places = {id(op): position for position, op in enumerate(failure.linearization, start=1)}
     dots = _effect_positions(time, columns, [places.get(id(operation), 0) for operation in shown])
@@ -95,7 +95,7 @@ def lay_out(failure: Failure, most: int) -> Layout:
                 top=tops[index],
                 open_ended=is_open,
                 rank=places.get(id(operation), 0),
-                dot=dots[index],
+                dot=min(dots[index], right),
             )
         )
     return Layout(
@@ -110,12 +110,13 @@ def lay_out(failure: Failure, most: int) -> Layout:
 
 def _latest_operations(failure: Failure, most: int) -> list[Operation]:
     """Return the ``most`` latest operations by their end, always including the blocked one."""
+    time = timeline(failure.prefix, in_rows=True)
 
-    def end_time(operation: Operation) -> int:
-        never = operation.return_ns is None
-        return operation.call_ns if never else min(operation.return_ns or 0, failure.until_ns)
+    def end_position(index: int) -> int:
+        return time.call[index] if time.returned[index] == NEVER else time.returned[index]
 
-    latest = sorted(failure.prefix, key=end_time)[-most:]
+    by_end = sorted(range(len(failure.prefix)), key=end_position)
+    latest = [failure.prefix[index] for index in by_end[-most:]]
     if not any(operation is failure.blocked for operation in latest):
         latest[0] = failure.blocked
     chosen = {id(operation) for operation in latest}

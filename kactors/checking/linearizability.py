@@ -11,19 +11,25 @@ Concurrent Objects, JPDC 17, 1993; Lowe, Testing for Linearizability, CCPE 29(4)
 
 import enum
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Any
 
 import attrs
 
+from kactors.checking.distinct import Decision
+from kactors.checking.joined_parts import joined_part
 from kactors.checking.model import KeyValue, Model, Part
 from kactors.checking.operation import Operation
 from kactors.checking.prefix import shortest_prefix
 from kactors.checking.search import OutOfBudget, SearchBudget, search
+from kactors.checking.timeline import with_usable_numbers
 
 #: Steps of a model that `check` takes before it gives up: some ten seconds, some 300 MB at worst.
 DEFAULT_BUDGET = 2_000_000
 #: Steps that may be taken in any case to see whether another violation shows earlier.
 _LOOK_AROUND = 10_000
+#: Steps of the search in parts that have to be checked together; each operation needs two or so.
+_JOINED_STEPS = 20_000
 #: The warning of a run whose history has the verdict `Verdict.UNKNOWN`.
 UNDECIDED = (
     "a history was too hard to check for linearizability, so a part of it was not checked: use "
@@ -89,6 +95,8 @@ class Check:
         parts: the number of parts that were checked separately.
         undecided: the number of parts that the budget did not suffice for.
         failure: the reason if the verdict is *not linearizable*; of several failures, the earliest.
+        only_by_parts: each part is linearizable, but it was not decided whether their orders fit
+            together at the instants at which several clients go from one part to another.
     """
 
     verdict: Verdict
@@ -97,6 +105,7 @@ class Check:
     parts: int
     undecided: int
     failure: Failure | None = None
+    only_by_parts: bool = False
 
 
 def check(
@@ -112,7 +121,8 @@ def check(
     parts are checked only briefly, to find an earlier one.
 
     Args:
-        operations: the history, in any order.
+        operations: the history, in any order. Without sequence numbers, the operations that one
+            client begins and ends within one instant must be in their true order.
         model: the specification of the system; a `KeyValue` store by default.
         budget: the maximum number of model steps. It is independent of time, so that the same
             history always has the same result.
@@ -122,23 +132,37 @@ def check(
     Raises:
         TypeError: the model does not support an operation's action.
     """
-    happened = [operation for operation in operations if operation.error is None]
+    happened = with_usable_numbers([op for op in operations if op.error is None])
     parts = (KeyValue() if model is None else model).split(happened)
     allowance = SearchBudget(budget) if stop is None else SearchBudget(budget, stop)
     unspent = 0  # what a violation that was found has left of the budget to no avail
     failures: list[Failure] = []
-    undecided = 0
+    orders: list[tuple[Part, Sequence[int]]] = []
+    undecided, only_by_parts = 0, False
     for part in sorted(parts, key=lambda part: len(part.operations)):
         try:
-            failure = _check_part(part, allowance)
+            decision = _decide(part, allowance)
         except OutOfBudget:
             undecided += 1
-        else:
-            if failure is not None and not failures:
-                spent = budget - allowance.left
-                unspent = max(0, allowance.left - spent - _LOOK_AROUND)
-                allowance.left -= unspent
-            failures += [] if failure is None else [failure]
+            continue
+        if decision.blocked is None:
+            orders.append((part, decision.order))
+            continue
+        failures.append(_failure_of(part, decision, allowance))
+        if len(failures) == 1:
+            spent = budget - allowance.left
+            unspent = max(0, allowance.left - spent - _LOOK_AROUND)
+            allowance.left -= unspent
+    if len(orders) == len(parts) and (joined := joined_part(happened, orders)):
+        # The parts multiply each other's choices, so this search must not cost the verdict.
+        unspent = max(0, allowance.left - _JOINED_STEPS)
+        allowance.left -= unspent
+        only_by_parts = True
+        if 2 * len(joined.operations) <= _JOINED_STEPS:
+            with suppress(OutOfBudget):
+                if (decision := _decide(joined, allowance)).blocked is not None:
+                    failures.append(_failure_of(joined, decision, allowance))
+                only_by_parts = False
     verdict = Verdict.UNKNOWN if undecided else Verdict.LINEARIZABLE
     return Check(
         verdict=Verdict.NOT_LINEARIZABLE if failures else verdict,
@@ -147,16 +171,16 @@ def check(
         parts=len(parts),
         undecided=undecided,
         failure=min(failures, key=lambda failure: failure.until_ns, default=None),
+        only_by_parts=only_by_parts,
     )
 
 
-def _check_part(part: Part, budget: SearchBudget) -> Failure | None:
+def _decide(part: Part, budget: SearchBudget) -> Decision:
+    return part.model.shortcut(part.operations) or search(part.model, part.operations, budget)
+
+
+def _failure_of(part: Part, decision: Decision, budget: SearchBudget) -> Failure:
     model, operations = part.model, part.operations
-    decision = model.shortcut(operations)
-    if decision is None:
-        decision = search(model, operations, budget)
-    if decision.blocked is None:
-        return None
     prefix = shortest_prefix(model, operations, decision, budget)
     assert prefix.decision.blocked is not None
     linearization = tuple([prefix.operations[index] for index in prefix.decision.order])

@@ -24,8 +24,9 @@ class Operation:
     """One operation of a client.
 
     Times are nanoseconds of one clock for the whole history (true time in the simulated world). An
-    operation precedes another in real time if it returned *before* the other was called; if both
-    happen in the same nanosecond, they are concurrent.
+    operation precedes another in real time if it returned *before* the other was called. Within
+    one nanosecond the sequence numbers decide. Without them, the two are concurrent unless they
+    belong to the same client.
 
     Attributes:
         client: the name of the client, which may have several concurrent operations.
@@ -37,6 +38,8 @@ class Operation:
         error: why the operation was refused; it was certainly not executed.
         revision: the store's revision in the response, or None.
         serializable: whether it is a read that may return an outdated revision.
+        call_sequence, return_sequence: the places of the call and the return among all events of
+            the history, from one counter; None if they were not recorded.
     """
 
     client: str
@@ -47,6 +50,8 @@ class Operation:
     error: str | None = None
     revision: int | None = None
     serializable: bool = False
+    call_sequence: int | None = None
+    return_sequence: int | None = None
 
     @property
     def unknown(self) -> bool:
@@ -55,7 +60,9 @@ class Operation:
 
     def __str__(self) -> str:
         span = f"{self.call_ns}..{'?' if self.return_ns is None else self.return_ns} ns"
-        if self.call_ns >= _MILLISECOND:
+        if self.return_ns == self.call_ns:
+            span = f"at {time_text(self.call_ns)}"
+        elif self.call_ns >= _MILLISECOND:
             end = "?" if self.return_ns is None else time_text(self.return_ns)
             span = f"{time_text(self.call_ns)} to {end}"
         return f"{self.client}: {self.action} -> {self.answer} ({span})"

@@ -78,4 +78,6 @@ def _check_prefix(
 
 def as_known(operation: Operation, *, known: bool) -> Operation:
     """Return an operation, without its result unless ``known``."""
-    return operation if known else attrs.evolve(operation, return_ns=None, result=None)
+    if known:
+        return operation
+    return attrs.evolve(operation, return_ns=None, return_sequence=None, result=None)

@@ -10,14 +10,16 @@ events out of that list, going back puts them in again (Wing and Gong, 1993). A 
 which is the set of placed operations and the state they led to, is never entered twice (Lowe,
 2017). If no candidate fits, the operation of that first return is *blocked* here; the latest
 return at which any configuration was blocked ends the shortest prefix that no order explains, for
-the search would have found the way past it.
+the search would have found the way past it. A candidate also waits for the operations that its
+client has ended at the instant of its call (`Timeline.follows`).
 
 These shortcuts leave the answer as it is:
 
 * an operation that can change no state, and fits, is placed at once and never reconsidered: what
   is possible without it is possible with it;
 * of candidates that are interchangeable (`Model.effect`) only the one that returned first is
-  tried: in any order that places the other here the two can be swapped;
+  tried: in any order that places the other here the two can be swapped (not so if both
+  returned at one instant, and the other's client went on at once);
 * operations of unknown outcome have no return; they come last among the candidates, and only if
   they change the state; a configuration that was entered before having spent fewer of them is not
   entered again, for the others could still be spent there;
@@ -103,7 +105,9 @@ class _Search:
         self.budget = budget
         self.readonly = [not op.unknown and model.readonly(op) for op in operations]
         self.effect = _effect_numbers(model, operations)
-        events = timeline(operations).events
+        time = timeline(operations)
+        events, self.follows = time.events, time.follows
+        self.followed = {index for earlier in self.follows.values() for index in earlier}
         known = [event for event in events if not operations[max(event, ~event)].unknown]
         #: node -> index of the operation called, or the complement for a return.
         self.event = [0, *known]
@@ -123,6 +127,8 @@ class _Search:
             for rank, index in enumerate(ranked):
                 self.rank[index] = rank
         self.mask = self.maybe = 0
+        #: the same as the mask, by index: reading a bit of a long mask would copy it.
+        self.placed = [False] * len(operations)
         #: the unknown operations that were spent on each configuration when it was entered.
         self.seen: dict[tuple[int, int, Hashable], list[int]] = {}
         self.furthest = 0
@@ -155,25 +161,32 @@ class _Search:
         candidates = []
         node = self.next[0]
         while (index := self.event[node]) >= 0:
-            if not self.readonly[index]:
+            if index in self.follows and self._waits(index):
+                pass
+            elif not self.readonly[index]:
                 candidates.append((self.return_node[index], index))
             elif self._apply_operation(state, index) is not REFUSED:
                 yield index, state
                 return
             node = self.next[node]
-        tried = set()
+        tried: dict[int, int | None] = {}  # the first return of each effect
         for _, index in sorted(candidates):
-            if self.effect[index] not in tried:
-                tried.add(self.effect[index])
+            effect, return_ns = self.effect[index], self.operations[index].return_ns
+            if effect not in tried or (index in self.followed and tried[effect] == return_ns):
+                tried[effect] = return_ns
                 after = self._apply_operation(state, index)
                 if after is not REFUSED:
                     yield index, after
         for index in self._unknown_before(node):
-            if self.effect[index] not in tried:
-                tried.add(self.effect[index])
+            if self.effect[index] not in tried and not self._waits(index):
+                tried[self.effect[index]] = None
                 after = self._apply_operation(state, index)
                 if after is not REFUSED and after != state:
                     yield index, after
+
+    def _waits(self, index: int) -> bool:
+        """Return whether an operation that directly precedes this one is still unplaced."""
+        return index in self.follows and not all(map(self.placed.__getitem__, self.follows[index]))
 
     def _unknown_before(self, node: int) -> list[int]:
         """Return unplaced operations of unknown outcome that were called before a return."""
@@ -203,6 +216,7 @@ class _Search:
             self.maybe ^= 1 << self.rank[index]
             return
         self.mask ^= 1 << self.rank[index]
+        self.placed[index] = True
         for node in (self.call_node[index], self.return_node[index]):
             self.next[self.previous[node]] = self.next[node]
             self.previous[self.next[node]] = self.previous[node]
@@ -212,6 +226,7 @@ class _Search:
             self.maybe ^= 1 << self.rank[index]
             return
         self.mask ^= 1 << self.rank[index]
+        self.placed[index] = False
         for node in (self.return_node[index], self.call_node[index]):
             self.next[self.previous[node]] = node
             self.previous[self.next[node]] = node

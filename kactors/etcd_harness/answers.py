@@ -6,6 +6,7 @@ for linearizability, without knowledge of the log.
 """
 
 from collections.abc import Awaitable, Callable, Iterator, Sequence
+from itertools import count
 from typing import Any, TypeVar
 
 import attrs
@@ -15,6 +16,7 @@ from kactors.checking import Put as PutAction
 from kactors.checking import Txn as SeveralActions
 from kactors.checking.ground_truth import Applied, check_ground_truth
 from kactors.checking.operation import time_text
+from kactors.checking.timeline import timeline
 from kactors.etcd.client_errors import ClusterUnavailable
 from kactors.etcd.errors import EtcdError
 from kactors.etcd.messages.kv import (
@@ -43,6 +45,7 @@ class RecordedRequest:
     Attributes:
         return_ns: when it was answered; None if it was not, or was refused.
         refused: whether the request was certainly not executed.
+        call_sequence, return_sequence: as in `Operation`.
     """
 
     client: str
@@ -51,6 +54,8 @@ class RecordedRequest:
     return_ns: int | None = None
     answer: Any = None
     refused: bool = False
+    call_sequence: int | None = None
+    return_sequence: int | None = None
 
     def __str__(self) -> str:
         return (
@@ -68,11 +73,12 @@ class Answers:
 
     def __init__(self, now_ns: Callable[[], int]) -> None:
         self._now_ns = now_ns
+        self._sequence = count(1)
         self.all: list[RecordedRequest] = []
 
     async def note(self, client: str, request: object, work: Awaitable[AnswerT]) -> AnswerT:
         """Wait for the response to a request, and record both."""
-        asked = RecordedRequest(client, request, self._now_ns())
+        asked = RecordedRequest(client, request, self._now_ns(), call_sequence=next(self._sequence))
         self.all.append(asked)
         try:
             answer = await work
@@ -80,7 +86,7 @@ class Answers:
             asked.refused = True
             raise
         asked.answer = answer
-        asked.return_ns = self._now_ns()
+        asked.return_ns, asked.return_sequence = self._now_ns(), next(self._sequence)
         return answer
 
     @property
@@ -124,16 +130,14 @@ class Answers:
 
     def _real_time(self, model: Model) -> Iterator[Violation]:
         """Yield responses that are older than earlier ones, or newer than the log at their time."""
-        moments = [(asked.call_ns, 0, index) for index, asked in enumerate(self.answered)]
-        moments += [(asked.return_ns or 0, 1, index) for index, asked in enumerate(self.answered)]
         floor, answered = 0, self.answered
-        for now_ns, is_return, index in sorted(moments):
-            asked = answered[index]
+        for event in timeline([_as_operation(asked, None) for asked in answered]).events:
+            asked = answered[max(event, ~event)]
             revision = asked.answer.header.revision
-            if is_return:
+            if event < 0:
                 floor = max(floor, revision)
                 change = model.at(revision)
-                if change is not None and change.at_ns > now_ns:
+                if change is not None and change.at_ns > (asked.return_ns or 0):
                     text = f"{asked}, before the revision existed, at {time_text(change.at_ns)}."
                     yield Violation(Promise.REAL_TIME, text, "early")
             elif revision < floor and not getattr(asked.request, "serializable", False):
@@ -188,6 +192,11 @@ def _operation(asked: RecordedRequest) -> Operation | None:
             result = None if answer is None else answer.deleted
         case _:
             return None
+    return _as_operation(asked, action, result)
+
+
+def _as_operation(asked: RecordedRequest, action: object, result: object = None) -> Operation:
+    request, answer = asked.request, asked.answer
     return Operation(
         client=asked.client,
         action=action,
@@ -197,6 +206,8 @@ def _operation(asked: RecordedRequest) -> Operation | None:
         error="refused" if asked.refused else None,
         revision=None if answer is None else answer.header.revision,
         serializable=isinstance(request, Range) and request.serializable,
+        call_sequence=asked.call_sequence,
+        return_sequence=asked.return_sequence,
     )
 
 

@@ -5,6 +5,7 @@ operations in a `History`, which is checked for linearizability.
 """
 
 import inspect
+import itertools
 import time  # noqa: TID251 - in a program, it is the host's virtual clock
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -89,10 +90,16 @@ class PendingOperation:
 
 @attrs.define
 class RunPhase:
-    """The phase of a run, which all histories share."""
+    """The phase of a run, which all histories share.
+
+    Attributes:
+        sequence: numbers the calls and returns of all clients, because no virtual time passes
+            between the statements of a program.
+    """
 
     in_chaos: bool = True
     settled: bool = False
+    sequence: Iterator[int] = attrs.field(factory=lambda: itertools.count(1), eq=False, repr=False)
 
 
 class History:
@@ -142,7 +149,13 @@ class History:
                 ``Get("key")``.
         """
         index, pending = len(self.operations), PendingOperation()
-        begun = Operation(client=self.name, action=action, call_ns=self._now_ns(), return_ns=None)
+        begun = Operation(
+            client=self.name,
+            action=action,
+            call_ns=self._now_ns(),
+            return_ns=None,
+            call_sequence=next(self._phase.sequence),
+        )
         self.operations.append(begun)
         try:
             yield pending
@@ -152,5 +165,9 @@ class History:
             self.failures[index] = f"{type(problem).__name__}: {problem}", self._now_ns()
         else:
             self.operations[index] = attrs.evolve(
-                begun, result=pending.result, error=pending.refused, return_ns=self._now_ns()
+                begun,
+                result=pending.result,
+                error=pending.refused,
+                return_ns=self._now_ns(),
+                return_sequence=next(self._phase.sequence),
             )

@@ -4,8 +4,9 @@ Both are values in a scenario, and everything they do is recorded. Goals judge t
 oracle of linearizability judges the responses of the API.
 """
 
+import itertools
 import re
-from collections.abc import Awaitable, Iterable
+from collections.abc import Awaitable, Iterable, Iterator
 from typing import Final
 
 import attrs
@@ -136,6 +137,7 @@ class ApiLoad:
         self._clients = clients
         self._seed = seed
         self._stopped = False
+        self._sequence = itertools.count(1)
         self._under_way: dict[str, Operation] = {}
         self._cut_off = 0
 
@@ -163,7 +165,9 @@ class ApiLoad:
         requester = self._cluster.client(timeout=clients.timeout_s)
         maps = requester.resource("configmaps")
         chance = stream(self._seed, "api client", number)
-        client = _Client(f"client-{number}", maps, chance, self._operations, self._under_way)
+        client = _Client(
+            f"client-{number}", maps, chance, self._operations, self._under_way, self._sequence
+        )
         await sleep(clients.period_s * chance.random())
         while not self._stopped:
             await client.act(f"{HISTORIES}{chance.below(clients.keys)}")
@@ -180,7 +184,9 @@ class _Client:
         chance: Random,
         operations: list[Operation],
         under_way: dict[str, Operation],
+        sequence: Iterator[int],
     ) -> None:
+        self._sequence = sequence
         self._under_way = under_way
         self._name = name
         self._maps = maps
@@ -202,20 +208,20 @@ class _Client:
             await self._compare_and_swap(key, *read)
 
     async def _read_key(self, key: str) -> None:
-        begun = current_time_ns()
+        begun = self._begin(Get(key))
         try:
             config_map = await self._maps.get(key, _NAMESPACE)
             read = (field(config_map, "data", "value"), config_map["metadata"]["resourceVersion"])
         except ApiError as refused:
             if refused.code != 404:
-                self._record_operation(Get(key), begun, error=str(refused))
+                self._record_operation(begun, error=str(refused))
                 return
             read = (None, "")
         except ClientError as problem:
-            self._record_operation(Get(key), begun, error=str(problem))
+            self._record_operation(begun, error=str(problem))
             return
         self._read[key] = read
-        self._record_operation(Get(key), begun, result=read[0])
+        self._record_operation(begun, result=read[0])
 
     async def _put(self, key: str) -> None:
         """Update the object, which always exists."""
@@ -233,34 +239,41 @@ class _Client:
         await self._write_and_record(Cas(key, value, new), work)
 
     async def _write_and_record(self, action: Action, work: Awaitable[Object]) -> None:
-        begun = current_time_ns()
         swapped = isinstance(action, Cas)
-        unknown = Operation(client=self._name, action=action, call_ns=begun, return_ns=None)
-        self._under_way[self._name] = unknown
+        begun = self._under_way[self._name] = self._begin(action)
         try:
             await work
         except (Conflict, AlreadyExists) as refused:
             if swapped:
-                self._record_operation(action, begun, result=False)
+                self._record_operation(begun, result=False)
             else:
-                self._record_operation(action, begun, error=str(refused))
+                self._record_operation(begun, error=str(refused))
         except OutcomeUnknown:
-            self._end(unknown)
+            self._end(begun)
         except (ApiError, ClientError) as refused:
-            self._record_operation(action, begun, error=str(refused))
+            self._record_operation(begun, error=str(refused))
         else:
-            self._record_operation(action, begun, result=True if swapped else None)
+            self._record_operation(begun, result=True if swapped else None)
 
-    def _record_operation(
-        self, action: Action, begun: int, *, result: object = None, error: str | None = None
-    ) -> None:
-        done = Operation(
+    def _begin(self, action: Action) -> Operation:
+        """Return an operation that is called now, and has no answer yet."""
+        return Operation(
             client=self._name,
             action=action,
+            call_ns=current_time_ns(),
+            return_ns=None,
+            call_sequence=next(self._sequence),
+        )
+
+    def _record_operation(
+        self, begun: Operation, *, result: object = None, error: str | None = None
+    ) -> None:
+        done = attrs.evolve(
+            begun,
             result=result,
-            call_ns=begun,
-            return_ns=current_time_ns(),
             error=error,
+            return_ns=current_time_ns(),
+            return_sequence=next(self._sequence),
         )
         self._end(done)
 

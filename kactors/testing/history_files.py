@@ -196,6 +196,7 @@ def outcome_json(outcome: Check, wall_s: float) -> dict[str, Json]:
         "steps": outcome.steps,
         "parts": outcome.parts,
         "undecided": outcome.undecided,
+        "only_by_parts": outcome.only_by_parts,
         "failure": None
         if failure is None
         else {
@@ -252,6 +253,11 @@ def outcome_text(outcome: Check, report: str | None) -> str:
             f"{outcome.undecided} of {outcome.parts} independent parts were not decided in "
             f"{outcome.steps} steps: raise --max-steps, or record fewer concurrent operations on "
             "a key"
+        )
+    elif outcome.only_by_parts:
+        lines.append(
+            "warning: each key was checked, but not the order between keys where several clients "
+            "change keys at the same instant: record finer times, or sequence numbers"
         )
     elif outcome.verdict is Verdict.UNKNOWN:
         lines.append(

@@ -4,7 +4,10 @@ Only operations that its model covers are recorded: puts, reads and deletions of
 """
 
 from collections.abc import Awaitable
-from typing import TypeVar
+from itertools import count
+from typing import Any, TypeVar
+
+import attrs
 
 from kactors.checking.actions import Action, Delete, Get
 from kactors.checking.actions import Put as PutAction
@@ -33,32 +36,39 @@ class History:
 
     def __init__(self) -> None:
         self.operations: list[Operation] = []
+        self._sequence = count(1)
 
     async def record(self, client: str, request: object, work: Awaitable[AnswerT]) -> AnswerT:
         """Wait for the response to a request, and record both."""
         action = action_of(request)
-        call_ns = current_time_ns()
-        done: Operation | None = None
+        if action is None:
+            return await work
+        operation = Operation(
+            client=client,
+            action=action,
+            call_ns=current_time_ns(),
+            return_ns=None,
+            call_sequence=next(self._sequence),
+        )
         try:
             answer = await work
         except (EtcdError, ClusterUnavailable) as refused:
-            if action is not None:
-                done = Operation(
-                    client=client,
-                    action=action,
-                    call_ns=call_ns,
-                    return_ns=current_time_ns(),
-                    error=str(refused),
-                )
+            operation = self._ended(operation, error=str(refused))
             raise
         else:
-            if action is not None:
-                done = _completed_operation(client, action, request, answer, call_ns)
+            result, revision = _result_and_revision(answer)
+            serializable = isinstance(request, Range) and request.serializable
+            operation = self._ended(
+                operation, result=result, revision=revision, serializable=serializable
+            )
             return answer
         finally:
-            if action is not None:
-                unknown = Operation(client=client, action=action, call_ns=call_ns, return_ns=None)
-                self.operations.append(done or unknown)
+            self.operations.append(operation)
+
+    def _ended(self, operation: Operation, **outcome: Any) -> Operation:
+        return attrs.evolve(
+            operation, return_ns=current_time_ns(), return_sequence=next(self._sequence), **outcome
+        )
 
 
 def action_of(request: object) -> Action | None:
@@ -74,24 +84,13 @@ def action_of(request: object) -> Action | None:
             return None
 
 
-def _completed_operation(
-    client: str, action: Action, request: object, answer: object, call_ns: int
-) -> Operation:
-    result: bytes | int | None = None
-    revision = None
+def _result_and_revision(answer: object) -> tuple[bytes | int | None, int | None]:
     match answer:
         case RangeResponse(kvs=kvs, header=header):
-            result, revision = (kvs[0].value if kvs else None), header.revision
+            return (kvs[0].value if kvs else None), header.revision
         case DeleteRangeResponse(deleted=deleted, header=header):
-            result, revision = deleted, header.revision
+            return deleted, header.revision
         case PutResponse(header=header):
-            revision = header.revision
-    return Operation(
-        client=client,
-        action=action,
-        result=result,
-        call_ns=call_ns,
-        return_ns=current_time_ns(),
-        revision=revision,
-        serializable=isinstance(request, Range) and request.serializable,
-    )
+            return None, header.revision
+        case _:
+            return None, None

@@ -111,7 +111,7 @@ class ClientRunner:
         for clients, histories in self._histories.items():
             operations = [done for history in histories for done in history.operations]
             by_model.setdefault(clients.model or KeyValue, []).extend(operations)
-            if operations and not any(done.return_ns for done in operations):
+            if operations and all(done.return_ns is None for done in operations):
                 problem = next(iter(self._problems(histories)), "no operation has ended")
                 text = f"no operation of {clients.name} was answered: {problem}"
                 self._report_violation("client", f"{clients.name} got no answer", text)

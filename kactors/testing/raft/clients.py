@@ -5,6 +5,7 @@ Every number is written only once, which makes the history easy to check; see
 """
 
 from collections.abc import Sequence
+from itertools import count
 from typing import TYPE_CHECKING, Any
 
 import attrs
@@ -28,8 +29,10 @@ _MS = 1_000_000
 class _Write:
     member: int
     call_ns: int
+    call_sequence: int
     is_forwarded: bool = False
     return_ns: int | None = None
+    return_sequence: int | None = None
     index: int = 0
 
 
@@ -37,9 +40,11 @@ class _Write:
 class _Read:
     member: int
     call_ns: int
+    call_sequence: int
     known: int
     register: int
     return_ns: int | None = None
+    return_sequence: int | None = None
     value: int = 0
 
 
@@ -54,6 +59,7 @@ class Clients:
     def __init__(self, world: "World") -> None:
         self._world = world
         self._number = 0
+        self._sequence = count(1)
         self._writes: dict[int, _Write] = {}
         self._reads: dict[int, _Read] = {}
         self.acknowledged = 0
@@ -103,9 +109,11 @@ class Clients:
         return number if number in self._writes else None
 
     def _propose_write(self, process: "Process", number: int) -> None:
-        world = self._world
-        if requests.propose(process, command(number, world.knobs.payload_bytes)):
-            self._writes[number] = _Write(process.member, world.now_ns, not process.leads)
+        if requests.propose(process, command(number, self._world.knobs.payload_bytes)):
+            self._writes[number] = self._new_write(process)
+
+    def _new_write(self, process: "Process") -> _Write:
+        return _Write(process.member, self._world.now_ns, next(self._sequence), not process.leads)
 
     def write_batch(self, process: "Process", sizes: Sequence[int | None]) -> None:
         """Propose commands of these sizes at once; None stands for an empty command."""
@@ -118,8 +126,7 @@ class Clients:
             commands.append(b"" if size_bytes is None else command(self._number, size_bytes))
         if requests.propose_many(process, commands):
             for data in filter(None, commands):
-                write = _Write(process.member, self._world.now_ns, not process.leads)
-                self._writes[number_of(data)] = write
+                self._writes[number_of(data)] = self._new_write(process)
 
     def read(self, process: "Process") -> int:
         """Request a register from ``process``; return the number of the request."""
@@ -130,7 +137,11 @@ class Clients:
     def _request_read(self, process: "Process", number: int) -> None:
         world = self._world
         self._reads[number] = _Read(
-            process.member, world.now_ns, world.observer.highest, number % REGISTERS
+            process.member,
+            world.now_ns,
+            next(self._sequence),
+            world.observer.highest,
+            number % REGISTERS,
         )
         if not requests.read(process, number):
             del self._reads[number]
@@ -149,7 +160,7 @@ class Clients:
             text = f"applied command {number_of(data)} twice, as entries {write.index} and {index}"
             self._world.rulebook.report(Rule.AT_MOST_ONCE, member, text)
         if write.member == member and write.return_ns is None:
-            write.return_ns = self._world.now_ns
+            write.return_ns, write.return_sequence = self._world.now_ns, next(self._sequence)
             self.acknowledged += 1
 
     def answered(self, member: int, context: Any, index: int, machine: StateMachine) -> None:
@@ -158,7 +169,7 @@ class Clients:
         if read is None or read.return_ns is not None:
             return
         self._world.observer.answered(member, index, read.known)
-        read.return_ns = self._world.now_ns
+        read.return_ns, read.return_sequence = self._world.now_ns, next(self._sequence)
         read.value = machine.registers[read.register]
         self.served += 1
 
@@ -192,6 +203,8 @@ class Clients:
                 action=Put(f"r{number % REGISTERS}", number),
                 call_ns=write.call_ns,
                 return_ns=write.return_ns,
+                call_sequence=write.call_sequence,
+                return_sequence=write.return_sequence,
             )
             for number, write in self._writes.items()
         ]
@@ -202,6 +215,8 @@ class Clients:
                 result=read.value or None,
                 call_ns=read.call_ns,
                 return_ns=read.return_ns,
+                call_sequence=read.call_sequence,
+                return_sequence=read.return_sequence,
             )
             for number, read in self._reads.items()
             if read.return_ns is not None

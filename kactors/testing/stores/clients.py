@@ -83,6 +83,7 @@ class Clients:
     """
 
     def __init__(self, world: World, store: Store, schedule: Schedule) -> None:
+        self._sequence = count(1)
         self.history: list[Operation] = []
         self.mistake = ""
         self.broken = ""
@@ -185,7 +186,13 @@ class Clients:
         """Execute an action; return it as it stands in the history."""
         index = len(self.history)
         self.history.append(
-            Operation(client=name, action=action, call_ns=self._now_ns(), return_ns=None)
+            Operation(
+                client=name,
+                action=action,
+                call_ns=self._now_ns(),
+                return_ns=None,
+                call_sequence=next(self._sequence),
+            )
         )
 
         def note(**changes: Any) -> None:
@@ -197,7 +204,12 @@ class Clients:
                     if isinstance(action, Cas) and not hasattr(client, "cas"):
                         action = Put(action.key, action.new)
                         note(action=action)
-                    note(result=_perform(client, action), return_ns=self._now_ns())
+                    result = _perform(client, action)
+                    note(
+                        result=result,
+                        return_ns=self._now_ns(),
+                        return_sequence=next(self._sequence),
+                    )
             except Refused as refusal:
                 note(error=str(refusal) or "refused")
                 raise

@@ -1,0 +1,205 @@
+"""Operations that touch in time are ordered by sequence numbers, or else within each client."""
+
+import io
+import json
+from itertools import count
+
+import attrs
+import pytest
+
+from kactors.checking import Cas, Delete, Get, MalformedHistory, Put, Verdict, check, write_history
+from kactors.checking.actions import perform
+from kactors.checking.any_history import read_any_history
+from kactors.checking.ground_truth import Applied, Breach, check_ground_truth
+from kactors.checking.isolation import check_isolation
+from kactors.checking.layout import lay_out
+from kactors.runtime.random import Random
+from kactors.scenario.application_clients import History, RunPhase
+from tests.checking.histories import explains, load, op
+
+
+def precedes(history, first, second):
+    earlier, later = history[first], history[second]
+    if first == second or earlier.return_ns is None or earlier.return_ns > later.call_ns:
+        return False
+    if earlier.return_ns < later.call_ns:
+        return True
+    if earlier.call_sequence is not None:
+        return earlier.return_sequence < later.call_sequence
+    is_ambiguous = earlier.call_ns == later.call_ns and later.return_ns in {None, later.call_ns}
+    return earlier.client == later.client and (first < second or not is_ambiguous)
+
+
+def has_an_order(history, placed=()):
+    left = [index for index in range(len(history)) if index not in placed]
+    if not explains([history[index] for index in placed]):
+        return False
+    return all(history[index].unknown for index in left) or any(
+        has_an_order(history, (*placed, index))
+        for index in left
+        if not any(precedes(history, other, index) for other in left)
+    )
+
+
+def coarse_history(rng, *, honest):
+    """Return what a few clients record with a clock that seldom ticks, with sequence numbers."""
+    keys, clients, distinct = "xy"[: 1 + rng.below(2)], "abc"[: 1 + rng.below(3)], rng.chance(0.5)
+    store, history, pending, now, sequence = {}, [], {}, 0, count(1)
+    size, ticks = 2 + rng.below(6), rng.choice([0.0, 0.1, 0.3])
+    while len(history) < size or pending:
+        now += rng.chance(ticks)
+        client, key = rng.choice(clients), rng.choice(keys)
+        if client in pending:
+            index = pending.pop(client)
+            action = history[index].action
+            result = perform(store, action)
+            if not honest and isinstance(action, Get) and rng.chance(0.6):
+                result = rng.choice([None, rng.below(size if distinct else 2)])
+            if rng.chance(0.85):
+                history[index] = attrs.evolve(
+                    history[index], result=result, return_ns=now, return_sequence=next(sequence)
+                )
+        elif len(history) < size:
+            value = len(history) if distinct else rng.below(2)
+            others = [] if distinct else [Cas(key, rng.below(2), value), Delete(key)]
+            action = rng.choice([Get(key), Get(key), Put(key, value), Put(key, value), *others])
+            pending[client] = len(history)
+            begun = op(action, now, None, client=client)
+            history.append(attrs.evolve(begun, call_sequence=next(sequence)))
+    return history
+
+
+def without_numbers(history):
+    return [attrs.evolve(done, call_sequence=None, return_sequence=None) for done in history]
+
+
+def is_linearizable(history):
+    return check(history).verdict is Verdict.LINEARIZABLE
+
+
+def test_the_checker_agrees_with_brute_force_on_coarse_clocks():
+    violations = 0
+    for seed in range(1200):
+        numbered = coarse_history(Random(seed), honest=False)
+        for history in (numbered, without_numbers(numbered)):
+            failure = check(history).failure
+            assert (failure is None) == has_an_order(history), seed
+            if failure is not None:
+                violations += 1
+                assert not has_an_order(failure.prefix), seed
+                assert lay_out(failure, 50).bars
+    assert violations > 500
+
+
+def test_a_coarse_clock_never_makes_a_correct_store_look_wrong():
+    for seed in range(300):
+        history = coarse_history(Random(seed), honest=True)
+        assert is_linearizable(history), seed
+        assert is_linearizable(without_numbers(history)), seed
+
+
+@pytest.mark.parametrize(("keys", "tick"), [(1, 100), (1, 10_000), (5, 100)])
+def test_a_long_history_with_a_coarse_clock_needs_few_steps(keys, tick):
+    history = [
+        attrs.evolve(
+            done, call_ns=done.call_ns // tick, return_ns=done.return_ns and done.return_ns // tick
+        )
+        for done in load(Random(1), operations=2000, clients=20, keys=keys)
+    ]
+    outcome = check(history)
+    assert outcome.verdict is Verdict.LINEARIZABLE
+    assert outcome.steps <= (0 if keys == 1 else 25_000)
+
+
+def test_a_read_at_the_instant_of_the_answer_is_stale_only_for_the_writer():
+    write = op(Put("x", 1), 0, 5)
+    assert not is_linearizable([op(Get("x"), 5, 9), write])
+    assert is_linearizable([op(Get("x"), 5, 9, client="b"), write])
+
+
+def test_an_operation_without_an_answer_does_not_precede_the_next_of_its_client():
+    assert is_linearizable([op(Put("x", 1), 5, None), op(Get("x"), 5, 5), op(Get("x"), 5, 5, 1)])
+
+
+def test_two_clients_cannot_both_miss_the_write_of_the_other():
+    history = [op(Put("x", 1), 0, 5), op(Put("y", 1), 0, 5, client="b"), op(Get("y"), 5, 9)]
+    assert is_linearizable([*history, op(Get("x"), 5, 9, 1, client="b")])
+    assert not is_linearizable([*history, op(Get("x"), 5, 9, client="b")])
+
+
+def stale_read_of_another_client(writer_phase, reader_phase):
+    writer, reader = History("a", writer_phase, lambda: 7), History("b", reader_phase, lambda: 7)
+    with writer.operation(Put("x", 1)):
+        pass
+    with reader.operation(Get("y")), reader.operation(Get("x")):
+        pass
+    return reader.operations + writer.operations
+
+
+def test_the_order_of_recorded_clients_survives_in_a_file():
+    phase, file = RunPhase(), io.StringIO()
+    recorded = stale_read_of_another_client(phase, phase)
+    write_history(recorded, file)
+    history = read_any_history(file.getvalue().encode().splitlines()).operations
+    assert history == recorded
+    assert "b: get 'x' -> absent (at 7 ns)" in str(check(history).failure)
+
+
+def test_the_numbers_of_separate_recorders_give_no_order():
+    assert is_linearizable(stale_read_of_another_client(RunPhase(), RunPhase()))
+
+
+@pytest.mark.parametrize(
+    "numbers",
+    [{"call_sequence": 1}, {"call_sequence": 2, "return_sequence": 2}, {"call_sequence": "1"}],
+)
+def test_wrong_sequence_numbers_are_refused(numbers):
+    line = {"client": "a", "op": "get", "key": "x", "call": 1, "return": 1} | numbers
+    with pytest.raises(MalformedHistory, match="call_sequence"):
+        read_any_history([json.dumps(line).encode()])
+
+
+def porcupine(*records):
+    names = ("ClientId", "Input", "Call", "Output", "Return")
+    return read_any_history(json.dumps(dict(zip(names, r, strict=True))).encode() for r in records)
+
+
+def test_porcupines_clients_are_ordered_unless_their_ids_were_not_set():
+    put, get = {"op": 1, "key": "x", "value": "1"}, {"op": 0, "key": "x"}
+    records = [(0, put, 0, None, 5), (0, get, 5, None, 9)]
+    assert not is_linearizable(porcupine(*records).operations)
+    assert is_linearizable(porcupine(*records, (0, get, 1, None, 7)).operations)
+
+
+@pytest.mark.parametrize(("reader", "holds"), [(1, False), (2, True)])
+def test_a_transaction_comes_after_the_one_that_its_client_has_just_ended(reader, holds):
+    def transaction(client, call, step):
+        return client, {"op": "txn", "value": [step]}, call, [step], call + 5
+
+    history = porcupine(
+        transaction(1, 0, ["append", "x", 1]),
+        transaction(reader, 5, ["r", "x", []]),
+        transaction(3, 0, ["r", "y", []]),
+        transaction(3, 5, ["r", "x", [1]]),
+    )
+    assert check_isolation(history.transactions).holds("strict-serializable") is holds
+
+
+@pytest.mark.parametrize(("reader", "breaches"), [("a", [Breach.STALE]), ("c", [])])
+def test_the_ground_truth_knows_the_order_within_a_client(reader, breaches):
+    history = [
+        attrs.evolve(op(Put("x", 1), 0, 5), revision=2),
+        attrs.evolve(op(Get("x"), 5, 9, client=reader), revision=1),
+        attrs.evolve(op(Get("x"), 0, 5, client="b"), revision=1),
+        attrs.evolve(op(Get("x"), 5, 9, client="b"), revision=1),
+    ]
+    log = [Applied(revision=2, action=Put("x", 1), at_ns=5)]
+    assert [violation.breach for violation in check_ground_truth(log, history)] == breaches
+
+
+def test_operations_of_zero_length_are_drawn_side_by_side():
+    history = [op(Put(key, 1), 5, 5, client=key) for key in "xy"]
+    history += [op(Put("x", 2), 5, 5, client="y"), op(Get("x"), 5, 5, client="x")]
+    bars = [bar for bar in lay_out(check(history).failure, 50).bars if bar.operation.client == "x"]
+    assert bars[0].top == bars[1].top
+    assert bars[0].left < bars[0].right < bars[1].left < bars[1].right
