@@ -105,7 +105,7 @@ class LazyGroup(click.Group):
             try:
                 return super().invoke(ctx)
             except click.ClickException as problem:
-                problem.message = printable(problem.message)
+                vars(problem)["message"] = printable(problem.message)  # declared as final
                 raise
             except KactorsError as problem:
                 from kactors.programs import ProgramError  # slow, and most commands need none of it

@@ -144,7 +144,7 @@ def write_logs(outcome: Outcome, folder: Path | None) -> None:
     texts = {}
     for log in outcome.logs:
         dropped = [f"({log.dropped:,} earlier lines were dropped)\n"] if log.dropped else []
-        lines = (f"{line.at_s:10.3f}  {line.text}\n" for line in log.lines())
+        lines = (f"{line.at_s:10.3f}  {line.text}\n" for line in log.redacted_lines())
         texts[log.name] = "".join((*dropped, *lines))
     reason = "a live run keeps none" if outcome.real_time else "nothing printed a line"
     write_log_files(folder, texts, reason)

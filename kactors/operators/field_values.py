@@ -4,6 +4,7 @@ Where it can, a value contains a marker: a text or number that occurs nowhere el
 be traced into the objects that the operator writes.
 """
 
+import json
 import re
 from collections.abc import Iterator
 from typing import Any, Final
@@ -11,6 +12,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.api.objects import Object
+from kactors.api.redaction import REDACTED, redacted
 
 #: Finds markers, also in the data of Secrets.
 MARKER: Final = re.compile(r"probe\d{4}")
@@ -301,3 +303,12 @@ def other_numbers(key: str, schema: Object, present: Any, number: int) -> Iterat
         yield int(present) + 1 if isinstance(present, int | float) else 2  # 1 is often the default
     if present != 0 and (present is not None or schema.get("default")):
         yield 0
+
+
+def shown_json(value: Any, path: str = "") -> str:
+    """Return a patch or a part of a spec for reports; of sensitive values, only markers remain."""
+
+    def marker_only(_path: str, _name: str, leaf: Any) -> Any:
+        return leaf if MARKER.fullmatch(str(leaf)) else REDACTED
+
+    return json.dumps(redacted(value, path, marker_only))

@@ -9,6 +9,7 @@ from typing import Final
 import attrs
 
 from kactors.evidence.verdict import Coverage, Judgement, judge
+from kactors.operators.field_values import shown_json
 from kactors.operators.logs import Line, last_panic, lines_around, panic_place
 from kactors.operators.observation import Observed
 from kactors.operators.plans import Perturbed
@@ -196,8 +197,9 @@ def _step_summary(step: AnyStep) -> str:
     if not isinstance(step, Patch):
         return step.summary
     if isinstance(step.patch, dict):
-        return f"{step.summary}: {json.dumps(step.patch)}"
-    changes = (f"{change.get('path')} = {json.dumps(change.get('value'))}" for change in step.patch)
+        return f"{step.summary}: {shown_json(step.patch)}"
+    operations = json.loads(shown_json(step.patch))
+    changes = (f"{change.get('path')} = {json.dumps(change.get('value'))}" for change in operations)
     return f"{step.summary}: {', '.join(changes)}"
 
 

@@ -161,11 +161,13 @@ class _Log(io.BytesIO):
         super().__init__()
         self.lines: deque[tuple[int, str]] = deque(maxlen=_LINES_MAX)
         self._scene = environment.scene
+        self._redactor = environment.redactor
         self._begun = b""
 
     def write(self, data: Any, /) -> int:
         *lines, self._begun = (self._begun + bytes(data)).split(b"\n")
-        self.lines.extend((self._scene.now_ns, line.decode(errors="replace")) for line in lines)
+        texts = (self._redactor.mask(line.decode(errors="replace")) for line in lines)
+        self.lines.extend((self._scene.now_ns, text) for text in texts)
         return len(data)
 
 

@@ -10,6 +10,7 @@ import attrs
 
 from kactors.api.meta import annotations_of, is_being_deleted, labels_of, owner_of_controller
 from kactors.api.objects import Object, field
+from kactors.api.redaction import REDACTED, is_sensitive
 from kactors.api.registry import REGISTRY
 from kactors.operators.field_values import MARKER
 from kactors.operators.placeholders import LABEL
@@ -74,7 +75,9 @@ class Fact(NamedTuple):
 
     @property
     def text(self) -> str:
-        """The field with its value."""
+        """The field with its value, unless that is sensitive and not one of our own markers."""
+        if is_sensitive(self.path) and not MARKER.fullmatch(self.value):
+            return f"{self.path}: {REDACTED}"
         return f"{self.path}: {self.value[:_SHOWN_MAX]}{'...' * (len(self.value) > _SHOWN_MAX)}"
 
 
@@ -167,6 +170,10 @@ class Has(Predicate):
     path: str
     value: str = ""
 
+    def __str__(self) -> str:
+        fact = Fact(self.title, self.path, self.value)
+        return f"{self.title} exists" if self.path == EXISTS else f"{self.title} has {fact.text}"
+
     def missing(self, view: View) -> str:
         """Say that the object lacks the value."""
         fact = Fact(self.title, self.path, self.value)
@@ -180,8 +187,7 @@ class Has(Predicate):
     def evidence(self, view: View) -> str:
         """Say that the object has the value."""
         del view
-        fact = Fact(self.title, self.path, self.value)
-        return f"{self.title} exists" if self.path == EXISTS else f"{self.title} has {fact.text}"
+        return str(self)
 
 
 @attrs.frozen(repr=False)

@@ -27,6 +27,7 @@ from kactors.operators.field_values import (
     other_texts,
     properties_of,
     references_in,
+    shown_json,
 )
 from kactors.operators.manifests import root_schema
 from kactors.scenario.manifest_files import leaves_of, texts_in
@@ -98,7 +99,7 @@ class Edit:
     def __str__(self) -> str:
         if self.value is None:
             return f"{self.field} is removed"
-        text = json.dumps(self.value)
+        text = shown_json(self.value, re.sub(r"\.\d+\b", "[]", self.field))
         return f"{self.field} = {text[:_SHOWN_MAX]}{'...' * (len(text) > _SHOWN_MAX)}"
 
 

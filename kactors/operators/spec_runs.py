@@ -383,7 +383,7 @@ class Experimenter:
         is_meant = not only_explicit or bool(_DECLINES.search(self._warning))
         texts += [self._warning] * (is_meant and shape_of(self._warning) not in usual)
         texts += [status] * bool(_DECLINES.search(status) and not self._baseline.always_declines)
-        return next(filter(None, texts), "")[-300:]
+        return self._environment.redactor.mask(next(filter(None, texts), ""))[-300:]
 
 
 def _is_inert(fact: Fact) -> bool:

@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, Protocol
 
 from kactors.api.objects import Object, without
+from kactors.api.redaction import redacted
 from kactors.api.registry import REGISTRY
 from kactors.api.resource import Resource
 from kactors.errors import KactorsError
@@ -97,7 +98,7 @@ class ObjectQuestions:
     def object(self, kind: str, name: str, namespace: str = "") -> dict[str, Any]:
         """Return an object as YAML, its history and its events."""
         obj = self._objects_of_kind(kind).get((namespace, name))
-        shown = without(obj, "metadata", "managedFields") if obj is not None else None
+        shown = redacted(without(obj, "metadata", "managedFields")) if obj is not None else None
         text = yaml_text(shown) if shown else ""
         about = f"/{name}"
         events = [

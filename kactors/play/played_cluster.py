@@ -12,6 +12,7 @@ from typing import Any, Final, Self
 
 import attrs
 
+from kactors.api.redaction import Redactor
 from kactors.evidence.digest import Digest, Name
 from kactors.evidence.verdict import Coverage
 from kactors.faults.errors import FaultError
@@ -38,6 +39,7 @@ from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.runner.timeline import FaultSpan, fault_spans
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.script.administrator import Performed
+from kactors.scenario.script.steps import step_text
 from kactors.scenario.why.pods import troubled
 from kactors.wire import decode
 from kactors.wire.errors import WireError
@@ -63,7 +65,7 @@ class MessagesSeen(Digest):
         Digest.add(self, time_ns, sequence, source, target, payload, **form)
         self.latest.append((time_ns, source, target, payload))
 
-    def between(self, host: str = "", other: str = "") -> list[dict[str, Any]]:
+    def between(self, redactor: Redactor, host: str = "", other: str = "") -> list[dict[str, Any]]:
         """Return the latest messages of a host, or between two, the newest first."""
         rows = []
         for time_ns, source, target, payload in reversed(self.latest):
@@ -74,7 +76,7 @@ class MessagesSeen(Digest):
                         "at_ns": time_ns,
                         "source": "/".join(source),
                         "target": "/".join(target),
-                        "text": _describe_payload(payload),
+                        "text": _describe_payload(payload, redactor),
                     }
                 )
                 if len(rows) >= _LISTED:
@@ -82,9 +84,9 @@ class MessagesSeen(Digest):
         return rows
 
 
-def _describe_payload(payload: bytes) -> str:
+def _describe_payload(payload: bytes, redactor: Redactor) -> str:
     try:
-        return repr(decode(payload))[:_TEXT]
+        return redactor.mask(repr(decode(payload)))[:_TEXT]
     except (WireError, ValueError, TypeError):
         return f"{len(payload)} bytes"
 
@@ -352,7 +354,9 @@ class PlayedCluster:
                 )
         steps, _ = steps_of(self.requests.writes)
         by_hand = [
-            Performed(repr(step), step.at_s, step.at_s, done=True, tries=1, summary=step.summary)
+            Performed(
+                step_text(step), step.at_s, step.at_s, done=True, tries=1, summary=step.summary
+            )
             for step in steps
         ]
         coverage = self._coverage() if explained else Coverage()

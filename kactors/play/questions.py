@@ -65,7 +65,7 @@ class Questions(ObjectQuestions):
 
     def messages(self, host: str = "", other: str = "") -> list[dict[str, Any]]:
         """Return the latest messages, or those of a host, or between two hosts."""
-        return self._played.messages.between(host, other)
+        return self._played.messages.between(self._played.environment.redactor, host, other)
 
     def requests(self) -> list[dict[str, Any]]:
         """Return the latest external requests."""

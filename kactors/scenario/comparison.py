@@ -14,6 +14,7 @@ import attrs
 
 from kactors.api.meta import is_being_deleted, name_of, namespace_of, owner_of_controller, uid_of
 from kactors.api.objects import Object, field
+from kactors.api.redaction import REDACTED, is_sensitive
 from kactors.client.events import SPAM_BURST, WARNING
 from kactors.scenario.clients import HISTORIES
 from kactors.scenario.oracle import Oracle, Scene
@@ -288,6 +289,8 @@ def differences(ours: End, theirs: End, kinds: Collection[str] = ()) -> Iterator
         here, there = mine.fields - other.fields, other.fields - mine.fields
         for path in sorted({path for path, _ in (*here, *there)}):
             values = (_values(fields, path, mine.count) for fields in (here, there))
+            if is_sensitive(f"Secret.{path}" if mine.resource == "secrets" else path):
+                values = (value and REDACTED for value in values)
             yield Difference(label, path, *values)
     if kinds:
         return

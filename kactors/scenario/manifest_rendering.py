@@ -4,21 +4,30 @@ Neither command contacts a cluster. Both have template functions and transformer
 every release, so only the programs themselves render what the user will deploy.
 """
 
+import re
 import shutil
 import subprocess
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 import attrs
 
+from kactors.api.redaction import REDACTED, Redactor
 from kactors.api.releases import DEFAULT_RELEASE
 from kactors.safe_output import shell_command
 from kactors.scenario.errors import InvalidScenario
+from kactors.wire.documents import MalformedDocument, read_documents
 
 _KUSTOMIZATIONS: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 _TIMEOUT_S: Final = 300
 _ERROR_LINES: Final = 12
+#: The patches, literals and mistaken YAML that errors of kustomize and helm quote.
+_QUOTED_INPUT: Final = re.compile(
+    r"""(?<=with config: `)[^`]*|(?<=\[patch: ).*(?=\])|(?<=literal sources \[).*(?=, expected)"""
+    r"""|(?<=unknown anchor ')[^']*|(?<=invalid map key: ).*"""
+)
 
 
 @attrs.frozen(kw_only=True)
@@ -68,11 +77,24 @@ def render_chart(chart: Path, options: ChartOptions) -> bytes:
     try:
         return _output_of([*command, "--", options.release, str(chart.resolve())], chart)
     except InvalidScenario as problem:
-        if "missing in charts/" not in str(problem):
-            raise
-        build = shell_command("helm", "dependency", "build", chart)
-        remedy = f"Download the dependencies with `{build}`."
-        raise InvalidScenario(f"{problem}\n{remedy}") from None
+        text = _redactor_of(chart, options).mask(str(problem))
+        if "missing in charts/" in text:
+            build = shell_command("helm", "dependency", "build", chart)
+            text += f"\nDownload the dependencies with `{build}`."
+        raise InvalidScenario(text) from None
+
+
+def _redactor_of(chart: Path, options: ChartOptions) -> Redactor:
+    """Return a redactor for the values of a chart, which the errors of helm may quote."""
+    redactor = Redactor()
+    for setting in options.settings:
+        # A comma begins another setting, unless helm complains that it does not.
+        for part in re.split(r",(?=[^,=]+=)", setting):
+            redactor.add_settings(dict([part.partition("=")[::2]]))
+    for file in (chart / "values.yaml", *map(Path, options.values)):
+        with suppress(OSError, MalformedDocument):  # then helm has quoted nothing from it
+            redactor.add_settings([part.value for part in read_documents(file.read_bytes(), [])])
+    return redactor
 
 
 def render_kustomization(path: Path) -> bytes:
@@ -107,6 +129,7 @@ def _output_of(command: Sequence[str], path: Path) -> bytes:
     except (OSError, subprocess.TimeoutExpired) as problem:
         raise InvalidScenario(f"`{name}` did not render {path}: {problem}") from None
     if result.returncode:
-        lines = result.stderr.decode(errors="replace").strip().splitlines()[-_ERROR_LINES:]
+        text = _QUOTED_INPUT.sub(REDACTED, result.stderr.decode(errors="replace"))
+        lines = text.strip().splitlines()[-_ERROR_LINES:]
         raise InvalidScenario("\n".join((f"`{name}` did not render {path}:", *lines)))
     return result.stdout

@@ -10,6 +10,7 @@ import attrs
 
 from kactors.api.errors import MalformedSelector
 from kactors.api.objects import Object
+from kactors.api.redaction import redacted
 from kactors.cluster.custom_components import (
     CustomPlugin,
     CustomProgram,
@@ -36,6 +37,7 @@ from kactors.scenario.detail import at_needed_detail, with_drawn_knobs
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.load.kinds import Listers, Load, Watchers, Writers
 from kactors.scenario.script.etcd_steps import AnyStep
+from kactors.scenario.script.steps import step_text
 from kactors.scenario.storms.outages import Moment
 from kactors.scenario.storms.storm import Storm, controller_faults
 from kactors.scenario.zones import condition_of_hosts, for_each_host, zones_of
@@ -224,8 +226,8 @@ class Scenario:
         for step in self.script:
             if step.at_s > self.chaos_s:
                 raise InvalidScenario(
-                    f"{step!r} begins after chaos has ended, at {self.chaos_s:g} s: start it "
-                    "earlier, or give a longer chaos_s"
+                    f"{step_text(step)} begins after chaos has ended, at {self.chaos_s:g} s: "
+                    "start it earlier, or give a longer chaos_s"
                 )
 
     def __repr__(self) -> str:
@@ -327,7 +329,9 @@ class Scenario:
         for name, values, kind, remedy in kinds:
             for value in values:
                 if not isinstance(value, kind):
-                    raise InvalidScenario(f"{name} has {value!r}: it must consist of {remedy}")
+                    is_step = isinstance(value, AnyStep)
+                    shown = step_text(value) if is_step else repr(redacted(value))
+                    raise InvalidScenario(f"{name} has {shown}: it must consist of {remedy}")
         if not isinstance(self.api_clients, ApiClients):
             raise InvalidScenario(
                 f"api_clients is {self.api_clients!r}: give ApiClients, such as ApiClients(3)"

@@ -66,7 +66,10 @@ class Logged(Predicate):
     def evidence(self, view: View) -> str:
         """Return the first matching line."""
         match = self._first_match(view)
-        return "" if match is None else f"{match[0].name} printed: {match[1][:_LINE_SHOWN]}"
+        if match is None:
+            return ""
+        log, line = match
+        return f"{log.name} printed: {log.redactor.mask(line)[:_LINE_SHOWN]}"
 
     def unmatched(self, view: View) -> str:
         """Describe a name that nothing has, or containers that have printed nothing at all."""
@@ -119,7 +122,8 @@ class Restarts(Predicate):
                     counted[key] = counted.get(key, 0) + max(new, 0)
                     if new > 0 and view.clock.seconds(change.at_ns) >= view.since_s:
                         count += new
-                        latest = max(latest, (change.at_ns, f"pod {name}: {termination(status)}"))
+                        ended = termination(view.records, status)
+                        latest = max(latest, (change.at_ns, f"pod {name}: {ended}"))
         if count <= self.at_most:
             return ""
         times = "once" if count == 1 else f"{count} times"

@@ -117,7 +117,7 @@ class Not(Predicate):
             return missing
         if missing:
             return ""
-        return self.predicate.evidence(view) or f"{self.predicate!r} is true, but should be false"
+        return self.predicate.evidence(view) or f"{self.predicate} is true, but should be false"
 
 
 @attrs.frozen(repr=False)

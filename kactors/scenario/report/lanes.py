@@ -127,7 +127,7 @@ def goal_rows(axis: Axis, goals: Sequence[Goal], outcome: Outcome) -> Iterator[s
 def _goal_row(axis: Axis, goal: Goal, outcome: GoalOutcome, *, objected: bool) -> str:
     always = isinstance(goal, Always)
     begin, end = axis.x(goal.after), axis.x(_deadline_s(goal))
-    asked = f"{'always' if always else 'eventually'}: {goal.predicate!r}"
+    asked = f"{'always' if always else 'eventually'}: {goal.predicate}"
     text, look, at_s = _goal_result(axis, goal, outcome, objected=objected)
     shapes = [rect(begin, end, 8, 12, "asked", asked)]
     x = begin if at_s is None else axis.x(at_s)

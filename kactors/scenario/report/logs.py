@@ -45,9 +45,8 @@ def log_list(axis: Axis, logs: Sequence[SourceLog]) -> str:
     if not logs:
         return ""
     most = _lines_for_each([len(log.entries) for log in logs])
-    lines = sorted(
-        ((line, log) for log in logs for line in log.lines(most)), key=lambda pair: pair[0].at_s
-    )
+    lines = [(line, log) for log in logs for line in log.redacted_lines(most)]
+    lines.sort(key=lambda pair: pair[0].at_s)
     items = "".join(_log_item(axis, line, log) for line, log in lines)
     left_out = sum(len(log.entries) + log.dropped for log in logs) - len(lines)
     summary = f"{len(lines):,} lines of {len(logs)} {'log' if len(logs) == 1 else 'logs'}"

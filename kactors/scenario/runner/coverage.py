@@ -187,9 +187,8 @@ def _missing_volume(fault: Fault, known: KnownObjects) -> str:
 
 def _untested_steps(environment: RunEnvironment) -> Untested:
     view, scenario = environment.view(), environment.scenario
-    performed = {record.step: record for record in environment.timeline.steps}
     for step in scenario.script:
-        record = performed.get(repr(step))
+        record = environment.admin.performed.get(repr(step))
         if unmatched := step.unmatched(view):
             text = f"matched nothing: {unmatched}"
         elif record is None:

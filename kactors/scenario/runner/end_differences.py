@@ -14,6 +14,7 @@ from typing import Final, Literal
 
 import attrs
 
+from kactors.api.redaction import REDACTED, is_sensitive
 from kactors.scenario.runner.end_state import EndState, Facts
 
 Topic = Literal["data", "missing", "surplus", "number", "value"]
@@ -160,7 +161,8 @@ def _parent(path: str) -> str:
 
 
 def _values_text(facts: Facts, path: str) -> str:
-    text = ", ".join(sorted(value for fact_path, value in facts if fact_path == path)) or "None"
+    values = sorted(value for fact_path, value in facts if fact_path == path)
+    text = REDACTED if values and is_sensitive(path) else ", ".join(values) or "None"
     return text if len(text) <= _SHOWN_MAX else f"{text[:_SHOWN_MAX]}..."
 
 

@@ -17,6 +17,7 @@ import attrs
 from kactors.api.behaviour_annotations import PREFIX
 from kactors.api.meta import annotations_of, uid_of
 from kactors.api.objects import Object, field
+from kactors.api.redaction import Redactor
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.node.runtime.log import ContainerLog
 from kactors.safe_output import printable
@@ -72,6 +73,7 @@ class SourceLog:
         dropped: the number of earlier lines that were dropped to bound the memory.
         ended_ns: the true time at which the container ended last; 0 if it never did.
         zero_ns: the true time of scenario time 0.
+        redactor: knows the values that reports must not show.
     """
 
     namespace: str
@@ -82,6 +84,7 @@ class SourceLog:
     ended_ns: int = 0
     zero_ns: int = 0
     size: int = attrs.field(default=0, repr=False)
+    redactor: Redactor = attrs.field(factory=Redactor, repr=False)
 
     @property
     def name(self) -> str:
@@ -93,11 +96,15 @@ class SourceLog:
         entries = list(self.entries)[-last:] if last else self.entries
         return [LogLine(round((at_ns - self.zero_ns) / 1e9, 3), text) for at_ns, text in entries]
 
+    def redacted_lines(self, last: int | None = None) -> list[LogLine]:
+        """Return `lines` for reports: without the data of Secrets and the values of variables."""
+        return [LogLine(line.at_s, self.redactor.mask(line.text)) for line in self.lines(last)]
+
     def tail(self) -> LogTail:
         """Return the last lines, shortened to a width."""
         lines = (
             LogLine(line.at_s, line.text[:_TAIL_WIDTH] + "..." * (len(line.text) > _TAIL_WIDTH))
-            for line in self.lines(_TAIL_LINES)
+            for line in self.redacted_lines(_TAIL_LINES)
         )
         return LogTail(self.name, tuple(lines))
 
@@ -129,9 +136,11 @@ class Logs:
 
     Args:
         now_ns: returns the true time.
+        redactor: knows the values that reports and the terminal must not show.
     """
 
-    def __init__(self, now_ns: Callable[[], int]) -> None:
+    def __init__(self, now_ns: Callable[[], int], redactor: Redactor | None = None) -> None:
+        self.redactor = redactor or Redactor()
         self._now_ns = now_ns
         self._sources: dict[tuple[str, str, str], SourceLog] = {}
         self._searches: dict[object, LogSearch] = {}
@@ -183,7 +192,8 @@ class Logs:
     ) -> SourceLog:
         log = self._sources.get(source)
         if log is None:
-            log = self._sources[source] = SourceLog(*source, zero_ns=self._zero_ns)
+            log = SourceLog(*source, zero_ns=self._zero_ns, redactor=self.redactor)
+            self._sources[source] = log
         for search in self._searches.values():
             search.see(log, entries)
         size = sum(len(text) + _LINE_BYTES for _, text in entries)
@@ -316,7 +326,7 @@ class _ProgramOutput(io.RawIOBase):
 
     def write(self, data: Any, /) -> int:
         text = bytes(data).decode(errors="backslashreplace")
-        self.target.write(printable(text))
+        self.target.write(printable(self._logs.redactor.mask(text)))
         if host := self._writer():
             *lines, rest = (self._unfinished.pop(host, "") + text).split("\n")
             if len(rest) >= _LINE_MAX:

@@ -99,6 +99,7 @@ class RunEnvironment:
         traffic: calls to Services, by the Service's name.
         load: the results of the requests of each load, by its name.
         records: the records that explain the ends of pods.
+        redactor: masks the data of Secrets and the values of variables in text for reports.
         images: which images were given, and which of them pods have used.
         known: the names of all objects so far.
         logs: the lines that containers and programs have printed.
@@ -150,13 +151,15 @@ class RunEnvironment:
         self._usage = UsageSampler({name: hardware[name] for name in masters if name in hardware})
         self.host_spans = HostSpans(self.world, self.clock, scenario.hosts)
         self.records = self._make_records()
+        self.redactor = self.records.redactor
+        self.redactor.add([program.pod for program in scenario.programs])
         self.known = KnownObjects()
         truth.on_change.append(self.known.add)
         self.images = RunImages(scenario, cluster, self.known)
-        self.logs = Logs(lambda: self.scene.now_ns)
+        self.logs = Logs(lambda: self.scene.now_ns, self.redactor)
         self.histories: dict[str, list[History]] = {}
         self.connections = FailedConnections(self.world.network.tcp, self.records)
-        self.admin = Administrator(cluster, self.clock, self.timeline.steps.append)
+        self.admin = Administrator(cluster, self.clock, self.timeline.steps.append, self.redactor)
         self.is_up = False
         self.begun_s = self.wall_s = 0.0
 
@@ -450,7 +453,7 @@ class RunEnvironment:
             violation.signature == signature for violation in self.violations
         ):
             return
-        self.findings.append(finding)
+        self.findings.append(attrs.evolve(finding, text=self.redactor.mask(finding.text)))
         at_s = self.clock.seconds(finding.at_ns)
         self.object_to(Violation(finding.oracle, signature, finding.text, at_s))
 
@@ -485,7 +488,8 @@ class RunEnvironment:
                 Explanation("", "The control plane was overloaded", (*causes,), remedy)
             )
         logs = self.logs.tails_for(violation.text, _LOGS_MAX)
-        self.violations.append(attrs.evolve(violation, why=tuple(explanations), logs=logs))
+        text = self.redactor.mask(violation.text)
+        self.violations.append(attrs.evolve(violation, text=text, why=(*explanations,), logs=logs))
 
     def object_to_waiting(self, failure: str, waiting: Sequence[Awaited]) -> None:
         """Record a violation for conditions that were not satisfied in time."""
@@ -522,5 +526,5 @@ class RunEnvironment:
             bug = bug_of(problem)
             if bug is None:
                 raise
-            at_s = self.clock.now_s
-            self.violations.append(Violation("bug", bug.signature, bug.text, at_s))
+            text = self.redactor.mask(bug.text)
+            self.violations.append(Violation("bug", bug.signature, text, self.clock.now_s))

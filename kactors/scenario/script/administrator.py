@@ -10,6 +10,7 @@ from kactors.actors.errors import RequestError
 from kactors.api.errors import ApiError, BadRequest, Forbidden, Invalid, UnknownKind
 from kactors.api.meta import name_of
 from kactors.api.objects import Object
+from kactors.api.redaction import Redactor
 from kactors.apiserver.storage import ETCD_ERRORS
 from kactors.client.errors import ClientError
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
@@ -18,7 +19,7 @@ from kactors.scenario.errors import InvalidScenario, StepFailed
 from kactors.scenario.manifest_files import texts_in
 from kactors.scenario.runner.view import ScenarioClock
 from kactors.scenario.script.etcd_steps import AnyStep, EtcdStep
-from kactors.scenario.script.steps import Apply
+from kactors.scenario.script.steps import Apply, step_text
 
 #: Permanent errors: the scenario's request is invalid.
 _WRONG = (BadRequest, Forbidden, Invalid, UnknownKind)
@@ -32,7 +33,7 @@ class Performed:
     """The record of an executed step.
 
     Attributes:
-        step: as it prints.
+        step: as it prints, without the data of Secrets and the values of variables.
         begun_s, ended_s: scenario time.
         done: whether it was carried out; otherwise patience ended first.
         tries: the number of attempts.
@@ -60,10 +61,12 @@ class Administrator:
         cluster: the cluster.
         clock: the scenario time.
         note: called with the record of each finished step.
+        redactor: learns the values in the steps, and masks them in errors and output.
 
     Attributes:
         pending: the number of unfinished steps.
         problems: the last error of each step that is still repeated, by its summary.
+        performed: the record of each finished step, by its repr.
         has_faults: whether the run has faults.
         refused: the error of a step that apiservers always refuse, which ends the run.
     """
@@ -73,14 +76,17 @@ class Administrator:
         cluster: SimulatedCluster,
         clock: ScenarioClock,
         note: Callable[[Performed], None],
+        redactor: Redactor,
     ) -> None:
         self.pending = 0
         self.problems: dict[str, str] = {}
+        self.performed: dict[str, Performed] = {}
         self.has_faults = False
         self.refused: InvalidScenario | None = None
         self._cluster = cluster
         self._clock = clock
         self._note = note
+        self._redactor = redactor
         self._accepted: list[Object] = []
 
     def apply(self, manifests: tuple[Object, ...], *, patience_s: float) -> None:
@@ -121,6 +127,7 @@ class Administrator:
     async def _perform(self, step: AnyStep) -> None:
         """Perform a step, with retries, and record it."""
         begun_s = self._clock.now_s
+        shown, mask = step_text(step, self._redactor), self._redactor.mask
         attempt = self._attempt_of(step)
         tries, text, done = 0, "no answer", False
         with move_on_after(step.patience_s):
@@ -139,13 +146,13 @@ class Administrator:
                         await sleep(_PAUSE_S)
                         continue
                     if not step.may_fail:
-                        shown = repr(step) if len(repr(step)) <= _SHOWN_MAX else step.summary
-                        message = f"{shown} is refused: {refusal}: make it fit the cluster"
-                        self.refused = InvalidScenario(message, literal=_name_of(step))
+                        label = shown if len(shown) <= _SHOWN_MAX else step.summary
+                        message = f"{label} is refused: {refusal}: make it fit the cluster"
+                        self.refused = InvalidScenario(mask(message), literal=_name_of(step))
                     text = str(refusal)
                     break
                 if not done:
-                    self.problems[step.summary] = text
+                    self.problems[step.summary] = mask(text)
                     await sleep(_PAUSE_S)
         self.problems.pop(step.summary, None)
         if self.refused is not None:
@@ -153,19 +160,18 @@ class Administrator:
         self.pending -= 1
         if done and isinstance(step, Apply):
             self._accepted += step.manifests
-        self._note(
-            Performed(
-                step=repr(step),
-                begun_s=begun_s,
-                ended_s=self._clock.now_s,
-                done=done,
-                tries=tries,
-                problem="" if done else text,
-                may_fail=step.may_fail,
-                summary=step.summary,
-                output=text if done else "",
-            )
+        self.performed[repr(step)] = record = Performed(
+            step=mask(shown),
+            begun_s=begun_s,
+            ended_s=self._clock.now_s,
+            done=done,
+            tries=tries,
+            problem="" if done else mask(text),
+            may_fail=step.may_fail,
+            summary=step.summary,
+            output=mask(text) if done else "",
         )
+        self._note(record)
 
     def _is_webhooks_fault(self, step: AnyStep, refusal: Exception) -> bool:
         """Return whether a webhook's denial says more about the webhook than about the step.

@@ -4,6 +4,7 @@ To define a step, write a frozen attrs class below `Step` with one coroutine met
 is lost, a step is executed again, which must be harmless.
 """
 
+import copy
 import shlex
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping, Sequence
@@ -25,6 +26,7 @@ from kactors.api.meta import (
     uid_of,
 )
 from kactors.api.objects import Object, field, without
+from kactors.api.redaction import Redactor, redacted
 from kactors.client.errors import OutcomeUnknown, Unavailable
 from kactors.client.resource_client import ResourceClient
 from kactors.client.resources import MERGE_PATCH, STRATEGIC_MERGE_PATCH
@@ -199,6 +201,22 @@ class Patch(_OfObject):
             subresource=self.subresource,
             field_manager="kubectl-patch",
         )
+
+
+def step_text(step: ScriptStep, redactor: Redactor | None = None) -> str:
+    """Return a step as reports show it; unlike its repr, that has no sensitive values.
+
+    Args:
+        redactor: learns the values in the step.
+    """
+    shown = copy.copy(step)
+    path = "Secret" if isinstance(step, Patch) and "secret" in step.kind.lower() else ""
+    for name, value in attrs.asdict(step, recurse=False).items():
+        if isinstance(value, Mapping | list | tuple):
+            object.__setattr__(shown, name, redacted(value, path))
+            if redactor is not None:
+                redactor.add(value, path)
+    return repr(shown)
 
 
 @attrs.frozen(repr=False)

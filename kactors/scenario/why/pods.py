@@ -289,7 +289,10 @@ def _failed(records: Records, life: _PodHistory) -> Explanation:
         text = f"pod {life.called} {verbs.get(reason, 'was refused by')} the kubelet of {node}"
         cause = Cause(at_s, f"{reason}: {message}", "status of the pod")
         return Explanation(life.called, f"{text}: {message}", (cause,), remedy_for(message))
-    ends = [termination(status) for status in field(pod, "status", "containerStatuses", default=())]
+    ends = [
+        termination(records, status)
+        for status in field(pod, "status", "containerStatuses", default=())
+    ]
     endings = "; ".join(filter(None, ends)) or "its containers failed"
     return Explanation(life.called, f"pod {life.called} failed {at_text(at_s)}: {endings}")
 
@@ -335,7 +338,7 @@ def _restarted(
         and fault.fault.container in {"", name}
         and PodQuery.parse(fault.fault.pods).matches(life.last)
     ]
-    ended = termination(status)
+    ended = termination(records, status)
     text = f"{text}, as it was killed" if killed else f"{text}: {ended}" if ended else text
     return Explanation(life.called, text, tuple(killed))
 

@@ -14,6 +14,7 @@ import attrs
 from kactors.actors import Actor
 from kactors.api.meta import generation_of, get_condition, is_being_deleted
 from kactors.api.objects import Object, field
+from kactors.api.redaction import Redactor
 from kactors.api.requests import ApiRequest, ApiResponse
 from kactors.apiserver.authentication.user import User
 from kactors.apiserver.server import ApiServer
@@ -170,6 +171,7 @@ class Records:
         masters: the hosts of the control plane.
 
     Attributes:
+        redactor: knows the sensitive values of all objects that were stored.
         faults: returns the faults that have struck so far.
         host_spans: returns when hosts were down or paused.
         overloads: returns when masters lacked processor time or memory.
@@ -183,6 +185,7 @@ class Records:
         self.overloads: Callable[[], Iterable[Overload]] = tuple
         self.on_forbidden: list[Callable[[User, ApiRequest], None]] = []
         self.masters = masters
+        self.redactor = Redactor()
         self._clock = clock
         self._order: deque[Key] = deque()
         self._changes: dict[Key, deque[Change]] = {}
@@ -234,6 +237,10 @@ class Records:
         if resource in _LEFT_OUT:
             return
         before, after = change.before, change.after
+        if after is not None and (
+            before is None or resource == "secrets" or generation_of(before) != generation_of(after)
+        ):
+            self.redactor.add(after)
         if (
             before is not None
             and after is not None
@@ -299,7 +306,7 @@ class Records:
         return [
             RecordedEvent(
                 self.seconds(at_ns), event.get("reason") or "",
-                event.get("message") or event.get("note") or "",
+                self.redactor.mask(event.get("message") or event.get("note") or ""),
             )
             for at_ns, event in self._events.get((kind, namespace, name), ())
         ]  # fmt: skip

@@ -114,7 +114,7 @@ def reason_of(records: Records, pod: Object) -> tuple[str, str]:
     for part in ("initContainerStatuses", "containerStatuses"):
         for status in field(pod, "status", part, default=()):
             waiting = field(status, "state", "waiting") or {}
-            ended = termination(status)
+            ended = termination(records, status)
             again = waiting.get("reason") == "CrashLoopBackOff"
             if ended and (again or (part.startswith("init") and "exit code 0" not in ended)):
                 remedy = remedy_for(ended) or "see the last lines of its log"
@@ -161,11 +161,11 @@ def not_created(records: Records, namespace: str, name: str) -> str:
     return ""
 
 
-def termination(status: Object) -> str:
+def termination(records: Records, status: Object) -> str:
     """Return the last termination of a container as text; empty if there was none."""
     ended = field(status, "state", "terminated") or field(status, "lastState", "terminated")
     if not ended:
         return ""
     reason, code = ended.get("reason") or "Error", ended.get("exitCode", 0)
-    message = f": {ended['message']}" if ended.get("message") else ""
+    message = f": {records.redactor.mask(ended['message'])}" if ended.get("message") else ""
     return f"container {status['name']} ended with {reason}, exit code {code}{message}"

@@ -2,6 +2,7 @@
 
 from kactors.api.errors import ApiError, NotFound, PatchConflict
 from kactors.api.meta import name_of, namespace_of
+from kactors.api.redaction import Redactor
 from kactors.api.resource import Resource
 from kactors.client.errors import ClientError
 from kactors.client.rest import Client
@@ -36,7 +37,7 @@ async def apply_files(
         try:
             done = await apply_manifest(client, manifest, overwrite=overwrite)
         except (ApiError, ClientError, PatchConflict) as problem:
-            terminal.error(f"{manifest.location}: {refusal(problem)}")
+            terminal.error(f"{manifest.location}: {Redactor(manifest.obj).mask(refusal(problem))}")
             succeeded = False
         else:
             terminal.line(f"{manifest.label} {done}")

@@ -1,0 +1,183 @@
+"""Keeps the data of Secrets and the values of environment variables out of reports and messages.
+
+Where an object becomes text, `redacted` replaces these values by their position. Text that others
+have written, such as a log or an error of the API server, has no positions: there a `Redactor`
+replaces the values that it has seen in objects.
+
+Example:
+    >>> secret = {"kind": "Secret", "stringData": {"password": "hunter2"}}
+    >>> redacted(secret)
+    {'kind': 'Secret', 'stringData': {'password': '<redacted>'}}
+    >>> Redactor(secret).mask("login with hunter2 failed")
+    'login with <redacted password> failed'
+"""
+
+import json
+import re
+from base64 import b64decode, b64encode
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
+from itertools import filterfalse
+from typing import Any, Final
+from urllib.parse import quote
+
+REDACTED: Final = "<redacted>"
+
+#: Paths such as ``Pod.spec.containers[web].env[].value``. They also match misspelled and wrongly
+#: nested fields, because those are what errors show, and the usual fields of custom resources.
+_SENSITIVE: Final = re.compile(
+    r"""
+    ^\w*Secret\.(?!(?:apiVersion|kind|metadata|type|immutable|spec|status)\b)
+    | \.stringData\b
+    | /last-applied-configuration$
+    | (?:\.env|Env)(?:s|Vars?|ironment(?:Variables)?)?(?:\.|\[[^]]*\](?!\.(?:name|valueFrom)\b))
+    | ontainers\[[^]]*\]\.env$
+    """,
+    re.VERBOSE,
+)
+#: In free text, shorter values would match by accident.
+_LENGTH_MIN: Final = 6
+#: A value such as ``cluster``, which is an ordinary word in other places.
+_WORD: Final = re.compile(r"[A-Za-z]{1,10}")
+#: The names of variables whose value is hidden even if it is such a word.
+_CREDENTIAL: Final = re.compile(r"(?i)pass|pwd?\b|secret|token|key|credential|auth")
+#: The value of a variable, in an object that an error of the API server quotes.
+_QUOTED_VALUE: Final = re.compile(r'("[Vv]alue": ?)("(?:[^"\\]|\\.)*")')
+_MASKED: Final = re.compile(r"(<redacted[^<>]*>)")
+#: Values up to this length may be URLs or the like, with a password that is also used alone.
+_COMPOUND_MAX: Final = 200
+
+Replacement = Callable[[str, str, Any], Any]
+"""Takes the path, the name and a sensitive value; returns what is shown instead."""
+
+
+def is_sensitive(path: str) -> bool:
+    """Return whether the value at a path, which may begin with the kind, must not be shown."""
+    return bool(_SENSITIVE.search(path) or _SENSITIVE.search(f".{path}"))
+
+
+def redacted(value: Any, path: str = "", replace: Replacement = lambda *_: REDACTED) -> Any:
+    """Return a copy of objects, patches or a part of them without the sensitive values.
+
+    Args:
+        path: the position of a part, such as ``Secret`` for the patch of one.
+    """
+
+    def replace_sensitive(at: str, name: str, leaf: Any) -> Any:
+        return replace(at, name, leaf) if is_sensitive(at) else leaf
+
+    return _copied(value, path, "", replace_sensitive)
+
+
+def _copied(value: Any, path: str, name: str, replace: Replacement) -> Any:
+    """Return a copy of a value in which ``replace`` has been applied to each text and number."""
+    if isinstance(value, list | tuple):
+        # The items of a list that is no field, such as the operations of a patch, keep its path.
+        inner = f"{path}[]" if "." in path else path
+        items = [_copied(item, inner, name, replace) for item in value]
+        return items if isinstance(value, list) else tuple(items)
+    if not isinstance(value, Mapping):
+        is_leaf = isinstance(value, str | bytes | int | float) and value != ""
+        return replace(path, name, value) if is_leaf else value
+    if "op" in value and "value" in value and isinstance(pointer := value.get("path"), str):
+        inner = path + re.sub(r"/(?:\d+|-)(?=/|$)", "[]", pointer).replace("/", ".")
+        return {**value, "value": _copied(value["value"], inner, inner.rpartition(".")[2], replace)}
+    if isinstance(kind := value.get("kind"), str) and (not path or "metadata" in value):
+        path = kind
+    return {
+        key: _copied(
+            member, f"{path}.{key}", str(value.get("name", key) if key == "value" else key), replace
+        )
+        for key, member in value.items()
+    }
+
+
+class Redactor:
+    """Replaces the sensitive values of known objects in free text.
+
+    A value that is also the name of an object or an image, such as ``postgres``, stays visible.
+
+    Args:
+        objects: the first objects; see `add`.
+    """
+
+    def __init__(self, *objects: Any) -> None:
+        # The name of each spelling of a value, by the spelling's beginning. A regular expression
+        # would have to be compiled again for each Secret, and would slow down with their number.
+        self._names: dict[str, dict[str, str]] = {}
+        self._values: set[str] = set()
+        self._public: set[str] = set()
+        self.add(objects)
+
+    def add(self, value: Any, path: str = "") -> None:
+        """Learn the values in objects or patches; the arguments are those of `redacted`."""
+        if isinstance(value, list | tuple):
+            for item in value:
+                self.add(item, path)
+        elif not isinstance(value, Mapping) or value.get("kind") != "CustomResourceDefinition":
+            _copied(value, path, "", self._learn)  # a CRD is very large, and only describes values
+
+    def add_settings(self, value: Any) -> None:
+        """Learn the values for a chart: those of variables, and those named like credentials."""
+
+        def learn(path: str, name: str, leaf: Any) -> None:
+            self._learn("Secret.setting" if _CREDENTIAL.search(name) else path, name, leaf)
+
+        _copied(value, "", "", learn)
+
+    def _learn(self, path: str, name: str, value: Any) -> None:
+        text = value.decode(errors="replace") if isinstance(value, bytes) else str(value)
+        if not is_sensitive(path):
+            if path.endswith((".name", ".namespace", ".image")):
+                self._public.update((text, *re.split(r"\W", text)))
+            return
+        self._values.add(text)
+        is_ordinary = _WORD.fullmatch(text) and not ("Secret." in path or _CREDENTIAL.search(name))
+        if not is_ordinary and not path.endswith("-configuration"):  # that is a copy of the object
+            for spelling in _spellings(text, is_encoded="Secret.data." in path):
+                self._names.setdefault(spelling[:_LENGTH_MIN], {}).setdefault(spelling, name)
+
+    def mask(self, text: str) -> str:
+        """Return a text in which each known value is replaced by its name."""
+        if not self._values:
+            return text
+        parts = _MASKED.split(_QUOTED_VALUE.sub(self._quoted_value, text))
+        parts[::2] = ["".join(self._pieces(part)) for part in parts[::2]]
+        return "".join(parts)
+
+    def _pieces(self, text: str) -> Iterator[str]:
+        """Yield the parts of a text between known values, and what replaces these."""
+        done = 0
+        for start in range(len(text)):
+            names = self._names.get(text[start : start + _LENGTH_MIN])
+            if names and start >= done:
+                matches = (spelling for spelling in names if text.startswith(spelling, start))
+                if (longest := max(matches, key=len, default="")) and longest not in self._public:
+                    yield from (text[done:start], f"<redacted {names[longest]}>")
+                    done = start + len(longest)
+        yield text[done:]
+
+    def _quoted_value(self, match: re.Match[str]) -> str:
+        with suppress(ValueError):
+            if json.loads(match[2]) in self._values:
+                return f'{match[1]}"{REDACTED}"'
+        return match[0]
+
+
+def _spellings(value: str, *, is_encoded: bool) -> Iterator[str]:
+    """Yield a value and its parts as programs print them: plain, encoded and escaped."""
+    texts = [value]
+    if is_encoded:
+        with suppress(ValueError):
+            texts.append(b64decode(value).decode())
+    for text in texts:
+        words = re.findall(r"\w+", text) if len(text) <= _COMPOUND_MAX else []
+        for part in (
+            text,
+            *map(str.strip, text.splitlines()),
+            *filterfalse(_WORD.fullmatch, words),
+        ):
+            if len(part) >= _LENGTH_MIN:
+                data = part.encode(errors="replace")
+                yield from (part, repr(part)[1:-1], json.dumps(part)[1:-1], quote(data, safe=""))
+                yield b64encode(data).decode()
