@@ -8,7 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from kactors.plain_text import parse_seconds
+from kactors.plain_text import DURATION_EXAMPLES, parse_seconds
 
 
 class SearchOption(NamedTuple):
@@ -36,7 +36,14 @@ def parse_duration(text: str) -> float:
     """Parse a duration, and return its seconds."""
     seconds = parse_seconds(text)
     if seconds is None:
-        raise ValueError(f"{text!r} is not a duration: write 90s, 10m or 1h30m")
+        raise ValueError(f"{text!r} is not a duration: write {DURATION_EXAMPLES}")
+    return float(seconds)
+
+
+def parse_positive_duration(text: str) -> float:
+    """Parse a duration that is longer than 0, and return its seconds."""
+    if not (seconds := parse_duration(text)):
+        raise ValueError(f"{text!r} is no time at all: write {DURATION_EXAMPLES}")
     return seconds
 
 

@@ -10,6 +10,7 @@ from difflib import get_close_matches
 from typing import Any, Final
 
 from kactors.api.objects import Object
+from kactors.plain_text import DURATION_EXAMPLES, parse_seconds
 
 PREFIX: Final = "behaviour.kactors.dev/"
 
@@ -50,6 +51,8 @@ _NEEDS_PROBE: Final[Mapping[str, tuple[str, ...]]] = {
     "readiness-failure": ("readinessProbe",),
     "liveness-failure": ("livenessProbe", "startupProbe"),
 }
+#: Keys with a single duration, for which the default applies if it is malformed.
+_DURATIONS: Final = ("provision-seconds", "attach-seconds", "log-seconds")
 #: Any object may declare metrics for autoscalers: ``metric.NAME``.
 _METRIC: Final = "metric."
 _TEMPLATES: Final = (
@@ -100,13 +103,23 @@ def _annotation_problems(obj: Object, *, patch: bool) -> Iterator[tuple[str, str
         why = (
             _pod_problem(obj, key, patch=patch) if kind == "Pod" else _other_problem(obj, kind, key)
         )
-        if why:
+        if why := why or _duration_problem(obj, name):
             yield name, f"metadata.annotations[{name}]: {why}"
     for path in _TEMPLATES:
         template = _object_at(obj, path)
         for name in _behaviours(template):
-            if why := _pod_problem(template, name.removeprefix(PREFIX), patch=patch):
+            why = _pod_problem(template, name.removeprefix(PREFIX), patch=patch)
+            if why := why or _duration_problem(template, name):
                 yield name, f"{'.'.join(path)}.metadata.annotations[{name}]: {why}"
+
+
+def _duration_problem(obj: Object, name: str) -> str:
+    """Return the error in an annotation that holds one duration; empty if there is none."""
+    key, text = name.removeprefix(PREFIX).partition(".")[0], obj["metadata"]["annotations"][name]
+    if key not in _DURATIONS or text is None or (key, text) == ("log-seconds", "never"):
+        return ""
+    is_valid = parse_seconds(str(text)) is not None
+    return "" if is_valid else f"no effect: give a duration, such as {DURATION_EXAMPLES}"
 
 
 def _pod_problem(pod: Object, key: str, *, patch: bool) -> str:

@@ -9,7 +9,7 @@ from typing import Any, Final, TypeVar
 
 import click
 
-from kactors.cli.options import ENDPOINTS, parse_endpoints, tls_for
+from kactors.cli.options import DURATION, ENDPOINTS, parse_endpoints, tls_for
 from kactors.cli.output import echo, error_text
 from kactors.errors import KactorsError
 from kactors.etcd.member_url import (
@@ -127,10 +127,11 @@ def client_options(command: CommandT) -> CommandT:
 )
 @click.option(
     "--corrupt-check-s",
-    type=click.FloatRange(min=0),
+    type=DURATION,
+    metavar="DURATION",
     default=0.0,
     show_default=True,
-    help="Interval of the data corruption check in seconds; 0 disables it.",
+    help="Interval of the data corruption check; 0 disables it.",
 )
 @click.option(
     "--preallocate",

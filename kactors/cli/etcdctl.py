@@ -6,7 +6,7 @@ import click
 
 from kactors.cli import etcdctl_cluster, etcdctl_keys
 from kactors.cli.control import Control
-from kactors.cli.options import ENDPOINTS, parse_endpoints, tls_for
+from kactors.cli.options import DURATION, ENDPOINTS, parse_endpoints, tls_for
 from kactors.etcd.member_url import DEFAULT_TIMEOUT
 
 
@@ -35,10 +35,11 @@ from kactors.etcd.member_url import DEFAULT_TIMEOUT
 )
 @click.option(
     "--timeout",
-    type=float,
+    type=DURATION,
+    metavar="DURATION",
     default=DEFAULT_TIMEOUT,
     show_default=True,
-    help="Timeout of a request in seconds.",
+    help="Timeout of a request.",
 )
 @click.option("--json", "as_json", is_flag=True, help="Print each response as a line of JSON.")
 @click.pass_context

@@ -12,7 +12,7 @@ import click
 from kactors.cli.output import OutputPath
 from kactors.cli.shared_options import Parsed, RenamedOption
 from kactors.errors import KactorsError
-from kactors.search_options import parse_duration
+from kactors.search_options import parse_duration, parse_positive_duration
 
 if TYPE_CHECKING:
     from kactors.transport.tls import TlsConfig
@@ -47,6 +47,7 @@ kubernetes_option = click.option(
 
 #: The type of durations such as ``90s``; their value is the number of seconds.
 DURATION: Final = Parsed(parse_duration)
+POSITIVE_DURATION: Final = Parsed(parse_positive_duration)
 
 #: ``seed``: an integer.
 seed_option: Final = click.option(
@@ -103,10 +104,11 @@ namespace_option: Final = click.option(
 timeout_option: Final = click.option(
     "--request-timeout",
     "timeout",
-    type=click.FloatRange(min=0, min_open=True),
-    default=30.0,
+    type=POSITIVE_DURATION,
+    metavar="DURATION",
+    default="30s",
     show_default=True,
-    help="Timeout of a request to the API server, in seconds.",
+    help="Timeout of a request to the API server.",
 )
 
 

@@ -16,6 +16,7 @@ from kactors.cli.options import data_option, kubernetes_option
 from kactors.cli.output import error_text
 from kactors.cluster.topology import ETCD_MEMBERS_MAX, OPTIONAL
 from kactors.errors import KactorsError
+from kactors.plain_text import parse_seconds
 
 if TYPE_CHECKING:
     from kactors.cli.up_display import Display
@@ -25,7 +26,7 @@ if TYPE_CHECKING:
 def parse_knobs(
     context: click.Context, parameter: click.Parameter, assignments: tuple[str, ...]
 ) -> dict[str, Any]:
-    """Parse ``COMPONENT.NAME=VALUE``; the value is JSON or a string.
+    """Parse ``COMPONENT.NAME=VALUE``; the value is JSON, a duration or a string.
 
     Raises:
         BadParameter: one has another form.
@@ -38,7 +39,8 @@ def parse_knobs(
         try:
             knobs[name] = json.loads(value)
         except ValueError:
-            knobs[name] = value
+            seconds = parse_seconds(value) if name.endswith(("_s", "seconds")) else None
+            knobs[name] = value if seconds is None else seconds
     return knobs
 
 

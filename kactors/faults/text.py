@@ -2,6 +2,8 @@
 
 An object becomes a mapping with the name of its class under ``kind``, and its fields except for
 those with their defaults. Times have a shorter form: ``{at: 5}``, ``{for: 3}``, ``{until: 8}``.
+Seconds may be given as a duration, such as ``1m30s``.
+
 Values are read by PyYAML's safe loader or by `json`; a text is parsed again only to find the line
 of an error.
 """
@@ -22,6 +24,7 @@ from kactors.faults.errors import InvalidFaultError, SchemaError
 from kactors.faults.fault import KINDS, Fault
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import TRIGGERS, At, For, Messages, Until, When
+from kactors.plain_text import DURATION_EXAMPLES, parse_seconds
 from kactors.transport.latency import LATENCIES
 from kactors.wire.yaml_writer import yaml_text
 
@@ -34,6 +37,10 @@ _KINDS: Mapping[str, type] = {
 }
 _TIMES: Mapping[str, type] = {"at": At, "for": For, "until": Until}
 _SHORT: Mapping[type, str] = {cls: name for name, cls in _TIMES.items()}
+#: The fields that hold seconds, in whichever kind.
+_DURATIONS = (
+    "seconds", "delay", "grace", "spread", "low", "high", "mean", "median", "minimum", "tail",
+)  # fmt: skip
 
 
 def to_plain(plan: FaultPlan) -> dict[str, Any]:
@@ -132,11 +139,18 @@ def _build_kind(value: Mapping[Any, Any], path: str) -> Any:
 
 
 def _construct_checked(cls: type, arguments: Mapping[str, Any], path: str) -> Any:
+    durations = {
+        name: parse_seconds(value, signed=True)
+        for name, value in arguments.items()
+        if name in _DURATIONS and isinstance(value, str)
+    }
+    seconds = {name: value for name, value in durations.items() if value is not None}
     try:
-        return cls(**arguments)
+        return cls(**{**arguments, **seconds})
     except InvalidFaultError as exc:
         field_path = f"{path}.{exc.field}" if exc.field else path
-        raise SchemaError(str(exc), path=field_path) from exc
+        examples = f", or a duration such as {DURATION_EXAMPLES}" * (exc.field in durations)
+        raise SchemaError(f"{exc}{examples}", path=field_path) from exc
     except (KactorsError, TypeError, ValueError) as exc:
         raise SchemaError(str(exc), path=path) from exc
 
@@ -207,7 +221,9 @@ def _load_yaml(text: str) -> Any:
         if node is not None:
             _refuse_repeated_keys(node)
         return yaml.safe_load(text)
-    except yaml.YAMLError as exc:
+    except SchemaError:
+        raise
+    except (yaml.YAMLError, ValueError) as exc:  # the latter for 0x_ and impossible dates
         mark = getattr(exc, "problem_mark", None)
         problem = getattr(exc, "problem", None) or str(exc)
         line = mark.line + 1 if mark is not None else None
@@ -231,6 +247,8 @@ def _refuse_repeated_keys(node: yaml.Node) -> None:
     if isinstance(node, yaml.MappingNode):
         seen: set[str] = set()
         for key, value in node.value:
+            if not isinstance(key, yaml.ScalarNode):
+                continue  # which the loader refuses
             if key.value in seen:
                 line = key.start_mark.line + 1
                 raise SchemaError(f"{key.value!r} is given twice: keep one of them", line=line)

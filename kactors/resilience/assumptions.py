@@ -139,7 +139,7 @@ def _parse_value(key: str, text: str, release: Release) -> Any:
         raise InvalidScenario(f"there is no assumption {key!r}; {hint}")
     seconds = parse_seconds(text)
     if key in {"start", "stop"} and seconds is not None and seconds <= _LONGEST_S:
-        return seconds
+        return float(seconds)
     if key == "quorum" and (text == "majority" or re.fullmatch("[1-9][0-9]{0,5}", text)):
         return text if text == "majority" else int(text)
     if key == "needs" and text:

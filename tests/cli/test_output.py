@@ -113,7 +113,7 @@ def test_a_duration_is_a_number_of_seconds_or_has_units(text: str, seconds: floa
     assert DURATION(text) == seconds
 
 
-@pytest.mark.parametrize("text", ["", "soon", "1ms", "5 m", "1h30x", "-5s"])
+@pytest.mark.parametrize("text", ["", "soon", "1h30x", "-5s"])
 def test_another_duration_is_refused(text: str) -> None:
     """The message shows how durations are written."""
     with pytest.raises(click.BadParameter, match=r"is not a duration: write 90s, 10m or 1h30m"):

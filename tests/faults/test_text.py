@@ -66,6 +66,11 @@ def test_a_plan_as_people_write_it() -> None:
     )
 
 
+def test_a_stored_plan_keeps_its_floats_and_a_host_named_y() -> None:
+    (crash,) = from_yaml("faults:\n- {kind: Crash, host: y, start: {at: 1.0}}").faults
+    assert repr(crash) == "Crash('y', start=At(1.0))"
+
+
 DELAY = """faults:
 - kind: Delay
   source: a
@@ -118,6 +123,8 @@ CRASH = "faults:\n- kind: Crash\n  host: a\n"
             "line 5, faults[0].latency: Uniform(low=2, high=1): low lies above high",
         ),
         (CRASH + "  host: b\n", "line 4: 'host' is given twice: keep one of them"),
+        ("faults: 2026-13-45", "line 1: this is not YAML ("),
+        ("[a]: b", "line 1: this is not YAML ("),
         ("faults: [", "line 1: this is not YAML ("),
         ("faults: !!python/object:x y", "line 1: this is not YAML ("),
         ("[" * 2000, "this is nested too deeply for a fault plan: flatten it"),

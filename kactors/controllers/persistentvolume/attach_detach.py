@@ -27,6 +27,7 @@ from kactors.client.events import NORMAL, WARNING
 from kactors.controllers.object_controller import ObjectController
 from kactors.controllers.pod_garbage_collector import OUT_OF_SERVICE
 from kactors.controllers.pods import is_terminal, node_of
+from kactors.plain_text import parse_seconds
 from kactors.runtime import current_time, sleep
 
 ATTACHMENTS: Final = "volumeattachments"
@@ -290,8 +291,8 @@ class SimulatedAttacher(ObjectController):
             return None
         volume = self.volumes.get(next(iter(_volume_of(volume_attachment)), ""))
         storage_class = None if volume is None else self.classes.get(class_of(volume))
-        text = annotations_of(storage_class or {}).get(ATTACH_SECONDS, "")
-        await sleep(float(text) if text.replace(".", "", 1).isdigit() else 0.5)
+        seconds = parse_seconds(annotations_of(storage_class or {}).get(ATTACH_SECONDS, ""))
+        await sleep(0.5 if seconds is None else seconds)
         try:
             await self.write_status(ATTACHMENTS, volume_attachment, {"attached": True})
         except NotFound:

@@ -34,6 +34,7 @@ from kactors.api.volume_binding import SELECTED_NODE, class_of
 from kactors.client.events import NORMAL
 from kactors.controllers.object_controller import ObjectController
 from kactors.controllers.persistentvolume.controller import PROVISIONED_BY, PROVISIONER
+from kactors.plain_text import parse_seconds
 from kactors.runtime import sleep
 
 FINALIZER: Final = "external-provisioner.volume.kubernetes.io/finalizer"
@@ -170,8 +171,8 @@ class SimulatedProvisioner(ObjectController):
             "Provisioning",
             f'External provisioner is provisioning volume for claim "{key_of(claim)}"',
         )
-        text = annotations_of(storage_class).get(PROVISION_SECONDS, "")
-        await sleep(float(text) if text.replace(".", "", 1).isdigit() else _DEFAULT_SECONDS)
+        seconds = parse_seconds(annotations_of(storage_class).get(PROVISION_SECONDS, ""))
+        await sleep(_DEFAULT_SECONDS if seconds is None else seconds)
         volume = provisioned_volume(claim, storage_class, self._zone_for(claim, storage_class))
         try:
             await self.client.resource("persistentvolumes").create(volume)

@@ -6,6 +6,7 @@ container. `KEYS` contains the keys, their meaning and their defaults.
 """
 
 import re
+from collections.abc import Callable
 from functools import lru_cache
 from math import inf, isfinite
 from typing import Final
@@ -18,6 +19,7 @@ from kactors.api.objects import Object
 from kactors.api.quantity import value
 from kactors.node.errors import MalformedBehaviour
 from kactors.runtime import Random
+from kactors.search_options import parse_duration
 
 __all__ = [
     "KEYS",
@@ -81,14 +83,14 @@ class Distribution:
 
 
 @lru_cache(maxsize=4096)
-def parse_distribution(text: str) -> Distribution:
-    """Parse a distribution; see the module for the format.
+def parse_distribution(text: str, *, of_seconds: bool = False) -> Distribution:
+    """Parse a distribution; see the module for the format. Seconds may have units.
 
     Raises:
         MalformedBehaviour: the text is malformed.
     """
     try:
-        return _parse_distribution(text)
+        return _parse_distribution(text, parse_duration if of_seconds else _parse_non_negative)
     except ValueError as error:
         raise MalformedBehaviour(
             f"{text!r} is no distribution ({error}): write a number, never, uniform(a,b), "
@@ -96,12 +98,12 @@ def parse_distribution(text: str) -> Distribution:
         ) from None
 
 
-def _parse_distribution(text: str) -> Distribution:
+def _parse_distribution(text: str, parse: Callable[[str], float]) -> Distribution:
     if text.strip() == "never":
         return Distribution("constant", (inf,))
     match = _CALL.fullmatch(text)
     if match is None:
-        return Distribution("constant", (_parse_non_negative(text),))
+        return Distribution("constant", (parse(text),))
     kind, inside = match.groups()
     parts = inside.split(",")
     if kind == "choice":
@@ -109,10 +111,8 @@ def _parse_distribution(text: str) -> Distribution:
         weights = tuple(_parse_non_negative(weight) if colon else 1.0 for _, colon, weight in pairs)
         if not sum(weights) > 0:
             raise ValueError("all weights are 0")
-        return Distribution(
-            kind, tuple(_parse_non_negative(value) for value, _, _ in pairs), weights
-        )
-    values = tuple(_parse_non_negative(part) for part in parts)
+        return Distribution(kind, tuple(parse(value) for value, _, _ in pairs), weights)
+    values = tuple(parse(part) for part in parts)
     wanted = {"uniform": 2, "exponential": 1, "normal": 2}.get(kind)
     if len(values) != wanted:
         raise ValueError(f"{kind} with {len(values)} parameters is unknown")
@@ -211,12 +211,16 @@ def behaviour_of(pod: Object, container: str, *, init: bool = False) -> Behaviou
     elif _exits_by_itself(pod, container):
         settings.setdefault("run-seconds", "never" if _is_idle_command(pod, container) else "5")
     drawn = {
-        key.replace("-", "_"): parse_distribution(settings.get(key, default))
+        key.replace("-", "_"): parse_distribution(
+            settings.get(key, default), of_seconds=key.endswith("-seconds")
+        )
         for key, (default, _) in KEYS.items()
         if key != "pull-seconds"
     }
     pull = settings.get("pull-seconds")
-    return Behaviour(pull_seconds=parse_distribution(pull) if pull else None, **drawn)
+    return Behaviour(
+        pull_seconds=parse_distribution(pull, of_seconds=True) if pull else None, **drawn
+    )
 
 
 def _exits_by_itself(pod: Object, container: str) -> bool:

@@ -10,6 +10,7 @@ from kactors.api.objects import Object
 from kactors.api.times import format_time
 from kactors.node.runtime.behaviour import text_of
 from kactors.node.runtime.cri import ContainerStatus
+from kactors.plain_text import parse_seconds
 from kactors.runtime.clock import NANOSECONDS
 
 #: Older prints are gone, as they are when a kubelet has rotated the file.
@@ -56,10 +57,7 @@ class ContainerLog:
     def of(cls, pod: Object, container: ContainerStatus) -> "ContainerLog":
         """Return the log of a container, as its pod's annotations define it."""
         text = text_of(pod, container.name, "log")
-        try:
-            seconds = float(text_of(pod, container.name, "log-seconds"))
-        except ValueError:
-            seconds = inf
+        seconds = parse_seconds(text_of(pod, container.name, "log-seconds")) or inf
         every = seconds * NANOSECONDS if seconds >= 1e-3 else inf
         end = inf if container.finished_ns is None else container.finished_ns
         lines = tuple(text.rstrip("\n").split("\n")) if text else ()

@@ -13,14 +13,13 @@ from typing import Any, Final, TypeAlias
 
 import attrs
 
-from kactors.api.times import duration_or_none
+from kactors.plain_text import DURATION_EXAMPLES, duration_pattern, parse_seconds
 from kactors.scenario.errors import BrokenFile, ScenarioError
 from kactors.wire.documents import Document, resolve_plain
 
 Schema: TypeAlias = dict[str, Any]
 
 _NUMBER: Final = r"[-+]?\d{1,18}(?:\.\d+)?(?:e[-+]?\d{1,2})?"
-_UNIT_WORDS: Final = re.compile(r"(?<=\d)(?:seconds?|secs?|minutes?|mins?|hours?|hrs?)")
 _SHOWN_MAX: Final = 60
 
 
@@ -232,23 +231,16 @@ class Share(Number):
 
 
 class Duration(Number):
-    """Seconds, written as in Kubernetes (``90s``, ``1m30s``, ``250ms``) or as a number."""
+    """Seconds, written with units (``90s``, ``1m30s``, ``250ms``) or as a number."""
 
     def __init__(self, *, signed: bool = False) -> None:
         self._signed = signed
 
     def read(self, value: Any, place: Place) -> float:
         """Return the seconds."""
-        seconds = _number_in(value)
-        if seconds is None and isinstance(value, str):
-            text = _UNIT_WORDS.sub(lambda unit: unit[0][0], "".join(value.lower().split()))
-            seconds = _number_in(text.removesuffix("s"))
-            if seconds is None and (nanos := duration_or_none(text)) is not None:
-                seconds = nanos / 10**9 if nanos % 10**9 else nanos // 10**9
+        seconds = parse_seconds(str(value), signed=self._signed)
         if seconds is None:
-            raise place.refuse(value, "give a duration, such as 30s, 1m30s or 250ms")
-        if seconds < 0 and not self._signed:
-            raise place.refuse(value, "give a duration that is not negative")
+            raise place.refuse(value, f"give a duration, such as {DURATION_EXAMPLES}")
         return seconds
 
     def write(self, value: float) -> str:
@@ -263,8 +255,7 @@ class Duration(Number):
 
     def schema(self, definitions: dict[str, Schema]) -> Schema:
         """Return the schema."""
-        pattern = f"^({_NUMBER}(ns|us|ms|s|m|h))+$"
-        definitions["duration"] = {"type": ["number", "string"], "pattern": pattern}
+        definitions["duration"] = {"type": ["number", "string"], "pattern": duration_pattern()}
         return {"$ref": "#/definitions/duration"}
 
 
