@@ -5,6 +5,8 @@ message, so it never influences the cluster.
 """
 
 from collections.abc import Callable, Iterator
+from contextlib import suppress
+from functools import partial
 from typing import Any, NamedTuple, TypeVar, cast
 
 from kactors.actors import Actor, World
@@ -48,6 +50,48 @@ class RunningContainer(NamedTuple):
     ip: str
 
 
+class _CommittedState:
+    """Follows the members of etcd, and keeps the store that has applied the most.
+
+    The stores of the running members are not enough: after a restart they are empty or old until
+    the log is replayed, although nothing is lost. So a store is kept beyond its member's crash,
+    until another one passes it, or until a leader shows that the data is really gone.
+    """
+
+    def __init__(self) -> None:
+        self.store: Store | None = None
+        #: The position that was committed when the present member of each host was made.
+        self._owed: dict[str, tuple[int, int]] = {}
+
+    def follow(self, host: str, actor: Actor) -> None:
+        """Follow a new actor, if it is a member of etcd."""
+        if not isinstance(actor, MemberBase):
+            return
+        self._owed[host] = _position(self.store)
+        actor.on_applied.append(partial(self._compare, host, actor))
+        with suppress(EtcdError):  # only at the level of detail `fast` it has a store already
+            self._compare(host, actor, actor.store)
+
+    def _compare(self, host: str, member: MemberBase, store: Store) -> None:
+        if store is self.store:
+            return
+        position = _position(store)
+        if position > _position(self.store):
+            self.store = store
+        elif member.leads and position < self._owed.get(host, position):
+            # A leader that has applied an entry of its own term has all that was committed before
+            # its election. If it has less, the disks were wiped, and its store is the new truth.
+            status = member.raft_status
+            if status is not None and status.term == store.applied_term:
+                self.store = store
+                self._owed.clear()
+
+
+def _position(store: Store | None) -> tuple[int, int]:
+    """Return the term and the index of the last entry that a store has applied."""
+    return (-1, -1) if store is None else (store.applied_term, store.applied_index)
+
+
 class Observer:
     """Gives tests and checkers access to all actors and node machines.
 
@@ -63,7 +107,8 @@ class Observer:
         #: The actors of each requested class, until another actor is made.
         self._kinds: dict[type[Actor], list[tuple[str, Any]]] = {}
         self._machines: dict[str, NodeMachine] = {}
-        self.on_made: list[Callable[[str, Actor], None]] = []
+        self._committed = _CommittedState()
+        self.on_made: list[Callable[[str, Actor], None]] = [self._committed.follow]
 
     def observed(self, host: str, plan: ActorPlan) -> Callable[[], Actor]:
         """Wrap the factory of a plan, so that the observer knows each actor."""
@@ -150,20 +195,16 @@ class Observer:
     # -- the truth -----------------------------------------------------------------------
 
     def store(self) -> Store:
-        """Return the most recent store among all etcd members; its contents are committed.
+        """Return the store with everything that etcd has committed so far.
+
+        While members are down, replay their logs or lag, it is the last one that had it all.
 
         Raises:
-            NotReady: no member of etcd is up and has opened its disk.
+            NotReady: no member of etcd has ever opened its disk.
         """
-        stores = []
-        for _, member in self.of_kind(MemberBase):
-            try:
-                stores.append(member.store)
-            except EtcdError:
-                continue
-        if not stores:
-            raise NotReady("no member of etcd runs: the stored objects are unknown")
-        return max(stores, key=lambda store: store.applied_index)
+        if self._committed.store is None:
+            raise NotReady("no member of etcd has started: the stored objects are unknown")
+        return self._committed.store
 
     def objects(self, resource: str, namespace: str = "") -> list[Object]:
         """Return all stored objects of a resource, sorted by key.

@@ -47,7 +47,7 @@ class PodKiller:
         assert isinstance(fault, POD_FAULTS), fault
         try:
             pods = PodQuery.parse(fault.pods).pods_of(self._observer.objects)
-        except NotReady:  # etcd has no leader: nobody can tell which pods there are
+        except NotReady:  # etcd has never started, so there are no pods
             return
         uids = {uid_of(pod) for pod in pods}
         if isinstance(fault, DeletePods):

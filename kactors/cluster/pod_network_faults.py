@@ -34,7 +34,7 @@ class PodNetworkFaults:
             for query in map(PodQuery.parse, fault.peers):
                 # "One pod, and one peer" with the same labels means two different pods.
                 peers += map(_link_end_of, self._select(query, but=pods if query.count else ()))
-        except NotReady:  # etcd has no leader: nobody can tell which pods there are
+        except NotReady:  # etcd has never started, so there are no pods
             return
         self._links.set(
             owner,

@@ -66,7 +66,7 @@ class OldCaches:
         self._felt: set[str] = set()
 
     def begin_fault(self, owner: str, fault: Any) -> None:
-        """Keep the present state for a client; do nothing if etcd is down."""
+        """Keep the present state for a client; do nothing if etcd has never started."""
         try:
             revision = self._observer.store().mvcc.revision
         except NotReady:

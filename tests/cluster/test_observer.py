@@ -1,6 +1,7 @@
 """The observer of a simulated cluster: leaders, the store, containers, proxies' tables."""
 
 from collections.abc import Iterator
+from typing import Any
 
 import pytest
 
@@ -11,6 +12,7 @@ from kactors.cluster.errors import NotReady
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import Topology
 from kactors.etcd.server.member import EtcdMember
+from kactors.faults import At, Bounce, FaultPlan, For, Isolate, LoseDisk
 from tests.cluster.manifests import deployment, service
 
 pytestmark = pytest.mark.own_copy
@@ -122,8 +124,62 @@ def test_nodes_that_are_down_run_nothing() -> None:
 
         cluster.world.crash("m1")
         assert cluster.observer.apiservers() == []
-        with pytest.raises(NotReady, match="no member of etcd runs"):
-            cluster.observer.objects("pods")
+
+
+def test_nothing_is_known_before_etcd_has_started() -> None:
+    with (
+        SimulatedCluster(Topology.of(masters=1, nodes=0, detail="exact")) as cluster,
+        pytest.raises(NotReady, match="no member of etcd has started"),
+    ):
+        cluster.observer.objects("pods")
+
+
+def _down(host: str, start_s: float, seconds: float) -> Bounce:
+    return Bounce(host, start=At(start_s), end=For(seconds))
+
+
+OUTAGES = {
+    "the only member": (1, (_down("m1", 0.5, 1), _down("m1", 1.51, 1))),
+    "all members": (3, (_down("m1", 0.5, 1), _down("m2", 0.5, 1.5), _down("m3", 0.5, 2))),
+    "only a member that lags is left": (
+        3,
+        (Isolate("m3", start=At(0), end=For(5)), _down("m1", 4, 1), _down("m2", 4, 1)),
+    ),
+}
+
+
+@pytest.mark.parametrize("detail", ["exact", "fast"])
+@pytest.mark.parametrize("outage", OUTAGES)
+def test_the_stored_objects_never_go_back_while_etcd_restarts(outage: str, detail: Any) -> None:
+    masters, faults = OUTAGES[outage]
+    with SimulatedCluster(Topology.of(masters, 1, dns_replicas=0, detail=detail)) as cluster:
+        cluster.wait_until_ready()
+        cluster.apply(deployment("web", 1))
+        cluster.world.run_for(3)
+        cluster.world.inject(FaultPlan(faults))
+        observer, revisions = cluster.observer, []
+        for _ in range(10_000):
+            cluster.world.run_for(0.001)
+            revisions.append(observer.store().mvcc.revision)
+            assert observer.object("namespaces", "default") is not None
+        cluster.world.crash("m1")
+
+        assert observer.node_of_pod("default/app=web") == "n1"
+        assert revisions == sorted(revisions)
+        assert revisions[-1] > revisions[5_000]
+
+
+def test_the_objects_are_gone_if_the_only_member_has_lost_its_disk() -> None:
+    with SimulatedCluster(Topology.of(1, 0, dns_replicas=0, detail="exact")) as cluster:
+        cluster.wait_until_ready()
+        cluster.apply(deployment("web", 1))
+        cluster.world.inject(LoseDisk("m1", start=At(0), end=For(1)))
+        cluster.world.run_for(0.5)
+        assert cluster.observer.object("deployments", "web", "default") is not None
+
+        cluster.world.run_for(5)
+
+        assert cluster.observer.object("deployments", "web", "default") is None
 
 
 def test_actors_of_a_later_life_are_others() -> None:

@@ -96,8 +96,10 @@ class LiveTruth:
 
     def _record_change(self, resource: str, obj: Object, after: Object | None) -> None:
         name = namespace_of(obj), name_of(obj)
-        before = self._objects[resource].pop(name, None)
-        if after is not None:
+        before = self._objects[resource].get(name)
+        if after is None:
+            self._objects[resource].pop(name, None)
+        else:  # replaced in one step, so that a goal in another thread never misses it
             self._objects[resource][name] = after
         revision = int(obj["metadata"].get("resourceVersion") or 0)
         self.revision = max(self.revision, revision)
