@@ -13,3 +13,7 @@ Every error message says what was requested, what was found and what to do next.
 
 class KactorsError(Exception):
     """Any failure that kactors raises on purpose."""
+
+
+class UntestedWarning(KactorsError, UserWarning):
+    """A fault that was injected into a world has had no effect, so it has tested nothing."""

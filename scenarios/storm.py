@@ -49,7 +49,7 @@ SCENARIO = Scenario(
     goals=(
         Always("no name has two pods at work", OnePodEach("db")),
         Eventually("the rollout is done", Ready("web", replicas=24, image="web:2"), after=70),
-        Eventually("the job has completed", Completed("count")),
+        Eventually("the job has completed", Completed("count"), after=70),
     ),
     chaos_s=120,
     converge_s=600,

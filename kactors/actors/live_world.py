@@ -23,8 +23,10 @@ from kactors.transport.link import LinkRules
 from kactors.transport.memory import MemoryHub
 
 if TYPE_CHECKING:
+    from kactors.actors.world import Injectable
     from kactors.runtime.disk import Disk
 
+InjectorT = TypeVar("InjectorT")
 ResultT = TypeVar("ResultT")
 ArgsT = TypeVarTuple("ArgsT")
 
@@ -47,11 +49,14 @@ class LiveWorld:
         faults: put every transport behind link rules (`rules`), so that fault plans work.
         recorder: keeps a structured trace, if given.
         probes: the `buggify` sites and `sometimes` probes; disabled by default.
+        random_faults: whether the injected faults were drawn at random; see `World`.
 
     Attributes:
         hosts: the hosts by name, in the order in which they were added.
         rules: the rules by which faults affect messages; unused without ``faults``.
         hooks: the hooks for single messages; unused without ``faults``.
+        roles: symbolic targets of faults, as in a `World`.
+        on_end: called when the world ends, with whether an exception has ended it.
         lives: called when an actor starts or ends.
         given_up: the hosts on which a root supervisor has given up, with the reasons.
     """
@@ -64,6 +69,7 @@ class LiveWorld:
         recorder: Recorder | None = None,
         stream_timing: StreamTiming | None = None,
         probes: Probes | None = None,
+        random_faults: bool = False,
     ) -> None:
         self.live = live.LiveWorld(seed)
         self.rules = LinkRules(self.live.seed, no_latency()) if faults else None
@@ -74,6 +80,9 @@ class LiveWorld:
         self._probes_before: Probes | None = None
         self._hub = MemoryHub()
         self.hosts: dict[str, WorldHost] = {}
+        self.roles: dict[str, Callable[..., str | None]] = {}
+        self.random_faults = random_faults
+        self.on_end: list[Callable[[bool], None]] = []
         self.lives = LifecycleListeners()
         self.given_up: list[tuple[str, str]] = []
 
@@ -89,7 +98,16 @@ class LiveWorld:
         traceback: TracebackType | None,
     ) -> bool | None:
         running.current.use(self._probes_before)
-        return await self.live.__aexit__(exc_type, exc, traceback)
+        try:
+            for listener in self.on_end:
+                listener(exc_type is not None)
+        finally:
+            is_handled = await self.live.__aexit__(exc_type, exc, traceback)
+        return is_handled
+
+    def inject(self, faults: Injectable[InjectorT]) -> InjectorT:
+        """Inject faults as `World.inject` does; the world must be made with ``faults=True``."""
+        return faults.injected_into(self)
 
     def add_host(
         self,

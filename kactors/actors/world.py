@@ -11,7 +11,7 @@ from kactors.actors.shortcuts.system import ShortSystem
 from kactors.actors.shortcuts.ways import Shortcuts
 from kactors.actors.stream_writer import StreamTiming
 from kactors.actors.system import System
-from kactors.actors.world_host import WorldHost
+from kactors.actors.world_host import WorldHost, zones_of
 from kactors.evidence.digest import Digest
 from kactors.evidence.trace import Level, Recorder
 from kactors.runtime.probes import Probes, probing
@@ -33,8 +33,8 @@ ArgsT = TypeVarTuple("ArgsT")
 class Injectable(Protocol[InjectorT_co]):
     """Faults that can happen to a world."""
 
-    def injected_into(self, world: World, /) -> InjectorT_co:
-        """Start the faults; return their injector."""
+    def injected_into(self, world: Any, /) -> InjectorT_co:
+        """Start the faults in a `World` or a `LiveWorld`; return their injector."""
         ...
 
 
@@ -54,6 +54,8 @@ class World:
             harnesses whose faults cause them. Crashes that involve users' code remain errors.
         shortcuts: the classes of requests that take shortcuts over healthy links; see
             `kactors.actors.shortcuts`.
+        random_faults: whether the injected faults were drawn at random, so that some may miss.
+            Then only a kind of fault or a target that has no effect in any world gets a warning.
 
     Attributes:
         simulation: the kernel and its machines.
@@ -63,7 +65,9 @@ class World:
         recorder: the trace, if one is kept.
         lives: called when an actor starts or ends.
         roles: symbolic targets of faults such as ``@leader``, each with a function that returns
-            the host in that role now.
+            the host in that role now. Without an entry, ``@leader`` and ``@follower:1`` are those
+            of the world's `Replica` actors.
+        on_end: called when the world is closed, with whether an exception has ended it.
         services: services outside of all hosts, by the types of faults that they support.
         fault_checks: called with each fault of a plan; they raise if this world does not support
             it.
@@ -83,6 +87,7 @@ class World:
         stream_timing: StreamTiming | None = None,
         expect_crashes: bool = False,
         shortcuts: Collection[type] = (),
+        random_faults: bool = False,
         **limits: Any,
     ) -> None:
         self.simulation = Simulation(seed, **limits)
@@ -98,6 +103,8 @@ class World:
         self.hardware: dict[str, SimHardware] = {}
         self.lives = LifecycleListeners()
         self.roles: dict[str, Callable[..., str | None]] = {}
+        self.random_faults = random_faults
+        self.on_end: list[Callable[[bool], None]] = []
         self.services: dict[type, Any] = {}
         self.fault_checks: list[Callable[[Any], None]] = []
         self.given_up: list[tuple[str, str]] = []
@@ -108,11 +115,7 @@ class World:
     @property
     def zones(self) -> dict[str, list[str]]:
         """The hosts of each zone; a zone with the name of a host is left out."""
-        zones: dict[str, list[str]] = {}
-        for name, host in self.hosts.items():
-            if host.machine.zone and host.machine.zone not in self.hosts:
-                zones.setdefault(host.machine.zone, []).append(name)
-        return zones
+        return zones_of(self.hosts)
 
     def add_host(self, name: str, *, zone: str = "", disk: Disk | None = None) -> WorldHost:
         """Add a host that is up, with a simulated disk unless it is given another."""
@@ -208,17 +211,29 @@ class World:
         self.crash(host.name, power=False)
 
     def close(self) -> None:
-        """Cancel all tasks silently; nothing can run in this world afterwards."""
-        self.simulation.close()
+        """Cancel all tasks silently; nothing can run in this world afterwards.
+
+        Injected faults that had no effect cause a `kactors.faults.UntestedWarning`.
+        """
+        self._end(failed=False)
+
+    def _end(self, *, failed: bool) -> None:
+        try:
+            for listener in self.on_end:
+                listener(failed)
+        finally:
+            self.simulation.close()
 
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, *_: object) -> None:
-        self.close()
+    def __exit__(self, exc_type: object = None, *_: object) -> None:
+        self._end(failed=exc_type is not None)
 
     def inject(self, faults: Injectable[InjectorT_co]) -> InjectorT_co:
         """Inject faults, with times relative to now; return their injector.
+
+        When the world ends, a `kactors.faults.UntestedWarning` names those that had no effect.
 
         Args:
             faults: a `kactors.faults.FaultPlan`, or one fault.

@@ -157,6 +157,15 @@ class WorldHost:
             system.start(deployment.factory, deployment.name, policy=deployment.policy)
 
 
+def zones_of(hosts: Mapping[str, WorldHost]) -> dict[str, list[str]]:
+    """Return the hosts of each zone; a zone with the name of a host is left out."""
+    zones: dict[str, list[str]] = {}
+    for name, host in hosts.items():
+        if host.machine.zone and host.machine.zone not in hosts:
+            zones.setdefault(host.machine.zone, []).append(name)
+    return zones
+
+
 PROGRAM_POLICY: Final = RestartPolicy(intensity=1_000_000, backoff_max=10.0)
 """The policy of actors that run programs: they are restarted however often they fail."""
 

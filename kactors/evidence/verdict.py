@@ -25,7 +25,8 @@ class Coverage:
         random_faults: whether the seed chose the faults, so that a single run may have none.
         goals_listed, goals_judged: the goals, and those that were checked against something.
         idle: why the program under test did nothing; empty if it worked.
-        untested: a sentence for each part that was not tested, by a key that names the part.
+        untested: a sentence for each part that was not tested, by a key that names the part; it
+            is empty if that is worth a warning only together with runs that have a sentence.
         limits: a sentence for each limit of the simulation or of a checker that was met.
         ended_early: whether a violation or an interruption ended the runs, so that their
             ``untested`` is incomplete.
@@ -48,7 +49,11 @@ class Coverage:
         A part is tested if any run has tested it, and a limit is met if any run has met it.
         """
         if self.ended_early == other.ended_early:
-            untested = {key: text for key, text in self.untested.items() if key in other.untested}
+            untested = {
+                key: text or other.untested[key]
+                for key, text in self.untested.items()
+                if key in other.untested
+            }
         else:
             untested = other.untested if self.ended_early else self.untested
         return Coverage(
@@ -81,7 +86,7 @@ class Coverage:
     @property
     def warnings(self) -> tuple[str, ...]:
         """The sentences about untested parts, and then those about limits."""
-        return (*self.untested.values(), *self.limits)
+        return (*filter(None, self.untested.values()), *self.limits)
 
 
 @attrs.frozen

@@ -5,6 +5,7 @@ a component's reaction. Everything that a printed plan mentions can be imported 
 ``eval(repr(plan), vars(kactors.faults)) == plan``.
 """
 
+from kactors.errors import UntestedWarning as UntestedWarning
 from kactors.faults.disk import BitRot as BitRot
 from kactors.faults.disk import DiskFull as DiskFull
 from kactors.faults.disk import DiskReadError as DiskReadError

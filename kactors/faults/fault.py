@@ -21,7 +21,7 @@ from kactors.transport.hooks import MessageHooks
 from kactors.transport.link import LinkRules
 
 if TYPE_CHECKING:
-    from kactors.actors import World
+    from kactors.actors import LiveWorld, World
     from kactors.faults.injector import Injector
 
 FaultT = TypeVar("FaultT", bound="Fault")
@@ -334,8 +334,8 @@ class Fault:
         self._map_names(note)
         return tuple(dict.fromkeys(names))
 
-    def injected_into(self, world: "World") -> "Injector":
-        """Inject the fault into a simulated world; see `World.inject`."""
+    def injected_into(self, world: "World | LiveWorld") -> "Injector":
+        """Inject the fault into a world; see `World.inject`."""
         from kactors.faults.plan import FaultPlan
 
         return FaultPlan((self,)).injected_into(world)

@@ -24,8 +24,10 @@ from kactors.evidence.trace import Level, Recorder
 from kactors.faults.errors import UnsupportedFaultError
 from kactors.faults.fault import SYMBOL, Effect, Fault, FaultTarget, Overlaps
 from kactors.faults.plan import FaultPlan, sort_key
+from kactors.faults.untested import InjectionReport, users_place
 from kactors.faults.watcher import AwaitedTrigger, TriggerWatcher
 from kactors.faults.when import At, For, Until, When
+from kactors.faults.worlds import WorldTarget
 
 _ENDS_FIRST = 0
 _THEN_STARTS = 1
@@ -181,7 +183,14 @@ class Injector:
 
         Args:
             until_s: leave those that begin later to `arm`.
+
+        Raises:
+            UnknownHostError: the plan names a role that the world does not have.
         """
+        if isinstance(self._target, WorldTarget) and (place := users_place()):
+            for fault in self.plan:
+                self._target.check_roles(fault)
+            InjectionReport(self, self._target, place)
         self._started_ns = self._target.now_ns()
         self.arm(until_s)
 

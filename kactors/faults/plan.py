@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 import attrs
 
+from kactors.actors.world import World
+from kactors.actors.world_host import zones_of
 from kactors.faults.errors import InvalidFaultError, UnknownHostError
 from kactors.faults.fault import SYMBOL, Fault
 from kactors.faults.when import (
@@ -23,7 +25,7 @@ from kactors.faults.when import (
 from kactors.faults.zones import Zones, without_zones
 
 if TYPE_CHECKING:
-    from kactors.actors import World
+    from kactors.actors.live_world import LiveWorld
     from kactors.faults.injector import Injector
 
 _LATER = 1 << 62
@@ -73,20 +75,22 @@ class FaultPlan:
         """Return the hosts that the faults name, each once, in order of appearance."""
         return tuple(dict.fromkeys(name for fault in self.faults for name in fault.hosts()))
 
-    def injected_into(self, world: "World") -> "Injector":
-        """Inject the faults into a simulated world, with times relative to now.
+    def injected_into(self, world: "World | LiveWorld") -> "Injector":
+        """Inject the faults into a world, with times relative to now.
 
         Equivalent to `World.inject`, which is easier to read.
 
         Raises:
-            UnknownHostError: the world has no host that is named.
+            UnknownHostError: the world has no host or role that is named.
         """
         from kactors.faults.injector import Injector
-        from kactors.faults.worlds import SimTarget
+        from kactors.faults.worlds import LiveTarget, SimTarget
 
-        plan = self.of_hosts(world.zones)
-        plan.check((*world.hosts, *world.zones))
-        injector = Injector(SimTarget(world), plan, recorder=world.recorder)
+        zones = zones_of(world.hosts)
+        plan = self.of_hosts(zones)
+        plan.check((*world.hosts, *zones))
+        target = SimTarget(world) if isinstance(world, World) else LiveTarget(world)
+        injector = Injector(target, plan, recorder=world.recorder)
         injector.start()
         return injector
 

@@ -1,8 +1,11 @@
 """Explains in words why a fault of a plan did not start, or started and had no effect."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from difflib import get_close_matches
-from typing import Final
+from fnmatch import fnmatchcase
+from typing import TYPE_CHECKING, Final
+
+import attrs
 
 from kactors.actors.world_host import WorldHost
 from kactors.faults.disk import LoseDisk
@@ -13,9 +16,64 @@ from kactors.faults.network import NetworkFault
 from kactors.faults.pod_network import PodNetworkFault
 from kactors.faults.services import ServiceFault
 from kactors.faults.when import At, Until
+from kactors.wire import registered
+
+if TYPE_CHECKING:
+    from kactors.faults.injector import WithoutEffect
 
 OF_HOSTS: Final = (Bounce, Crash, LoseDisk, Pause, Reboot, Restart, Stop)
 """Faults whose effect is that a host was down or stood still, whatever ran there."""
+
+
+def has_struck(kind: str, *, felt: bool) -> bool:
+    """Return whether a fault of some kind that has begun has tested anything."""
+    return felt or any(kind == of_hosts.__name__ for of_hosts in OF_HOSTS)
+
+
+def worth_a_warning(
+    missed: Sequence["WithoutEffect"], faults: Sequence[Fault]
+) -> list["WithoutEffect"]:
+    """Return those of the faults without an effect that have tested nothing.
+
+    Args:
+        faults: all faults, with and without an effect.
+    """
+    without_effect = [entry.fault for entry in missed]
+    drops = [fault for fault in faults if isinstance(fault, Drop) and fault not in without_effect]
+    return [
+        entry
+        for entry in missed
+        if not (
+            entry.began and (isinstance(entry.fault, OF_HOSTS) or _is_part_of(entry.fault, drops))
+        )
+    ]
+
+
+def _is_part_of(fault: Fault, effective: Sequence[Drop]) -> bool:
+    """Return whether a fault only adds another existing kind of message to one that had an effect.
+
+    A pattern has one tag, so `expired_certificate` needs a fault for the API and one for etcd. A
+    node sends nothing to etcd, but its certificate was tested.
+    """
+    if not isinstance(fault, Drop):
+        return False
+    tag = fault.messages.tag
+    return any(fnmatchcase(known, tag) for known in registered()) and any(
+        attrs.evolve(other, messages=attrs.evolve(other.messages, tag=tag)) == fault
+        for other in effective
+    )
+
+
+def why_missed(missed: "WithoutEffect", hosts: Mapping[str, WorldHost]) -> str:
+    """Return what became of a fault without an effect, to follow the words "The fault"."""
+    fault = missed.fault
+    if missed.began:
+        return f"had no effect: it began, but {why_no_effect(fault)}"
+    if missed.due:
+        return f"never started: {why_not_started(fault, hosts)}"
+    if isinstance(fault.start, At):
+        return "never started: the world ended or was healed before; let it run for longer"
+    return f"never started: its trigger {fault.start!r} never occurred"
 
 
 def why_not_started(fault: Fault, hosts: Mapping[str, WorldHost]) -> str:

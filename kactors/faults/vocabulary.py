@@ -13,14 +13,14 @@ import attrs
 
 from kactors.faults import disk, host, network
 from kactors.faults.fault import Fault
+from kactors.faults.roles import FOLLOWER, LEADER
 from kactors.faults.shapes import Chance, shuffled
 from kactors.faults.when import At, For
 from kactors.transport.latency import Constant
 
-LEADER: Final = "@leader"
 LAST_ACKNOWLEDGER: Final = "@last-acknowledger"
 #: For each target, the role of the other members: ``@follower:1``, ``@follower:2`` and so on.
-_OTHERS: Final = {LEADER: "@follower", LAST_ACKNOWLEDGER: "@other"}
+_OTHERS: Final = {LEADER: FOLLOWER, LAST_ACKNOWLEDGER: "@other"}
 #: Seconds for which a member is down when a fault only restarts it.
 _RESTART_S: Final = 0.1
 _DAMAGING: Final = (

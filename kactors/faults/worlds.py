@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING, Any
 from kactors.actors.world import World
 from kactors.actors.world_host import WorldHost
 from kactors.faults.errors import UnsupportedFaultError
-from kactors.faults.fault import PEER, FaultyDisk
+from kactors.faults.fault import PEER, Fault, FaultyDisk
+from kactors.faults.roles import FOLLOWER, LEADER, ReplicaRoles, check_roles
 from kactors.runtime import current_time_ns, sleep
 from kactors.runtime.clock import NANOSECONDS, Clock
 from kactors.runtime.probes import Probes
@@ -32,6 +33,39 @@ class WorldTarget(ABC):
         self.on_actor_started = world.lives.on_started
         self.on_actor_died = world.lives.on_died
         self.probes: Probes | None = world.probes
+        self.on_end = world.on_end
+        self.random_faults = world.random_faults
+        self._own_roles = world.roles
+        self._replicas = replicas = ReplicaRoles(world.hosts)
+        self._usual_roles: dict[str, Callable[..., str | None]] = {
+            LEADER: replicas.leader,
+            FOLLOWER: replicas.follower,
+        }
+
+    @property
+    def world_hosts(self) -> Mapping[str, WorldHost]:
+        """The hosts by name."""
+        return self._hosts
+
+    def resolve(self, symbol: str) -> str | None:
+        """Return the host that plays a part such as ``@leader`` now, if one does.
+
+        The text after a colon, as in ``@pod:default/app=web``, is passed to the function of the
+        role.
+        """
+        name, colon, argument = symbol.partition(":")
+        role = self._own_roles.get(name) or self._usual_roles.get(name)
+        if role is None:
+            return None
+        return role(argument) if colon else role()
+
+    def check_roles(self, fault: Fault) -> None:
+        """Raise `UnknownHostError` if a fault names a role that the world does not have."""
+        check_roles(fault, self._usual_roles | self._own_roles)
+
+    def hint(self, symbol: str) -> str:
+        """Return what to do about a role that no host had, as a clause; it may be empty."""
+        return "" if symbol.partition(":")[0] in self._own_roles else self._replicas.hint(symbol)
 
     def hosts(self) -> tuple[str, ...]:
         """Return the names of all hosts."""
@@ -105,25 +139,12 @@ class SimTarget(WorldTarget):
         self._world = world
         self.rules: LinkRules = world.network.rules
         self.hooks: MessageHooks = world.network
+        self._usual_roles[PEER.removesuffix(":")] = self._last_sender_to
 
     def check_fault(self, fault: Any) -> None:
         """Raise `UnsupportedFaultError` if the world's level of detail cannot express a fault."""
         for check in self._world.fault_checks:
             check(fault)
-
-    def resolve(self, symbol: str) -> str | None:
-        """Return the host that plays a part such as ``@leader`` now, if one does.
-
-        The text after a colon, as in ``@pod:default/app=web``, is passed to the function of the
-        role.
-        """
-        name, colon, argument = symbol.partition(":")
-        if f"{name}{colon}" == PEER:
-            return self._last_sender_to(argument)
-        role = self._world.roles.get(name)
-        if role is None:
-            return None
-        return role(argument) if colon else role()
 
     def _last_sender_to(self, host: str) -> str | None:
         """Return the other host whose actors have most recently sent a message to a host."""
@@ -173,11 +194,6 @@ class LiveTarget(WorldTarget):
         self._world = world
         self.rules: LinkRules = world.rules
         self.hooks: MessageHooks = world.hooks
-
-    def resolve(self, symbol: str) -> str | None:
-        """Return None: one process does not know the roles of other hosts."""
-        del symbol
-        return None
 
     def now_ns(self) -> int:
         """Return the machine's monotonic time."""

@@ -304,6 +304,7 @@ class PlayedCluster:
             plan = plan.of_hosts(world.zones)
             for fault in plan:
                 SimTarget(world).check_fault(fault)
+                SimTarget(world).check_roles(fault)
         except FaultError as problem:
             raise CannotPlay(str(problem)) from problem
         return plan

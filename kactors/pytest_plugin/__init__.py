@@ -30,7 +30,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption(
         "--kactors-strict",
         action="store_true",
-        help="treat a marked test with warnings about untested parts as inconclusive, for CI",
+        help="treat a test with warnings about untested parts as inconclusive, for CI",
     )
     add_search_options(group)
 

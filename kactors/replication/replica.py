@@ -94,6 +94,11 @@ class Replica(Actor, Generic[MachineT]):
         """True if this replica believes that it is the leader."""
         return self._driver is not None and self._driver.leads()
 
+    @property
+    def term(self) -> int:
+        """The latest term of Raft that this replica knows; 0 until it has opened its disk."""
+        return 0 if self._driver is None else self._driver.raft.term
+
     async def on_start(self) -> None:
         """Open the disk and start Raft in the background; requests are redirected until then."""
         self._startup = Startup(self, self._first_hosts, self._state)

@@ -33,7 +33,12 @@ SCENARIO = Scenario(
     api_clients=ApiClients(2),
     faults=FaultPlan((Bounce("m3", start=At(12), end=For(28)),)),
     goals=(
-        Always("three masters serve the tools", LoadServed("tools", share=0.95), until=12),
+        Always(
+            "three masters serve the tools",
+            LoadServed("tools", share=0.95),
+            until=12,
+            baseline=True,
+        ),
         Always("two masters serve the tools", LoadServed("tools", share=0.8), after=20, until=40),
     ),
     chaos_s=40,

@@ -32,7 +32,7 @@ SCENARIO = Scenario(
     load=(Watchers("agent", count=300, protobuf=True, ramp_s=15),),
     faults=FaultPlan((KillActor("m1/kube-apiserver", start=At(20)),)),
     goals=(
-        Eventually("the agents watch", LoadServed("agent"), after=16, within=4),
+        Eventually("the agents watch", LoadServed("agent"), after=16, within=4, baseline=True),
         Eventually("the agents watch again", LoadServed("agent"), after=22, within=22),
         Always("a scheduler leads again", Leads("scheduler"), after=45),
     ),

@@ -12,6 +12,7 @@ from kactors.runtime import stream
 from kactors.testing.maelstrom.messages import Line
 
 
+@pytest.mark.filterwarnings("ignore::kactors.faults.UntestedWarning")  # its hosts are idle
 @pytest.mark.parametrize("name", VOCABULARY)
 @pytest.mark.parametrize("size", [1, 2, 3, 5])
 def test_every_named_fault_starts_in_every_group_that_is_large_enough(name, size):

@@ -325,6 +325,7 @@ def test_a_live_world_without_rules_says_how_to_get_them() -> None:
     trio.run(main)
 
 
+@pytest.mark.filterwarnings("ignore::kactors.faults.UntestedWarning")
 def test_an_actor_that_is_not_there_cannot_be_killed() -> None:
     """The fault fires, and is not felt."""
     world = raise_world()

@@ -12,6 +12,9 @@ from kactors.faults import At, Bounce, Crash, FaultPlan, For, Isolate, Partition
 from kactors.testkit import KINDS, fault_plans, faults
 from tests.actors.cast import Answer, Ask, ask, later, serve, small_world
 
+# The hosts of these tests are mostly idle.
+pytestmark = pytest.mark.filterwarnings("ignore::kactors.faults.UntestedWarning")
+
 HOSTS = ("b", "c", "d")
 
 

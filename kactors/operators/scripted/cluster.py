@@ -328,7 +328,13 @@ class Cluster:
         """Return what this run of the test has tested so far."""
         storm = self._options.storm
         hosts = [host for host, writer in self._writers.items() if writer.over_http]
-        coverage = coverage_of(self._environment, self._goals, random_faults=True, programs=hosts)
+        coverage = coverage_of(
+            self._environment,
+            self._goals,
+            random_faults=True,
+            programs=hosts,
+            test_faults=self.faults.own_injectors() or self.faults.injectors,
+        )
         if storm is not None and (storm != CONTROLLER or self._writers):
             return coverage
         # No random faults were asked for, and the test's own are checked by `RunFaults.check`.

@@ -189,6 +189,10 @@ class RunFaults:
         drawn_texts = self._armed.values()
         return tuple(text for text in sorted(self._spans_by_fault()) if text not in drawn_texts)
 
+    def own_injectors(self) -> list[Injector]:
+        """Return the injectors of the test's own faults."""
+        return [injector for injector in self.injectors if injector not in self._drawn]
+
     def by_part(self) -> tuple[FaultsOfPart, ...]:
         """Return the random faults that have begun, as a test would inject them."""
         spans, begun = self._spans_by_fault(), self.begun()

@@ -36,10 +36,12 @@ class Always(_Goal):
         predicate: the condition.
         after: the time from which it must hold.
         until: the time until which it must hold; by default the end of the run.
+        baseline: whether it is meant to end before the first fault or step, without a warning.
     """
 
     after: float = 0.0
     until: float | None = None
+    baseline: bool = attrs.field(default=False, kw_only=True)
 
     def __attrs_post_init__(self) -> None:
         if self.until is not None and self.until < self.after:
@@ -62,10 +64,12 @@ class Eventually(_Goal):
         predicate: the condition.
         within: the deadline, in seconds after ``after``; by default the end of the run.
         after: the time from which it is evaluated.
+        baseline: whether it is meant to be met before the first fault or step, without a warning.
     """
 
     within: float | None = None
     after: float = 0.0
+    baseline: bool = attrs.field(default=False, kw_only=True)
 
     def is_late(self, now_s: float) -> bool:
         """Return whether the time span has passed without success."""

@@ -10,14 +10,14 @@ from typing import Final
 
 import attrs
 
+from kactors.faults.reasons import has_struck
 from kactors.plain_text import listed
+from kactors.scenario.runner.early_goals import SAME_TIME_S, has_seen
 from kactors.scenario.runner.outcome import Outcome, Violation
 from kactors.scenario.runner.timeline import GoalOutcome, Sample, Timeline
 
 _NAMED_MAX: Final = 4
 _SENTENCE_MAX: Final = 200
-#: Goals are checked at whole seconds, and a fault at the same second has already struck then.
-_SAME_TIME_S: Final = 1e-6
 
 
 @attrs.frozen
@@ -60,7 +60,7 @@ def disturbances_of(timeline: Timeline) -> list[Disturbance]:
 
 
 def _until(disturbances: Sequence[Disturbance], at_s: float) -> list[Disturbance]:
-    return [one for one in disturbances if one.at_s <= at_s + _SAME_TIME_S]
+    return [one for one in disturbances if one.at_s <= at_s + SAME_TIME_S]
 
 
 def _seconds(value: float) -> str:
@@ -151,6 +151,39 @@ def _shortened(headline: str) -> str:
     return shorten(headline, _SENTENCE_MAX, placeholder=" ...")
 
 
+def _named(disturbances: Sequence[Disturbance]) -> str:
+    if len(disturbances) > 2:
+        return f"{len(disturbances)} faults and steps"
+    return " and ".join(one.text for one in disturbances)
+
+
+def _what_held(outcome: Outcome) -> str:
+    """Return the goals that held, and only those faults and steps that could have broken them."""
+    timeline = outcome.timeline
+    struck = [span for span in timeline.faults if has_struck(span.kind, felt=span.felt)]
+    disturbances = disturbances_of(attrs.evolve(timeline, faults=struck))
+    met = [
+        (goal, result)
+        for goal, result in zip(outcome.scenario.goals, outcome.goals, strict=False)
+        if result.met and result.judged
+    ]
+    count = len(outcome.goals)
+    if len(met) < count:
+        held = f"Nothing was violated, and {len(met)} of {count} goals held"
+    else:
+        held = {0: "Nothing was violated", 1: "The goal held"}.get(count, f"All {count} goals held")
+    if not disturbances:
+        return held
+    # Without goals, the sentence is about the invariants, which are checked until the end.
+    seen = [one for one in disturbances if not met or any(has_seen(*g, one.at_s) for g in met)]
+    if not seen:
+        return f"{held}, but only before {disturbances[0].text} could have an effect"
+    early = sum(not has_seen(*pair, seen[0].at_s) for pair in met)
+    if early:
+        return f"{held}, {early} before and {len(met) - early} through {_named(seen)}"
+    return f"{held} through {_named(seen)}"
+
+
 def answer_of(outcome: Outcome) -> str:
     """Return the result of a run as one sentence."""
     if findings := findings_of(outcome):
@@ -161,16 +194,7 @@ def answer_of(outcome: Outcome) -> str:
     if outcome.verdict != "held":
         reason = outcome.judgement.reason or "the run was cut short"
         return f"Nothing was violated, but this is inconclusive, because {reason}."
-    met, count = sum(goal.met and goal.judged for goal in outcome.goals), len(outcome.goals)
-    if met < count:
-        held = f"Nothing was violated, and {met} of {count} goals held"
-    else:
-        held = {0: "Nothing was violated", 1: "The goal held"}.get(count, f"All {count} goals held")
-    texts = [one.text for one in disturbances_of(outcome.timeline)]
-    if len(texts) > 2:
-        held += f" through {len(texts)} faults and steps"
-    elif texts:
-        held += f" through {' and '.join(texts)}"
+    held = _what_held(outcome)
     rows = [row for row in outcome.timeline.availability if row.calls]
     if not rows:
         return f"{held}."

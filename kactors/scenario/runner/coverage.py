@@ -5,20 +5,18 @@ from fnmatch import fnmatchcase
 from ipaddress import ip_address
 from typing import Final
 
-import attrs
-
 from kactors.api.gated_fields import gated_input
 from kactors.api.objects import field
 from kactors.api.releases import FIELDS_SINCE, later_fields
 from kactors.cluster.pod_query import PodQuery
 from kactors.evidence.verdict import Coverage
 from kactors.faults.fault import Fault
-from kactors.faults.injector import WithoutEffect
-from kactors.faults.message import Drop
-from kactors.faults.reasons import OF_HOSTS, why_no_effect, why_not_started
+from kactors.faults.injector import Injector, WithoutEffect
+from kactors.faults.reasons import why_no_effect, why_not_started, worth_a_warning
 from kactors.faults.services import VolumeFault
 from kactors.faults.when import At
 from kactors.scenario.manifest_files import texts_in
+from kactors.scenario.runner.early_goals import early_goals
 from kactors.scenario.runner.goal_checker import GoalChecker
 from kactors.scenario.runner.known_objects import WORKLOADS, KnownObjects, did_you_mean
 from kactors.scenario.runner.lenient_volumes import lenient_volumes
@@ -26,7 +24,6 @@ from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import POD
 from kactors.scenario.script.steps import Apply
 from kactors.scenario.why.records import fault_text
-from kactors.wire import registered
 
 Untested = Iterator[tuple[str, str]]
 """Parts that were not tested: a key that is equal for all seeds, and a sentence."""
@@ -40,6 +37,7 @@ def coverage_of(
     *,
     random_faults: bool = False,
     programs: Sequence[str] = (),
+    test_faults: Sequence[Injector] | None = None,
 ) -> Coverage:
     """Return what a run has tested so far.
 
@@ -49,12 +47,16 @@ def coverage_of(
         random_faults: whether a storm has drawn the faults. The user did not ask for any single
             one of them, so only a storm without any is worth a warning.
         programs: the hosts of the programs under test, besides those of the scenario.
+        test_faults: in a test of pytest, the injectors of the faults that its goals are about.
     """
     view, early = environment.view(), environment.ends or not environment.is_up
     missed = [fault for injector in environment.injectors for fault in injector.without_effect()]
     listed = sum(len(injector.plan) for injector in environment.injectors)
     started = listed - sum(not _has_struck(fault, environment.known) for fault in missed)
     untested = dict(part for goals in checkers for part in goals.untested(view, ended_early=early))
+    goals = [goal for checker in checkers for goal in checker.goals]
+    outcomes = [outcome for checker in checkers for outcome in checker.outcomes()]
+    untested |= early_goals(environment, list(zip(goals, outcomes, strict=True)), test_faults)
     unused = dict(_unused_images(environment))
     idle = ""
     is_simulated = unused and environment.images.simulated
@@ -73,7 +75,6 @@ def coverage_of(
         }
         if hosts and len(silent) == len(hosts):
             idle = "the program under test never did anything"
-    outcomes = [outcome for goals in checkers for outcome in goals.outcomes()]
     return Coverage(
         faults_listed=max(listed, int(random_faults)),
         faults_started=started,
@@ -99,37 +100,14 @@ def _has_struck(missed: WithoutEffect, known: KnownObjects) -> bool:
 
 
 def _untested_faults(environment: RunEnvironment, missed: Sequence[WithoutEffect]) -> Untested:
-    without_effect = [entry.fault for entry in missed]
-    effective = [
-        fault
-        for injector in environment.injectors
-        for fault in injector.plan.faults
-        if isinstance(fault, Drop) and fault not in without_effect
-    ]
-    for entry in missed:
+    faults = [fault for injector in environment.injectors for fault in injector.plan]
+    for entry in worth_a_warning(missed, faults):
         fault = entry.fault
-        if entry.began and (isinstance(fault, OF_HOSTS) or _is_part_of(fault, effective)):
-            continue
         if _has_struck(entry, environment.known):
             text = f"had no effect: it began, but {why_no_effect(fault)}"
         else:
             text = f"never started: {_why_never_started(environment, entry)}"
         yield f"fault {fault.key}", f"the fault {fault_text(fault)} {text}"
-
-
-def _is_part_of(fault: Fault, effective: Sequence[Drop]) -> bool:
-    """Return whether a fault only adds another existing kind of message to one that had an effect.
-
-    A pattern has one tag, so `expired_certificate` needs a fault for the API and one for etcd. A
-    node sends nothing to etcd, but its certificate was tested.
-    """
-    if not isinstance(fault, Drop):
-        return False
-    tag = fault.messages.tag
-    return any(fnmatchcase(known, tag) for known in registered()) and any(
-        attrs.evolve(other, messages=attrs.evolve(other.messages, tag=tag)) == fault
-        for other in effective
-    )
 
 
 def _why_never_started(environment: RunEnvironment, missed: WithoutEffect) -> str:

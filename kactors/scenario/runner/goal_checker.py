@@ -103,6 +103,11 @@ class GoalChecker:
         self._report = report
         self._now_s = 0.0
 
+    @property
+    def goals(self) -> tuple[Goal, ...]:
+        """The goals, in the order of their `outcomes`."""
+        return tuple(standing.goal for standing in self._standings)
+
     def keep(self, goals: Iterable[Goal]) -> None:
         """Evaluate only these of the goals from now on."""
         names = [goal.name for goal in goals]

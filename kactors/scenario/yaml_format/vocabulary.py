@@ -232,7 +232,8 @@ def _goal_record(kind: type) -> Record:
 
     def make(arguments: dict[str, Any], _place: Place) -> Any:
         goal = kind(**{"name": "", **arguments})
-        words = _words({key: value for key, value in record.write(goal).items() if key != "name"})
+        written = record.write(goal).items()
+        words = _words({key: value for key, value in written if key not in {"name", "baseline"}})
         default_name = f"{record.key} {words.removeprefix('condition ')}"
         return attrs.evolve(goal, name=goal.name or default_name)
 

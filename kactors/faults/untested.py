@@ -1,0 +1,163 @@
+"""Warns about the faults without an effect that a user's own code has injected into a world.
+
+Theory of operation
+===================
+
+An injector that is started by a user's code gets an `InjectionReport`, which warns when the world
+ends. The commands and harnesses of kactors report their coverage themselves, so theirs get none.
+
+Faults that were drawn at random may well miss. Their reports go into a `_Tally` for each line of
+code that injects them, which warns of what has never had an effect in any world.
+
+`report_pending` reports the tallies, and the worlds that nobody has closed. The pytest plugin calls
+it after each test, and Python calls it at the end of the program.
+"""
+
+import atexit
+import inspect
+import sys
+import warnings
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from kactors.errors import UntestedWarning
+from kactors.faults.fault import Fault
+from kactors.faults.host import ClockDrift, ClockJump
+from kactors.faults.reasons import why_missed, worth_a_warning
+
+if TYPE_CHECKING:
+    from kactors.faults.injector import Injector
+    from kactors.faults.worlds import WorldTarget
+
+#: The modules that pass a user's call on to an injector.
+_BETWEEN: Final = ("kactors.faults.", "kactors.actors.world", "kactors.actors.live_world")
+#: Fewer different faults of one kind, or at one target, may all miss by chance.
+_MISSES_MIN: Final = 3
+
+
+class Place(NamedTuple):
+    """The line of code that has injected faults."""
+
+    file: str
+    line: int
+    module: str
+
+    def warn(self, text: str) -> None:
+        """Issue a warning as if this line had done so."""
+        warnings.warn_explicit(text, UntestedWarning, self.file, self.line, self.module)
+
+
+def users_place() -> Place | None:
+    """Return the line that is injecting faults; None if kactors itself reports about them."""
+    frame, place = inspect.currentframe(), None
+    while frame is not None:
+        module = frame.f_globals.get("__name__", "")
+        if module.startswith("kactors.search."):  # it has drawn the faults for a user's `Subject`
+            return None
+        if place is None and not module.startswith(_BETWEEN):
+            if module.startswith("kactors.") and not module.startswith("kactors.testkit."):
+                return None
+            place = Place(frame.f_code.co_filename, frame.f_lineno, module)
+        frame = frame.f_back
+    return place
+
+
+class _Tally:
+    """The effects of the random faults that one line of code has injected into many worlds."""
+
+    def __init__(self) -> None:
+        self._plans = 0
+        self._effective: set[str] = set()
+        self._reasons: dict[Fault, str] = {}
+        self._misses: Counter[Fault] = Counter()
+
+    def add(self, faults: Sequence[Fault], missed: dict[Fault, str]) -> None:
+        """Count the faults of one plan; ``missed`` has the reasons of those without an effect."""
+        self._plans += 1
+        self._reasons |= missed
+        self._misses.update(missed.keys())
+        for fault in faults:
+            if fault not in missed:
+                self._effective.update(_classes_of(fault))
+
+    def warnings(self) -> Iterator[str]:
+        """Yield a sentence for each kind of fault and each target that has never had an effect."""
+        classes: dict[str, list[Fault]] = {}
+        for fault in self._reasons:
+            for name in _classes_of(fault):
+                if name not in self._effective:
+                    classes.setdefault(name, []).append(fault)
+        told: set[Fault] = set()
+        # The largest class is the best explanation, and a fault is blamed on only one.
+        for name, faults in sorted(classes.items(), key=lambda item: -len(item[1])):
+            untold = [fault for fault in faults if fault not in told]
+            if len(untold) >= (_MISSES_MIN if self._effective else 1):
+                told.update(faults)
+                example = f"{untold[0]!r} {self._reasons[untold[0]]}"
+                yield f"no {name} ever had an effect; for example, {example}"
+        for fault, count in self._misses.items():
+            if count == self._plans >= _MISSES_MIN and fault not in told:  # so it was not drawn
+                yield f"in all {count} runs, the fault {fault!r} {self._reasons[fault]}"
+
+
+def _classes_of(fault: Fault) -> tuple[str, ...]:
+    return f"fault of the kind {fault.kind}", *(f"fault of {name!r}" for name in fault.hosts())
+
+
+_tallies: dict[Place, _Tally] = {}
+_open_reports: dict["InjectionReport", None] = {}
+
+
+class InjectionReport:
+    """Reports the faults of one injector that had no effect, when their world ends."""
+
+    def __init__(self, injector: "Injector", target: "WorldTarget", place: Place) -> None:
+        self._injector = injector
+        self._target = target
+        self._place = place
+        hypothesis = sys.modules.get("hypothesis")  # it is optional, and slow to import
+        in_example: Callable[[], bool] = getattr(hypothesis, "currently_in_test_context", bool)
+        self._is_random = target.random_faults or in_example()
+        _open_reports[self] = None
+        target.on_end.append(self.finish)
+
+    def finish(self, failed: bool = False) -> None:
+        """Report once; a world that has ended with an exception did not get to all faults."""
+        if self not in _open_reports:
+            return
+        del _open_reports[self]
+        if failed:
+            return
+        target, faults = self._target, self._injector.plan.faults
+        missed = {
+            entry.fault: why_missed(entry, target.world_hosts)
+            + ("".join(map(target.hint, entry.fault.hosts())) if not entry.began else "")
+            for entry in worth_a_warning(self._injector.without_effect(), faults)
+            # Only messages are counted as their effect, but a user's code may just read the time.
+            if not (entry.began and isinstance(entry.fault, ClockJump | ClockDrift))
+        }
+        if self._is_random:
+            _tallies.setdefault(self._place, _Tally()).add(faults, missed)
+        elif missed:
+            # One warning, because the first one ends the report if warnings are errors.
+            self._place.warn(
+                "\n".join(f"the fault {fault!r} {reason}" for fault, reason in missed.items())
+            )
+
+
+@atexit.register
+def report_pending() -> None:
+    """Warn about the worlds that are still open, and about all random faults so far."""
+    for report in list(_open_reports):
+        report.finish()
+    report_random_faults()
+
+
+def report_random_faults() -> None:
+    """Warn about the random faults so far, and begin to count anew."""
+    tallies = dict(_tallies)
+    _tallies.clear()
+    for place, tally in tallies.items():
+        if text := "\n".join(tally.warnings()):
+            place.warn(text)

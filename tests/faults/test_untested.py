@@ -1,0 +1,175 @@
+"""In a plain world, roles name replicas, and a fault without an effect is never silent."""
+
+import asyncio
+
+import pytest
+
+from kactors.actors import LiveWorld, World
+from kactors.faults import (
+    At,
+    Bounce,
+    Crash,
+    Drop,
+    FaultPlan,
+    For,
+    Isolate,
+    KillActor,
+    Messages,
+    Restart,
+    Sent,
+    UnknownHostError,
+    UntestedWarning,
+    When,
+)
+from kactors.faults.untested import report_pending
+from kactors.replication import Replica
+from tests.replication.group import HOSTS, Journal
+
+pytestmark = pytest.mark.filterwarnings("error::kactors.faults.UntestedWarning")
+
+NOW = At(0)
+
+
+def world_with(*groups, **options):
+    world = World(1, **options)
+    for name in HOSTS:
+        host = world.add_host(name)
+        for group in groups:
+            host.deploy(lambda: Replica(Journal, HOSTS), group)
+    world.run_for(5)
+    return world
+
+
+def leaders(world, group="journal"):
+    return [name for name in HOSTS if world.hosts[name].system.cells[group].actor.leads]
+
+
+def down(world):
+    return [name for name in HOSTS if not world.hosts[name].machine.up]
+
+
+def warning_of(fault, *groups):
+    world = world_with(*groups)
+    world.inject(fault)
+    world.run_for(3)
+    with pytest.warns(UntestedWarning) as caught:
+        world.close()
+    (warning,) = caught
+    assert warning.filename == __file__
+    return str(warning.message)
+
+
+@pytest.mark.parametrize(("role", "place"), [("@leader", 0), ("@follower", 1), ("@follower:2", 2)])
+def test_a_role_names_a_replica(role, place):
+    with world_with("journal") as world:
+        (leader,) = leaders(world)
+        world.inject(Crash(role, start=NOW))
+        world.run_for(1)
+
+        assert down(world) == [sorted(HOSTS, key=lambda name: name != leader)[place]]
+
+
+def test_a_paused_leader_of_an_earlier_term_is_not_the_leader():
+    with world_with("journal") as world:
+        (old,) = leaders(world)
+        world.hosts[old].machine.pause()
+        world.run_for(5)
+        (new,) = set(leaders(world)) - {old}
+        world.inject(Crash("@leader", start=NOW))
+        world.run_for(0.1)
+
+        assert down(world) == [new]
+
+
+def test_one_of_several_groups_has_to_be_named():
+    text = warning_of(Crash("@leader", start=NOW), "orders", "stock")
+    assert "'@leader:orders' or '@leader:stock'" in text
+
+    with world_with("orders", "stock") as world:
+        expected = leaders(world, "stock")
+        world.inject(Crash("@leader:stock", start=NOW))
+        world.run_for(0.1)
+
+        assert down(world) == expected
+
+
+@pytest.mark.parametrize(
+    ("role", "remedy"),
+    [("@leeder", "did you mean '@leader'"), ("@peer", "'@peer:...'"), ("@own:1", "write '@own'")],
+)
+def test_a_role_that_nobody_defines_is_refused(role, remedy):
+    with world_with() as world:
+        world.roles["@own"] = lambda: "a"
+        with pytest.raises(UnknownHostError, match=remedy):
+            world.inject(Crash(role, start=NOW))
+
+
+@pytest.mark.parametrize(
+    ("fault", "reason"),
+    [
+        (Crash("a", start=At(60)), "the world ended"),
+        (Crash("a", start=When(Sent("nothing"))), "never occurred"),
+        (Crash("@follower:3", start=NOW), "no host was @follower:3"),
+        (Restart("a", start=NOW), "when a was up"),
+        (KillActor("a/jornal", start=NOW), "there are journal"),
+        (Drop(Messages("nothing"), start=NOW, end=For(1)), "no message matched"),
+    ],
+    ids=repr,
+)
+def test_a_fault_without_an_effect_is_reported_with_the_reason(fault, reason):
+    assert reason in warning_of(fault, "journal")
+
+
+def test_without_replicas_there_is_no_leader():
+    assert "define world.roles['@leader']" in warning_of(Crash("@leader", start=NOW))
+
+
+def test_a_world_that_fails_gives_no_warning():
+    def fail():
+        with world_with() as world:
+            world.inject(Crash("a", start=At(60)))
+            raise KeyError
+
+    with pytest.raises(KeyError):
+        fail()
+
+
+def test_a_world_that_is_never_closed_is_reported_too():
+    world = World()
+    world.add_host("a")
+    world.inject(Crash("a", start=At(60)))
+    with pytest.warns(UntestedWarning, match="never started"):
+        report_pending()
+    world.close()
+
+
+@pytest.mark.live
+def test_a_live_world_reports_only_the_fault_that_missed():
+    async def main():
+        async with LiveWorld(faults=True) as world:
+            host = world.add_host("a")
+            world.inject(FaultPlan((Crash("a", start=NOW), Crash("@leader", start=NOW))))
+            crashed = asyncio.Event()
+            host.machine.on_crash.append(crashed.set)
+            await crashed.wait()
+
+    with pytest.warns(UntestedWarning, match=r"^the fault Crash\('@leader'[^\n]*$"):
+        asyncio.run(main())
+
+
+def test_of_random_faults_only_what_never_had_an_effect_is_reported():
+    for start in range(3):
+        with world_with("journal", random_faults=True) as world:
+            world.add_host("idle")
+            times = {"start": At(start), "end": For(1)}
+            late = Bounce("a", start=At(start * 10), end=For(1))
+            plan = (late, Isolate("b", **times), Isolate("idle", **times), Crash("c", start=At(50)))
+            world.inject(FaultPlan((*plan, Crash("c", start=At(3.5)))))
+            world.run_for(4)
+
+    with pytest.warns(UntestedWarning) as caught:
+        report_pending()
+
+    target, constant = str(caught[0].message).splitlines()
+    assert target.startswith("no fault of 'idle' ever had an effect")
+    assert constant.startswith("in all 3 runs, the fault Crash('c', start=At(50))")

@@ -1,0 +1,62 @@
+"""Tests without the marker: faults that had no effect in a plain world become verdicts."""
+
+import pytest
+
+pytest_plugins = "pytester"
+
+TESTS = """
+import pytest
+from hypothesis import given, settings
+from kactors.actors import World
+from kactors.faults import At, Bounce, Crash, Cut
+from kactors.testing import WorldMachine, fault_plans
+
+QUICK = settings(max_examples=15, deadline=None, derandomize=True, database=None)
+
+def run(plan):
+    with World() as world:
+        world.add_host("a")
+        world.add_host("b")
+        world.inject(plan)
+        world.run_for(11)
+
+def test_plain():
+    run(Crash("a", start=At(60)))
+
+def test_effective():
+    run(Crash("a", start=At(1)))
+
+@QUICK
+@given(fault_plans(["a", "b"], kinds=(Cut, Bounce)))
+def test_drawn(plan):
+    run(plan)
+
+class Strangers(WorldMachine):
+    def set_up(self, world):
+        world.add_host("a")
+        world.add_host("b")
+
+TestStrangers = Strangers.TestCase
+TestStrangers.settings = settings(QUICK, stateful_step_count=10)
+"""
+
+
+@pytest.mark.parametrize(
+    ("options", "status", "failed"), [((), 0, 0), (("--kactors-strict",), 3, 3)]
+)
+def test_pytest_lists_the_warnings_and_fails_only_in_strict_mode(pytester, options, status, failed):
+    pytester.makepyfile(TESTS)
+
+    result = pytester.runpytest("-p", "no:randomly", "-W", "error", "--junit-xml=j.xml", *options)
+
+    result.assert_outcomes(passed=4 - failed, failed=failed)
+    assert result.ret == status
+    result.stdout.fnmatch_lines(
+        [
+            "*parts that were not tested*",
+            "  warning: the fault Crash('a', start=At(60)) never started*",
+            "  warning: no fault of the kind Cut ever had an effect*",
+            "  warning: no fault of the kind Partition ever had an effect*",
+        ]
+    )
+    assert (pytester.path / "j.xml").read_text().count('name="kactors_warning"') >= 3
