@@ -10,7 +10,7 @@ from kactors.actors.asyncio_use import with_loop_if_needed
 from kactors.actors.cell import LifecycleListeners
 from kactors.actors.stream_writer import StreamTiming
 from kactors.actors.system import System
-from kactors.actors.world_host import WorldHost
+from kactors.actors.world_host import Injectable, WorldHost
 from kactors.evidence.trace import Level, Recorder
 from kactors.runtime import current_time_ns, live
 from kactors.runtime import probes as running
@@ -23,7 +23,6 @@ from kactors.transport.link import LinkRules
 from kactors.transport.memory import MemoryHub
 
 if TYPE_CHECKING:
-    from kactors.actors.world import Injectable
     from kactors.runtime.disk import Disk
 
 InjectorT = TypeVar("InjectorT")

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection
 from functools import partial
-from typing import TYPE_CHECKING, Any, Protocol, Self, TypeVar, TypeVarTuple
+from typing import TYPE_CHECKING, Any, Self, TypeVar, TypeVarTuple
 
 from kactors.actors.cell import LifecycleListeners
 from kactors.actors.shortcuts.system import ShortSystem
 from kactors.actors.shortcuts.ways import Shortcuts
 from kactors.actors.stream_writer import StreamTiming
 from kactors.actors.system import System
-from kactors.actors.world_host import WorldHost, zones_of
+from kactors.actors.world_host import Injectable, WorldHost, zones_of
 from kactors.evidence.digest import Digest
 from kactors.evidence.trace import Level, Recorder
 from kactors.runtime.probes import Probes, probing
@@ -25,17 +25,9 @@ from kactors.transport.sim import SimNetwork
 if TYPE_CHECKING:
     from kactors.runtime.disk import Disk
 
-InjectorT_co = TypeVar("InjectorT_co", covariant=True)
+InjectorT = TypeVar("InjectorT")
 ResultT = TypeVar("ResultT")
 ArgsT = TypeVarTuple("ArgsT")
-
-
-class Injectable(Protocol[InjectorT_co]):
-    """Faults that can happen to a world."""
-
-    def injected_into(self, world: Any, /) -> InjectorT_co:
-        """Start the faults in a `World` or a `LiveWorld`; return their injector."""
-        ...
 
 
 class World:
@@ -230,7 +222,7 @@ class World:
     def __exit__(self, exc_type: object = None, *_: object) -> None:
         self._end(failed=exc_type is not None)
 
-    def inject(self, faults: Injectable[InjectorT_co]) -> InjectorT_co:
+    def inject(self, faults: Injectable[InjectorT]) -> InjectorT:
         """Inject faults, with times relative to now; return their injector.
 
         When the world ends, a `kactors.faults.UntestedWarning` names those that had no effect.

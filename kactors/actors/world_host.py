@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 
 import attrs
 
@@ -21,6 +21,17 @@ if TYPE_CHECKING:
     from kactors.programs.native.program import NativeProgram
     from kactors.programs.program import Main, Program
     from kactors.runtime.interface import AsyncFunction
+
+
+InjectorT_co = TypeVar("InjectorT_co", covariant=True)
+
+
+class Injectable(Protocol[InjectorT_co]):
+    """Faults that can happen to a world."""
+
+    def injected_into(self, world: Any, /) -> InjectorT_co:
+        """Start the faults in a `World` or a `LiveWorld`; return their injector."""
+        ...
 
 
 class Machine(Host, Protocol):

@@ -111,7 +111,7 @@ def test_a_role_that_nobody_defines_is_refused(role, remedy):
         (Crash("a", start=When(Sent("nothing"))), "never occurred"),
         (Crash("@follower:3", start=NOW), "no host was @follower:3"),
         (Restart("a", start=NOW), "when a was up"),
-        (KillActor("a/jornal", start=NOW), "there are journal"),
+        (KillActor("a/journals", start=NOW), "there are journal"),
         (Drop(Messages("nothing"), start=NOW, end=For(1)), "no message matched"),
     ],
     ids=repr,
