@@ -55,7 +55,7 @@ def parse_seconds(text: str, *, signed: bool = False) -> float | None:
     text = "".join(text.lower().split())
     if clock := _CLOCK.fullmatch(text):
         text = "{}d{}h{}m{}s".format(*clock.groups("0"))
-    seconds = _plain_seconds(text.removesuffix("s"))
+    seconds = _plain_seconds(re.sub("(s|secs?|seconds?)$", "", text))
     if seconds is None:
         seconds = _sum_of_parts(text)
     return None if seconds is None or (seconds < 0 and not signed) else seconds
@@ -64,7 +64,7 @@ def parse_seconds(text: str, *, signed: bool = False) -> float | None:
 def _plain_seconds(text: str) -> float | None:
     with suppress(ValueError):
         if abs(seconds := float(text)) < _NUMBER_MAX:
-            return int(Decimal(text)) if text.lstrip("+-").isdigit() else seconds
+            return int(Decimal(text)) if re.fullmatch(r"[-+]?\d+\.?", text) else seconds
     return None
 
 

@@ -4,13 +4,14 @@ An object becomes a mapping with the name of its class under ``kind``, and its f
 those with their defaults. Times have a shorter form: ``{at: 5}``, ``{for: 3}``, ``{until: 8}``.
 Seconds may be given as a duration, such as ``1m30s``.
 
-Values are read by PyYAML's safe loader or by `json`; a text is parsed again only to find the line
-of an error.
+Values are read by PyYAML's safe loader or by `json`. The reader of manifests finds repeated keys
+and the line of an error.
 """
 
 import json
 import re
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
 from difflib import get_close_matches
 from enum import Enum
 from typing import Any
@@ -26,6 +27,7 @@ from kactors.faults.plan import FaultPlan
 from kactors.faults.when import TRIGGERS, At, For, Messages, Until, When
 from kactors.plain_text import DURATION_EXAMPLES, parse_seconds
 from kactors.transport.latency import LATENCIES
+from kactors.wire.yaml_values import yaml_documents
 from kactors.wire.yaml_writer import yaml_text
 
 #: The classes of all faults.
@@ -214,20 +216,20 @@ def _load_plan(text: str, load: Callable[[str], Any]) -> FaultPlan:
 
 
 def _load_yaml(text: str) -> Any:
-    # The reader of manifests would change what stored plans mean: it reads a host named y as true,
-    # and 1.0 as 1, which gives a fault another stream of random numbers.
+    repeated: list[tuple[int, str]] = []
+    with suppress(ValueError):
+        list(yaml_documents(text, repeated=repeated))
+    for line, key in repeated:
+        raise SchemaError(f"{key!r} is given twice: keep one of them", line=line)
+    # The values of that reader would change what stored plans mean: it reads a host named y as
+    # true, and 1.0 as 1, which gives a fault another stream of random numbers.
     try:
-        node = yaml.compose(text, Loader=yaml.SafeLoader)
-        if node is not None:
-            _refuse_repeated_keys(node)
         return yaml.safe_load(text)
-    except SchemaError:
-        raise
     except (yaml.YAMLError, ValueError) as exc:  # the latter for 0x_ and impossible dates
         mark = getattr(exc, "problem_mark", None)
         problem = getattr(exc, "problem", None) or str(exc)
-        line = mark.line + 1 if mark is not None else None
-        raise SchemaError(f"this is not YAML ({problem}): correct it", line=line) from exc
+        number = mark.line + 1 if mark is not None else None
+        raise SchemaError(f"this is not YAML ({problem}): correct it", line=number) from exc
     except RecursionError as exc:
         raise SchemaError("this is nested too deeply for a fault plan: flatten it") from exc
 
@@ -241,48 +243,11 @@ def _load_json(text: str) -> Any:
         raise SchemaError("this is nested too deeply for a fault plan: flatten it") from exc
 
 
-def _refuse_repeated_keys(node: yaml.Node) -> None:
-    """YAML lets the last of two equal keys win in silence; a plan has room for no such slip."""
-    children: list[yaml.Node] = []
-    if isinstance(node, yaml.MappingNode):
-        seen: set[str] = set()
-        for key, value in node.value:
-            if not isinstance(key, yaml.ScalarNode):
-                continue  # which the loader refuses
-            if key.value in seen:
-                line = key.start_mark.line + 1
-                raise SchemaError(f"{key.value!r} is given twice: keep one of them", line=line)
-            seen.add(key.value)
-            children.append(value)
-    elif isinstance(node, yaml.SequenceNode):
-        children = node.value
-    for child in children:
-        _refuse_repeated_keys(child)
-
-
 def _line_of(text: str, path: str) -> int | None:
     """Return the line on which the part at ``path`` begins, or that of the nearest part above."""
-    try:
-        node = yaml.compose(text, Loader=yaml.SafeLoader)  # JSON is YAML, near enough for lines
-    except (yaml.YAMLError, RecursionError):
-        return None
-    if node is None:
-        return None
-    line = node.start_mark.line + 1
-    for step in re.findall(r"[^.\[\]]+", path):
-        child = _yaml_child(node, step)
-        if child is None:
-            break
-        node, line = child
-    return int(line)
-
-
-def _yaml_child(node: yaml.Node, step: str) -> tuple[yaml.Node, int] | None:
-    if isinstance(node, yaml.MappingNode):
-        for key, value in node.value:
-            if key.value == step:
-                return value, key.start_mark.line + 1
-    elif isinstance(node, yaml.SequenceNode) and step.isdigit() and int(step) < len(node.value):
-        item = node.value[int(step)]
-        return item, item.start_mark.line + 1
+    keys = tuple(int(key) if key.isdecimal() else key for key in re.findall(r"[^.\[\]]+", path))
+    with suppress(ValueError):
+        for document in yaml_documents(text):  # JSON is YAML, near enough for lines
+            lines = (document.lines.get(keys[:depth]) for depth in range(len(keys), -1, -1))
+            return next(filter(None, lines), None)
     return None

@@ -124,6 +124,7 @@ CRASH = "faults:\n- kind: Crash\n  host: a\n"
         ),
         (CRASH + "  host: b\n", "line 4: 'host' is given twice: keep one of them"),
         ("faults: 2026-13-45", "line 1: this is not YAML ("),
+        ("faults: \ud800", "this is not YAML ("),
         ("[a]: b", "line 1: this is not YAML ("),
         ("faults: [", "line 1: this is not YAML ("),
         ("faults: !!python/object:x y", "line 1: this is not YAML ("),
