@@ -136,7 +136,7 @@ _CARD: Final = (
 )
 _COLOUR: Final = r"(0|[1-9]\d?|1\d\d?|2[0-4]\d|25[0-5])"
 _SHORT: Final = "[a-z0-9]([-a-z0-9]*[a-z0-9])?"
-_ATOM: Final = r"[A-Za-z0-9!#$%&'*+/=?^_`{|}~\x80-\U0010ffff-]+"
+_ATOM: Final = r"[A-Za-z0-9!#$%&'*+/=?^_`{|}~\x80-\U0010ffff-]++"
 _QUOTED: Final = r'"(?:[^"\\\r\n]|\\.)*"'
 _ADDRESS: Final = (
     rf"(?:{_ATOM}(?:\.{_ATOM})*|{_QUOTED})\s*@\s*(?:{_ATOM}(?:\.{_ATOM})*|\[[^\[\]\\\s]*\])"
@@ -148,7 +148,7 @@ _EMAIL: Final = rf"\s*(?:{_ADDRESS}|(?:(?:{_ATOM}|{_QUOTED}|\.)\s*)*<{_ADDRESS}>
 _CLOCK: Final = re.compile(
     r"([0-9]{2}):([0-9]{2}):([0-9]{2})(.[0-9]+)?(z|([+-][0-9]{2}:[0-9]{2}))", re.ASCII
 )
-_DURATION: Final = re.compile(r"([0-9]+)\s*([A-Za-z\u00b5]+)")
+_DURATION: Final = re.compile(r"(?<![0-9])([0-9]++)\s*+([A-Za-z\u00b5]+)")
 _DAY: Final = 86_400 * 10**9
 _UNITS: Final = (
     (("ns", "nano"), 1),

@@ -6,6 +6,8 @@ from collections.abc import Collection
 from pathlib import Path
 from typing import Final
 
+from kactors.wire.documents import decoded
+
 #: The keys of a document, or of the entries of a list. The text is not parsed as YAML, because the
 #: files of ClusterLoader2 are Go templates.
 _TOP_KEY: Final = re.compile(r"""^\ufeff?(?:- +)?["']?([\w-]+)["']?\s*:""", re.MULTILINE)
@@ -54,7 +56,7 @@ def other_tool_advice(source: Path | bytes | str) -> str:
         except OSError:
             return ""
     source = source[:_READ_MAX]
-    text = source if isinstance(source, str) else source.decode(errors="replace")
+    text = source if isinstance(source, str) else decoded(source, lenient=True)
     keys = _top_keys(text)
     if "apiVersion" in keys or "kind" in keys:
         return ""

@@ -69,6 +69,16 @@ def find_template(owner: Part, field: str) -> Template | None:
     return None if part is None else _load_template(part)
 
 
+_NODES_MAX: Final = 100_000
+_OBJECTS_MAX: Final = 1_000_000
+
+
+def _limited(op: Part, count: int, most: int, noun: str) -> int:
+    if count > most:
+        raise op.broken(f"this creates {count:,} {noun}, and the limit is {most:,}: give fewer")
+    return count
+
+
 def _ready(template: Template | None, values: Mapping[str, object], count: int) -> Template | None:
     return template and template.with_values(values, count)
 
@@ -105,7 +115,7 @@ def _read_create_nodes(op: Part, index: int, params: Params, _: Template | None)
             "volumes": _volume_limits(storage),
             "migrated": storage.texts("migratedPlugins"),
         }
-    count = params.integer(op, "count")
+    count = _limited(op, params.integer(op, "count"), _NODES_MAX, "nodes")
     return CreateNodes(
         **more,
         index=index,
@@ -150,7 +160,7 @@ def _read_create_namespaces(
     return CreateNamespaces(
         index=index,
         prefix=op.text("prefix"),
-        count=params.integer(op, "count"),
+        count=_limited(op, params.integer(op, "count"), _OBJECTS_MAX, "namespaces"),
         template=_ready(
             find_template(op, "namespaceTemplatePath"), {}, params.integer(op, "count")
         ),
@@ -162,6 +172,7 @@ def _create_pods(op: Part, index: int, params: Params, default: Template | None)
     timed = op.part("duration") is not None or op.part("durationParam") is not None
     seconds = params.seconds(op, "duration") if timed else 0.0
     count = params.integer(op, "count") * params.integer(op, "countMultiplier", 1)
+    count = _limited(op, count, _OBJECTS_MAX, "pods")
     template = find_template(op, "podTemplatePath") or default
     operation = CreatePods(
         index=index,
@@ -200,7 +211,7 @@ def _create_pod_sets(
     pods = _create_pods(inner, index, params, default)
     return tuple(
         attrs.evolve(pods, namespace=f"{prefix}-{number}")
-        for number in range(params.integer(op, "count"))
+        for number in range(_limited(op, params.integer(op, "count"), _OBJECTS_MAX, "sets of pods"))
     )
 
 
@@ -218,7 +229,7 @@ def _read_create_any(op: Part, index: int, params: Params, _: Template | None) -
         index=index,
         template=_required_template(op, params),
         namespace=op.text("namespace", ""),
-        count=params.integer(op, "count", 1),
+        count=_limited(op, params.integer(op, "count", 1), _OBJECTS_MAX, "objects"),
     )
 
 
@@ -227,7 +238,7 @@ def _read_update_any(op: Part, index: int, params: Params, _: Template | None) -
         index=index,
         template=_required_template(op, params),
         namespace=op.text("namespace", ""),
-        count=params.integer(op, "count", 1),
+        count=_limited(op, params.integer(op, "count", 1), _OBJECTS_MAX, "objects"),
         per_second=op.integer("updatePerSecond", 0),
         subresources=op.texts("subresources"),
     )

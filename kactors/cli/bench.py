@@ -75,7 +75,7 @@ def bench() -> None:
 @bench.command()
 @click.option(
     "--nodes",
-    type=click.IntRange(min=1),
+    type=click.IntRange(1, 100_000),
     help=f"Number of nodes.  [default: {NODES}; {GENERATED_NODES} with --generate; none but the "
     "trace's with --trace]",
 )

@@ -102,7 +102,7 @@ _DUMPS: Final = click.Path(exists=True, dir_okay=False, allow_dash=True)
 @click.option(
     "--add",
     multiple=True,
-    type=_FILE,
+    type=click.Path(exists=True, path_type=Path),
     metavar="FILE...",
     help="Show where the pods of these manifests would go; nodes in them are added first.",
 )

@@ -29,7 +29,7 @@ _ERROR: Final = re.compile(r"^error: |\bERROR\b|level=error|^E\d{4} ")
 #: The first line of a panic of Go, also of one that controller-runtime or client-go has recovered.
 PANIC: Final = re.compile(r"^panic: |^fatal error: |Observed a panic")
 #: A call in a stack trace, which a logger may have escaped: the function and its place.
-_CALL: Final = re.compile(r"(\w+)\([^()\n]*\)(?:\n\t|\\n\\t)(\S+?\.go:\d+)")
+_CALL: Final = re.compile(r"\b(\w+)\([^()\n]*\)(?:\n\t|\\n\\t)(\S+?\.go:\d+)")
 _LIBRARY: Final = re.compile(r"/src/runtime/|^runtime/|k8s\.io/")
 #: Other modules; and the standard library, as builds with ``-trimpath`` name it.
 _DEPENDENCY: Final = re.compile(r"@v\d|/vendor/|^\w+/")

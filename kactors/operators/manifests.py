@@ -8,9 +8,8 @@ from typing import Any, Final
 
 from kactors.api.custom.schema import CustomStructure
 from kactors.api.errors import ApiError
-from kactors.api.manifests import (
-    MANIFEST_SUFFIXES,
-)
+from kactors.api.manifest_folders import folder_contents, is_hidden, is_manifest
+from kactors.api.manifests import MANIFEST_SUFFIXES
 from kactors.api.meta import kind_of, name_of, namespace_of
 from kactors.api.objects import Object, deep_copy
 from kactors.api.resource import Resource
@@ -107,8 +106,13 @@ class Repository:
                 names
             )
         for entry in entries:
-            if is_chart(entry):
-                yield from self._try_rendering(entry) or self._files(files_in(entry))
+            if is_hidden(entry):
+                if entry.suffix in MANIFEST_SUFFIXES or entry.is_dir():
+                    self._unreadable.append(f"{entry}: it is hidden")
+            elif is_chart(entry):
+                yield from self._try_rendering(entry) or self._files(
+                    folder_contents(entry).manifests
+                )
             elif entry.is_dir() and not entry.is_symlink():
                 yield from self._folder(entry, renders=False)
             elif (
@@ -129,9 +133,14 @@ class Repository:
     def _files(self, files: Iterable[Path]) -> Iterator[Object]:
         for file in files:
             try:
-                yield from objects_in(file)
+                objects = objects_in(file)
             except InvalidScenario as problem:
                 self._unreadable.append(str(problem))
+                continue
+            if objects and not is_manifest(file):
+                self._unreadable.append(f"{file}: these are the settings of another tool")
+            else:
+                yield from objects
 
 
 def identity_of(obj: Object) -> tuple[str, str, str]:

@@ -24,7 +24,7 @@ _DISRUPTIONS: Final = re.compile(r"max(Pods?)?Unavailable")
 _SETTINGS: Final = re.compile(r"(conf|configs?|configuration|properties|settings)$", re.IGNORECASE)
 #: A line of a configuration file that sets a number.
 _NUMBER_SETTING: Final = re.compile(
-    r"^[ \t]*[\w.-]+[ \t]*[=: ][ \t]*(\d{1,9})[ \t]*$", re.MULTILINE
+    r"^[ \t]*[\w.-]+(?:[ \t]*+[=:]|\t*+ )[ \t]*+(\d{1,9})[ \t]*$", re.MULTILINE
 )
 #: The workloads that show more bugs come first.
 _ORDER: Final = (

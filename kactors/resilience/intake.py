@@ -12,6 +12,7 @@ import attrs
 from kactors.api.errors import ApiError, UnknownKind
 from kactors.api.meta import annotations_of, name_of, namespace_of
 from kactors.api.objects import Object, field
+from kactors.api.pod_counts import initial_pods
 from kactors.api.registry import REGISTRY
 from kactors.api.releases import find_removed, public_registry
 from kactors.api.resource import Resource
@@ -22,6 +23,10 @@ from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import leaves_of
 from kactors.whatif.kinds import is_known, modernised
 
+#: Each event runs in a cluster of its own, and again for each patch. At these sizes that is slow.
+_PODS_MAX: Final = 2_000
+_WORKLOADS_MAX: Final = 300
+_OBJECTS_MAX: Final = 5_000
 _HOOK: Final = "helm.sh/hook"
 #: Set by an API server; files that were saved with ``kubectl get`` have them.
 _SERVER_FIELDS: Final = (
@@ -89,11 +94,12 @@ def take_in(
         has_programs: whether some containers are real programs, which may need CRDs and Jobs.
 
     Raises:
-        InvalidScenario: an API server would refuse an object.
+        InvalidScenario: an API server would refuse an object, or the release is too large.
     """
     given: dict[tuple[str, str, str], Object] = {}
     kept: dict[tuple[str, str, str], Object] = {}
     left_out: dict[str, list[str]] = {}
+    workloads, defined = set(), False
     for original in objects:
         is_old = _is_old_version(original, minor)
         if is_old and not is_known(original["apiVersion"], original["kind"]):
@@ -114,16 +120,22 @@ def take_in(
             if unknown:
                 paths = [f"{path} of {name}" for path in unknown]
                 left_out.setdefault("unknown fields were dropped", []).extend(paths)
-        defined = any(kind == "CustomResourceDefinition" for kind, _, _ in kept)
         reason = _why_left_out(located, resource, has_programs, has_definitions=defined)
         if reason is None:
             kept[identity] = located
+            defined = defined or obj["kind"] == "CustomResourceDefinition"
+            if resource is not None and keeps_running(located):
+                workloads.add(identity)
+            _check_count(len(workloads), _WORKLOADS_MAX, "workloads")
+            _check_count(len(kept), _OBJECTS_MAX, "objects")
         elif reason:
             left_out.setdefault(reason, []).append(name)
     missing = _missing_objects(list(kept.values()))
     names = [f"{obj['kind']} {name_of(obj)}" for obj in missing if obj["kind"] != "Namespace"]
+    release = Release((*missing, *kept.values()), has_programs)
+    _check_pods(release)
     return Intake(
-        Release((*missing, *kept.values()), has_programs),
+        release,
         tuple(given.values()),
         tuple(f"{reason}: {listed(names)}" for reason, names in left_out.items()),
         (f"These objects exist, though the manifests lack them: {listed(names)}.",)
@@ -131,6 +143,25 @@ def take_in(
         else (),
         any(_resource_of(obj) is None for obj in given.values()),
     )
+
+
+def _check_count(count: int, most: int, noun: str) -> None:
+    if count > most:
+        raise InvalidScenario(
+            f"the release has more {noun} than the limit of {most:,}: check a part of it at a time"
+        )
+
+
+def _check_pods(release: Release) -> None:
+    pods = {workload.label: workload.replicas for workload in release.workloads}
+    jobs = (*release.of_kind("Job"), *release.of_kind("CronJob"))
+    pods |= {f"{job['kind']} {name_of(job)}": initial_pods(job) for job in jobs}
+    if (total := sum(pods.values())) > _PODS_MAX:
+        label = max(pods, key=pods.__getitem__)
+        raise InvalidScenario(
+            f"the release asks for {total:,} pods ({label} for {pods[label]:,}), and the limit is "
+            f"{_PODS_MAX:,}: give fewer replicas for this check"
+        )
 
 
 def validated(obj: Object, resource: Resource, minor: int) -> tuple[Object, Sequence[str]]:

@@ -7,6 +7,7 @@ define its own predicates, steps and manifests. Files in YAML are read by
 """
 
 import ast
+import codecs
 import re
 import sys
 import traceback
@@ -19,6 +20,7 @@ from types import ModuleType
 
 import attrs
 
+from kactors.api.manifest_folders import is_hidden, warn_ignored
 from kactors.errors import KactorsError
 from kactors.scenario.errors import BrokenFile
 from kactors.scenario.scenario import Scenario
@@ -26,7 +28,7 @@ from kactors.scenario.shipped import find_scenario
 from kactors.search.job_files import YAML_SUFFIXES, split_selector, suffix_for
 from kactors.wire.documents import MalformedDocument, decoded
 
-_UNEXPECTED = re.compile(r"(\w+)\.__init__\(\) got an unexpected keyword argument '(\w+)'")
+_UNEXPECTED = re.compile(r"\b(\w+)\.__init__\(\) got an unexpected keyword argument '(\w+)'")
 #: Older replay files have no REFERENCE, but name their failure in a comment.
 _DIFFERS = re.compile(r"\n# (the end differs from that|The cluster did not end as it does) ")
 
@@ -100,11 +102,18 @@ def find_files(paths: Iterable[Path]) -> list[Path]:
 
 
 def _holds_scenarios(file: Path) -> bool:
-    if file.name.startswith("_") or not _is_yaml(file):
-        return file.suffix == ".py" and not file.name.startswith("_")
-    from kactors.scenario.yaml_format import is_scenario_file
+    """Return whether an entry of a folder has scenarios; warn if it may have, but is skipped."""
+    if file.name.startswith("_") or file.is_dir() or not (file.suffix == ".py" or _is_yaml(file)):
+        return False
+    if file.is_file() and _is_yaml(file):
+        from kactors.scenario.yaml_format import is_scenario_file
 
-    return is_scenario_file(file)
+        if not is_scenario_file(file):
+            return False
+    if is_hidden(file) or not file.is_file():
+        warn_ignored(file.parent, [f"not read, as it is hidden or not a regular file: {file}"])
+        return False
+    return True
 
 
 def _each_scenario(file: Path) -> list[Path]:
@@ -112,11 +121,11 @@ def _each_scenario(file: Path) -> list[Path]:
         return [file]
     from kactors.scenario.yaml_format.files import scenario_names
 
-    names = scenario_names(file, _yaml_text(file))
+    names = scenario_names(file, _text_of_file(file))
     return [Path(f"{file}:{name}") for name in names] if names[1:] else [file]
 
 
-def _yaml_text(file: Path) -> str:
+def _text_of_file(file: Path) -> str:
     try:
         return decoded(file.read_bytes())
     except OSError as problem:
@@ -129,7 +138,7 @@ def _load_yaml(path: Path, images: Sequence[str], text: str | None) -> LoadedSce
     from kactors.scenario.yaml_format.files import read_scenario
 
     file, name = split_selector(path)
-    source = _yaml_text(file) if text is None else text
+    source = _text_of_file(file) if text is None else text
     document = read_scenario(file, source, name)
     scenario = attrs.evolve(document.scenario, images=images) if images else document.scenario
     loaded = LoadedScenario(path, source, scenario, None, "", description=document.description)
@@ -150,14 +159,16 @@ def load(path: Path, images: Sequence[str] = (), text: str | None = None) -> Loa
         return _load_yaml(path, images, text)
     try:
         data = path.read_bytes() if text is None else text.encode()
-        if _is_yaml(path, data.decode(errors="replace")):  # written with --out small.py
+        if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):  # which Python refuses
+            data = _text_of_file(path).encode()
+        if _is_yaml(path, decoded(data, lenient=True)):  # written with --out small.py
             return _load_yaml(path, images, text)
         code = compile(data, str(path), "exec")  # Python finds out the encoding
         source = decode_source(data)
     except OSError as problem:
         raise BrokenFile(path, 0, f"{problem.strerror}: give a scenario file") from problem
     except SyntaxError as problem:
-        hint = f": {problem.text.strip()!r}" if problem.text else ""
+        hint = f" (column {problem.offset})" if problem.offset else ""  # the line may be a secret
         if b"\0" in data or "codec can't" in problem.msg or "unknown encoding" in problem.msg:
             raise BrokenFile(path, 0, "this text is not UTF-8: save it as UTF-8") from problem
         raise BrokenFile(path, problem.lineno or 0, f"{problem.msg}{hint}") from problem

@@ -3,18 +3,13 @@
 from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 import attrs
 
-from kactors.api.manifests import (
-    MANIFEST_SUFFIXES,
-    MalformedManifest,
-    ManifestEntry,
-    manifest_entries,
-)
+from kactors.api.manifest_folders import NAMED_MAX, FolderContents, folder_contents, warn_ignored
+from kactors.api.manifests import MalformedManifest, ManifestEntry, manifest_entries
 from kactors.api.objects import Object, deep_copy
-from kactors.api.other_tools import other_tool_advice
 from kactors.plain_text import listed
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_rendering import (
@@ -24,9 +19,6 @@ from kactors.scenario.manifest_rendering import (
     render_chart,
     render_kustomization,
 )
-from kactors.wire.documents import MalformedDocument, read_documents
-
-_NAMED_MAX: Final = 5
 
 
 def manifests(
@@ -36,7 +28,8 @@ def manifests(
 
     Args:
         paths: files, charts, kustomizations, or folders whose files are read in the order of their
-            names. Charts are rendered by ``helm``, and kustomizations by ``kubectl``.
+            names. Charts are rendered by ``helm``, and kustomizations by ``kubectl``. Hidden files
+            and those of other tools in a folder are skipped with a warning.
         values: files with values for the charts.
         namespace: the namespace for which the charts are rendered.
 
@@ -49,10 +42,9 @@ def manifests(
     options = ChartOptions(values=files, namespace=namespace)
     objects: list[Object] = []
     for path in map(Path, paths):
-        if is_chart(path) or is_kustomization(path):
-            objects += read_source(path, options).objects
-        else:
-            objects += (deep_copy(obj) for file in files_in(path) for obj in objects_in(file))
+        source = read_source(path, options)
+        warn_ignored(path, source.ignored)
+        objects += source.objects
     return tuple(objects)
 
 
@@ -71,8 +63,7 @@ class Source:
 def read_source(path: Path, options: ChartOptions | None = None) -> Source:
     """Read a chart, a kustomization, a file, or a folder as people keep it in a repository.
 
-    Unlike `manifests`, this tolerates a folder with other things in it, such as workflows, values
-    or charts, and reports them.
+    A folder may have other things in it, such as workflows, values or charts, which are reported.
 
     Raises:
         InvalidScenario: a file is missing or malformed, or cannot be rendered.
@@ -85,30 +76,14 @@ def read_source(path: Path, options: ChartOptions | None = None) -> Source:
         return parse_source(render_kustomization(path), f"`kubectl kustomize {path}`")
     if not path.is_dir():
         return Source(tuple(map(deep_copy, objects_in(*files_in(path)))))
-    objects: list[Object] = []
-    others: list[Path] = []
-    packages: list[Path] = []
-    for entry in _entries_of(path):
-        if entry.is_dir():
-            packages.append(entry)
-        elif _is_meant_as_manifest(entry):
-            objects += map(deep_copy, objects_in(entry))
-        else:
-            others.append(entry)
-    if packages and not objects:
+    contents = _contents_of(path)
+    objects = tuple(deep_copy(obj) for file in contents.manifests for obj in objects_in(file))
+    if contents.packages and not objects:
         raise InvalidScenario(
             f"{path} contains only charts or kustomizations: "
-            f"give one of {listed(packages, _NAMED_MAX)}"
+            f"give one of {listed(contents.packages, NAMED_MAX)}"
         )
-    ignored = (
-        [f"not read, as they are not manifests: {listed(others, _NAMED_MAX)}"] if others else []
-    )
-    ignored += [f"{file}: {advice}" for file in others if (advice := other_tool_advice(file))]
-    if packages:
-        ignored.append(
-            f"not read, as charts and kustomizations must be named: {listed(packages, _NAMED_MAX)}"
-        )
-    return Source(tuple(objects), tuple(ignored))
+    return Source(objects, contents.ignored)
 
 
 def parse_source(data: bytes, origin: str) -> Source:
@@ -120,44 +95,23 @@ def parse_source(data: bytes, origin: str) -> Source:
     return Source(tuple(map(deep_copy, _parse_manifests(data, origin, strict=False))))
 
 
-def _entries_of(folder: Path) -> Iterator[Path]:
-    """Yield the YAML and JSON files below a folder, and the folders that have to be rendered."""
+def _contents_of(folder: Path) -> FolderContents:
     try:
-        entries = sorted(folder.iterdir())
+        return folder_contents(folder, is_package=lambda e: is_chart(e) or is_kustomization(e))
     except OSError as problem:
         raise InvalidScenario(f"{folder}: {problem.strerror}") from problem
-    for entry in entries:
-        if not entry.is_dir():
-            if entry.suffix.lower() in MANIFEST_SUFFIXES:
-                yield entry
-        elif is_chart(entry) or is_kustomization(entry):
-            yield entry
-        elif entry.name != ".git" and not folder.resolve().is_relative_to(entry.resolve()):
-            yield from _entries_of(entry)
-
-
-def _is_meant_as_manifest(file: Path) -> bool:
-    """Return whether a file is meant as a manifest; a malformed one counts, so that it is shown."""
-    try:
-        documents = read_documents(file.read_bytes(), repeated=[])
-        return any(
-            isinstance(document.value, dict) and document.value.keys() & {"metadata", "items"}
-            for document in documents
-        )
-    except (OSError, MalformedDocument):
-        return True
 
 
 def files_in(path: Path) -> list[Path]:
-    """Return a file, or the YAML and JSON files below a folder.
+    """Return a file, or the manifests below a folder; warn of the files that are skipped.
 
     Raises:
         InvalidScenario: there is no such path.
     """
     if path.is_dir():
-        return sorted(
-            file for file in path.rglob("*") if file.suffix in MANIFEST_SUFFIXES and file.is_file()
-        )
+        contents = _contents_of(path)
+        warn_ignored(path, contents.ignored)
+        return contents.manifests
     if not path.is_file():
         raise InvalidScenario(
             f"there is no file or folder {path} in {Path.cwd()}", literal=str(path)

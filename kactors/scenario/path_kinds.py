@@ -15,9 +15,11 @@ def is_release(path: Path) -> bool:
     if path == STDIN or path.is_dir() or path.is_fifo():
         return True
     from kactors.scenario.yaml_format import is_scenario_file  # most scenarios are Python
+    from kactors.wire.documents import decoded
 
     if not path.is_file() or is_scenario_file(path):
         return False
     if path.suffix.lower() in {".yaml", ".yml", ".json", ".tgz"} or path.name == "Kustomization":
         return True
-    return os.access(path, os.R_OK) and bool(re.search(rb"(?m)^kind: ", path.read_bytes()))
+    text = decoded(path.read_bytes(), lenient=True) if os.access(path, os.R_OK) else ""
+    return bool(re.search(r"(?m)^kind: ", text))

@@ -38,6 +38,7 @@ from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.load.kinds import Listers, Load, Watchers, Writers
 from kactors.scenario.script.etcd_steps import AnyStep
 from kactors.scenario.script.steps import step_text
+from kactors.scenario.size_limits import check_sizes
 from kactors.scenario.storms.outages import Moment
 from kactors.scenario.storms.storm import Storm, controller_faults
 from kactors.scenario.zones import condition_of_hosts, for_each_host, zones_of
@@ -178,7 +179,7 @@ class Scenario:
         exact_because: why the run is exact although ``fast`` was asked for; `drawn` sets it.
 
     Raises:
-        InvalidScenario: the scenario is contradictory, or names a host that does not exist.
+        InvalidScenario: the scenario is contradictory or too large, or names an unknown host.
     """
 
     name: str
@@ -216,6 +217,7 @@ class Scenario:
 
     def __attrs_post_init__(self) -> None:
         self._check_kinds()
+        check_sizes(self)
         check_behaviours((*self.workload, *self.setup), self.script)
         self._check_names()
         self._check_controllers()

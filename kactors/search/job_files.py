@@ -9,7 +9,7 @@ from typing import Any, Final
 YAML_SUFFIXES: Final = (".yaml", ".yml", ".json")
 #: The keys of a scenario whose values can be paths of manifests.
 _PATH_KEYS: Final = ("workload", "setup", "apply", "manifests", "path", "values")
-_YAML_BEGINS: Final = re.compile(r"(?:[ \t]*(?:#.*)?\r?\n)*apiVersion: kactors\.dev/")
+_YAML_BEGINS: Final = re.compile(r"(?:[ \t]*(?:#.*|\r)?\n)*apiVersion: kactors\.dev/")
 
 
 def suffix_for(source: str) -> str:

@@ -7,12 +7,14 @@ from pathlib import Path
 import attrs
 
 from kactors.api.errors import ApiError
+from kactors.api.manifest_folders import folder_contents, warn_ignored
 from kactors.api.manifests import (
     MalformedManifest,
     manifest_entries,
 )
 from kactors.api.meta import key_of, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field, replaced
+from kactors.api.pod_counts import PODS_MAX, initial_pods
 from kactors.api.registry import REGISTRY
 from kactors.api.schema.conform import conform
 from kactors.whatif.admission import Admission
@@ -49,7 +51,7 @@ def read_objects(
     """Return the objects in files, and those that are given directly.
 
     Args:
-        sources: the files or objects.
+        sources: the files, folders or objects.
         namespace: the namespace of objects that do not specify one.
         left_out: counts ignored objects by kind.
 
@@ -72,6 +74,12 @@ def read_objects(
 
 
 def _objects_of(path: Path) -> Iterator[tuple[str, Object]]:
+    if path.is_dir():
+        contents = folder_contents(path)
+        warn_ignored(path, contents.ignored)
+        for file in contents.manifests:
+            yield from _objects_of(file)
+        return
     # The kinds that only the scheduler knows need no apiVersion.
     entries = manifest_entries(path.read_bytes(), str(path), required=("kind", "metadata.name"))
     try:
@@ -123,7 +131,16 @@ def extended(dump: Dump, objects: Sequence[Object], notes: Iterable[str] = ()) -
 
     The existing pods of the same workload are removed. New nodes get the pods of the dump's
     DaemonSets.
+
+    Raises:
+        WhatIfError: the objects ask for more pods than a cluster can have.
     """
+    workloads = (obj for obj in objects if obj["kind"] in WORKLOADS)
+    if (total := sum(initial_pods(obj, len(dump.of("Node"))) for obj in workloads)) > PODS_MAX:
+        raise WhatIfError(
+            f"the new workloads ask for {total:,} pods, and the limit is {PODS_MAX:,}: give fewer "
+            "replicas, or ask with --fit how many have room"
+        )
     all_notes = list(notes)
     staying, leaving = _without_predecessors(dump, objects)
     merged = {kind: list(there) for kind, there in dump.objects.items()} | {"Pod": staying}

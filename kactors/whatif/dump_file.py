@@ -26,7 +26,7 @@ from kactors.wire.documents import BYTES_MAX, MalformedDocument, decoded, read_d
 CUT_OFF: Final = "the file ends too early: the dump was cut off, write it again"
 
 _NEW_LINE: Final = b"\n"
-_WIDE: Final = (b"\xff\xfe", b"\xfe\xff")
+_WIDE: Final = (b"\xff\xfe", b"\xfe\xff", b"\0\0\xfe\xff")
 _MARK: Final = b"\xef\xbb\xbf"
 _UNPACK: Final[Mapping[bytes, Callable[[bytes], bytes]]] = {
     b"\x1f\x8b": gzip.decompress,
@@ -75,7 +75,10 @@ def plain_text(data: bytes, name: str) -> bytes:
     """Return a file unpacked, as UTF-8 with Unix line ends. Raises: `BadDump`."""
     data = _decompress(data, name).removeprefix(_MARK)
     if data.startswith(_WIDE):  # PowerShell's '>' writes UTF-16
-        data = data.decode("utf-16", "replace").encode("utf-8", "replace")
+        try:
+            data = decoded(data).encode()
+        except MalformedDocument as problem:
+            raise BadDump(f"{name}:{problem.line}: {problem.problem}") from problem
     return data.replace(b"\r\n", b"\n") if b"\r\n" in data else data
 
 
@@ -183,7 +186,7 @@ def _json_items(
             obj = orjson.loads(data[start:stop] + b"}")
         except orjson.JSONDecodeError as problem:
             location = f"{name}:{line + problem.lineno - 1}"
-            message = f"this is not valid JSON: {problem.msg}"
+            message = f"this is not valid JSON: {problem.msg} (column {problem.colno})"
             if "UTF-8" in problem.msg:
                 message = "this text is not UTF-8: save it as UTF-8"
             raise BadDump(f"{location}: {message}") from problem

@@ -40,6 +40,8 @@ _CLOCK_STEP_S: Final = 1e-9
 Progress = Callable[[str, float], None]
 """Receives the present activity, and the virtual seconds since its beginning."""
 
+_DAYS_MAX: Final = 31
+
 
 def lose(
     dump: Dump, selector: str, seconds: float, *, seed: int = 0, on_progress: Progress | None = None
@@ -54,6 +56,8 @@ def lose(
     Raises:
         WhatIfError: there are no such nodes, or the dump cannot be run.
     """
+    if seconds > _DAYS_MAX * 86_400:
+        raise WhatIfError(f"the failure lasts more than {_DAYS_MAX} days: give a shorter time")
     lost = nodes_of(dump, selector)
     with _running(dump, seed, on_progress) as (cluster, stand_ins):
         hosts = [stand_ins.names[name] for name in lost]

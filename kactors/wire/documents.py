@@ -3,7 +3,7 @@ r"""YAML and JSON files, read as kubectl reads them.
 YAML is interpreted as by Go's parser (sigs.k8s.io/yaml): ``12:30`` and dates are text, ``0644`` and
 ``0o644`` are octal, ``yes`` is true, all keys are text, and merged keys take effect in their order.
 A file may contain several YAML and JSON documents, each with a byte-order mark. Ambiguous input is
-an error with its line: duplicate keys, an encoding other than UTF-8, excessive nesting and aliases.
+an error with its line: duplicate keys, an unknown encoding, excessive nesting and aliases.
 
 Source: k8s.io/apimachinery/pkg/util/yaml decoder.go.
 
@@ -12,9 +12,12 @@ Example:
     [{'at': '12:30'}, {'mode': 420}]
 """
 
+import codecs
 import json
 import re
+from collections import Counter
 from collections.abc import Iterable, Iterator
+from itertools import chain
 from math import isfinite
 from typing import Any, Final
 
@@ -26,7 +29,7 @@ from kactors.wire.plain_scalars import (
     Path,
     resolve_plain,
 )
-from kactors.wire.yaml_values import joined, yaml_documents
+from kactors.wire.yaml_values import TOO_DEEP, TOO_MANY_ALIASES, column_of, joined, yaml_documents
 
 __all__ = [
     "DEPTH_MAX",
@@ -37,21 +40,27 @@ __all__ = [
     "decoded",
     "read_documents",
     "resolve_plain",
+    "utf8_lines",
 ]
 
 BYTES_MAX: Final = 64 << 20
 
 _MARK: Final = "\ufeff"
 #: Empty lines and comments, and the mark with which Notepad begins a file.
-_SPACE: Final = re.compile(r"(?:[ \t\ufeff]*(?:#.*)?\r?\n)*\ufeff*")
+_SPACE: Final = re.compile(r"(?:[ \t\ufeff]*(?:#.*|\r)?\n)*\ufeff*")
 _BRACE: Final = re.compile(r"[ \t]*(?=\{)")
 _END: Final = re.compile(r"\s*^\.\.\.[ \t]*(?:\r?\n|\Z)", re.MULTILINE)
 _SEPARATOR: Final = re.compile(r"^---[ \t]*(?:#.*)?\r?(?:\n|\Z)", re.MULTILINE)
 _DIRECTIVE: Final = re.compile(r"\s*%")
 _JSON_BEGINS: Final = re.compile(r'[ \t]*\{\s*(?:"|\}|\Z)')
 _SURROGATE: Final = re.compile("[\ud800-\udfff]")
-#: The beginnings of texts in UTF-16 and UTF-32.
-_WIDE: Final = (b"\xff\xfe", b"\xfe\xff")
+#: Encodings by their byte-order marks. That of UTF-32 begins with that of UTF-16.
+_WIDE: Final = {
+    codecs.BOM_UTF32_LE: "UTF-32",
+    codecs.BOM_UTF32_BE: "UTF-32",
+    codecs.BOM_UTF16_LE: "UTF-16",
+    codecs.BOM_UTF16_BE: "UTF-16",
+}
 
 
 def read_documents(
@@ -70,37 +79,72 @@ def read_documents(
     text = data if isinstance(data, str) else decoded(data)
     if len(text) > BYTES_MAX:
         raise MalformedDocument(f"the text is longer than {BYTES_MAX >> 20} MiB: split it")
-    offset, line = 0, 1
+    offset, line, aliased = 0, 1, 0
     while offset < len(text):
         start = _end_of_match(_SPACE, text, offset)
         line += text.count("\n", offset, start)
         offset = start
         if (end := _end_of_match(_SEPARATOR, text, offset)) > offset:
             pass
-        elif _BRACE.match(text, offset) and (parsed := _json_value(text, offset, line)) is not None:
+        elif _JSON_BEGINS.match(text, offset) and (parsed := _json_value(text, offset, line)):
             value, end = parsed
             yield Document(value, line)
             end = _end_of_match(_END, text, end)
         else:
             end = _end_of_document(text, offset)
-            yield from _parse_yaml_part(text, offset, end, line, repeated)
+            for document in _parse_yaml_part(text, offset, end, line, repeated):
+                aliased += document.aliased
+                if aliased > VALUES_MAX:
+                    raise MalformedDocument(TOO_MANY_ALIASES, document.line)
+                yield document
         line += text.count("\n", offset, end)
         offset = end
 
 
-def decoded(data: bytes) -> str:
-    """Decode the text of a file.
+def decoded(data: bytes, *, lenient: bool = False) -> str:
+    """Return the text of a file, without its byte-order mark.
+
+    The encoding is UTF-8 unless the mark names another: Windows PowerShell writes UTF-16.
+
+    Args:
+        lenient: whether to make the best of invalid bytes, in order to see what kind of file it is.
 
     Raises:
-        MalformedDocument: the text is not encoded in UTF-8.
+        MalformedDocument: the bytes are not text in that encoding.
     """
-    if data[:2] in _WIDE or b"\0" in data[:4]:
-        raise MalformedDocument("this text is UTF-16 or UTF-32: save it as UTF-8")
+    encoding = _encoding_of(data)
+    if lenient:
+        return data.decode(encoding, "replace").replace("\0", "").removeprefix(_MARK)
+    if encoding == "UTF-8" and b"\0" in data[:4]:
+        raise MalformedDocument(
+            "this text is UTF-16 or UTF-32 without a byte-order mark, or binary: save it as UTF-8"
+        )
     try:
-        return data.decode("utf-8")
+        return data.decode(encoding).removeprefix(_MARK)
     except UnicodeDecodeError as problem:
-        line = data.count(b"\n", 0, problem.start) + 1
-        raise MalformedDocument("this text is not UTF-8: save it as UTF-8", line) from problem
+        before = data[: problem.start].decode(encoding, "replace")
+        raise MalformedDocument(
+            f"this text is not {encoding}: save it as UTF-8",
+            before.count("\n") + 1,
+            column_of(before, len(before)),
+        ) from None
+
+
+def utf8_lines(lines: Iterable[bytes]) -> Iterator[bytes]:
+    """Return the lines of a binary file in UTF-8. Only other encodings are read all at once.
+
+    Raises:
+        MalformedDocument: the bytes are not text in the encoding that their mark names.
+    """
+    rest = iter(lines)
+    first = next(rest, b"")
+    if _encoding_of(first) == "UTF-8":
+        return chain([first] if first else [], rest)
+    return iter(decoded(first + b"".join(rest)).encode().splitlines(keepends=True))
+
+
+def _encoding_of(data: bytes) -> str:
+    return next((name for mark, name in _WIDE.items() if data.startswith(mark)), "UTF-8")
 
 
 def _end_of_match(pattern: re.Pattern[str], text: str, offset: int) -> int:
@@ -151,10 +195,11 @@ def _json_value(text: str, start: int, line: int) -> tuple[Any, int] | None:
         value, end = _DECODER.raw_decode(text, _end_of_match(_BRACE, text, start))
         return _as_kubectl_reads(value, line), end
     except RecursionError:
-        raise MalformedDocument(f"values are nested more than {DEPTH_MAX} deep", line) from None
+        raise MalformedDocument(TOO_DEEP, line) from None
+    except OverflowError:
+        raise MalformedDocument("a number is too large: quote it", line) from None
     except json.JSONDecodeError as problem:
-        if not _JSON_BEGINS.match(text, start):
-            return None
+        column = problem.colno
         message, error_line = (
             f"this is not valid JSON: {problem.msg}",
             line + text.count("\n", start, problem.pos),
@@ -166,7 +211,7 @@ def _json_value(text: str, start: int, line: int) -> tuple[Any, int] | None:
     except (
         ValueError
     ) as problem:  # of `_dict_with_unique_keys` and `_refuse_constant`, or a number is too long
-        message, error_line = str(problem), line
+        message, error_line, column = str(problem), line, 0
     # It may be YAML in braces, whose reader also knows the line of a key that stands twice.
     end = _end_of_document(text, start)
     try:
@@ -174,15 +219,14 @@ def _json_value(text: str, start: int, line: int) -> tuple[Any, int] | None:
     except MalformedDocument as problem:
         if "twice" in problem.problem:
             raise
-        raise MalformedDocument(message, error_line) from problem
+        raise MalformedDocument(message, error_line, column) from problem
     return None
 
 
 def _dict_with_unique_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     mapping = dict(pairs)
     if len(mapping) < len(pairs):
-        names = [name for name, _ in pairs]
-        twice = next(name for name in names if names.count(name) > 1)
+        [(twice, _)] = Counter(name for name, _ in pairs).most_common(1)
         raise _NoJson(f"the key {twice!r} stands there twice: keep one")
     return mapping
 
@@ -202,7 +246,7 @@ def _as_kubectl_reads(value: Any, line: int) -> Any:
     while stack:
         node, depth = stack.pop()
         if depth > DEPTH_MAX:
-            raise MalformedDocument(f"values are nested more than {DEPTH_MAX} deep", line)
+            raise MalformedDocument(TOO_DEEP, line)
         inner: Iterable[Any] = ()
         if isinstance(node, dict):
             inner = node.items()

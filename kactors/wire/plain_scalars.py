@@ -119,7 +119,7 @@ def resolve_tagged(tag: str, text: str) -> Any:
         "null": value is None,
     }
     if not right.get(tag, True):
-        raise ValueError(f"{text!r} is not of the type !!{tag}")
+        raise ValueError(f"the value is not of the type !!{tag}")
     return value
 
 
@@ -164,7 +164,7 @@ def _short_float(value: float) -> str:
 
 DEPTH_MAX: Final = 100
 VALUES_MAX: Final = 500_000
-"""The maximum number of values that aliases may add to a document."""
+"""The maximum number of values that aliases may add to a file."""
 
 
 Path = tuple[str | int, ...]
@@ -175,11 +175,13 @@ class MalformedDocument(KactorsError, ValueError):
     """A text is not valid YAML or JSON.
 
     Attributes:
-        problem: the description of the error, with a remedy.
+        problem: the description of the error, with a remedy and the column, if that is known. It
+            never quotes a value, which may be a secret.
         line: where, from 1.
     """
 
-    def __init__(self, problem: str, line: int = 1) -> None:
+    def __init__(self, problem: str, line: int = 1, column: int = 0) -> None:
+        problem += f" (column {column})" if column else ""
         super().__init__(f"line {line}: {problem}")
         self.problem = problem
         self.line = line
@@ -193,8 +195,10 @@ class Document:
         value: mappings with text as keys, lists, text, numbers, truth values, None.
         line: the number of its first line, from 1.
         lines: the line of each value, or of its key; only for YAML.
+        aliased: the number of values that aliases have added to it.
     """
 
     value: Any
     line: int = 1
     lines: Mapping[Path, int] = attrs.field(factory=dict, repr=False)
+    aliased: int = attrs.field(default=0, repr=False, eq=False)

@@ -29,6 +29,14 @@ _SURROGATE: Final = re.compile("[\ud800-\udfff]")
 _TAG: Final = "tag:yaml.org,2002:"
 _BLANK: Final = "\0 \t\r\n\x85\u2028\u2029"
 _TYPES: Final = ("int", "float", "bool", "null", "timestamp")
+#: The parts of the text that PyYAML's own parser quotes in its errors; libyaml quotes none.
+_QUOTED: Final = re.compile(
+    r""", but (?:found|got) .*|(?:(?<=character)|(?<=handle)) (['"]).*\1|'utf-8' codec.*"""
+)
+#: An alias of a long text counts as one value for each so many characters.
+_CHARACTERS_PER_VALUE: Final = 64
+TOO_DEEP: Final = f"values are nested more than {DEPTH_MAX} deep"
+TOO_MANY_ALIASES: Final = f"aliases make more than {VALUES_MAX:,} values of it"
 
 
 def joined(text: str) -> str:
@@ -59,19 +67,36 @@ def yaml_documents(
             else:
                 builder.take(event)
     except yaml.MarkedYAMLError as problem:
+        _remove_text(problem)
         mark = problem.problem_mark or problem.context_mark
-        line = first_line + (0 if mark is None else mark.line)
-        raise MalformedDocument(_error_with_cause(problem, text), line) from problem
+        line, column = (0, 0) if mark is None else (mark.line, mark.column + 1)
+        cause = _error_with_cause(problem, text)
+        raise MalformedDocument(cause, first_line + line, column) from problem
     except yaml.YAMLError as problem:
-        position = getattr(problem, "position", 0)
-        line = first_line + text.count("\n", 0, position if isinstance(position, int) else 0)
-        if (character := getattr(problem, "character", None)) is not None:
-            code = character if isinstance(character, int) else ord(character)
-            message = (
-                f"the control character U+{code:04X} is not allowed: remove it, or quote and escape"
-            )
-            raise MalformedDocument(f"this is not valid YAML: {message} it", line) from problem
-        raise MalformedDocument(f"this is not valid YAML: {problem}", line) from problem
+        character = getattr(problem, "character", None)
+        if character is None:
+            raise MalformedDocument(f"this is not valid YAML: {problem}", first_line) from problem
+        code = character if isinstance(character, int) else ord(character)
+        position = max(0, text.find(chr(code)))  # libyaml's own position counts bytes
+        raise MalformedDocument(
+            f"this is not valid YAML: the control character U+{code:04X} is not allowed: remove "
+            "it, or quote and escape it",
+            first_line + text.count("\n", 0, position),
+            column_of(text, position),
+        ) from problem
+
+
+def column_of(text: str, position: int) -> int:
+    """Return the column of a position in a text, from 1."""
+    return position - text.rfind("\n", 0, position)
+
+
+def _remove_text(problem: yaml.MarkedYAMLError) -> None:
+    """Remove all quotations from an error, which tracebacks show as the cause of ours."""
+    problem.problem = problem.problem and _QUOTED.sub("", problem.problem)
+    for mark in (problem.problem_mark, problem.context_mark):
+        if isinstance(mark, yaml.Mark):
+            mark.buffer = None
 
 
 def _error_with_cause(problem: yaml.MarkedYAMLError, text: str) -> str:
@@ -205,7 +230,7 @@ class _Builder:
 
     def document(self) -> Document:
         """Return the value of the document."""
-        return Document(self.value, self.line or self.first_line, self.lines)
+        return Document(self.value, self.line or self.first_line, self.lines, self.expanded)
 
     def take(self, event: Any) -> None:
         """Process the next event of the YAML parser."""
@@ -216,10 +241,10 @@ class _Builder:
         if isinstance(event, yaml.ScalarEvent):
             self._add_scalar(event, line)
         elif isinstance(event, yaml.AliasEvent):
-            self._add_alias(event.anchor or "", line)
+            self._add_alias(event.anchor or "", line, event.start_mark.column + 1)
         elif isinstance(event, yaml.CollectionStartEvent):
             if len(self.frames) >= DEPTH_MAX:
-                raise MalformedDocument(f"values are nested more than {DEPTH_MAX} deep", line)
+                raise MalformedDocument(TOO_DEEP, line, event.start_mark.column + 1)
             empty: Any = {} if isinstance(event, yaml.MappingStartEvent) else []
             self.frames.append(_Frame(empty, self._path(), event.anchor, line))
         else:
@@ -228,21 +253,23 @@ class _Builder:
                 self.anchors[frame.anchor] = (frame.value, frame.size)
             self._attach(frame.value, frame.size, frame.line)
 
-    def _add_alias(self, anchor: str, line: int) -> None:
+    def _add_alias(self, anchor: str, line: int, column: int) -> None:
         if anchor not in self.anchors:
-            inside = any(frame.anchor == anchor for frame in self.frames)
-            fault = "contains itself" if inside else "names nothing before it"
-            raise MalformedDocument(f"the alias {anchor!r} {fault}", line)
+            # The name is not shown: it may be a password that begins with an asterisk.
+            problem = "the alias names nothing before it: quote a value that begins with '*'"
+            if any(frame.anchor == anchor for frame in self.frames):
+                problem = "the alias contains itself"
+            raise MalformedDocument(problem, line, column)
         value, size = self.anchors[anchor]
         self.expanded += size
         if self.expanded > VALUES_MAX:
-            raise MalformedDocument(f"aliases make more than {VALUES_MAX:,} values of it", line)
+            raise MalformedDocument(TOO_MANY_ALIASES, line, column)
         if self._expects_key():
             if isinstance(value, dict | list):
                 raise MalformedDocument("a key is text: quote it", line)
             self._set_key(_key_of(value), line)
         else:
-            self._attach(_copy(value), size, line)
+            self._attach(_copy(value, len(self.frames), line), size, line)
 
     def _path(self) -> Path:
         """Return the path of the next value."""
@@ -259,11 +286,12 @@ class _Builder:
 
     def _add_scalar(self, event: Any, line: int) -> None:
         plain = bool(event.implicit[0]) and not event.tag
+        size = 1 + len(event.value) // _CHARACTERS_PER_VALUE
         if not self._expects_key():
             value = _scalar_value(event, plain, line)
             if event.anchor:
-                self.anchors[event.anchor] = (value, 1)
-            self._attach(value, 1, line)
+                self.anchors[event.anchor] = (value, size)
+            self._attach(value, size, line)
             return
         if event.value == "<<" and (plain or event.tag == f"{_TAG}merge"):
             self.frames[-1].key, self.frames[-1].merging = "<<", True
@@ -275,7 +303,7 @@ class _Builder:
                 problem
             )
         if event.anchor:
-            self.anchors[event.anchor] = (key, 1)
+            self.anchors[event.anchor] = (key, size)
         self._set_key(joined(key) if _SURROGATE.search(key) else key, line)
 
     def _set_key(self, key: str, line: int) -> None:
@@ -307,7 +335,7 @@ class _Builder:
             if not all(isinstance(part, dict) for part in parts):
                 raise MalformedDocument("<< takes a mapping, or a list of mappings", line)
             for part in reversed(parts):
-                frame.value |= _copy(part)  # also over keys above it, as Go's reader does
+                frame.value |= _copy(part, 0, line)  # also over keys above it, as in Go
             frame.key, frame.merging = None, False
         else:
             frame.value[frame.key] = value
@@ -319,11 +347,15 @@ def _key_of(value: Any) -> str:
     return value if isinstance(value, str) else key_text(json.dumps(value))
 
 
-def _copy(value: Any) -> Any:
-    """Return a copy of a value, which must not be nested deeper than `DEPTH_MAX`."""
+def _copy(value: Any, depth: int, line: int) -> Any:
+    """Return a copy of a value for a place at some depth, which aliases of aliases add up."""
+    if not isinstance(value, dict | list):
+        return value
+    if depth >= DEPTH_MAX:
+        raise MalformedDocument(TOO_DEEP, line)
     if isinstance(value, dict):
-        return {key: _copy(item) for key, item in value.items()}
-    return [_copy(item) for item in value] if isinstance(value, list) else value
+        return {key: _copy(item, depth + 1, line) for key, item in value.items()}
+    return [_copy(item, depth + 1, line) for item in value]
 
 
 def _scalar_value(event: Any, plain: bool, line: int) -> Any:
@@ -337,11 +369,10 @@ def _scalar_value(event: Any, plain: bool, line: int) -> Any:
             digits = text.replace("\r", "").replace("\n", "")
             return base64.b64decode(digits, validate=True).decode("utf-8", "replace")
         return resolve_tagged(tag, text) if tag in _TYPES else text
-    except Infinite as problem:
-        raise MalformedDocument(
-            f"{text} is not a number that JSON supports: quote it", line
-        ) from problem
-    except binascii.Error as problem:
-        raise MalformedDocument("!!binary wants base64", line) from problem
-    except ValueError as problem:
-        raise MalformedDocument(f"{problem}: change the tag or the value", line) from problem
+    except Infinite:
+        problem = "the value is not a number that JSON supports: quote it"
+    except binascii.Error:
+        problem = "!!binary wants base64"
+    except ValueError as mismatch:
+        problem = f"{mismatch}: change the tag or the value"
+    raise MalformedDocument(problem, line, event.start_mark.column + 1)

@@ -95,7 +95,7 @@ def test_files_and_folders_are_found(tmp_path: Path) -> None:
 
 def test_what_is_no_text_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "bytes.py"
-    path.write_bytes(b"\xff\xfe")
+    path.write_bytes(b"\xff\xfe\x00")
     with pytest.raises(BrokenFile, match="UTF-8"):
         load(path)
     with pytest.raises(BrokenFile, match="give a scenario file"):
@@ -137,7 +137,14 @@ def test_a_file_is_read_as_python_reads_it(tmp_path: Path, data: bytes) -> None:
     assert load(path).summary == "Größe."
 
 
-@pytest.mark.parametrize("encoding", ["utf-16", "latin-1", "utf-16-le"])
+def test_a_file_in_utf_16_with_a_byte_order_mark_is_read(tmp_path: Path) -> None:
+    path = tmp_path / "tiny.py"
+    path.write_bytes(SOURCE.encode("utf-16"))
+
+    assert load(path).summary == "Größe."
+
+
+@pytest.mark.parametrize("encoding", ["latin-1", "utf-16-le"])
 def test_another_encoding_is_named_with_the_remedy(tmp_path: Path, encoding: str) -> None:
     path = tmp_path / "tiny.py"
     path.write_bytes(SOURCE.encode(encoding))

@@ -105,7 +105,7 @@ def test_merged_keys_count_in_the_order_in_which_they_stand() -> None:
     [
         ("a: 1\nb: 1\na: 2", "the key 'a' stands there twice", 3),
         ('{"a": 1, "a": 2}', "the key 'a' stands there twice", 1),
-        ("a: 1".encode("utf-16"), "save it as UTF-8", 1),
+        ("a: 1".encode("utf-16-le"), "save it as UTF-8", 1),
         (b"a: 1\nb: \xff", "save it as UTF-8", 2),
         ("a: .inf", "not a number that JSON supports", 1),
         ('{"a": 1e999}', "a number is too large", 1),
@@ -144,7 +144,9 @@ def test_aliases_of_aliases_end_quickly() -> None:
 
 _VALUES = st.recursive(
     st.none() | st.booleans() | st.integers(-(2**63), 2**63) | st.text(),
-    lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.text(), inner, max_size=3),
+    lambda inner: (
+        st.lists(inner, max_size=3) | st.dictionaries(st.text(max_size=80), inner, max_size=3)
+    ),
     max_leaves=10,
 )
 

@@ -210,7 +210,7 @@ def _as_text(value: Any) -> str:
 
 _WHOLE: Final = re.compile(r"[-+]?[0-9]{1,40}")
 _NUMBER: Final = re.compile(
-    r"[-+]?(([0-9]+\.?[0-9]*|\.[0-9]+)([eE][-+]?[0-9]+)?|inf|infinity|nan)", re.IGNORECASE
+    r"[-+]?(([0-9]++\.?[0-9]*|\.[0-9]+)([eE][-+]?[0-9]+)?|inf|infinity|nan)", re.IGNORECASE
 )
 
 

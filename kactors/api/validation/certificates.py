@@ -41,7 +41,9 @@ _LEGACY: Final = "kubernetes.io/legacy-unknown"
 _CONDITIONS: Final = "status.conditions"
 _LONGEST_DOMAIN: Final = 253
 _LONGEST_SIGNER: Final = 253 + 1 + 253 + 1 + 63
-_BLOCK: Final = re.compile(r"-----BEGIN ([^-\n]*)-----\s*(.*?)-----END \1-----", re.DOTALL)
+_BLOCK: Final = re.compile(
+    r"-----BEGIN ([^-\n]*)-----\s*+((?:(?!-----BEGIN ).)*?)-----END \1-----", re.DOTALL
+)
 
 
 def validate_signing_request(request: Object, old: Object | None = None) -> list[FieldError]:

@@ -31,7 +31,7 @@ _EFFECTS: Final = ("None", "NoneOnDryRun", "Some", "Unknown")
 _SELECTORS: Final = ("namespaceSelector", "objectSelector")
 _FORM: Final = "; desired format: https://host[/path]"
 _PEM: Final = re.compile(
-    rb"-----BEGIN CERTIFICATE-----\s+([A-Za-z0-9+/=\s]+)-----END CERTIFICATE-----"
+    rb"-----BEGIN CERTIFICATE-----\s++([A-Za-z0-9+/=\s]+)-----END CERTIFICATE-----"
 )
 _STATIC: Final = ".static.k8s.io"
 

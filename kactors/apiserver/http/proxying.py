@@ -66,7 +66,9 @@ _LINKS: Final = {
     "source": ("src",),
     "video": ("poster", "src"),
 }
-_ATTRIBUTE: Final = re.compile(r"""([^\s=/>"']+)(\s*=\s*)("[^"]*"|'[^']*'|[^\s>]+)""")
+_ATTRIBUTE: Final = re.compile(
+    r"""(?<![^\s=/>"'])([^\s=/>"']+)(\s*=\s*)("[^"]*"|'[^']*'|[^\s>]+)"""
+)
 
 
 #: The characters, besides letters and digits, that need no escaping in a path.

@@ -16,9 +16,9 @@ GIB: Final = 2**30
 #: Larger times and amounts are mistakes, and would not fit into 64 bits.
 _LARGEST: Final = 2**62
 
-_NUMBER: Final = r"[+-]?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d{1,3})?"
+_NUMBER: Final = r"[+-]?(?:\d++\.?\d*+|\.\d++)(?:[eE][+-]?\d{1,3})?"
 _PLAIN: Final = re.compile(_NUMBER, re.ASCII)
-_WITH_UNIT: Final = re.compile(rf"({_NUMBER})\s*([A-Za-zµ]*)\s*", re.ASCII)
+_WITH_UNIT: Final = re.compile(rf"({_NUMBER})\s*+([A-Za-zµ]*)\s*", re.ASCII)
 _GROUPED: Final = re.compile(r"[+-]?[1-9]\d{0,2}(?:([ '\u2019,_])\d{3})(?:\1\d{3})*(?:\.\d+)?")
 _GROUPED_BY_POINTS: Final = re.compile(r"[+-]?[1-9]\d{0,2}(?:(?:[. ]\d{3})+,\d+|(?:\.\d{3}){2,})")
 _AMBIGUOUS: Final = re.compile(r"[+-]?[1-9]\d{0,2}[,.]\d{3}")
@@ -212,7 +212,7 @@ def whole_amount(text: str, resource: str) -> int:
 def pairs(text: str) -> dict[str, str]:
     """Return the pairs of ``a=1,b=2``; semicolons and spaces separate them, too."""
     result = {}
-    for part in filter(None, re.split(r"[,;\s]+", re.sub(r"\s*=\s*", "=", text))):
+    for part in filter(None, re.split(r"[,;\s]+", "=".join(map(str.strip, text.split("="))))):
         key, equals, value = part.partition("=")
         if not (key and equals):
             raise ValueError(f"{part!r} is not of the form key=value")

@@ -19,6 +19,8 @@ SECOND: Final = 1_000_000_000
 START: Final = -(2**62)
 #: The `gang_size` of a pod whose gang consists of all pods of the trace that name it.
 WHOLE_GANG: Final = -1
+#: A long error message keeps so many characters at each end.
+_MESSAGE_END: Final = 300
 _LABEL_VALUE: Final = re.compile(r"([A-Za-z0-9]([\w.-]{0,61}[A-Za-z0-9])?)?", re.ASCII)
 
 #: Amounts by resource: millicores of CPU, bytes of memory, and pieces of everything else.
@@ -27,6 +29,12 @@ Amounts = tuple[tuple[str, int], ...]
 
 class TraceError(BenchError):
     """A trace cannot be read or replayed."""
+
+    def __init__(self, message: str) -> None:
+        # Messages quote cells, and a cell may be a whole file whose delimiter was not recognized.
+        if len(message) > 2 * _MESSAGE_END:
+            message = f"{message[:_MESSAGE_END]} ... {message[-_MESSAGE_END:]}"
+        super().__init__(message)
 
 
 class PodArrival(NamedTuple):

@@ -91,7 +91,7 @@ def read_fault_file(
         InvalidManifest: a manifest is.
     """
     if other_tool_advice(text) or re.search(
-        r"^\s*[\"']?(apiVersion|kind)[\"']?\s*:", text, re.MULTILINE
+        r"^[ \t\ufeff]*[\"']?(apiVersion|kind)[\"']?\s*:", text, re.MULTILINE
     ):
         return read_chaos_manifests(text, hosts, until_s)
     plan = from_yaml(text)

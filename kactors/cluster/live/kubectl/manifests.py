@@ -8,6 +8,7 @@ from typing import Any
 import attrs
 
 from kactors.api.errors import UnknownKind
+from kactors.api.manifest_folders import folder_contents, warn_ignored
 from kactors.api.manifests import (
     MANIFEST_SUFFIXES,
     MalformedManifest,
@@ -143,11 +144,12 @@ def _texts(source: str) -> Iterator[tuple[str, bytes | str]]:
     path = Path(source)
     paths = [path]
     if path.is_dir():
-        paths = sorted(entry for entry in path.iterdir() if entry.suffix in MANIFEST_SUFFIXES)
+        contents = folder_contents(path, recursive=False)
+        warn_ignored(path, contents.ignored)
+        paths = contents.manifests
         if not paths:
-            raise BadManifest(
-                f"{source}: there is no file *{', *'.join(MANIFEST_SUFFIXES)} in there"
-            )
+            suffixes = ", *".join(MANIFEST_SUFFIXES)
+            raise BadManifest(f"{source}: there is no file *{suffixes} with manifests in there")
     for file_path in paths:
         yield str(file_path), file_path.read_bytes()
 
