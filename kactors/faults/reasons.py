@@ -110,6 +110,8 @@ def why_no_effect(fault: Fault) -> str:
             return "nothing was sent over these links while it lasted"
         case PodNetworkFault():
             return "it selected no pod with a network of its own, or affected no packet"
+        case ServiceFault() if query := getattr(fault, "pods", ""):
+            return f"it found nothing to strike in a running pod of `{query}`"
         case ServiceFault():
             return "it affected no call while it lasted"
     lasted = " while it lasted" if fault.lasting else ""

@@ -98,7 +98,7 @@ class Verdicts:
             if not self._has_failed:
                 strict = item.config.getoption("--kactors-strict")
                 judgement = judge(Coverage(), violated=False, warnings=texts, strict=strict)
-                mark_reports([report], judgement, report.when or "call")
+                mark_reports([report], judgement, report.when)
                 # JUnit XML has the properties of the last report, which come from the item.
                 item.user_properties += [(_WARNING, text) for text in judgement.warnings]
         return report

@@ -33,6 +33,7 @@ def test_as_many_pods_are_deleted_as_are_meant(cluster: SimulatedCluster) -> Non
     assert injector.counts()["DeletePods"].felt == 1
 
 
+@pytest.mark.filterwarnings("ignore::kactors.faults.UntestedWarning")  # one is meant to miss
 def test_containers_do_not_run_until_the_fault_ends(cluster: SimulatedCluster) -> None:
     """A kubelet starts them again; a fault of pods that there are not is never felt."""
     plan = FaultPlan(
@@ -50,6 +51,7 @@ def test_containers_do_not_run_until_the_fault_ends(cluster: SimulatedCluster) -
     assert injector.counts()["KillContainers"].felt == 1
 
 
+@pytest.mark.filterwarnings("ignore::kactors.faults.UntestedWarning")  # one is meant to miss
 def test_a_container_is_restarted_after_a_fault_of_its_process_or_memory(
     cluster: SimulatedCluster,
 ) -> None:

@@ -34,6 +34,7 @@ from kactors.operators.scripted.cluster import Cluster
 from kactors.operators.scripted.injected_faults import FaultWithoutEffect
 from kactors.operators.scripted.options import Options
 from kactors.operators.scripted.schedule import Replay
+from kactors.scenario import Eventually, Leads
 
 
 class Forgetful(Controller):
@@ -137,3 +138,23 @@ def test_a_fault_that_is_injected_too_late_is_told_so(outcome):
     listed = When(Delivered("api.request", f"{HOST}/*", where={"verb": "list"}))
     text = outcome(Bounce(HOST, start=listed, end=For(1)), early=False)
     assert "Before the fault was injected there were" in text
+
+
+@pytest.mark.usefixtures("outcome")  # which closes the prepared cluster
+def test_a_goal_that_is_met_before_the_fault_of_a_test_gets_a_warning():
+    options = Options(storm=None, nodes=0)
+    environment = prepared.environment_for(options)
+
+    def warnings():
+        cluster = Cluster(environment, options, Replay(0, ()), Path(__file__))
+        cluster.require(Eventually("early", Leads("etcd")))
+        cluster.inject(Bounce("m1", start=At(3), end=For(1)))
+        cluster.run_for(5)
+        cluster.require(Eventually("recovery", Leads("etcd")))
+        cluster.settle()
+        return cluster.coverage().warnings
+
+    (warning,) = in_copy(warnings)
+
+    assert warning.startswith("the goal 'early' was decided")
+    assert "call `require` after the fault has ended" in warning

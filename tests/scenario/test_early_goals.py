@@ -90,6 +90,7 @@ def test_the_effect_of_a_step_may_be_checked_before_a_later_fault():
 
     assert early(outcome) == ["at once"]
     assert "before the step Scale" in outcome.warnings[0]
+    assert "`after: 13s`" in outcome.warnings[0]
     assert "Bounce" not in answer_of(outcome)
 
 

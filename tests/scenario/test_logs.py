@@ -57,7 +57,7 @@ def outcome():
             )
         ),
         goals=(
-            Eventually("started", Logged("web", r"listening on :\d+"), within=1),
+            Eventually("started", Logged("web", r"listening on :\d+"), within=1, baseline=True),
             Eventually("started again", Logged("web", "listening"), after=3),
             Always("polite", Not(Logged("shopper", "hello"))),
             Always("no panic", Not(Logged("web", "panic"))),

@@ -99,6 +99,7 @@ def _first_onset(environment: RunEnvironment, injectors: Sequence[Injector]) -> 
         if has_struck(fault.kind, felt=span.felt):
             text = f"the fault {fault_text(fault)}"
             onsets.append(_Onset(clock.seconds(span.began_ns), text, over_s))
+    first_fault = min(onsets, key=_order, default=None)
     ends = {record.step: record.ended_s for record in environment.timeline.steps}
     onsets += [
         _Onset(step.at_s, f"the step {step.summary}", floor(ends.get(repr(step), step.at_s)) + 1)
@@ -107,5 +108,12 @@ def _first_onset(environment: RunEnvironment, injectors: Sequence[Injector]) -> 
     # A load from time 0 on is the background of the faults, unless it is all that happens.
     loads = [load for load in scenario.load if load.start_s > 0 or not onsets]
     onsets += [_Onset(load.start_s, f"the load `{load.name}`", healed_s) for load in loads]
-    begun = [onset for onset in onsets if onset.at_s <= clock.now_s]
-    return min(begun, key=lambda onset: (onset.at_s, -onset.over_s), default=None)
+    first = min((onset for onset in onsets if onset.at_s <= clock.now_s), key=_order, default=None)
+    if first is None or first_fault is None:
+        return first
+    # A goal that has missed a step and a fault was probably meant for the fault.
+    return attrs.evolve(first, over_s=max(first.over_s, first_fault.over_s))
+
+
+def _order(onset: _Onset) -> tuple[float, int]:
+    return onset.at_s, -onset.over_s
