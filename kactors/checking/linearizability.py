@@ -10,18 +10,20 @@ Concurrent Objects, JPDC 17, 1993; Lowe, Testing for Linearizability, CCPE 29(4)
 """
 
 import enum
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from typing import Any
 
 import attrs
 
+from kactors.checking.actions import Put
 from kactors.checking.distinct import Decision
 from kactors.checking.joined_parts import joined_part
-from kactors.checking.model import KeyValue, Model, Part
+from kactors.checking.model import KeyValue, Model, Part, Register
 from kactors.checking.operation import Operation
 from kactors.checking.prefix import shortest_prefix
 from kactors.checking.search import OutOfBudget, SearchBudget, search
+from kactors.checking.symptoms import LOST_WRITE, STALE_READ, reads_of_unwritten_values, symptom_of
 from kactors.checking.timeline import with_usable_numbers
 
 #: Steps of a model that `check` takes before it gives up: some ten seconds, some 300 MB at worst.
@@ -30,6 +32,8 @@ DEFAULT_BUDGET = 2_000_000
 _LOOK_AROUND = 10_000
 #: Steps of the search in parts that have to be checked together; each operation needs two or so.
 _JOINED_STEPS = 20_000
+#: The operations that are checked again, in total, to find further symptoms in a failing part.
+_RECHECKED = 4_000
 #: The warning of a run whose history has the verdict `Verdict.UNKNOWN`.
 UNDECIDED = (
     "a history was too hard to check for linearizability, so a part of it was not checked: use "
@@ -59,6 +63,7 @@ class Failure:
             ``linearization``.
         blocked: the operation that cannot follow ``linearization``, and has no place in any other
             order.
+        symptom: what went wrong, such as ``a stale read``, without keys, values and times.
     """
 
     prefix: tuple[Operation, ...]
@@ -66,6 +71,7 @@ class Failure:
     linearization: tuple[Operation, ...]
     states: tuple[str, ...]
     blocked: Operation
+    symptom: str = ""
 
     @property
     def state(self) -> str:
@@ -95,6 +101,7 @@ class Check:
         parts: the number of parts that were checked separately.
         undecided: the number of parts that the budget did not suffice for.
         failure: the reason if the verdict is *not linearizable*; of several failures, the earliest.
+        failures: the earliest failure with each symptom that was found, beginning with ``failure``.
         only_by_parts: each part is linearizable, but it was not decided whether their orders fit
             together at the instants at which several clients go from one part to another.
     """
@@ -105,6 +112,7 @@ class Check:
     parts: int
     undecided: int
     failure: Failure | None = None
+    failures: tuple[Failure, ...] = ()
     only_by_parts: bool = False
 
 
@@ -114,6 +122,7 @@ def check(
     *,
     budget: int = DEFAULT_BUDGET,
     stop: Callable[[], bool] | None = None,
+    more_symptoms: bool = False,
 ) -> Check:
     """Check whether a history is linearizable.
 
@@ -128,6 +137,7 @@ def check(
             history always has the same result.
         stop: called every thousand steps or so; return True to stop the search, for example after a
             timeout.
+        more_symptoms: whether to look behind the first violation of a part for other kinds.
 
     Raises:
         TypeError: the model does not support an operation's action.
@@ -148,8 +158,11 @@ def check(
         if decision.blocked is None:
             orders.append((part, decision.order))
             continue
-        failures.append(_failure_of(part, decision, allowance))
-        if len(failures) == 1:
+        is_first = not failures
+        failures.append(_failure_of(part, decision, allowance, operations))
+        if more_symptoms:
+            failures += _later_failures(part, failures[-1], operations)
+        if is_first:
             spent = budget - allowance.left
             unspent = max(0, allowance.left - spent - _LOOK_AROUND)
             allowance.left -= unspent
@@ -161,16 +174,20 @@ def check(
         if 2 * len(joined.operations) <= _JOINED_STEPS:
             with suppress(OutOfBudget):
                 if (decision := _decide(joined, allowance)).blocked is not None:
-                    failures.append(_failure_of(joined, decision, allowance))
+                    failures.append(_failure_of(joined, decision, allowance, operations))
                 only_by_parts = False
     verdict = Verdict.UNKNOWN if undecided else Verdict.LINEARIZABLE
+    by_symptom: dict[str, Failure] = {}
+    for failure in sorted(failures, key=lambda one: (one.until_ns, one.last.return_sequence or 0)):
+        by_symptom.setdefault(failure.symptom, failure)
     return Check(
         verdict=Verdict.NOT_LINEARIZABLE if failures else verdict,
         operations=len(operations),
         steps=budget - allowance.left - unspent,
         parts=len(parts),
         undecided=undecided,
-        failure=min(failures, key=lambda failure: failure.until_ns, default=None),
+        failure=next(iter(by_symptom.values()), None),
+        failures=tuple(by_symptom.values()),
         only_by_parts=only_by_parts,
     )
 
@@ -179,7 +196,42 @@ def _decide(part: Part, budget: SearchBudget) -> Decision:
     return part.model.shortcut(part.operations) or search(part.model, part.operations, budget)
 
 
-def _failure_of(part: Part, decision: Decision, budget: SearchBudget) -> Failure:
+def _later_failures(part: Part, first: Failure, history: Sequence[Operation]) -> Iterator[Failure]:
+    """Yield the failures that remain when the wrong reads before them are left out of a part."""
+    model, operations, failure = part.model, part.operations, first
+    budget, is_stale = SearchBudget(_LOOK_AROUND), first.symptom == STALE_READ
+    with suppress(OutOfBudget):
+        if isinstance(model, KeyValue | Register):
+            # These reads are wrong in any order, so they are found however late they come.
+            refused = {op.action.value for op in history if op.error and isinstance(op.action, Put)}
+            reads = list(reads_of_unwritten_values(operations))[::-1]
+            for read in {read.result in refused: read for read in reads}.values():
+                puts = [op for op in operations if isinstance(op.action, Put)]
+                alone = Part(model, (*puts, read))
+                yield _failure_of(alone, _decide(alone, budget), budget, history)
+        for _ in range(_RECHECKED // len(operations)):
+            wrong = failure.blocked
+            if not model.readonly(wrong):
+                return  # the rest of the history depends on its effect
+            answer = (wrong.action, wrong.result, False)
+            operations = tuple(
+                [op for op in operations if (op.action, op.result, op.unknown) != answer]
+            )
+            rest = Part(model, operations)
+            if (decision := _decide(rest, budget)).blocked is None:
+                return
+            failure = _failure_of(rest, decision, budget, history)
+            is_stale = is_stale or failure.symptom == STALE_READ
+            # Where reads lag behind, the last write looks lost.
+            if not (
+                is_stale and failure.symptom == LOST_WRITE and failure.blocked.result is not None
+            ):
+                yield failure
+
+
+def _failure_of(
+    part: Part, decision: Decision, budget: SearchBudget, history: Sequence[Operation]
+) -> Failure:
     model, operations = part.model, part.operations
     prefix = shortest_prefix(model, operations, decision, budget)
     assert prefix.decision.blocked is not None
@@ -187,10 +239,12 @@ def _failure_of(part: Part, decision: Decision, budget: SearchBudget) -> Failure
     states = [model.initial()]
     for operation in linearization:
         states.append(model.step(states[-1], operation))
+    blocked = prefix.operations[prefix.decision.blocked]
     return Failure(
         prefix=prefix.operations,
         last=prefix.operations[prefix.last],
         linearization=linearization,
         states=tuple(map(model.describe, states)),
-        blocked=prefix.operations[prefix.decision.blocked],
+        blocked=blocked,
+        symptom=symptom_of(model, linearization, states, blocked, history),
     )

@@ -54,11 +54,13 @@ class Violation:
     Attributes:
         text: a description that names the members and their entries.
         member: the member concerned; 0 if it is not a specific one.
+        place: the line that has raised an exception, which tells it from others of its class.
     """
 
     invariant: str
     text: str
     member: int
+    place: str = attrs.field(default="", eq=False, repr=False)
 
     def __str__(self) -> str:
         return f"{self.text} Violated: {self.invariant}."
@@ -485,10 +487,10 @@ class RaftObserver:
                 member,
             )
 
-    def note(self, invariant: str, text: str, member: int) -> None:
+    def note(self, invariant: str, text: str, member: int, place: str = "") -> None:
         """Record a violation, unless there is an earlier one; other monitors may call this, too."""
         if self.broken is None:
-            self.broken = Violation(str(invariant), text, member)
+            self.broken = Violation(str(invariant), text, member, place)
 
 
 def _double_vote_message(member: int, term: int, first: int | None, then: int | None) -> str:

@@ -73,9 +73,10 @@ def hunt(
     Each block of ten seeds, such as 0 to 9, reuses one booted cluster. --runs spreads its seeds
     over many blocks, to test many boots. At --detail fast, one seed in twenty is still exact.
 
-    Runs that fail in the same way are reported as one failure. Its replay file and an HTML page
-    are written as soon as it is found. With --shrink, the last third of --max-time is kept for
-    shrinking. Ctrl-C ends the hunt and reports the runs so far.
+    Runs that fail in the same way are reported as one failure, with their seeds. Its replay file
+    and an HTML page are written as soon as it is found. With --shrink, the last third of
+    --max-time is kept for shrinking. Ctrl-C ends the hunt and reports the runs so far. The hunt in
+    a Subject ends at its first failure, unless --keep-going is given.
 
     Examples:
       kactors hunt scenarios/ --runs 100 --report hunt.html
@@ -91,8 +92,11 @@ def hunt(
     from kactors.search.python_source import names_subject
 
     if any(map(names_subject, paths)):
+        keep_going = settings.pop("keep_going")
         refuse_given(["seeds", *settings], "is for scenarios, and not for a Subject")
-        context.exit(_hunt_in_file(paths, search, shrink=shrink is not False))
+        context.exit(
+            _hunt_in_file(paths, search, shrink=shrink is not False, keep_going=keep_going)
+        )
 
     from kactors.scenario.campaigns.hunt import ScenarioHunt, seeds_for
     from kactors.scenario.report.terminal import campaign_lines
@@ -112,7 +116,7 @@ def hunt(
     context.exit(judgement.exit_status)
 
 
-def _hunt_in_file(paths: Sequence[Path], search: Search, *, shrink: bool) -> int:
+def _hunt_in_file(paths: Sequence[Path], search: Search, *, shrink: bool, keep_going: bool) -> int:
     """Hunt in the subject of a Python file; return the exit status."""
     from kactors.search.python_source import PythonSource
     from kactors.search.user_code import CannotLoad
@@ -124,4 +128,4 @@ def _hunt_in_file(paths: Sequence[Path], search: Search, *, shrink: bool) -> int
     except CannotLoad as problem:
         raise click.UsageError(str(problem)) from None
     runs = search.runs_wanted and (search.runs if is_given("runs") else SUBJECT_RUNS)
-    return hunt_subject(search, source, runs, shrink=shrink)
+    return hunt_subject(search, source, runs, shrink=shrink, keep_going=keep_going)

@@ -10,7 +10,7 @@ import click
 
 from kactors.cli.options import fault_plan_option
 from kactors.cli.output import writable_directory
-from kactors.cli.searching import Search, search_options, shrink_option
+from kactors.cli.searching import Search, all_failures_option, search_options, shrink_option
 from kactors.cli.shared_options import spelling_of
 from kactors.search_options import MAX_TIME, RUNS
 
@@ -198,10 +198,18 @@ def _concurrency(value: str, nodes: int) -> int:
 )
 @search_options(1, faults_text="none", earlier={RUNS: ["--test-count"], MAX_TIME: ["--budget"]})
 @shrink_option()
+@all_failures_option
 @click.argument("args", nargs=-1, metavar="[-- ARGS]...")
 @click.pass_context
 def maelstrom(
-    context: click.Context, /, search: Search, store: Path, *, shrink: bool, **options: Any
+    context: click.Context,
+    /,
+    search: Search,
+    store: Path,
+    *,
+    shrink: bool,
+    keep_going: bool,
+    **options: Any,
 ) -> None:
     """Test programs in any language with Maelstrom's protocol.
 
@@ -221,7 +229,12 @@ def maelstrom(
       2  usage error
       3  inconclusive: nothing was tested, runs are missing, or the command was interrupted
     """
-    from kactors.search.subject_hunt import SubjectHunt, untested_faults, verdict_text
+    from kactors.search.subject_hunt import (
+        SubjectHunt,
+        failures_text,
+        untested_faults,
+        verdict_text,
+    )
     from kactors.testing.maelstrom import report
     from kactors.testing.maelstrom.process import why_no_tracer
     from kactors.testing.maelstrom.run import save
@@ -239,7 +252,7 @@ def maelstrom(
     runs = search.runs if spelling_of("max_time") == "--budget" else search.runs_wanted
     campaign, failed = SubjectHunt(
         source=MaelstromSource(settings), runner=search.runner, files=search.files,
-        seed=search.seed, shrinks=shrink, on_run=keep_latest,
+        seed=search.seed, shrinks=shrink, keep_going=keep_going, on_run=keep_latest,
     ).run(runs)  # fmt: skip
     outcome = failed.outcome if failed else next(iter(outcomes), None)
     if outcome is not None:
@@ -257,7 +270,7 @@ def maelstrom(
             lines += [f"Again: {failed.command}"] * bool(failed.command)
             lines += report.log_lines(outcome.settings, log_length)
     body = report.as_json(campaign, outcome, search.runner.wall_s)
-    search.write(campaign, body, "\n".join(lines), judgement)
+    search.write(campaign, body, "\n".join(lines) + failures_text(campaign), judgement)
     context.exit(judgement.exit_status)
 
 

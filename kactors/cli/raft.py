@@ -11,7 +11,13 @@ import click
 from kactors.cli.options import seed_option
 from kactors.cli.output import OutputPath, echo
 from kactors.cli.progress import Terminal
-from kactors.cli.searching import Search, search_errors, search_options, shrink_option
+from kactors.cli.searching import (
+    Search,
+    all_failures_option,
+    search_errors,
+    search_options,
+    shrink_option,
+)
 from kactors.cli.shared_options import fault_option, is_given
 from kactors.safe_output import write_text
 from kactors.search.user_code import import_from
@@ -108,6 +114,7 @@ def raft() -> None:
 @spec_option
 @search_options(2000, earlier={RUNS: ["--schedules"], MAX_TIME: ["--time-limit"]})
 @shrink_option()
+@all_failures_option
 @_pages_option(hidden=True)
 @click.pass_context
 def hunt_command(
@@ -120,6 +127,7 @@ def hunt_command(
     *,
     specification: bool,
     shrink: bool,
+    keep_going: bool,
 ) -> None:
     """Run random schedules of faults until one violates a property.
 
@@ -142,7 +150,7 @@ def hunt_command(
       2  usage error
       3  inconclusive: nothing was tested, runs are missing, or the hunt was interrupted
     """
-    from kactors.search.subject_hunt import UNLIMITED, SubjectHunt
+    from kactors.search.subject_hunt import UNLIMITED, SubjectHunt, failures_text
     from kactors.testing.raft import hunt_report
     from kactors.testing.raft.source import BrokenImplementation, RaftSource, working_sizes
 
@@ -164,7 +172,7 @@ def hunt_command(
 
     campaign, failed = SubjectHunt(
         source=source, runner=runner, files=search.files, seed=search.seed, shrinks=shrink,
-        on_found=announce,
+        keep_going=keep_going, on_found=announce,
     ).run(runs)  # fmt: skip
     explanation = "" if failed is None else source.document(failed, search.seed)
     body, judgement = hunt_report.conclude(source, campaign, runner, runs or UNLIMITED, explanation)
@@ -173,7 +181,7 @@ def hunt_command(
     else:
         by_number = source.command_of(search.seed, failed.number)
         shown = body | {"replay": failed.command or by_number}
-        text = hunt_report.as_text(shown, explanation, judgement)
+        text = hunt_report.as_text(shown, explanation, judgement) + failures_text(campaign)
         body["replay"] = by_number  # as released: programs take the schedule's number from it
     search.write(campaign, body, text, judgement)
     context.exit(judgement.exit_status)

@@ -211,6 +211,14 @@ def shrink_option(default: bool | None = True, text: str = "") -> Callable[[Comm
     )
 
 
+#: ``keep_going`` of the hunts that otherwise end at their first failure.
+all_failures_option: Final = click.option(
+    "--keep-going",
+    is_flag=True,
+    help="Continue after the first failing run, and report each different failure.",
+)
+
+
 def _parse_seeds(context: click.Context, parameter: click.Parameter, value: str | None) -> Any:
     """Parse ``A:B``; a single number is the earlier spelling of ``--runs``."""
     if value is None:

@@ -11,7 +11,7 @@ import click
 
 from kactors.cli.output import OutputPath
 from kactors.cli.progress import progress
-from kactors.cli.searching import Search, search_options, shrink_option
+from kactors.cli.searching import Search, all_failures_option, search_options, shrink_option
 from kactors.safe_output import write_text
 from kactors.search_options import MAX_TIME, RUNS
 
@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     earlier={RUNS: ["--schedules"], MAX_TIME: ["--time-limit"]},
 )
 @shrink_option()
+@all_failures_option
 @click.option(  # the earlier form of `kactors replay FILE`
     "--replay", type=click.Path(exists=True, dir_okay=False, path_type=Path), hidden=True
 )
@@ -69,6 +70,7 @@ def store(
     *,
     no_faults: bool,
     shrink: bool,
+    keep_going: bool,
     logs: bool,
 ) -> None:
     """Test a replicated store in any language with random faults.
@@ -96,7 +98,7 @@ def store(
          hunt was interrupted
     """
     from kactors.checking import write_history
-    from kactors.search.subject_hunt import SubjectHunt
+    from kactors.search.subject_hunt import SubjectHunt, failures_text
     from kactors.testing.stores import StoreError, report
     from kactors.testing.stores.source import StoreSource
 
@@ -107,6 +109,7 @@ def store(
         hunt = SubjectHunt(
             source=StoreSource(name, search.faults, operations),
             runner=search.runner, files=search.files, seed=search.seed, shrinks=shrink,
+            keep_going=keep_going and is_hunt,
         )  # fmt: skip
         if is_hunt:
             campaign, outcome = _hunt(hunt, search.runs_wanted, needs_outcome=history is not None)
@@ -122,7 +125,7 @@ def store(
     body = report.as_json(campaign, failed, search.runner.wall_s, is_hunt=is_hunt)
     judgement = report.judge_store(search.runner, campaign, enough_answers=body["enough_answers"])
     shown = report.log_lines(outcome, whole=logs) if outcome and (logs or failed) else []
-    text = "\n".join((report.as_text(body, failed, judgement), *shown))
+    text = "\n".join((report.as_text(body, failed, judgement), *shown)) + failures_text(campaign)
     search.write(campaign, body, text, judgement)
     context.exit(judgement.exit_status)
 

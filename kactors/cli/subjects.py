@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 
 from kactors.cli.output import echo
-from kactors.cli.searching import Search, search_options, shrink_option
+from kactors.cli.searching import Search, all_failures_option, search_options, shrink_option
 from kactors.evidence.supervision_log import quiet_supervisors
 from kactors.safe_output import shell_command
 from kactors.search_options import MAX_TIME, RUNS
@@ -28,6 +28,7 @@ def hunt_subject(
     runs: int | None,
     *,
     shrink: bool,
+    keep_going: bool = False,
     command_of: Callable[[int], str] = lambda _: "",
 ) -> int:
     """Hunt and write the results; return the exit status.
@@ -37,20 +38,32 @@ def hunt_subject(
     """
     import attrs
 
-    from kactors.search.subject_hunt import SubjectHunt, untested_faults, verdict_text
+    from kactors.search.subject_hunt import (
+        SubjectHunt,
+        failures_text,
+        untested_faults,
+        verdict_text,
+    )
 
     runner = search.runner
     hunt = SubjectHunt(
-        source=source, runner=runner, files=search.files, seed=search.seed, shrinks=shrink
+        source=source,
+        runner=runner,
+        files=search.files,
+        seed=search.seed,
+        shrinks=shrink,
+        keep_going=keep_going,
     )
     campaign, failed = hunt.run(runs)
     text = f"No violation in {campaign.runs} runs."
     if failed is not None:
         command = failed.command or command_of(failed.number)
         for failure in campaign.failures.values():
-            failure.run = attrs.evolve(failure.run, command=command)
+            failure.run = attrs.evolve(
+                failure.run, command=failure.again or command_of(failure.run.seed)
+            )
         text = source.explain(failed.schedule, failed.outcome).text
-        text += f"\nAgain: {command}" * bool(command)
+        text += f"\nAgain: {command}" * bool(command) + failures_text(campaign)
     judgement = runner.judge(campaign, untested_faults(campaign))
     body = campaign.as_json(runner.wall_s)
     search.write(campaign, body, verdict_text(judgement, text), judgement)
@@ -70,8 +83,16 @@ def hunt_command(make: Callable[[], Subject[Any, Any]]) -> click.Command:
         "--replay", type=click.IntRange(min=0), metavar="NUMBER", help="Run only this schedule."
     )
     @shrink_option()
+    @all_failures_option
     @click.pass_context
-    def hunt(context: click.Context, search: Search, replay: int | None, *, shrink: bool) -> None:
+    def hunt(
+        context: click.Context,
+        search: Search,
+        replay: int | None,
+        *,
+        shrink: bool,
+        keep_going: bool,
+    ) -> None:
         from kactors.search.python_source import PythonSource
 
         source = PythonSource(make, search.faults)
@@ -89,6 +110,10 @@ def hunt_command(make: Callable[[], Subject[Any, Any]]) -> click.Command:
             return shell_command(*program, "--seed", search.seed, "--replay", number, *faults)
 
         runs = search.runs_wanted
-        context.exit(hunt_subject(search, source, runs, shrink=shrink, command_of=command_of))
+        context.exit(
+            hunt_subject(
+                search, source, runs, shrink=shrink, keep_going=keep_going, command_of=command_of
+            )
+        )
 
     return hunt

@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 
 import attrs
 
-from kactors.checking import Delete, Get, Operation, Verdict, check
+from kactors.checking import Delete, Get, Operation, check
 from kactors.checking import Put as PutAction
 from kactors.checking import Txn as SeveralActions
 from kactors.checking.ground_truth import Applied, check_ground_truth
@@ -222,8 +222,8 @@ def _check_single_keys(operations: Sequence[Operation], model: Model) -> Iterato
         if not operation.serializable and getattr(operation.action, "key", b"") not in strangers
     ]
     outcome = check(alone, budget=_BUDGET)
-    if outcome.verdict is Verdict.NOT_LINEARIZABLE:
-        yield Violation(Promise.LINEARIZABLE, _as_sentence(str(outcome.failure)))
+    for failure in outcome.failures:
+        yield Violation(Promise.LINEARIZABLE, _as_sentence(str(failure)), failure.symptom)
 
 
 def _as_sentence(text: str) -> str:

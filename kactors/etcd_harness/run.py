@@ -19,6 +19,7 @@ from kactors.faults import DiskFull, DiskReadError, DiskSyncError, DiskWriteErro
 from kactors.faults.injector import Counts, Injector
 from kactors.faults.worlds import SimTarget
 from kactors.runtime import sleep
+from kactors.search.signatures import refined, without_details
 
 #: Seconds within which an undisturbed cluster must have carried out all requests.
 _START = 30.0
@@ -73,7 +74,9 @@ def run(schedule: Schedule, kind: type[Cluster] = Cluster) -> EtcdOutcome:
             pass
         except Exception as bug:  # noqa: BLE001 - whatever it is, it is what was looked for
             text = f"The run ended with {type(bug).__name__}: {' '.join(str(bug).split()):.500}."
-            cluster.truth.note(Promise.NO_BUG, text, type(bug).__name__)
+            cluster.truth.note(
+                Promise.NO_BUG, text, refined(type(bug).__name__, without_details(str(bug)))
+            )
         return current.outcome()
     finally:
         cluster.close()
@@ -165,7 +168,9 @@ class _Run:
             self._deaths += 1
             if not deadly or not any(death in reason for death in _DEATHS):
                 self._truth.note(
-                    Promise.NO_BUG, f"Member {host} ended by itself: {reason}.", "ended"
+                    Promise.NO_BUG,
+                    f"Member {host} ended by itself: {reason}.",
+                    refined("ended", without_details(reason)),
                 )
             self._target.restart(host)
         if self._records.resting:

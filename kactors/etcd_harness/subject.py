@@ -70,6 +70,11 @@ class StoreSubject(Subject[Schedule, EtcdOutcome]):
         """Return the violated property with its kind."""
         return None if outcome.violation is None else outcome.violation.signature
 
+    def has_failure(self, outcome: EtcdOutcome, saved: str) -> bool:
+        """Also accept the signatures of earlier releases, which had less of the detail."""
+        promise, detail = self.signature(outcome) or ("", "")
+        return saved in {str((promise, part)) for part in (detail, detail.partition(":")[0], "")}
+
 
 def hunt(
     seed: int, numbers: Iterable[int], *, schedule_of: Callable[[int, int], Schedule] = nth_schedule

@@ -4,9 +4,8 @@ import os
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
-from shlex import quote
 from time import perf_counter, process_time  # noqa: TID251 - how long a run takes, which it cannot see
-from typing import Any
+from typing import Any, Final
 
 import attrs
 
@@ -14,8 +13,22 @@ from kactors.checking.availability import Availability, merge
 from kactors.evidence.verdict import Coverage, Judgement, judge
 from kactors.faults.injector import Counts
 from kactors.runtime.probes import is_rare
+from kactors.safe_output import shell_command
 from kactors.search.cpu_limit import endless_loops_end
 from kactors.search.subject import Subject, plus
+
+#: The number of a failure's seeds that a terminal shows.
+_SEEDS_SHOWN: Final = 20
+
+
+@attrs.frozen
+class FurtherViolation:
+    """A violation of a run that differs from its first one; the attributes are those of `Run`."""
+
+    signature: str
+    text: str
+    why: str = ""
+    source: str = ""
 
 
 @attrs.frozen(kw_only=True)
@@ -38,6 +51,7 @@ class Run:
         coverage: what the run has tested.
         detail: the level of detail of a cluster, such as ``fast, lean``; empty for other subjects.
         exact_because: why the run was exact although ``fast`` was asked for.
+        further: the first violation with each other signature.
         page: HTML page of a run that failed; empty if all held, or if it was not asked for.
         outcome: the whole outcome, if the run failed, to be shrunk and explained.
     """
@@ -60,8 +74,14 @@ class Run:
     coverage: Coverage = attrs.field(factory=Coverage)
     detail: str = ""
     exact_because: str = ""
+    further: tuple[FurtherViolation, ...] = ()
     page: str = attrs.field(default="", eq=False, repr=False)
     outcome: Any = attrs.field(default=None, eq=False, repr=False)
+
+    def by_failure(self) -> list["Run"]:
+        """Return the run once for each of its failures, with that one in the place of the first."""
+        others = [attrs.evolve(self, further=(), **attrs.asdict(other)) for other in self.further]
+        return [self, *others] if self.signature else []
 
 
 def run_schedules(
@@ -109,6 +129,9 @@ def run_of(subject: Subject[Any, Any], number: int, outcome: Any) -> Run:
         seed=number,
         signature=str(subject.signature(outcome)) if failed else "",
         text=str(outcome.violation) if failed else "",
+        further=tuple(
+            FurtherViolation(*pair) for pair in subject.further_violations(outcome).items()
+        ),
         virtual_s=getattr(outcome, "virtual_s", 0.0),
         faults=faults,
         probes=getattr(outcome, "probes", {}),
@@ -126,7 +149,7 @@ class Result:
         signature: the signature of the failure; empty if there is none.
         virtual_s, wall_s: the virtual duration, and the real one.
         text: the text of the first violation.
-        detail, exact_because: as in `Run`.
+        detail, exact_because, further: as in `Run`; the last without explanations and sources.
     """
 
     scenario: str
@@ -137,6 +160,7 @@ class Result:
     text: str = ""
     detail: str = ""
     exact_because: str = ""
+    further: tuple[FurtherViolation, ...] = ()
 
 
 @attrs.define
@@ -145,10 +169,13 @@ class Failure:
 
     Attributes:
         run: the first of them, in the order of the campaign.
-        count: the number of failures.
+        count: the number of these runs.
         starts: numbers of the different starts of the cluster among them.
         file: the replay file; None if it is not written.
         shrunk_faults: the number of remaining faults, if the run was shrunk.
+        seeds: the seeds of the runs, or the numbers of their schedules.
+        commands: a command that repeats the run, by its seed.
+        options: the options that ``kactors replay`` needs to reach the failure.
     """
 
     run: Run
@@ -156,12 +183,34 @@ class Failure:
     starts: set[int] = attrs.field(factory=set)
     file: Path | None = None
     shrunk_faults: int | None = None
+    seeds: list[int] = attrs.field(factory=list)
+    commands: dict[int, str] = attrs.field(factory=dict)
+    options: tuple[str, ...] = ()
 
     @property
     def again(self) -> str:
         """The command that repeats the run."""
         source = self.file or self.run.replay
-        return self.run.command or (f"kactors replay {quote(str(source))}" if source else "")
+        return self.run.command or (
+            shell_command("kactors", "replay", source, *self.options) if source else ""
+        )
+
+    @property
+    def count_text(self) -> str:
+        """The number of runs as a phrase."""
+        return "1 run" if self.count == 1 else f"{self.count} runs"
+
+    def other_runs(self, unit: str) -> Iterator[str]:
+        """Yield lines with the seeds of several runs, and with the command for one of them."""
+        if len(self.seeds) < 2:
+            return
+        seeds, left_out = sorted(self.seeds), len(self.seeds) - _SEEDS_SHOWN
+        more = f" and {left_out} more (all of them with --report or --json)" * (left_out > 0)
+        yield f"{unit}s: {', '.join(map(str, seeds[:_SEEDS_SHOWN]))}{more}"
+        for seed in seeds:
+            if seed != self.run.seed and seed in self.commands:
+                yield f"to open another {unit}, such as {seed}: {self.commands[seed]}"
+                return
 
     def as_json(self) -> dict[str, Any]:
         """Return the JSON object of one failure."""
@@ -172,6 +221,9 @@ class Failure:
             "text": self.run.text,
             "why": self.run.why.splitlines(),
             "runs": self.count,
+            "seeds": sorted(self.seeds),
+            "command": self.again or None,
+            "commands": {str(seed): self.commands[seed] for seed in sorted(self.commands)},
             "starts": len(self.starts),
             "replay": self.run.replay,
             "detail": self.run.detail or None,
@@ -208,7 +260,7 @@ class Campaign:
     coverage: dict[str, Coverage] = attrs.field(factory=dict)
 
     def add(self, run: Run) -> Failure | None:
-        """Add a run; return its failure if the signature is new."""
+        """Add a run; return its first failure with a new signature."""
         line = Result(
             run.scenario,
             run.seed,
@@ -218,6 +270,7 @@ class Campaign:
             run.text,
             run.detail,
             run.exact_because,
+            tuple(FurtherViolation(other.signature, other.text) for other in run.further),
         )
         self.results.append(line)
         self.faults = plus(self.faults, run.faults)
@@ -230,16 +283,21 @@ class Campaign:
             key = run.scenario, row.service
             before_it = self.availability.get(key)
             self.availability[key] = merge([before_it, seeded] if before_it else [seeded])
-        if not run.signature:
-            return None
-        start = run.seed // self.alike
-        known = self.failures.get((run.scenario, run.signature))
-        if known is not None:
-            known.count += 1
-            known.starts.add(start)
-            return None
-        failure = self.failures[run.scenario, run.signature] = Failure(run, starts={start})
-        return failure
+        new = []
+        for failed in run.by_failure():
+            key = run.scenario, failed.signature
+            if key not in self.failures:
+                self.failures[key] = Failure(failed, count=0)
+                new.append(self.failures[key])
+            failure = self.failures[key]
+            failure.count += 1
+            failure.starts.add(run.seed // self.alike)
+            failure.seeds.append(run.seed)
+        return new[0] if new else None
+
+    def failures_of(self, run: Run) -> list[Failure]:
+        """Return the failures of a run that was added."""
+        return [self.failures[run.scenario, failed.signature] for failed in run.by_failure()]
 
     @property
     def judgement(self) -> Judgement:

@@ -113,6 +113,7 @@ class Runner:
         results: int = 1,
         preload: Sequence[str] = (),
         at_once: Callable[[Group, T], object] = lambda _group, _result: None,
+        is_outdated: Callable[[T], bool] = lambda _result: False,
     ) -> None:
         """Execute runs in the workers until all are done, one suffices, time is up, or Ctrl-C.
 
@@ -127,11 +128,15 @@ class Runner:
             results: the number of results of each run, of which the last one counts.
             preload: modules that the workers need.
             at_once: called with each result as soon as it is known.
+            is_outdated: selects the results in the journal whose runs are made again.
 
         Raises:
             JournalError: the file of ``resume`` is not a journal.
         """
-        runs = _Runs(groups, add, at_once, self._open_journal(kind, options), results, self.display)
+        journal = self._open_journal(kind, options)
+        if journal is not None:
+            journal.runs = {key: run for key, run in journal.runs.items() if not is_outdated(run)}
+        runs = _Runs(groups, add, at_once, journal, results, self.display)
         total = total if self.until == inf else None
         try:
             for then in _DEATHS:

@@ -69,11 +69,13 @@ def replay_saved(saved: SavedFailure, source: SubjectSource, schedule: Any) -> R
     Raises:
         KactorsError: the subject cannot run it.
     """
-    campaign, outcome = run_alone(source.subject(), schedule)
+    subject = source.subject()
+    campaign, outcome = run_alone(subject, schedule)
     warnings = []
     for failure in campaign.failures.values():
         failure.file = saved.path
-        if (earlier := saved.fields.get("signature")) not in {None, failure.run.signature}:
+        earlier = saved.fields.get("signature")
+        if earlier is not None and not subject.has_failure(outcome, str(earlier)):
             warnings.append(f"this failure differs from the saved one, which was: {earlier}")
     return Replayed(campaign, source.explain(schedule, outcome), tuple(warnings))
 
@@ -84,11 +86,13 @@ def shrink_saved(
     runner: Runner,
     runs_max: int,
     on_smaller: Callable[[Smaller], object],
+    saved_signature: str = "",
 ) -> tuple[Smaller, Explanation] | None:
     """Shrink the schedule of a replay file; return None if it does not fail.
 
     Args:
         on_smaller: called with each simpler failing run, beginning with the original one.
+        saved_signature: that of the file, which selects one of several violations of the run.
 
     Raises:
         KactorsError: the subject cannot run it.
@@ -97,10 +101,11 @@ def shrink_saved(
     _, outcome = run_alone(subject, schedule)
     if outcome.violation is None:
         return None
-    signature, runs, best = str(subject.signature(outcome)), 1, outcome.schedule
+    further = saved_signature if saved_signature in subject.further_violations(outcome) else ""
+    signature, runs, best = further or str(subject.signature(outcome)), 1, outcome.schedule
 
     def as_smaller(smallest: Any) -> Smaller:
-        text = str(outcome.violation)
+        text = subject.further_violations(outcome).get(further, str(outcome.violation))
         file_text = source_text(source, smallest, signature, text)
         return Smaller(signature, text, file_text, "", subject.faults(smallest), runs)
 
@@ -112,6 +117,6 @@ def shrink_saved(
             on_smaller(as_smaller(best))
 
     on_smaller(as_smaller(best))
-    best, outcome = shrink_in_time(runner, subject, outcome, runs_max - 1, note_try)
+    best, outcome = shrink_in_time(runner, subject, outcome, runs_max - 1, note_try, further)
     smaller = attrs.evolve(as_smaller(best), complete=not runner.shrinking_cut_short)
     return smaller, source.explain(best, outcome)

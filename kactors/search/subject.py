@@ -9,6 +9,7 @@ from typing import Any, Generic, Protocol, Self, TypeAlias, TypeVar
 import attrs
 
 from kactors.search.delta_debugging import Search
+from kactors.search.signatures import is_covered_by
 
 ScheduleT = TypeVar("ScheduleT", bound=Hashable)
 
@@ -89,6 +90,16 @@ class Subject(ABC, Generic[ScheduleT, OutcomeT]):
     def signature(self, outcome: OutcomeT) -> Hashable:
         """Return the signature of a failure, which smaller schedules must keep; else None."""
         return None if outcome.violation is None else str(outcome.violation)
+
+    def further_violations(self, outcome: OutcomeT) -> Mapping[str, str]:
+        """Return the texts of a run's violations besides the first, by their other signatures."""
+        del outcome
+        return {}
+
+    def has_failure(self, outcome: OutcomeT, saved: str) -> bool:
+        """Return whether a run has the failure whose signature a replay file holds."""
+        signatures = (str(self.signature(outcome)), *self.further_violations(outcome))
+        return any(is_covered_by(signature, saved) for signature in signatures)
 
     def faults(self, schedule: ScheduleT) -> int:
         """Return the number of faults in a schedule."""
@@ -218,6 +229,7 @@ def shrink(
     progress: Callable[[ScheduleT], None] | None = None,
     interrupted: Callable[[], None] | None = None,
     is_late: Callable[[], bool] = lambda: False,
+    further: str = "",
 ) -> tuple[ScheduleT, OutcomeT]:
     """Return the smallest schedule that fails in the same way, with its outcome.
 
@@ -230,6 +242,7 @@ def shrink(
         progress: called after each try with the smallest schedule so far.
         interrupted: called if Ctrl-C ends the search, which then returns the smallest so far.
         is_late: asked after each try; the search ends if it returns True.
+        further: the signature of a further violation, which is kept instead of the first.
     """
     wanted = subject.signature(outcome)
     assert wanted is not None, "a run that did not fail cannot be shrunk"
@@ -245,7 +258,10 @@ def shrink(
         outcome = subject.run(quicker(schedule))
         if progress is not None:
             progress(search.best)
-        fails = subject.signature(outcome) == wanted
+        signature = subject.signature(outcome)
+        fails = signature == wanted
+        if further:
+            fails = further in {str(signature), *subject.further_violations(outcome)}
         fruitless += 1
         if fails and subject.size(schedule) < size:
             size, fruitless = subject.size(schedule), 0

@@ -1,16 +1,17 @@
-"""Hunts in any subject: schedules run until one fails, and that one is saved and shrunk."""
+"""Hunts in any subject: schedules are run, and one with each failure is saved and shrunk."""
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from pathlib import Path
-from shlex import quote
 from typing import Any, Final
 
 import attrs
 
 from kactors.evidence.verdict import Judgement
-from kactors.search.campaign import Campaign, Run, run_of, run_schedules
+from kactors.safe_output import shell_command
+from kactors.search.campaign import Campaign, Failure, Run, run_of, run_schedules
 from kactors.search.cpu_limit import endless_loops_end
-from kactors.search.failure_files import FailureFiles, slug_of
+from kactors.search.failure_files import FailureFiles, file_name, slug_of
 from kactors.search.replay_file import SubjectSource, source_text
 from kactors.search.runner import Group, Runner
 from kactors.search.subject import Subject, shrink
@@ -38,7 +39,7 @@ class FailedSchedule:
     @property
     def command(self) -> str:
         """The command that replays it; empty without a file."""
-        return "" if self.file is None else f"kactors replay {quote(str(self.file))}"
+        return "" if self.file is None else shell_command("kactors", "replay", self.file)
 
 
 @attrs.define(kw_only=True)
@@ -48,6 +49,7 @@ class SubjectHunt:
     Attributes:
         seed: the seed of the series of schedules.
         shrinks: whether the failing schedule is shrunk.
+        keep_going: whether to go on after a failure, and to group the failures by signature.
         on_run: called with each run, in their order.
         on_found: called with a failure as soon as it is saved, before it is shrunk.
         subject: the one that the source has created.
@@ -58,16 +60,21 @@ class SubjectHunt:
     files: FailureFiles
     seed: int = 0
     shrinks: bool = True
+    keep_going: bool = False
     on_run: Callable[[Run], object] = lambda _: None
     on_found: Callable[[FailedSchedule], object] = lambda _: None
     subject: Subject[Any, Any] = attrs.field(init=False)
-    _first: FailedSchedule | None = attrs.field(init=False, default=None)
+    #: The saved failures by signature; the only one has the key "" unless the hunt keeps going.
+    _saved: dict[str, FailedSchedule] = attrs.field(init=False, factory=dict)
 
     def __attrs_post_init__(self) -> None:
         self.subject = self.source.subject()
 
     def run(self, runs: int | None) -> tuple[Campaign, FailedSchedule | None]:
         """Run schedules until one fails and all before it have passed; then shrink that one.
+
+        With `keep_going`, all schedules are run, and one is shrunk for each different failure. The
+        first of them is returned beside the campaign.
 
         Args:
             runs: the number of schedules; None to go on until the time is over.
@@ -78,10 +85,18 @@ class SubjectHunt:
         campaign, subject, runner = Campaign(unit="schedule"), self.subject, self.runner
         runner.wanted, total = runs, runs or UNLIMITED
 
+        all_runs = FailureFiles(self.files.folder / "runs")
+
         def add_run(run: Run) -> bool:
+            if not self.keep_going:
+                run = attrs.evolve(run, further=())
+            elif run.signature and run.outcome is None:  # a journal has no schedules
+                run = run_of(subject, run.seed, subject.run(subject.draw(self.seed, run.seed)))
             campaign.add(run)
             self.on_run(run)
-            return bool(run.signature)
+            if self.keep_going and run.signature:
+                self._save_run(all_runs, run, campaign.failures_of(run))
+            return bool(run.signature) and not self.keep_going
 
         size, arguments = runner.group_size(total, subject.together), self.source.job()
         groups = (
@@ -94,19 +109,23 @@ class SubjectHunt:
             options=self.source.fingerprint(), preload=self.source.modules(),
         )  # fmt: skip
         campaign.complete = runner.complete
-        for failure in campaign.failures.values():
-            number = failure.run.seed
-            outcome = failure.run.outcome or subject.run(subject.draw(self.seed, number))
-            schedule = outcome.schedule
-            if self.shrinks and not runner.interrupted and subject.can_shrink(outcome):
-                schedule, outcome = shrink_in_time(
-                    runner, subject, outcome, self.source.shrinking_runs
-                )
-                failure.shrunk_faults = subject.faults(schedule)
-            failed = self._save(number, schedule, outcome)
-            failure.file = failed.file
-            return campaign, failed
-        return campaign, None
+        failed = [self._conclude(failure) for failure in campaign.failures.values()]
+        return campaign, failed[0] if failed else None
+
+    def _conclude(self, failure: Failure) -> FailedSchedule:
+        """Shrink the first schedule with a failure, and save it."""
+        subject, runner, number = self.subject, self.runner, failure.run.seed
+        outcome = failure.run.outcome or subject.run(subject.draw(self.seed, number))
+        schedule, signature = outcome.schedule, failure.run.signature
+        further = signature if signature in subject.further_violations(outcome) else ""
+        is_over = runner.interrupted or runner.shrinking_cut_short
+        if self.shrinks and not is_over and subject.can_shrink(outcome):
+            runs = self.source.shrinking_runs
+            schedule, outcome = shrink_in_time(runner, subject, outcome, runs, further=further)
+            failure.shrunk_faults = subject.faults(schedule)
+        failed = self._save(number, schedule, outcome, further)
+        failure.file = failed.file
+        return failed
 
     def run_one(self, schedule: Any, number: int = 0) -> tuple[Campaign, Any]:
         """Run one schedule and save it if it fails; return it as a campaign, and its outcome."""
@@ -117,28 +136,51 @@ class SubjectHunt:
 
     def _save_at_once(self, _group: Group, run: Run) -> None:
         """Save a failure that comes before all known ones, while earlier runs may still go on."""
-        is_first = self._first is None or run.seed < self._first.number
-        if run.outcome is not None and run.signature and is_first:
-            self.on_found(self._save(run.seed, run.outcome.schedule, run.outcome))
+        if run.outcome is None:
+            return
+        for failed in run.by_failure()[: None if self.keep_going else 1]:
+            known = self._saved.get(failed.signature if self.keep_going else "")
+            if known is None or run.seed < known.number:
+                further = "" if failed is run else failed.signature
+                self.on_found(self._save(run.seed, run.outcome.schedule, run.outcome, further))
 
-    def _save(self, number: int, schedule: Any, outcome: Any) -> FailedSchedule:
-        """Write the replay file of a failure, in the place of the one before."""
+    def _save_run(self, files: FailureFiles, run: Run, failures: Sequence[Failure]) -> None:
+        """Write the replay file of any failing run, and note it with each of its failures."""
+        schedule = run.outcome.schedule
+        with suppress(TypeError):  # of which `_save` warns
+            text = source_text(self.source, schedule, run.signature, run.text)
+            if file := files.write_text(f"{self._name()}_{self.seed}_{run.seed}.json", text):
+                for failure in failures:
+                    failure.commands[run.seed] = shell_command("kactors", "replay", file)
+
+    def _name(self) -> str:
+        return slug_of(self.subject.name) or "subject"
+
+    def _save(self, number: int, schedule: Any, outcome: Any, further: str = "") -> FailedSchedule:
+        """Write the replay file of a failure, in the place of the one before.
+
+        Args:
+            further: the signature of the failure, if it was not the first of its run.
+        """
+        signature = further or str(self.subject.signature(outcome))
+        violation = self.subject.further_violations(outcome).get(further, str(outcome.violation))
         seed = getattr(schedule, "seed", f"{self.seed}_{number}")
-        name = f"{slug_of(self.subject.name) or 'subject'}_{slug_of(str(seed))}.json"
-        signature = str(self.subject.signature(outcome))
+        key, name = "", f"{self._name()}_{slug_of(str(seed))}"
+        if self.keep_going:
+            key, name = signature, file_name(self._name(), number, signature)
+        earlier = self._saved.get(key)
         try:
-            text = source_text(self.source, schedule, signature, str(outcome.violation))
+            text = source_text(self.source, schedule, signature, violation)
         except TypeError as problem:
             file = None
-            if self._first is None:
+            if not self._saved:
                 self.runner.display.say(f"Warning: the failure cannot be saved: {problem}")
         else:
-            file = self.files.write_text(name, text)
-        if file is not None and self._first is not None and self._first.file not in {None, file}:
-            assert self._first.file is not None, "see the condition"
-            self._first.file.unlink(missing_ok=True)
-        self._first = FailedSchedule(number, schedule, outcome, file)
-        return self._first
+            file = self.files.write_text(f"{name}.json", text)
+        if file is not None and earlier is not None and earlier.file and earlier.file != file:
+            earlier.file.unlink(missing_ok=True)
+        self._saved[key] = FailedSchedule(number, schedule, outcome, file)
+        return self._saved[key]
 
 
 def run_alone(subject: Subject[Any, Any], schedule: Any, number: int = 0) -> tuple[Campaign, Any]:
@@ -150,7 +192,7 @@ def run_alone(subject: Subject[Any, Any], schedule: Any, number: int = 0) -> tup
     with endless_loops_end(subject.limit_s):
         outcome = subject.run(schedule)
     campaign = Campaign(unit="schedule")
-    campaign.add(run_of(subject, number, outcome))
+    campaign.add(attrs.evolve(run_of(subject, number, outcome), further=()))
     return campaign, outcome
 
 
@@ -160,12 +202,14 @@ def shrink_in_time(
     outcome: Any,
     runs: int | None = None,
     on_try: Callable[[Any], object] = lambda _: None,
+    further: str = "",
 ) -> tuple[Any, Any]:
     """Return the smallest failing schedule and its outcome, until Ctrl-C or the time limit.
 
     Args:
         runs: the maximum number of runs.
         on_try: called after each run with the smallest schedule so far.
+        further: as in `shrink`.
     """
 
     def note_interrupt() -> None:
@@ -179,7 +223,7 @@ def shrink_in_time(
             on_try(best)
 
         smallest = shrink(
-            subject, outcome,
+            subject, outcome, further=further,
             runs=runs, progress=note_try, interrupted=note_interrupt, is_late=runner.is_late,
         )  # fmt: skip
     if runner.is_late():
@@ -198,6 +242,20 @@ def untested_faults(campaign: Campaign, kinds: Sequence[str] | None = None) -> l
     if campaign.failures or not campaign.runs or not campaign.complete or not kinds:
         return []
     return [f"these faults never had an effect, so they were not tested: {', '.join(kinds)}"]
+
+
+def failures_text(campaign: Campaign) -> str:
+    """Return a paragraph with each failure and its runs; empty unless there are several."""
+    failed = campaign.runs - campaign.held
+    if failed < 2 and len(campaign.failures) < 2:
+        return ""
+    lines = ["", "", f"{failed} of {campaign.runs} runs failed:"]
+    for failure in campaign.failures.values():
+        run = failure.run
+        lines.append(f"  schedule {run.seed}, {failure.count_text}: {run.signature}")
+        details = (*run.text.splitlines(), failure.again, *failure.other_runs(campaign.unit))
+        lines += [f"    {line}" for line in details if line]
+    return "\n".join(lines)
 
 
 def verdict_text(judgement: Judgement, result: str) -> str:

@@ -201,6 +201,7 @@ def outcome_json(outcome: Check, wall_s: float) -> dict[str, Json]:
         if failure is None
         else {
             "blocked": _operation_json(failure.blocked),
+            "symptom": failure.symptom,
             "until_ns": failure.until_ns,
             "prefix": [_operation_json(operation) for operation in failure.prefix],
             "linearization": [_operation_json(operation) for operation in failure.linearization],

@@ -108,7 +108,7 @@ def test_the_history_itself_is_judged_without_the_log() -> None:
     """A read that goes back is found by the search for an order, too."""
     back = (FIRST, SECOND, read(45, A2, 3), read(60, A1, 2))
 
-    assert (Promise.LINEARIZABLE, "") in judge(*back)
+    assert (Promise.LINEARIZABLE, "a stale read") in judge(*back)
 
 
 def test_reads_that_say_they_may_be_stale_are_not_ordered() -> None:

@@ -1,5 +1,6 @@
 """The hunt in scenario files: many seeds of each, and then the shrinking of the failures."""
 
+import re
 from collections.abc import Collection, Iterator, Sequence
 from functools import partial
 from itertools import groupby, takewhile
@@ -11,8 +12,9 @@ from typing import Any, Final
 import attrs
 
 from kactors.evidence.verdict import Judgement
-from kactors.scenario.campaigns.seed_runs import run_file, spread_seeds
-from kactors.scenario.campaigns.shrink_file import shrink_seeds
+from kactors.safe_output import shell_command
+from kactors.scenario.campaigns.seed_runs import further_signature, run_file, spread_seeds
+from kactors.scenario.campaigns.shrink_file import shrink_failure
 from kactors.scenario.detail import is_exact_seed
 from kactors.scenario.loader import find_files, load
 from kactors.scenario.runner.run_environment import SHARED, beginning_of
@@ -28,9 +30,11 @@ _UNLIMITED: Final = 10_000
 #: The part of a time limit that is kept for shrinking as soon as there is a failure.
 _FOR_SHRINKING: Final = 1 / 3
 #: The modules that are imported once for all workers.
-_PRELOAD: Final = (shrink_seeds.__module__,)
+_PRELOAD: Final = (shrink_failure.__module__,)
 #: The attributes of a hunt that are arguments of `run_file`.
 _SETTINGS: Final = ("reference", "keep_going", "futures", "images", "detail", "lean", "faults")
+#: Signatures in the journals of earlier releases, each of which may stand for different failures.
+_MERGED: Final = re.compile(r"linearizability: [^:]*|client: \w+ raised \w+")
 
 
 def seeds_for(runs: int | None, first: int) -> tuple[int, ...]:
@@ -84,13 +88,14 @@ class ScenarioHunt:
         runner.make_runs(
             partial(run_file, **settings),
             _groups(files, fast, seeds, runner.group_size(total, SHARED)),
-            self._add,
+            partial(self._add, names),
             kind=Run,
             activity="running scenarios",
             total=total,
             options=_journal_options(settings),
             preload=_PRELOAD,
             at_once=partial(self._save_at_once, until),
+            is_outdated=lambda run: bool(_MERGED.fullmatch(run.signature)),
         )
         if self.shrinks and not runner.interrupted:
             runner.until = until
@@ -99,12 +104,29 @@ class ScenarioHunt:
         unrun = [name for name in names if name not in campaign.coverage] if campaign.runs else []
         return campaign, runner.judge(campaign, [f"{name} was not run at all" for name in unrun])
 
-    def _add(self, run: Run) -> None:
-        failure = self._campaign.add(run)
-        if failure is not None:  # the first of several that fail alike is kept
-            failure.file = self.files.keep(run)
+    def _add(self, paths: dict[str, Path], run: Run) -> None:
+        self._campaign.add(run)
+        for failure in self._campaign.failures_of(run):
+            failure.commands[run.seed] = self._command_for(paths[run.scenario], run.seed)
+            if failure.count == 1:  # the first of several that fail alike is kept
+                failure.file = self.files.keep(failure.run)
+                failure.options = _replay_options(failure.run)
+
+    def _command_for(self, path: Path, seed: int) -> str:
+        """Return the command that repeats one run of this hunt, and saves its files."""
+        words: list[object] = ["kactors", "hunt", path, "--seeds", f"{seed}:{seed + 1}"]
+        words += ["--reference"] * self.reference + ["--keep-going"] * self.keep_going
+        words += [f"--futures={self.futures}"] * bool(self.futures)
+        words += [f"--detail={self.detail}"] * bool(self.detail)
+        words += [] if self.lean is None else ["--lean" if self.lean else "--no-lean"]
+        words += [f"--images={image}" for image in self.images]
+        return shell_command(*words, *(f"--fault={name}" for name in self.faults))
 
     def _save_at_once(self, until: float, group: Group, run: Run) -> None:
+        for failed in run.by_failure():
+            self._save_if_new(until, group, failed)
+
+    def _save_if_new(self, until: float, group: Group, run: Run) -> None:
         """Save a new kind of failure and announce it; keep some of the time for shrinking it."""
         if not self.files.add(run):
             return
@@ -115,6 +137,7 @@ class ScenarioHunt:
         file = self.files.found[run.scenario, run.signature][1]
         saved = "" if file is None else f"  saved: {file}\n"
         again = replay_command(run.replay, run.scenario, Path(group.name), self.images)
+        again = " ".join((again, *_replay_options(run)))
         headline = f"violated by {run.scenario}, seed {run.seed}: {run.text}"
         runner.display.say(f"{headline}\n{saved}  {again}")
 
@@ -124,7 +147,12 @@ class ScenarioHunt:
         groups = {
             Group(
                 signature,
-                (str(files[name]), self.reference, failure.run.replay),
+                (
+                    further_signature(failure.run.source),
+                    str(files[name]),
+                    self.reference,
+                    failure.run.replay,
+                ),
                 (failure.run.seed,),
             ): failure
             for (name, signature), failure in self._campaign.failures.items()
@@ -140,7 +168,7 @@ class ScenarioHunt:
         until = time() + runner.until - monotonic()
         shrinking = attrs.evolve(runner, resume=None, until=inf, lost=[])
         shrinking.make_runs(
-            partial(shrink_seeds, images=self.images, until=until),
+            partial(shrink_failure, images=self.images, until=until),
             takewhile(lambda _: time() < until, groups), lambda _: None,
             kind=Smaller, activity="shrinking failures", total=len(groups), preload=_PRELOAD,
             at_once=replace_with_smaller,
@@ -150,6 +178,11 @@ class ScenarioHunt:
             runner.display.say(
                 "The time limit ended the shrinking: continue with kactors shrink FILE."
             )
+
+
+def _replay_options(run: Run) -> tuple[str, ...]:
+    """Return the options without which a replay could end at an earlier violation."""
+    return ("--keep-going",) if further_signature(run.source) else ()
 
 
 def _journal_options(settings: dict[str, Any]) -> str:

@@ -1,7 +1,9 @@
 """Runs of scenario files for campaigns: neighbouring seeds share the start of their cluster."""
 
+import json
+import re
 from collections.abc import Collection, Iterator, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -21,12 +23,13 @@ from kactors.scenario.runner.run import Options
 from kactors.scenario.runner.run_environment import SHARED
 from kactors.scenario.storms.selection import with_only_faults
 from kactors.scenario.token import with_fault_names
-from kactors.search.campaign import Campaign, Run
+from kactors.search.campaign import Campaign, FurtherViolation, Run
 
 __all__ = ["of_file", "run_file", "run_of", "spread_seeds"]
 
 #: Fewer seeds than these have a start of the cluster each.
 _STARTS_LEAST: Final = 10
+_FURTHER: Final = "Run with --keep-going to reach this failure: "
 
 
 def spread_seeds(count: int) -> tuple[int, ...]:
@@ -75,7 +78,7 @@ def run_file(
     """
     loaded = load(Path(path), images)
     chosen = with_detail(with_only_faults(loaded.scenario, faults), detail, lean)
-    drawn: set[str] = {""}
+    drawn: set[str] = set()
     options = Options(reference=reference or loaded.reference, keep_going=keep_going)
     copies = COPIES_MAX if futures else 0
     with located(loaded.path, loaded.source), Branches(options, copies) as branches:
@@ -85,7 +88,7 @@ def run_file(
             with closing(run_with_futures(branches, scenario, seed, keep, futures)) as runs:
                 run = _combine_results(runs)
             if isinstance(run, Run):
-                drawn.add(run.signature)
+                drawn.update(failed.signature for failed in run.by_failure())
             yield run
 
 
@@ -120,7 +123,7 @@ def _run_with_page(
 
     outcome = attrs.evolve(outcome, replay=with_fault_names(outcome.replay, faults))
     run = run_of(loaded, outcome)
-    if run.signature in drawn:
+    if all(failed.signature in drawn for failed in run.by_failure()):
         return run
     return attrs.evolve(run, page=draw(of_file(outcome, loaded)))
 
@@ -130,32 +133,52 @@ def of_file(outcome: Outcome, loaded: LoadedScenario) -> Outcome:
     return attrs.evolve(outcome, file=loaded.path, about=loaded.about)
 
 
+def further_mark(signature: str) -> str:
+    """Return the comment of a replay file whose failure is not the first violation of its run."""
+    return f"{_FURTHER}{json.dumps(signature)}"
+
+
+def further_signature(source: str) -> str:
+    """Return the signature in a replay file's `further_mark`; empty if it has none."""
+    mark = re.search(rf'^# {_FURTHER}(".*")$', source, re.MULTILINE)
+    with suppress(ValueError):  # the file may have been edited
+        return str(json.loads(mark[1])) if mark else ""
+    return ""
+
+
 def run_of(loaded: LoadedScenario, outcome: Outcome) -> Run:
     """Return the part of an outcome that a campaign keeps."""
-    first, why, source = "", "", ""
-    if outcome.violations:
-        violation = outcome.violations[0]
-        first = violation.text
+    violations: dict[str, FurtherViolation] = {}
+    for violation in outcome.violations:
+        if violation.signature in violations:
+            continue
         why = "\n".join(violation.details())
-        description = printable(f"{first}\n{why}".rstrip())
+        description = f"{violation.text}\n{why}".rstrip()
+        if violations:
+            description = f"{further_mark(violation.signature)}\n{description}"
         compared = violation.by == SameEnd.name
         source = replay_source(
-            loaded, outcome.scenario, outcome.seed, description, reference=compared
+            loaded, outcome.scenario, outcome.seed, printable(description), reference=compared
         )
+        violations[violation.signature] = FurtherViolation(
+            violation.signature, violation.text, why, source
+        )
+    first, *further = violations.values() or [FurtherViolation("", "")]
     return Run(
         scenario=outcome.scenario.name,
         seed=outcome.seed,
         signature=outcome.signature,
-        text=first,
+        text=first.text,
+        further=tuple(further),
         replay=outcome.replay,
-        source=source,
+        source=first.source,
         digest=outcome.digest,
         virtual_s=outcome.virtual_s,
         wall_s=outcome.wall_s,
         faults=outcome.faults,
         probes=outcome.probes,
         availability=tuple(outcome.timeline.availability),
-        why=why,
+        why=first.why,
         coverage=outcome.coverage,
         detail=outcome.detail + ", lean" * outcome.lean,
         exact_because=outcome.scenario.exact_because,

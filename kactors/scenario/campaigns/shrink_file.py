@@ -5,13 +5,14 @@ from functools import partial
 from math import inf
 from pathlib import Path
 from time import time  # noqa: TID251 - a time limit is real time, which no run sees
+from typing import Any
 
 import attrs
 
 from kactors.forks.forked_process import Death
 from kactors.scenario.campaigns.branches import Branches
 from kactors.scenario.campaigns.planted_marks import planted_for
-from kactors.scenario.campaigns.seed_runs import of_file
+from kactors.scenario.campaigns.seed_runs import further_mark, further_signature, of_file
 from kactors.scenario.campaigns.shrink import RUNS_MAX, shrink
 from kactors.scenario.errors import ScenarioError
 from kactors.scenario.loader import LoadedScenario, load, located
@@ -37,6 +38,7 @@ def shrink_file(
     progress: Callable[[str], None] | None = None,
     until: float = inf,
     on_smallest: Callable[[Outcome], object] | None = None,
+    further: str = "",
 ) -> Smaller | None:
     """Shrink a scenario that fails with a seed; return None if it does not fail.
 
@@ -51,6 +53,8 @@ def shrink_file(
             process.
         until: the time since 1970 after which no run begins; workers share no other clock.
         on_smallest: called with the outcome of the result.
+        further: the signature of the violation to keep, if it is not the first of the run; by
+            default the one that the replay file names.
 
     Raises:
         BrokenFile: the scenario cannot be run.
@@ -58,12 +62,13 @@ def shrink_file(
     loaded = load(Path(path), images)
     loaded = attrs.evolve(loaded, reference=reference or loaded.reference)
     chosen = seed if seed is not None else loaded.seed or 0
+    further = further or further_signature(loaded.source)
 
     smallest_yet: list[Smaller] = []
 
     def told(outcome: Outcome, runs: int) -> None:
         """Record the smallest failing case so far."""
-        smallest_yet[:] = [_shrunk_case(loaded, chosen, outcome, runs)]
+        smallest_yet[:] = [_shrunk_case(loaded, chosen, outcome, runs, further)]
         if on_smaller is not None:
             on_smaller(smallest_yet[-1])
 
@@ -75,13 +80,15 @@ def shrink_file(
             progress(f"{so_far}; {environment.progress}")
         return False
 
-    options = Options(reference=loaded.reference, each_second=show_progress)
+    options = Options(
+        reference=loaded.reference, keep_going=bool(further), each_second=show_progress
+    )
     with (
         located(loaded.path, loaded.source),
         planted_for(loaded.source),
         Branches(options) as branches,
     ):
-        attempt = partial(_attempt, branches)
+        attempt = partial(_attempt, branches, further)
         scenario = loaded.scenario
         if token:
             scenario = Token.parse(token).applied_to(scenario)
@@ -93,7 +100,7 @@ def shrink_file(
         return None
     if on_smallest is not None:
         on_smallest(of_file(shrunk.outcome, loaded))
-    smallest = _shrunk_case(loaded, chosen, shrunk.outcome, shrunk.runs)
+    smallest = _shrunk_case(loaded, chosen, shrunk.outcome, shrunk.runs, further)
     return attrs.evolve(smallest, complete=shrunk.complete)
 
 
@@ -104,33 +111,48 @@ def shrink_seeds(
     seeds: Sequence[int],
     images: Sequence[str] = (),
     until: float = inf,
+    further: str = "",
 ) -> Iterator[Smaller | Death]:
     """Shrink runs of a scenario file, in a worker."""
     for seed in seeds:
         shrunk = shrink_file(
-            path, seed, reference=reference, token=token, images=images, until=until
+            path,
+            seed,
+            reference=reference,
+            token=token,
+            images=images,
+            until=until,
+            further=further,
         )
         yield shrunk or Death("did not fail again")
 
 
-def _shrunk_case(loaded: LoadedScenario, chosen: int, outcome: Outcome, runs: int) -> Smaller:
+def shrink_failure(further: str, *arguments: Any, **options: Any) -> Iterator[Smaller | Death]:
+    """Call `shrink_seeds` for a group of runs, whose own arguments come before the seeds."""
+    return shrink_seeds(*arguments, further=further, **options)
+
+
+def _shrunk_case(
+    loaded: LoadedScenario, chosen: int, outcome: Outcome, runs: int, further: str
+) -> Smaller:
     text = outcome.violations[0].text
+    why = f"{further_mark(further)}\n{text}" if further == outcome.signature else text
     return Smaller(
         signature=outcome.signature,
         text=text,
-        source=replay_source(loaded, outcome.scenario, chosen, why=text),
+        source=replay_source(loaded, outcome.scenario, chosen, why=why),
         replay=outcome.replay,
         faults=len(outcome.scenario.plan),
         runs=runs,
     )
 
 
-def _attempt(branches: Branches, scenario: Scenario, seed: int) -> Outcome:
+def _attempt(branches: Branches, further: str, scenario: Scenario, seed: int) -> Outcome:
     """Run a scenario, reusing the started cluster if possible."""
     outcome = branches.run(scenario, seed, _identity)
     if isinstance(outcome, Death):
         raise ScenarioError(f"the process of the run {outcome.why}")
-    return outcome
+    return outcome.beginning_with(further)
 
 
 def _identity(outcome: Outcome) -> Outcome:

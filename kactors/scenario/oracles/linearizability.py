@@ -19,14 +19,14 @@ class Linearizability(Oracle):
     def finish(self, *, converged: bool) -> None:
         """Check the complete history."""
         del converged
-        verdict = check(self.scene.operations)
+        verdict = check(self.scene.operations, more_symptoms=True)
         if verdict.undecided:
             self.scene.limits_met.append(UNDECIDED)
-        if verdict.failure is not None:
-            wrong = verdict.failure.blocked
+        for failure in verdict.failures:
+            wrong = failure.blocked
             self.object_to(
-                "the history of the API is not linearizable",
+                f"the history of the API is not linearizable: {failure.symptom}",
                 f"The API contradicted itself: {wrong.client} asked for {wrong.action} and was "
                 f"told {wrong.answer}, though by its other answers "
-                f"{verdict.failure.state}; a write was lost, or a read was outdated",
+                f"{failure.state}; a write was lost, or a read was outdated",
             )

@@ -94,7 +94,7 @@ def _draw_failures(campaign: Campaign) -> str:
 
 def _draw_failure(failure: Failure, unit: str) -> str:
     run = failure.run
-    many = "1 run" if failure.count == 1 else f"{failure.count} runs"
+    many = failure.count_text
     if len(failure.starts) < failure.count:
         many += f" from {len(failure.starts)} cluster boots"
     shrunk = failure.shrunk_faults
@@ -106,8 +106,18 @@ def _draw_failure(failure: Failure, unit: str) -> str:
         + tag("small", escape(details))
         + tag("p", escape(run.text))
         + (tag("pre", escape(run.why)) if run.why else "")
-        + tag("p", tag("code", escape(failure.again))),
+        + tag("p", tag("code", escape(failure.again)))
+        + _draw_runs(failure, unit),
     )
+
+
+def _draw_runs(failure: Failure, unit: str) -> str:
+    """Return the seeds of a failure's runs with their commands; empty for a single run."""
+    if failure.count < 2:
+        return ""
+    lines = [f"{unit} {seed}  {failure.commands.get(seed, '')}" for seed in sorted(failure.seeds)]
+    summary = tag("summary", f"All {failure.count} {unit}s")
+    return tag("details", summary + tag("pre", escape("\n".join(lines))))
 
 
 # -- runs ----------------------------------------------------------------------------------------
@@ -150,7 +160,8 @@ def _cells(results: Sequence[Result], columns: Mapping[int, int], unit: str) -> 
     for result in results:
         if result.signature:
             x = columns[result.seed] * wide
-            title = f"{unit} {result.seed}: {result.signature}"
+            signatures = (result.signature, *(other.signature for other in result.further))
+            title = f"{unit} {result.seed}: {'; '.join(signatures)}"
             yield rect(x, x + shown, 0, _HEIGHT, "broken", title)
 
 

@@ -127,6 +127,7 @@ def campaign_lines(campaign: Campaign, wall_s: float, judgement: Judgement) -> I
         for line in run.why.splitlines():
             yield (f"      {line}")
         yield (f"    {failure.again}")
+        yield from (f"    {line}" for line in failure.other_runs(campaign.unit))
     rows = sorted(campaign.availability.items())
     names = [f"{scenario}: {service}" for (scenario, service), _ in rows]
     for line in availability_lines([row for _, row in rows], names):

@@ -17,6 +17,7 @@ from kactors.scenario.runner.convergence import unsettled
 from kactors.scenario.runner.outcome import Violation
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.runner.view import View
+from kactors.search.signatures import place_of, refined, without_details
 
 #: Time for which the cluster must be settled, so that all proxies know the ready pods.
 _SETTLED_S: Final = 3
@@ -76,8 +77,11 @@ class ClientRunner:
         location = f" at {Path(file).name}:{frames[-1].lineno}" if frames else ""
         detail = str(error) or (frames[-1].line if frames else "")
         text = f"{history.name} raised {kind}{location}: {detail}"
-        now_s = self._environment.clock.now_s
-        return Violation("client", f"client: {clients.name} raised {kind}", text, now_s)
+        place = place_of(error, lambda name: name == file) or "in a library"
+        signature = refined(
+            f"client: {clients.name} raised {kind}: {place}", without_details(str(error))
+        )
+        return Violation("client", signature, text, self._environment.clock.now_s)
 
     def look(self, view: View) -> None:
         """Update the phase, and report violations; called once in each second."""
@@ -90,14 +94,18 @@ class ClientRunner:
             phase.settled = self._settled_s >= _SETTLED_S
         while self._raised:
             self._environment.object_to(self._raised.pop(0))
-        if not self._running and not self._environment.ends:
+        if self._environment.ends:
+            if not self._environment.interrupted:  # or the first violation would hide these
+                self._check_histories(is_complete=False)
+        elif not self._running:
             self._check_histories()
 
     def finish(self, *, converged: bool) -> None:
         """Check the histories of clients that have not returned by the end of the run."""
         if not self._running:
             return
-        self._check_histories()
+        if not self._checked:
+            self._check_histories()
         if converged:
             text = (
                 f"{', '.join(self._running)} had not returned at the end of the run: end loops "
@@ -105,27 +113,27 @@ class ClientRunner:
             )
             self._report_violation("liveness", "a client did not return", text)
 
-    def _check_histories(self) -> None:
+    def _check_histories(self, *, is_complete: bool = True) -> None:
         self._checked = True
         by_model: dict[Any, list[Operation]] = {}
         for clients, histories in self._histories.items():
             operations = [done for history in histories for done in history.operations]
             by_model.setdefault(clients.model or KeyValue, []).extend(operations)
-            if operations and all(done.return_ns is None for done in operations):
+            if is_complete and operations and all(done.return_ns is None for done in operations):
                 problem = next(iter(self._problems(histories)), "no operation has ended")
                 text = f"no operation of {clients.name} was answered: {problem}"
                 self._report_violation("client", f"{clients.name} got no answer", text)
         for model, operations in by_model.items():
             try:
-                result = check(operations, model())
+                result = check(operations, model(), more_symptoms=True)
             except TypeError as problem:
                 text = f"the history cannot be checked with the model {model.__name__}: {problem}"
                 self._report_violation("client", "an operation is not of the model", text)
                 continue
             if result.undecided:
                 self._environment.scene.limits_met.append(UNDECIDED)
-            if (failure := result.failure) is not None:
-                signature = "the history of the application is not linearizable"
+            for failure in result.failures:
+                signature = f"the history of the application is not linearizable: {failure.symptom}"
                 self._report_violation("linearizability", signature, self._described(failure))
 
     def _described(self, failure: Failure) -> str:

@@ -1,5 +1,6 @@
 """Component failures: restarts of hosts, and exceptions that are reported as bugs."""
 
+import sysconfig
 import traceback
 from collections.abc import Collection, Iterator
 from pathlib import Path
@@ -9,8 +10,11 @@ import attrs
 import kactors
 from kactors.actors import World
 from kactors.actors.errors import HandlerError, leaves
+from kactors.search.signatures import place_of, refined
 
 _ROOT = Path(kactors.__file__).parent
+_LIBRARIES = (sysconfig.get_path("stdlib"), sysconfig.get_path("purelib"))
+_SHARED_PACKAGES = frozenset(("actors", "api", "client", "runtime", "wire"))
 
 
 @attrs.frozen
@@ -18,7 +22,7 @@ class Bug:
     """A bug in a component, found in a run.
 
     Attributes:
-        signature: the kind of exception and the function that raised it.
+        signature: the kind of exception, the function that raised it, and the component's line.
         text: its message and its place.
     """
 
@@ -43,7 +47,10 @@ def bug_of(problem: Exception) -> Bug | None:
                 location = f"{Path(last.filename).relative_to(_ROOT).as_posix()}:{last.name}"
                 kind = type(error).__name__
                 text = f"{kind}: {error} (in {location}, line {last.lineno})"
-                return Bug(f"bug: {kind} in {location}", text)
+                # The innermost function of kactors may only have called a user's component, or be
+                # a helper that many components call.
+                place = place_of(error, _is_user_file) or place_of(error, _is_component_file)
+                return Bug(refined(f"bug: {kind} in {location}", place), text)
     return None
 
 
@@ -56,6 +63,15 @@ def _chain(error: BaseException) -> Iterator[BaseException]:
 
 def _is_kactors_frame(frame: traceback.FrameSummary) -> bool:
     return Path(frame.filename).is_relative_to(_ROOT)
+
+
+def _is_user_file(name: str) -> bool:
+    return not name.startswith(("<", *_LIBRARIES)) and not Path(name).is_relative_to(_ROOT)
+
+
+def _is_component_file(name: str) -> bool:
+    path = Path(name)
+    return path.is_relative_to(_ROOT) and path.relative_to(_ROOT).parts[0] not in _SHARED_PACKAGES
 
 
 def _in_world(error: BaseException) -> bool:

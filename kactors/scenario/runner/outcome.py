@@ -156,6 +156,11 @@ class Outcome:
         """The signature of the first violation; empty if there is none."""
         return self.violations[0].signature if self.violations else ""
 
+    def beginning_with(self, signature: str) -> "Outcome":
+        """Return the outcome with the violations of one signature before the others."""
+        ordered = sorted(self.violations, key=lambda violation: violation.signature != signature)
+        return attrs.evolve(self, violations=tuple(ordered))
+
     @property
     def ratio(self) -> float:
         """The ratio of virtual to real time."""

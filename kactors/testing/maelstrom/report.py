@@ -20,7 +20,8 @@ def as_json(campaign: Campaign, outcome: MaelstromOutcome | None, wall_s: float)
     saved = next(iter(campaign.failures.values()), None)
     return {
         "tests": campaign.runs,
-        "failed": len(campaign.failures),
+        "failed": campaign.runs - campaign.held,
+        "failures": [failure.as_json() for failure in campaign.failures.values()],
         "seed": None if outcome is None else outcome.settings.seed,
         "problems": [] if outcome is None else list(outcome.problems),
         "faults": [] if outcome is None else [repr(fault) for fault in outcome.plan],

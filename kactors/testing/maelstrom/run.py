@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 from typing import TYPE_CHECKING, Any
 
@@ -11,12 +12,17 @@ import orjson
 from kactors.evidence.verdict import Coverage
 from kactors.faults import FaultPlan, to_yaml
 from kactors.runtime.random import stream
+from kactors.safe_output import NewFile, replace_files, warns_unwritten
 from kactors.search import Subject, items_of
+from kactors.search.signatures import LAST_WORDS, refined, without_details
 from kactors.testing.maelstrom.cluster import Cluster
 from kactors.testing.maelstrom.workloads import WORKLOADS
 from kactors.testing.maelstrom.workloads.workload import Finding, OperationHistory
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+
     from kactors.checking.events import Event
     from kactors.faults.injector import Counts
     from kactors.testing.maelstrom.settings import Settings
@@ -35,6 +41,7 @@ class MaelstromOutcome:
         real_time: whether the programs had the machine's clocks, so that the test took as long.
         faults: the numbers of planned, started and effective faults by kind.
         limits: the limits of the simulation and of the checker that the test has met.
+        signatures: as in `Finding`.
     """
 
     settings: Settings
@@ -46,6 +53,7 @@ class MaelstromOutcome:
     real_time: bool
     faults: dict[str, Counts] = attrs.field(factory=dict)
     limits: tuple[str, ...] = ()
+    signatures: dict[str, str] = attrs.field(factory=dict)
 
     @property
     def coverage(self) -> Coverage:
@@ -88,6 +96,18 @@ class MaelstromOutcome:
         """The first violation."""
         return self.problems[0] if self.problems else None
 
+    @property
+    def violations(self) -> dict[str, str]:
+        """The first problem with each signature."""
+        violations: dict[str, str] = {}
+        for problem in self.problems:
+            cause = LAST_WORDS.search(problem)  # in the output of a node that has crashed
+            signature = refined(
+                without_details(problem), without_details(cause[0] if cause else "")
+            )
+            violations.setdefault(self.signatures.get(problem, signature or "a problem"), problem)
+        return violations
+
 
 class ProgramSubject(Subject["Settings", MaelstromOutcome]):
     """A program as a subject of the engine; its tests differ in their seeds.
@@ -105,6 +125,7 @@ class ProgramSubject(Subject["Settings", MaelstromOutcome]):
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
         self.name = settings.workload
+        self._being_shrunk: dict[Path, str | None] = {}
 
     def draw(self, seed: int, number: int) -> Settings:
         """Return the settings of a test."""
@@ -112,20 +133,58 @@ class ProgramSubject(Subject["Settings", MaelstromOutcome]):
         return attrs.evolve(self._settings, seed=seed + number, folder=folder)
 
     def run(self, schedule: Settings) -> MaelstromOutcome:
-        """Run a test."""
-        shutil.rmtree(schedule.folder, ignore_errors=True)
-        return run_test(schedule)
+        """Run a test; its folder replaces that of an earlier one when it is complete."""
+        folder = schedule.folder
+        new = folder.with_name(f".{folder.name}.new")
+        shutil.rmtree(new, ignore_errors=True)  # left by a process that was killed
+        try:
+            outcome = run_test(attrs.evolve(schedule, folder=new))
+            signature = self.signature(outcome)
+            if self._being_shrunk.get(folder, signature) == signature:
+                with warns_unwritten(folder):
+                    _write_results(outcome)
+                    _replace_folder(folder, new)
+        finally:
+            shutil.rmtree(new, ignore_errors=True)
+        return attrs.evolve(outcome, settings=schedule)
+
+    def quicker(self, outcome: MaelstromOutcome) -> Callable[[Settings], Settings]:
+        """Note that a failure is shrunk: tries without it must not replace its folder."""
+        self._being_shrunk[outcome.settings.folder] = self.signature(outcome)
+        return super().quicker(outcome)
 
     def can_shrink(self, outcome: MaelstromOutcome) -> bool:
         """Return False in real time, in which each run takes as long as the first."""
         return len(outcome.plan) > 1 and not outcome.real_time
 
     def signature(self, outcome: MaelstromOutcome) -> str | None:
-        """Return the beginning of the first violation, without names and numbers."""
-        if outcome.violation is None:
-            return None
-        words = outcome.violation.replace(":", " :").split()
-        return " ".join(word for word in words[:4] if not any(map(str.isdigit, word)))
+        """Return the first violation without names and numbers."""
+        return next(iter(outcome.violations), None)
+
+    def further_violations(self, outcome: MaelstromOutcome) -> dict[str, str]:
+        """Return the problems besides the first."""
+        return dict(list(outcome.violations.items())[1:])
+
+    def has_failure(self, outcome: MaelstromOutcome, saved: str) -> bool:
+        """Also accept the signatures of earlier releases, which were the first four words."""
+        words = (outcome.violation or "").replace(":", " :").split()
+        earlier = " ".join(word for word in words[:4] if not any(map(str.isdigit, word)))
+        return saved == earlier or super().has_failure(outcome, saved)
+
+
+def _replace_folder(folder: Path, new: Path) -> None:
+    """Put a new folder in the place of another; the earlier one is removed only afterwards."""
+    if not folder.exists():
+        new.rename(folder)
+        return
+    earlier = folder.with_name(f"{folder.name}.replaced-{os.getpid()}")
+    try:
+        folder.rename(earlier)
+        new.rename(folder)
+    finally:
+        if not folder.exists():
+            earlier.rename(folder)
+        shutil.rmtree(earlier, ignore_errors=True)
 
 
 def run_test(settings: Settings) -> MaelstromOutcome:
@@ -169,15 +228,20 @@ def run_test(settings: Settings) -> MaelstromOutcome:
         real_time=cluster.real_time,
         faults=faults,
         limits=(*cluster.world.simulation.limits_met, *finding.limits),
+        signatures=finding.signatures,
     )
 
 
 def save(outcome: MaelstromOutcome) -> None:
     """Write ``history.jsonl``, ``results.json`` and, if there were faults, ``faults.yaml``."""
+    with warns_unwritten(outcome.settings.folder):
+        _write_results(outcome)
+
+
+def _write_results(outcome: MaelstromOutcome) -> None:
     folder = outcome.settings.folder
     folder.mkdir(parents=True, exist_ok=True)  # another machine may have run it
     lines = [orjson.dumps(_history_entry(event), default=str) for event in outcome.events]
-    (folder / "history.jsonl").write_bytes(b"\n".join(lines) + b"\n")
     body = {
         "valid": not outcome.problems,
         "workload": outcome.settings.workload,
@@ -185,11 +249,13 @@ def save(outcome: MaelstromOutcome) -> None:
         "problems": list(outcome.problems),
         **outcome.facts,
     }
-    (folder / "results.json").write_bytes(orjson.dumps(body, option=orjson.OPT_INDENT_2))
+    files = [
+        NewFile(folder / "history.jsonl", b"\n".join(lines) + b"\n"),
+        NewFile(folder / "results.json", orjson.dumps(body, option=orjson.OPT_INDENT_2)),
+    ]
     faults = folder / "faults.yaml"
-    if outcome.plan:
-        faults.write_text(to_yaml(outcome.plan), encoding="utf-8")
-    else:
+    replace_files([*files, NewFile(faults, to_yaml(outcome.plan))] if outcome.plan else files)
+    if not outcome.plan:
         faults.unlink(missing_ok=True)
 
 

@@ -54,7 +54,8 @@ def as_json(
     return {
         "schedules": campaign.runs,
         "schedules_requested": schedules,
-        "violated": len(campaign.failures),
+        "violated": campaign.runs - campaign.held,
+        "failures": [group.as_json() for group in campaign.failures.values()],
         "violation": None if failure is None else failure.run.text,
         "explanation": explanation or None,
         "replay": None if failure is None else failure.again,

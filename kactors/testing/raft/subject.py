@@ -10,6 +10,7 @@ import attrs
 from kactors import search
 from kactors.search import Hunt as AnyHunt
 from kactors.search import Subject, explore, plainer
+from kactors.search.signatures import refined
 from kactors.testing.raft.aimed_storm import aimed_storm
 from kactors.testing.raft.dice import Dice
 from kactors.testing.raft.fault_choice import kinds_named, with_only_kinds
@@ -127,7 +128,8 @@ class RaftSubject(Subject[Schedule, RaftOutcome]):
 
     def signature(self, outcome: RaftOutcome) -> str | None:
         """Return the violated property, or the exception that has stopped a member."""
-        return None if outcome.violation is None else outcome.violation.invariant
+        violation = outcome.violation
+        return None if violation is None else refined(violation.invariant, violation.place)
 
     def size(self, schedule: Schedule) -> tuple[int, ...]:
         """Return the numbers of faults, of members and of unusual settings, and the seconds."""

@@ -9,6 +9,8 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from kactors.checking.raft_invariants import RaftObserver, Violation
+from kactors.search.cpu_limit import EndlessLoop
+from kactors.search.signatures import place_of
 from kactors.search.user_code import located
 from kactors.testing.raft.clients import Clients
 from kactors.testing.raft.coverage import Coverage
@@ -212,7 +214,9 @@ class World:
             if isinstance(problem, HarnessError)
             else f"Member {member} raised {kind}: {located(problem)}."
         )
-        self.observer.note(f"{STOPPED}{kind}", text, member)
+        # An endless loop is interrupted at any of its lines.
+        place = "" if isinstance(problem, EndlessLoop) else place_of(problem, lambda _file: True)
+        self.observer.note(f"{STOPPED}{kind}", text, member, place)
         self.check()
 
     def note(self, member: int, kind: str, text: str) -> None:

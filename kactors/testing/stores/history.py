@@ -29,10 +29,10 @@ def check_history(history: Sequence[Operation]) -> Check:
     without_unseen = [operation for operation in history if not is_unseen(operation)]
     without_failed = [operation for operation in without_unseen if operation.result is not False]
     # Leaving out both can only hide a violation, and leaving out the writes can only add one.
-    lenient = check(without_failed)
+    lenient = check(without_failed, more_symptoms=True)
     if lenient.verdict is not Verdict.LINEARIZABLE or len(without_failed) == len(without_unseen):
         return lenient
     strict = check(without_unseen)
     if strict.verdict is Verdict.LINEARIZABLE:
         return strict
-    return check(history, budget=_BUDGET_WITH_UNSEEN)
+    return check(history, budget=_BUDGET_WITH_UNSEEN, more_symptoms=True)

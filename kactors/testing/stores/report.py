@@ -40,6 +40,7 @@ def as_json(
         "clients": None if failure is None else failure.schedule.clients,
         "replay": (saved and saved.again) or None,
         "file": str(saved.file) if saved and saved.file else None,
+        "failures": [failure.as_json() for failure in campaign.failures.values()],
         "answered": answered,
         "enough_answers": not is_hunt or answered >= ANSWERS_MIN * campaign.runs,
         "unknown": campaign.sums.get("unknown", 0),
@@ -71,7 +72,8 @@ def as_text(body: dict[str, Any], failure: StoreOutcome | None, judgement: Judge
 def failure_lines(outcome: StoreOutcome) -> list[str]:
     """Return the faults and the operations of a failing run."""
     schedule = outcome.schedule
-    lines = ["", f"Faults, with {schedule.clients} clients:"]
+    lines = [f"Also: {text}" for text in outcome.further.values()]
+    lines += ["", f"Faults, with {schedule.clients} clients:"]
     lines += [f"  {fault!r}" for fault in schedule.plan] or ["  none"]
     if schedule.steps:
         lines += ["Operations:", *(f"  {step}" for step in schedule.steps)]

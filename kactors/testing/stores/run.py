@@ -1,7 +1,6 @@
 """Runs a store under faults, as a subject of the engine."""
 
 import io
-import re
 from collections.abc import Hashable, Iterator, Mapping
 from contextlib import redirect_stderr
 from typing import Any, Final
@@ -17,6 +16,7 @@ from kactors.faults import FaultPlan
 from kactors.faults.injector import Counts
 from kactors.faults.vocabulary import add_roles, damaged_hosts
 from kactors.search import Subject, items_of, milder
+from kactors.search.signatures import LAST_WORDS, refined, without_details
 from kactors.testing.stores.clients import PAUSE_S, Clients
 from kactors.testing.stores.history import check_history
 from kactors.testing.stores.schedule import CLIENTS, STORM_S, Schedule, draw_schedule
@@ -27,11 +27,6 @@ __all__ = ["ANSWERS_MIN", "Schedule", "StoreOutcome", "StoreSubject", "check_sto
 #: Fewer answers for each schedule prove nothing: a seventh of what clients could get.
 ANSWERS_MIN: Final = round(CLIENTS * STORM_S / (sum(PAUSE_S) / 2) / 7)
 _LOG_LINES: Final = 500
-#: The line with which Go, Rust, Java or Python say why a program ends.
-_LAST_WORDS: Final = re.compile(
-    r"^(?:panic: |fatal error: |thread .* panicked at .*\n|Exception in |\w+Error: ).*",
-    re.MULTILINE,
-)
 _MEMBER_ENDED: Final = (
     "A member exited with an error, and was restarted. See its output with --logs; "
     "Store(may_exit=False) makes that a failure."
@@ -45,13 +40,15 @@ class StoreOutcome:
     Attributes:
         schedule: the schedule.
         violation: the promise that was broken, and how; None if all held.
-        kind: the kind of the violation, which smaller schedules have to reproduce.
+        kind: the kind of the violation.
         answered, unknown: operations of clients.
         history: all of them.
         logs: the last lines that each member has written.
         faults: the numbers of planned, started and effective faults by kind.
         limits: the limits of the simulation and of the checker that the run has met.
         untested: the store's operations that have not succeeded in this run.
+        symptom: what tells the violation from others of its kind.
+        further: the texts of the other violations, by their signatures.
     """
 
     schedule: Schedule
@@ -64,6 +61,8 @@ class StoreOutcome:
     faults: dict[str, Counts] = attrs.field(factory=dict, repr=False, eq=False)
     limits: tuple[str, ...] = ()
     untested: tuple[str, ...] = ()
+    symptom: str = ""
+    further: Mapping[str, str] = attrs.field(factory=dict, repr=False, eq=False)
 
     @property
     def coverage(self) -> Coverage:
@@ -145,9 +144,12 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
             logs = {name: _last_lines(_output(program)) for name, program in programs.items()}
             faults, limits = injector.counts(), tuple(world.simulation.limits_met)
         history = tuple(clients.history)
-        kind, violation, own_limits = self._judge(clients, exits)
+        violations, own_limits = self._judge(clients, exits)
+        kind, symptom, violation = violations[0] if violations else ("", "", None)
+        further = {refined(other, detail): text for other, detail, text in violations}
+        further.pop(refined(kind, symptom), None)
         return StoreOutcome(
-            schedule, violation, kind,
+            schedule, violation, kind, symptom=symptom, further=further,
             answered=sum(operation.return_ns is not None for operation in history),
             unknown=sum(operation.unknown for operation in history),
             history=history, logs=logs, faults=faults, limits=(*limits, *own_limits),
@@ -181,10 +183,14 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
                     raise StoreError(f"{member}: {problem}") from problem
                 yield (f"{member} {number + 1}" if number else member), program
 
-    def _judge(self, clients: Clients, exits: list[str]) -> tuple[str, str | None, tuple[str, ...]]:
-        """Return the kind and the text of the gravest violation, and the limits that were met."""
+    def _judge(
+        self, clients: Clients, exits: list[str]
+    ) -> tuple[list[tuple[str, str, str]], tuple[str, ...]]:
+        """Return kind, symptom and text of each violation, the gravest first, and the limits."""
+        violations = []
         if clients.broken:
-            return "client", clients.broken, ()
+            symptom = without_details(clients.broken.partition(": ")[2])
+            violations.append(("client", symptom, clients.broken))
         promise = self.store.promise
         result = check_history(
             [
@@ -198,21 +204,28 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
         limits: tuple[str, ...] = (UNDECIDED,) if result.verdict is Verdict.UNKNOWN else ()
         if exits and self.store.may_exit:
             limits += (_MEMBER_ENDED,)
-        if result.verdict is Verdict.NOT_LINEARIZABLE:
-            return promise, f"not {promise}: {result.failure}", limits
-        if exits and not self.store.may_exit:
-            return "exit", exits[0], limits
-        if clients.awaited is not None:
+        violations += [
+            (promise, failure.symptom, f"not {promise}: {failure}") for failure in result.failures
+        ]
+        for text in () if self.store.may_exit else exits:
+            # Only a known kind of last words names the cause; any other is a line of the log.
+            cause = LAST_WORDS.match(text.partition(": ")[2])
+            violations.append(("exit", without_details(cause[0]) if cause else "", text))
+        if clients.awaited is not None and not violations:  # which have ended the run early
             kind, awaited = clients.awaited
             violation = f"{awaited} {self.store.recovery:g} s after the last fault"
             if clients.last_errors:
                 violation += f": {clients.last_errors}"
-            return kind, violation, limits
-        return "", None, limits
+            violations.append((kind, "", violation))
+        return violations, limits
 
     def signature(self, outcome: StoreOutcome) -> Hashable:
-        """Return the violated property, without values and times."""
-        return outcome.kind or None
+        """Return the violated property and the symptom, without values and times."""
+        return refined(outcome.kind, outcome.symptom) or None
+
+    def further_violations(self, outcome: StoreOutcome) -> Mapping[str, str]:
+        """Return the violations besides the gravest."""
+        return outcome.further
 
 
 def _output(program: Any) -> str:
@@ -221,7 +234,7 @@ def _output(program: Any) -> str:
 
 
 def _describe_exit(name: str, program: Any, ending: Any) -> str:
-    last_words = _LAST_WORDS.search(_output(program))
+    last_words = LAST_WORDS.search(_output(program))
     cause = last_words[0] if last_words else _last_lines(ending.output, 1) or ending.error or ""
     text = f"{name} has ended by itself with status {ending.status}"
     return f"{text}: {' '.join(str(cause).split())}" if cause else text

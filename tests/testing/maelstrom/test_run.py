@@ -9,7 +9,7 @@ import pytest
 from kactors.faults import At, Bounce, FaultPlan, For, Partition
 from kactors.testing.maelstrom import cluster
 from kactors.testing.maelstrom.process import why_no_tracer
-from kactors.testing.maelstrom.run import run_test
+from kactors.testing.maelstrom.run import ProgramSubject, run_test
 from kactors.testing.maelstrom.settings import Settings
 
 EXAMPLES = Path(__file__).parents[3] / "docs" / "guides" / "maelstrom"
@@ -87,6 +87,37 @@ def test_a_node_has_the_users_variables_and_keeps_its_files_when_it_is_killed(
     run_test(echo_settings(tmp_path, "sleep", plan=plan))
 
     assert (tmp_path / "n0" / "starts").read_text() == "started\nstarted\n"
+
+
+def test_the_folder_of_a_test_is_replaced_only_by_a_complete_one(tmp_path, monkeypatch):
+    subject = ProgramSubject(echo_settings(tmp_path, "sleep", time_limit=0.5))
+    test = subject.draw(0, 0)
+    test.folder.mkdir()
+    (test.folder / "n1.log").write_text("earlier")
+
+    def interrupt(_cluster):
+        raise KeyboardInterrupt
+
+    with monkeypatch.context() as patch:
+        patch.setattr(cluster.Cluster, "run", interrupt)
+        with pytest.raises(KeyboardInterrupt):
+            subject.run(test)
+    assert [file.read_text() for file in tmp_path.glob("*/*")] == ["earlier"]
+    subject.run(test)
+    names = {file.name for file in tmp_path.glob("*/*")}
+    assert names == {"history.jsonl", "results.json", "n0", "n0.log"}
+
+
+def test_crashes_differ_by_their_cause_and_match_the_signature_of_earlier_releases(tmp_path):
+    signatures = []
+    for error in ("KeyError: 7", "KeyError: 8", "ValueError: no leader"):
+        command = ("/bin/sh", "-c", f"echo '{error}' >&2; exit 1")
+        subject = ProgramSubject(settings(tmp_path, "echo", command=command, node_count=1))
+        outcome = subject.run(subject.draw(0, 0))
+        signatures.append(subject.signature(outcome))
+        assert subject.has_failure(outcome, "exited unexpectedly, with")
+        assert not subject.has_failure(outcome, "not linearizable : no")
+    assert signatures[0] == signatures[1] != signatures[2]
 
 
 def test_requests_are_answered_with_and_without_the_tracer(tmp_path: Path, real_time: bool) -> None:

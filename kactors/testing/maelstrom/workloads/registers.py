@@ -51,9 +51,12 @@ class Registers(Workload):
     def check(self, history: OperationHistory) -> Finding:
         """Return why the history is not linearizable."""
         operations = history_of("a test", list(invocations(history.events)), "register")
-        outcome = check(operations.operations)
+        outcome = check(operations.operations, more_symptoms=True)
         facts = {"operations": outcome.operations, "keys": outcome.parts}
         if outcome.verdict is Verdict.UNKNOWN:
             return Finding((), {**facts, "undecided keys": outcome.undecided}, (UNDECIDED,))
-        problems = () if outcome.failure is None else (f"not linearizable: {outcome.failure}",)
-        return Finding(problems, facts)
+        signatures = {
+            f"not linearizable: {failure}": f"not linearizable: {failure.symptom}"
+            for failure in outcome.failures
+        }
+        return Finding(tuple(signatures), facts, signatures=signatures)

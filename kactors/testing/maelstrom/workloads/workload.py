@@ -65,11 +65,13 @@ class Finding:
         problems: the problems, one sentence each; empty if there are none.
         facts: numbers about the run.
         limits: the limits of the checker that were met, one sentence each.
+        signatures: the signatures of those problems whose first words do not identify them.
     """
 
     problems: tuple[str, ...]
     facts: dict[str, Any] = attrs.field(factory=dict)
     limits: tuple[str, ...] = ()
+    signatures: dict[str, str] = attrs.field(factory=dict)
 
 
 class Workload(ABC):

@@ -1,0 +1,155 @@
+"""Names for the ways in which a history is not linearizable, by which hunts group their failures.
+
+A symptom depends on the kind of the operation and on what its answer contradicts, but never on
+keys, values, clients or times. It describes what the client saw; the cause may be another.
+"""
+
+import re
+from collections.abc import Hashable, Iterator, Sequence
+from contextlib import suppress
+from typing import Any, Final
+
+from kactors.checking.actions import Cas, Get, Key, Put, Txn, Value
+from kactors.checking.model import REFUSED, KeyValue, Model, Register
+from kactors.checking.object_models import Call
+from kactors.checking.operation import Operation
+from kactors.checking.prefix import as_known
+
+STALE_READ: Final = "a stale read"
+LOST_WRITE: Final = "a lost write"
+#: The number of writes before an answer that are tried as its explanation.
+_RECENT_WRITES: Final = 30
+
+
+def symptom_of(
+    model: Model[Any],
+    linearization: Sequence[Operation],
+    states: Sequence[Hashable],
+    blocked: Operation,
+    history: Sequence[Operation],
+) -> str:
+    """Return the symptom of an operation that cannot follow a valid order.
+
+    Args:
+        states: the initial state, and that after each operation of ``linearization``.
+        history: all operations, with the later and the refused ones.
+    """
+    if isinstance(model, KeyValue | Register) and isinstance(blocked.action, Get):
+        return _symptom_of_read(blocked, blocked.action.key, linearization, history)
+    name = _name_of(blocked.action)
+    if isinstance(blocked.action, Cas):
+        # With only two answers, a comparison would fit almost any explanation by chance.
+        return f"a cas that wrongly {'succeeded' if blocked.result else 'failed'}"
+    # Any error only means that this explanation does not fit: it is not what the model expects.
+    with suppress(Exception):
+        if reason := _explanation(model, linearization, states, blocked, history):
+            return f"{name} shows {reason}"
+    return f"{name} has an impossible answer"
+
+
+def reads_of_unwritten_values(operations: Sequence[Operation]) -> Iterator[Operation]:
+    """Yield the gets that have returned a value that none of the operations may have written."""
+    written = {write for op in operations if op.result is not False for write in _writes(op)}
+    for operation in operations:
+        action, value = operation.action, operation.result
+        if isinstance(action, Get) and value is not None and (action.key, value) not in written:
+            yield operation
+
+
+def _writes(operation: Operation) -> Iterator[tuple[Key, Value]]:
+    """Yield the keys and values that an operation asks to write."""
+    match operation.action:
+        case Put(key=key, value=value) | Cas(key=key, new=value):
+            yield key, value
+        case Txn(success=success, failure=failure):
+            yield from ((put.key, put.value) for put in success + failure if isinstance(put, Put))
+
+
+def _symptom_of_read(
+    read: Operation, key: Key, linearization: Sequence[Operation], history: Sequence[Operation]
+) -> str:
+    if read.result is not None:
+        writers = [op for op in history if (key, read.result) in _writes(op)]
+        if not writers:
+            return "a read of a value that nobody wrote"
+        writers = [op for op in writers if op.error is None and op.result is not False]
+        if not writers:
+            return "a read of a refused write"
+        if all(_begins_after(writer, read) for writer in writers):
+            return "a read of a value before it was written"
+    missed = [(op, value) for op in linearization for k, value in _writes(op) if k == key]
+    missed = [(op, value) for op, value in missed if op.result is not False]
+    if not missed:
+        return STALE_READ
+    write, value = missed[-1]
+    if value == read.result or any(
+        op.action == read.action and op.result == value for op in history
+    ):
+        return STALE_READ
+    # A value that was soon overwritten may have been there without anybody seeing it.
+    is_overwritten = any(
+        other == key
+        for op in history
+        if op.error is None and _begins_after(op, write)
+        for other, _ in _writes(op)
+    )
+    return STALE_READ if is_overwritten and read.result is not None else LOST_WRITE
+
+
+def _begins_after(later: Operation, earlier: Operation) -> bool:
+    return earlier.return_ns is not None and (
+        (later.call_ns, later.call_sequence or 0)
+        > (earlier.return_ns, earlier.return_sequence or 0)
+    )
+
+
+def _explanation(
+    model: Model[Any],
+    linearization: Sequence[Operation],
+    states: Sequence[Hashable],
+    blocked: Operation,
+    history: Sequence[Operation],
+) -> str:
+    """Return a change to the writes before an answer that makes it right; empty if none does."""
+
+    def fits(state: Hashable, operations: Sequence[Operation]) -> bool:
+        for operation in operations:
+            state = model.step(state, as_known(operation, known=False))
+            if state is REFUSED:
+                return False
+        return model.step(state, blocked) is not REFUSED
+
+    places = [n for n in range(len(linearization)) if states[n] != states[n + 1]][-_RECENT_WRITES:]
+    if blocked.result not in (None, True, False) and any(
+        (linearization[n].action, linearization[n].result) == (blocked.action, blocked.result)
+        for n in places
+    ):
+        return "a duplicate effect"  # such as an element that is taken from a queue twice
+    if any(fits(states[n], ()) or fits(states[n], linearization[n + 1 :]) for n in places):
+        return "that a write was missed"
+    if any(fits(states[n + 1], linearization[n:]) for n in places):
+        return "a duplicate effect"
+    key = getattr(blocked.action, "key", None)
+    refused = [
+        op
+        for op in history
+        if op.error is not None and getattr(op.action, "key", None) == key
+        if not _begins_after(op, blocked)
+    ]
+    if any(
+        fits(states[n], (op, *linearization[n:]))
+        for op in refused[-_RECENT_WRITES:]
+        for n in (*places[-3:], len(linearization))
+    ):
+        return "the effect of a refused write"
+    return ""
+
+
+def _name_of(action: object) -> str:
+    """Return the kind of an action, which may be any value that a user's model supports."""
+    if isinstance(action, Call):
+        return action.name
+    if type(action) in (tuple, list) and action:
+        action = action[0]  # type: ignore[index]  # see the condition
+    word = re.match(r"[A-Za-z_]+", action) if isinstance(action, str) else None
+    return word[0] if word else type(action).__name__.lower()

@@ -1,0 +1,71 @@
+"""A violation of linearizability is named by what went wrong, whatever its keys and values."""
+
+import attrs
+import pytest
+
+from kactors.checking import Cas, Delete, Get, Put, check
+from kactors.checking.object_models import OBJECT_MODELS, Call
+from tests.checking.histories import op
+
+REFUSED = object()
+
+
+def in_turn(*steps):
+    """Return a history in which each action, with its answer, begins after the one before."""
+    history = [op(action, 2 * n, 2 * n + 1, result) for n, (action, result) in enumerate(steps)]
+    return [
+        attrs.evolve(done, result=None, error="no") if done.result is REFUSED else done
+        for done in history
+    ]
+
+
+def register_histories(key, old, new):
+    first, second, read = (Put(key, old), None), (Put(key, new), None), Get(key)
+    return [
+        ("a stale read", [first, second, (read, old), (read, new)]),
+        ("a stale read", [first, (read, None), (read, old)]),
+        ("a stale read", [first, (read, old), (Delete(key), 1), (read, old)]),
+        ("a lost write", [first, (read, None)]),
+        ("a lost write", [first, second, (read, old)]),
+        ("a read of a value that nobody wrote", [first, (read, new)]),
+        ("a read of a refused write", [first, (Put(key, new), REFUSED), (read, new)]),
+        ("a read of a value before it was written", [first, (read, new), second]),
+        ("a cas that wrongly succeeded", [second, (Cas(key, old, new), True)]),
+        ("a cas that wrongly failed", [first, (Cas(key, old, new), False)]),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("symptom", "steps"), register_histories("x", 1, 2) + register_histories("o-17", "a", "b")
+)
+def test_a_register_has_a_symptom_for_each_way_to_fail(symptom, steps):
+    assert check(in_turn(*steps)).failure.symptom == symptom
+
+
+@pytest.mark.parametrize(
+    ("total", "symptom"),
+    [
+        (10, "read shows that a write was missed"),
+        (200, "read shows that a write was missed"),
+        (220, "read shows a duplicate effect"),
+        (3210, "read shows the effect of a refused write"),
+        (7, "read has an impossible answer"),
+    ],
+)
+def test_any_model_tells_a_missed_write_from_a_repeated_one(total, symptom):
+    adds = [(Call("add", 10), None), (Call("add", 3000), REFUSED), (Call("add", 200), None)]
+    history = in_turn(*adds, (Call("read"), total))
+    assert check(history, OBJECT_MODELS["counter"]()).failure.symptom == symptom
+
+
+def test_an_element_that_leaves_a_queue_twice_is_a_duplicate_effect():
+    history = in_turn((Call("enqueue", 5), None), (Call("dequeue"), 5), (Call("dequeue"), 5))
+    failure = check(history, OBJECT_MODELS["queue"]()).failure
+    assert failure.symptom == "dequeue shows a duplicate effect"
+
+
+def test_many_stale_reads_do_not_hide_a_later_violation_of_their_key():
+    lagging = [step for n in range(1, 200) for step in ((Put("x", n), None), (Get("x"), n - 1))]
+    history = in_turn((Put("x", 0), None), *lagging, (Get("x"), "garbage"))
+    symptoms = [failure.symptom for failure in check(history, more_symptoms=True).failures]
+    assert symptoms == ["a stale read", "a read of a value that nobody wrote"]
