@@ -23,7 +23,7 @@ from kactors.checking.model import KeyValue, Model, Part, Register
 from kactors.checking.operation import Operation
 from kactors.checking.prefix import shortest_prefix
 from kactors.checking.search import OutOfBudget, SearchBudget, search
-from kactors.checking.symptoms import LOST_WRITE, STALE_READ, reads_of_unwritten_values, symptom_of
+from kactors.checking.symptoms import reads_of_unwritten_values, symptom_of
 from kactors.checking.timeline import with_usable_numbers
 
 #: Steps of a model that `check` takes before it gives up: some ten seconds, some 300 MB at worst.
@@ -199,7 +199,7 @@ def _decide(part: Part, budget: SearchBudget) -> Decision:
 def _later_failures(part: Part, first: Failure, history: Sequence[Operation]) -> Iterator[Failure]:
     """Yield the failures that remain when the wrong reads before them are left out of a part."""
     model, operations, failure = part.model, part.operations, first
-    budget, is_stale = SearchBudget(_LOOK_AROUND), first.symptom == STALE_READ
+    budget = SearchBudget(_LOOK_AROUND)
     with suppress(OutOfBudget):
         if isinstance(model, KeyValue | Register):
             # These reads are wrong in any order, so they are found however late they come.
@@ -221,12 +221,7 @@ def _later_failures(part: Part, first: Failure, history: Sequence[Operation]) ->
             if (decision := _decide(rest, budget)).blocked is None:
                 return
             failure = _failure_of(rest, decision, budget, history)
-            is_stale = is_stale or failure.symptom == STALE_READ
-            # Where reads lag behind, the last write looks lost.
-            if not (
-                is_stale and failure.symptom == LOST_WRITE and failure.blocked.result is not None
-            ):
-                yield failure
+            yield failure
 
 
 def _failure_of(

@@ -15,8 +15,6 @@ from kactors.checking.object_models import Call
 from kactors.checking.operation import Operation
 from kactors.checking.prefix import as_known
 
-STALE_READ: Final = "a stale read"
-LOST_WRITE: Final = "a lost write"
 #: The number of writes before an answer that are tried as its explanation.
 _RECENT_WRITES: Final = 30
 
@@ -35,7 +33,7 @@ def symptom_of(
         history: all operations, with the later and the refused ones.
     """
     if isinstance(model, KeyValue | Register) and isinstance(blocked.action, Get):
-        return _symptom_of_read(blocked, blocked.action.key, linearization, history)
+        return _symptom_of_read(blocked, blocked.action.key, history)
     name = _name_of(blocked.action)
     if isinstance(blocked.action, Cas):
         # With only two answers, a comparison would fit almost any explanation by chance.
@@ -65,35 +63,23 @@ def _writes(operation: Operation) -> Iterator[tuple[Key, Value]]:
             yield from ((put.key, put.value) for put in success + failure if isinstance(put, Put))
 
 
-def _symptom_of_read(
-    read: Operation, key: Key, linearization: Sequence[Operation], history: Sequence[Operation]
-) -> str:
-    if read.result is not None:
-        writers = [op for op in history if (key, read.result) in _writes(op)]
-        if not writers:
-            return "a read of a value that nobody wrote"
-        writers = [op for op in writers if op.error is None and op.result is not False]
-        if not writers:
-            return "a read of a refused write"
-        if all(_begins_after(writer, read) for writer in writers):
-            return "a read of a value before it was written"
-    missed = [(op, value) for op in linearization for k, value in _writes(op) if k == key]
-    missed = [(op, value) for op, value in missed if op.result is not False]
-    if not missed:
-        return STALE_READ
-    write, value = missed[-1]
-    if value == read.result or any(
-        op.action == read.action and op.result == value for op in history
-    ):
-        return STALE_READ
-    # A value that was soon overwritten may have been there without anybody seeing it.
-    is_overwritten = any(
-        other == key
-        for op in history
-        if op.error is None and _begins_after(op, write)
-        for other, _ in _writes(op)
-    )
-    return STALE_READ if is_overwritten and read.result is not None else LOST_WRITE
+def _symptom_of_read(read: Operation, key: Key, history: Sequence[Operation]) -> str:
+    if read.result is None:
+        earlier = {write for op in history if not _begins_after(op, read) for write in _writes(op)}
+        later_reads = (op for op in history if op.action == read.action and _begins_after(op, read))
+        comes_back = any((key, op.result) in earlier for op in later_reads)
+        return "a stale read" if comes_back else "a lost write"
+    writers = [op for op in history if (key, read.result) in _writes(op)]
+    if not writers:
+        return "a read of a value that nobody wrote"
+    writers = [op for op in writers if op.error is None and op.result is not False]
+    if not writers:
+        return "a read of a refused write"
+    if all(_begins_after(writer, read) for writer in writers):
+        return "a read of a value before it was written"
+    # The newer value may be lost, too. But whether anybody reads it later is a matter of chance,
+    # which would split the runs of one bug.
+    return "a stale read"
 
 
 def _begins_after(later: Operation, earlier: Operation) -> bool:

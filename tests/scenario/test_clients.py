@@ -116,4 +116,4 @@ LOST = edited(
 def test_a_planted_bug_of_the_apiserver_is_objected_to(planted: object) -> None:
     assert callable(planted)
     with planted():
-        assert SIGNATURE in (run(BUSY, seed)[0].signature for seed in range(2))
+        assert any(run(BUSY, seed)[0].signature.startswith(SIGNATURE) for seed in range(2))

@@ -40,7 +40,7 @@ def test_a_stale_read_is_objected_to() -> None:
         done("b", Get("k"), "1", 40, 50),
     )
 
-    assert found == ["the history of the API is not linearizable"]
+    assert found == ["the history of the API is not linearizable: a stale read"]
 
 
 def test_a_lost_write_is_objected_to() -> None:
@@ -51,4 +51,4 @@ def test_a_lost_write_is_objected_to() -> None:
         done("c", Get("k"), "1", 40, 50),
     )
 
-    assert found == ["the history of the API is not linearizable"]
+    assert found == ["the history of the API is not linearizable: a stale read"]
