@@ -12,7 +12,7 @@ import click
 from kactors import __version__, platforms
 from kactors.cli.interrupts import no_lost_ctrl_c, sigterm_as_ctrl_c
 from kactors.cli.loading import loading_modules
-from kactors.cli.output import echo
+from kactors.cli.output import echo, refuse_replaced_inputs
 from kactors.errors import KactorsError
 from kactors.evidence.supervision_log import quiet_supervisors
 from kactors.safe_output import printable
@@ -61,6 +61,11 @@ class _Formatter(click.HelpFormatter):
 
 class _Context(click.Context):
     formatter_class = _Formatter
+
+    def invoke(self, callback: Any, /, *args: Any, **kwargs: Any) -> Any:
+        """Call a command, whose parameters have been parsed."""
+        refuse_replaced_inputs(self)
+        return super().invoke(callback, *args, **kwargs)
 
 
 def keep_lists(command: click.Command) -> click.Command:

@@ -46,6 +46,33 @@ class OutputPath(_FileType):
         return OutputFile(path)
 
 
+def refuse_replaced_inputs(context: click.Context) -> None:
+    """End a command that would write its result over one of the files that it reads.
+
+    Raises:
+        UsageError: an output option names such a file.
+    """
+    inputs: list[Path] = []
+    outputs: dict[str, Path] = {}
+    for parameter in context.command.params:
+        given = context.params.get(parameter.name or "")
+        for value in given if isinstance(given, tuple) else (given,):
+            if isinstance(value, OutputFile):
+                outputs[parameter.opts[-1]] = Path(value.name)
+            elif isinstance(parameter.type, click.Path) and parameter.type.writable and value:
+                outputs[parameter.opts[-1]] = Path(value)
+            elif isinstance(parameter.type, click.Path | click.File) and value:
+                # A baseline is an earlier result, and is meant to be renewed.
+                name = value.name if isinstance(parameter.type, click.File) else value
+                inputs += [Path(name)] * (parameter.name != "baseline")
+    for option, path in outputs.items():
+        if path.is_file() and any(other.is_file() and other.samefile(path) for other in inputs):
+            raise click.UsageError(
+                f"{option} would replace {path}, which this command reads: give another file.",
+                context,
+            )
+
+
 def echo(text: object = "", *, err: bool = False) -> None:
     """Print a line, which may contain text from users' files and programs; see `printable`."""
     click.echo(printable(str(text)), err=err)

@@ -49,7 +49,7 @@ if TYPE_CHECKING:
 @replays_option
 @click.option(
     "--trace",
-    type=click.Path(dir_okay=False, path_type=Path),
+    type=click.Path(dir_okay=False, writable=True, path_type=Path),
     help="Write every message as JSON lines, or for ui.perfetto.dev if the name ends in .json.",
 )
 @click.option(

@@ -99,7 +99,7 @@ _OPTIONS: Final[dict[str, Callable[[Any], Any]]] = {
     ),
     "write_events": click.option(
         "--write-events",
-        type=click.Path(dir_okay=False, path_type=Path),
+        type=click.Path(dir_okay=False, writable=True, path_type=Path),
         metavar="FILE",
         help="Manifests: write the events as YAML scenarios, as a starting point for your own.",
     ),

@@ -1,35 +1,57 @@
 """Files that commands write."""
 
 import os
+import re
+import resource
+import signal
+import subprocess
 from pathlib import Path
 from typing import IO
 
 import click
 import pytest
 from click.testing import CliRunner
+from hypothesis import given
+from hypothesis import strategies as st
 
+import kactors
+from kactors.cli.main import main
 from kactors.cli.options import DURATION, json_option
+from kactors.cli.output import echo
 from kactors.cli.shared_options import report_option
-from kactors.safe_output import is_stdout, replace_file, write_json
+from kactors.forks.forked_process import Death, in_copy
+from kactors.safe_output import (
+    PRIVATE,
+    NewFile,
+    append_line,
+    is_stdout,
+    replace_file,
+    replace_files,
+    shell_command,
+    write_json,
+    write_text,
+)
 
 
 @click.command()
-@click.argument("end", type=click.Choice(["well", "violated", "interrupted", "early", "late"]))
+@click.argument("end")
 @json_option
 @report_option
 @click.pass_context
 def work(context: click.Context, end: str, json_file: IO[str] | None, report: IO[str]) -> None:
-    """Write a report and a result, and end in some way."""
+    """Write a result and a report, and end in some way."""
     if end == "early":
         raise ValueError
-    report.write("<p>half")
+    if end == "broken":
+        context.exit(2)
     if end == "interrupted":
         raise KeyboardInterrupt
-    report.write(" and half</p>")
     write_json({"end": end}, json_file)
     if end == "late":
         raise ValueError
-    click.echo("text" if not is_stdout(json_file) else "", nl=False)
+    write_text("<p>half and half</p>", report)
+    if not is_stdout(json_file):
+        echo("text")
     context.exit(1 if end == "violated" else 0)
 
 
@@ -40,6 +62,7 @@ def work(context: click.Context, end: str, json_file: IO[str] | None, report: IO
         ("violated", '{\n  "end": "violated"\n}\n', "<p>half and half</p>"),
         ("interrupted", "earlier", "earlier"),
         ("early", "earlier", "earlier"),
+        ("broken", "earlier", "earlier"),
         ("late", '{\n  "end": "late"\n}\n', "earlier"),
     ],
 )
@@ -74,7 +97,7 @@ def test_a_file_that_cannot_be_written_costs_a_warning_and_not_the_result(tmp_pa
         for end, status in (("well", 0), ("violated", 1)):
             done = CliRunner().invoke(work, [end, "--report", str(path)])
             assert done.exit_code == status
-            assert done.stdout == "text"
+            assert done.stdout == "text\n"
             assert done.stderr.startswith(f"Warning: cannot write '{path}': {why}\n")
 
 
@@ -90,6 +113,114 @@ def test_links_and_permissions_survive(tmp_path: Path) -> None:
     assert link.is_symlink()
     assert file.read_text() == "new"
     assert file.stat().st_mode & 0o777 == 0o640
+
+
+@pytest.mark.parametrize("renames", [True, False], ids=["renamed", "written in place"])
+def test_a_full_disk_changes_none_of_the_files_that_belong_together(tmp_path, renames) -> None:
+    files = [tmp_path / "large", tmp_path / "small"]
+    for file in files:
+        file.write_text("earlier")
+
+    def write() -> str:
+        if not renames:
+            os.access = lambda path, _mode: path != tmp_path  # as for a read-only folder
+        resource.setrlimit(resource.RLIMIT_FSIZE, (100, 100))
+        new = [NewFile(files[0], "x" * 101), NewFile(files[1], "x")]
+        with pytest.raises(OSError, match="too large") as problem:
+            replace_files(reversed(new) if renames else new)
+        return problem.typename
+
+    assert in_copy(write) == "OSError"
+    assert {file: file.read_text() for file in tmp_path.iterdir()} == dict.fromkeys(
+        files, "earlier"
+    )
+
+
+def test_a_kill_leaves_the_earlier_file_and_nothing_that_others_can_read(tmp_path: Path) -> None:
+    file = tmp_path / "file"
+    file.write_text("earlier")
+
+    def write_half(stream: IO[str]) -> None:
+        stream.write("half")
+        stream.flush()
+        os.kill(os.getpid(), signal.SIGKILL)
+
+    assert isinstance(in_copy(lambda: replace_files([NewFile(file, write_half, PRIVATE)])), Death)
+    assert file.read_text() == "earlier"
+    (left,) = set(tmp_path.iterdir()) - {file}
+    assert left.stat().st_mode & 0o777 == PRIVATE
+
+
+def test_any_name_and_any_text_can_be_written(tmp_path: Path) -> None:
+    file = tmp_path / ("n" * 255)
+
+    replace_file(file, "undecodable: \udcff")
+
+    assert file.read_text() == r"undecodable: \udcff"
+
+
+def test_a_journal_becomes_private_before_it_gets_a_secret(tmp_path: Path, capsys) -> None:
+    journal = tmp_path / "journal"
+    journal.write_text("cut of")
+
+    append_line(journal, "plain", private=False)
+    assert not capsys.readouterr().err
+    for line in ("first", "second"):
+        append_line(journal, line, private=True)
+
+    assert journal.read_text() == "cut of\nplain\nfirst\nsecond\n"
+    assert journal.stat().st_mode & 0o777 == PRIVATE
+    assert capsys.readouterr().err.count("may contain Secrets") == 1
+
+
+@pytest.mark.parametrize("option", ["--json", "--report", "--trace", "--write-events"])
+def test_a_result_does_not_replace_the_input(tmp_path: Path, option: str) -> None:
+    file = tmp_path / "web.yaml"
+    file.write_text("manifests")
+
+    done = CliRunner().invoke(main, ["run", str(file), option, f"{tmp_path}/./web.yaml"])
+
+    assert done.exit_code == 2
+    assert f"{option} would replace" in done.stderr
+    assert file.read_text() == "manifests"
+
+
+@given(st.lists(st.text(st.characters(codec="utf-8", exclude_characters="\0")), max_size=3))
+def test_a_shell_passes_on_the_words_of_a_command(words: list[str]) -> None:
+    command = shell_command("printf", r"%s\0", *words, Path("-file"))
+
+    printed = subprocess.run(["sh", "-c", command], capture_output=True, check=True).stdout
+
+    assert printed.decode().split("\0") == [*words, "./-file", ""]
+
+
+@pytest.mark.parametrize(
+    "words",
+    [("list", "--scenarios"), ("run", "--seed", "0"), ("check",)],
+    ids=lambda words: words[0],
+)
+def test_neither_a_file_nor_its_name_controls_the_terminal(tmp_path: Path, words) -> None:
+    file = tmp_path / "a\x1b]0;title\a.yaml"
+    file.write_text(
+        "apiVersion: kactors.dev/v1\nkind: Scenario\nname: shop\nchaos: 1s\n"
+        'topology: {masters: 1, nodes: 1, detail: fast}\ndescription: "a \\e]0;title\\a b"\n'
+    )
+
+    done = CliRunner().invoke(main, [*words, str(file)], color=True)
+
+    assert r"\x1b]0;title" in done.output
+    assert not re.search("[\x1b\a]", done.output)
+
+
+def test_commands_print_only_through_the_filter_of_control_characters() -> None:
+    package = Path(kactors.__file__).parent
+    printing = {
+        str(file.relative_to(package))
+        for file in package.rglob("*.py")
+        if re.search(r"click\.s?echo|Console\(\)\.print", file.read_text())
+    }
+
+    assert printing == {"cli/output.py"}
 
 
 def test_a_pipe_is_written_to(tmp_path: Path) -> None:

@@ -1,0 +1,109 @@
+"""The data of Secrets and the values of variables are replaced, and nothing else is."""
+
+import json
+from base64 import b64encode
+from urllib.parse import quote
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from kactors.api.redaction import REDACTED, Redactor, is_sensitive, redacted
+
+MARK = "hunter2xyz"
+
+
+def pod(**container):
+    """Return a pod with one container."""
+    containers = [{"name": "db", "image": "postgres:16", **container}]
+    return {"kind": "Pod", "metadata": {"name": "db"}, "spec": {"containers": containers}}
+
+
+def secret(**fields):
+    """Return a Secret."""
+    return {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "login"}, **fields}
+
+
+@pytest.mark.parametrize(
+    "value",
+    [
+        secret(data={"password": MARK}),
+        secret(stringData={"name": MARK}),
+        secret(stringdata=[MARK]),
+        secret(
+            metadata={"annotations": {"kubectl.kubernetes.io/last-applied-configuration": MARK}}
+        ),
+        {"kind": "List", "items": [secret(data={"password": MARK})]},
+        {"kind": "ClusterSecret", "data": {"password": MARK}},
+        {"kind": "Database", "spec": {"exporter": {"extraEnvVars": {"DSN": MARK}}}},
+        pod(env=[{"name": "PASSWORD", "value": MARK}]),
+        pod(env=[{"name": "PASSWORD", "valeu": MARK}]),
+        pod(env={"PASSWORD": MARK}),
+        pod(env=[f"PASSWORD={MARK}"]),
+        pod(env=f"PASSWORD={MARK}"),
+        [{"op": "add", "path": "/spec/containers/0/env/-", "value": {"name": "A", "value": MARK}}],
+        [{"op": "test", "path": "/spec/containers/0/env/1/value", "value": MARK}],
+    ],
+    ids=str,
+)
+def test_a_sensitive_value_is_replaced_in_objects_and_in_text(value) -> None:
+    assert MARK not in repr(redacted(value))
+    assert REDACTED in repr(redacted(value))
+    assert MARK not in Redactor(value).mask(f"refused: {MARK}")
+
+
+@pytest.mark.parametrize(
+    "patch", [{"data": {"a": MARK}}, [{"op": "add", "path": "/data/a", "value": MARK}]]
+)
+def test_a_patch_is_sensitive_if_its_target_is_a_secret(patch) -> None:
+    assert redacted(patch) == patch
+    assert MARK not in repr(redacted(patch, "Secret"))
+
+
+@pytest.mark.parametrize(
+    "value",
+    [
+        secret(type="Opaque", immutable=True),
+        {"kind": "ConfigMap", "metadata": {"labels": {"env": "prod"}}, "data": {"env": "prod"}},
+        pod(env=[{"name": "A", "valueFrom": {"secretKeyRef": {"name": "login", "key": "a"}}}]),
+        pod(envFrom=[{"secretRef": {"name": "login"}}]),
+    ],
+    ids=str,
+)
+def test_names_and_references_stay(value) -> None:
+    assert redacted(value) == value
+
+
+def test_paths_of_differences_are_recognized() -> None:
+    assert is_sensitive("spec.template.spec.containers[db].env[PASSWORD].value")
+    assert not is_sensitive("spec.template.spec.containers[db].env[PASSWORD].name")
+
+
+@given(st.text(st.characters(codec="utf-8"), max_size=10))
+def test_a_value_is_masked_however_a_program_prints_it(ending: str) -> None:
+    password = MARK + ending
+    encoded = b64encode(password.encode()).decode()
+    for obj in (secret(data={"key": encoded}), pod(env=[{"name": "A", "value": password}])):
+        mask = Redactor(obj).mask
+        for printed in (password, encoded, repr(password), json.dumps(password), quote(password)):
+            assert MARK not in mask(printed)
+            assert encoded not in mask(printed)
+
+
+def test_a_password_in_a_url_and_a_line_of_a_key_are_masked_alone() -> None:
+    data = {"url": f"postgres://shop:{MARK}@db", "tls.key": "-----\nMIIEvQIBADANBg+/\n-----"}
+
+    masked = Redactor(secret(stringData=data)).mask(f"postgres: {MARK}, MIIEvQIBADANBg+/")
+
+    assert masked == "postgres: <redacted url>, <redacted tls.key>"
+
+
+def test_ordinary_words_short_values_and_names_stay_readable() -> None:
+    values = {"MODE": "cluster", "PORT": "8080", "HOST": "postgres", "PASSWORD": "password"}
+    variables = [{"name": name, "value": value} for name, value in values.items()]
+    mask = Redactor(pod(env=variables), secret(stringData={"user": "postgres"})).mask
+    text = "the cluster refused postgres:8080"
+
+    assert mask(text) == text
+    assert mask(mask("wrong password")) == "wrong <redacted PASSWORD>"
+    assert mask('{"Name":"PORT","Value":"8080"}') == '{"Name":"PORT","Value":"<redacted>"}'

@@ -1,0 +1,210 @@
+"""No command shows the data of Secrets or the values of variables, whatever its result is."""
+
+import json
+import shlex
+import shutil
+from base64 import b64encode
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from kactors.cli.main import main
+from kactors.safe_output import PRIVATE
+from tests.cli.commands import COMMANDS, output_words
+
+MARK = "hunter2xyz"
+ENCODED = b64encode(MARK.encode()).decode()
+#: The value in base64 at each of the three offsets that it can have within a longer text.
+SPELLINGS = [MARK, *(b64encode((" " * n + MARK).encode()).decode()[4:-4] for n in range(3))]
+
+MANIFESTS = f"""
+apiVersion: v1
+kind: Secret
+metadata: {{name: login}}
+data: {{password: {ENCODED}}}
+stringData: {{token: {MARK}-token}}
+---
+apiVersion: v1
+kind: Service
+metadata: {{name: web}}
+spec: {{selector: {{app: web}}, ports: [{{port: 80}}]}}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {{name: web}}
+spec:
+  selector: {{matchLabels: {{app: web}}}}
+  template:
+    metadata:
+      labels: {{app: web}}
+    spec:
+      containers:
+      - name: web
+        image: web:1
+        env:
+        - {{name: DSN, value: "db://shop:{MARK}@db"}}
+"""
+#: A container that prints the password, and objects that differ after a fault.
+PRINTING = MANIFESTS.replace(
+    "      labels: {app: web}\n    spec",
+    f"      labels: {{app: web}}\n      annotations: {{sim.kactors.dev/log: 'uses {MARK}'}}\n    spec",
+)
+SCENARIO = f"""
+apiVersion: kactors.dev/v1
+kind: Scenario
+topology: {{masters: 1, nodes: 1, detail: fast}}
+workload: [MANIFESTS]
+script:
+  - {{apply: {{apiVersion: v1, kind: Secret, metadata: {{name: b}}, stringData: {{a: {MARK}}}}}, at: 1s}}
+  - {{patch: {{name: login, kind: secrets, patch: {{data: {{password: {ENCODED}}}}}}}, at: 1s}}
+  - patch:
+      name: web
+      patch: {{spec: {{template: {{spec: {{containers: [{{name: web, env: [{{value: {MARK}}}]}}]}}}}}}}}
+      may_fail: true
+    at: 1s
+chaos: 3s
+"""
+DUMP = f"""
+{{apiVersion: v1, kind: Node, metadata: {{name: n1}}, status: {{allocatable: {{cpu: 4, pods: 9}}}}}}
+---
+apiVersion: v1
+kind: Pod
+metadata: {{name: web}}
+spec: {{containers: [{{name: a, image: a, env: [{{name: A, value: {MARK}}}]}}]}}
+---
+"""
+#: Mistakes at or beside the values, for the reader, the decoder and the validation.
+MISTAKES = {
+    "unclosed": (f"{MARK}-token}}", f'"{MARK}-token}}'),
+    "alias": (f"{MARK}-token", f"*{MARK}"),
+    "tag": (f"{MARK}-token", f"!{MARK} a"),
+    "type": (f"{MARK}-token", f"!!int {MARK}"),
+    "braces": (f"{MARK}-token", f"{{{{{MARK}}}}}"),
+    "not base64": (ENCODED, f"{MARK}!"),
+    "no list": ("- {name: DSN, value:", "  {DSN:"),
+    "no name": ("name: DSN, value", "value"),
+    "misspelled": ("DSN, value", "DSN, valeu"),
+}
+MANAGER = f"'python3 {Path(__file__).parents[1]}/programs/control_plane.py manager'"
+#: The command lines for input that passes or fails; each is also given invalid input.
+COMMAND_LINES = [
+    "bench scheduler --cluster dump.yaml --pods 1",
+    f"compare holds.yaml --controllers {MANAGER}",
+    "explain dump.yaml web",
+    "hunt holds.yaml fails.yaml --runs 1 -j1",
+    "list --scenarios holds.yaml",
+    "perturb holds.yaml --controller deployment-controller --runs 1 -j1",
+    "play start holds.yaml --exec true",
+    "replay fails.yaml --why web",
+    "run fails.yaml --reference",
+    "run holds.yaml",
+    "run web.yaml --event rollout --max-outage any --max-lost 100%",
+    "run web.yaml --event drain",
+    "shrink fails.yaml --runs 1",
+    "verify holds.yaml",
+    "whatif dump.yaml --add web.yaml",
+    "why fails.yaml web",
+]
+#: Commands that read no manifests, and those for a live cluster, whose tests are in their folder.
+OTHERS = (
+    "apply", "certs", "check", "corpus", "delete", "etcd", "etcdctl", "get", "join", "kubeconfig",
+    "maelstrom", "mutants", "play", "raft", "store", "up",
+)  # fmt: skip
+
+
+@pytest.fixture(autouse=True)
+def _in_own_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def write_inputs(manifests: str) -> None:
+    """Write manifests, and scenarios and a dump with them."""
+    Path("web.yaml").write_text(manifests)
+    Path("printing.yaml").write_text(PRINTING if manifests == MANIFESTS else manifests)
+    Path("dump.yaml").write_text(DUMP + manifests)
+    Path("holds.yaml").write_text(SCENARIO.replace("MANIFESTS", "printing.yaml"))
+    goal = "goals: [{always: {not: {logged: {prefix: web, pattern: uses}}}, after: 2s}, {always: {not: {ready: web}}, after: 2s}]"
+    Path("fails.yaml").write_text(Path("holds.yaml").read_text() + goal)
+
+
+def leaks(line: str) -> tuple[int, list[str]]:
+    """Run a command with all output options; return its status, and the places with the value."""
+    shutil.rmtree("out", ignore_errors=True)
+    Path("out").mkdir()
+    words = shlex.split(line)
+    done = CliRunner().invoke(main, words + output_words(words, "out"), catch_exceptions=False)
+    texts = {done.output: done.output}
+    for file in filter(Path.is_file, Path("out").rglob("*")):
+        is_private = file.stat().st_mode & 0o777 == PRIVATE
+        if not (is_private and f"out/{file.parts[1]}" in "".join(notes(done.stderr))):
+            texts[str(file)] = file.read_text()
+    return done.exit_code, [place for place, text in texts.items() if has_value(text)]
+
+
+def notes(stderr: str) -> list[str]:
+    """Return the notes about private files."""
+    return [line for line in stderr.splitlines() if "may contain Secrets" in line]
+
+
+def has_value(text: str) -> bool:
+    """Return whether a text has the marked value, plain or in base64."""
+    return any(spelling in text for spelling in SPELLINGS)
+
+
+def test_each_command_is_tried_or_reads_no_manifests() -> None:
+    tried = {line.split()[0] for line in COMMAND_LINES}
+
+    assert {name.split()[0] for name in COMMANDS} == tried | set(OTHERS)
+
+
+@pytest.mark.usefixtures("jobs_here")
+@pytest.mark.parametrize("line", COMMAND_LINES)
+def test_a_result_shows_no_value(line: str) -> None:
+    write_inputs(MANIFESTS)
+
+    status, places = leaks(line)
+
+    assert places == []
+    assert status == 1 if "fails" in line and "why f" not in line else status != 2
+
+
+@pytest.mark.usefixtures("jobs_here")
+@pytest.mark.parametrize("mistake", MISTAKES)
+def test_an_error_shows_no_value(mistake: str) -> None:
+    old, new = MISTAKES[mistake]
+    write_inputs(MANIFESTS.replace(old, new))
+    is_for_all = mistake in {"alias", "no name"}  # the commands share the reader and the cluster
+    lines = [line for line in COMMAND_LINES if is_for_all or line.startswith(("run", "whatif"))]
+
+    results = {line: leaks(line) for line in lines}
+
+    assert {line: places for line, (_, places) in results.items() if places} == {}
+    assert results["run holds.yaml"][0] == 2
+
+
+def test_the_files_that_need_the_values_have_them_and_are_private() -> None:
+    write_inputs(MANIFESTS)
+    for line in ("run fails.yaml", "run web.yaml --event drain"):
+        words = line.split()
+        Path("out").mkdir(exist_ok=True)
+        assert notes(CliRunner().invoke(main, words + output_words(words, "out")).stderr)
+
+    files = [*Path().glob("out/replays/*.yaml"), Path("out/patches/manifests.yaml")]
+    files.append(Path("out/write-events-objects.yaml"))
+    assert [has_value(file.read_text()) for file in files] == [True] * 3
+    assert {file.stat().st_mode & 0o777 for file in files} == {PRIVATE}
+    (log,) = Path().glob("out/logs/default_web*")
+    assert "uses <redacted password>" in log.read_text()
+
+
+@pytest.mark.skipif(not shutil.which("helm"), reason="helm is not installed")
+@pytest.mark.parametrize("password", [MARK, f"a,{MARK}", f"*{MARK}"])
+def test_an_error_of_helm_shows_no_value(password: str) -> None:
+    Path("chart/templates").mkdir(parents=True)
+    Path("chart/Chart.yaml").write_text("{apiVersion: v2, name: chart, version: 1.0.0}")
+    Path("chart/templates/secret.yaml").write_text("stringData:\n  a: {{ .Values.password }}")
+    schema = {"properties": {"password": {"pattern": "^[^h]"}}}
+    Path("chart/values.schema.json").write_text(json.dumps(schema))
+
+    assert leaks(f"run chart --event rollout --set 'password={password}'") == (2, [])
