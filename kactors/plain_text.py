@@ -23,6 +23,8 @@ DURATION_EXAMPLES: Final = "90s, 10m or 1h30m"
 _NUMBER_MAX: Final = 1e290
 _NUMBER: Final = r"[-+]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[-+]?\d{1,3})?"
 _PART: Final = re.compile(f"({_NUMBER})([a-z\u00b5\u03bc]+|$)")
+#: Without its space, "1 30" would be 130 seconds.
+_SPLIT_NUMBER: Final = re.compile(r"[\d.]\s+[\d.]")
 _CLOCK: Final = re.compile(r"(?:(\d+)(?:-| ?days?,? ?))?(\d+):([0-5]\d):([0-5]\d(?:\.\d+)?)")
 
 
@@ -43,7 +45,7 @@ def parse_seconds(text: str, *, signed: bool = False) -> float | None:
     """Return the seconds of a duration; None if it is malformed, or negative but not ``signed``.
 
     A duration is a series of numbers with `TIME_UNITS`, of which the last one may be left out for
-    seconds, or the reading of a clock. Case and spaces do not matter.
+    seconds, or the reading of a clock. Case and spaces around units do not matter.
 
     Whole seconds are an int, unless they are written as a float. The printed form of a fault names
     its stream of random numbers, so stored scenarios depend on this.
@@ -52,6 +54,8 @@ def parse_seconds(text: str, *, signed: bool = False) -> float | None:
         >>> [parse_seconds(text) for text in ("90", "90.0s", "1 min 30", "500ms", "1d", "0:01:30")]
         [90, 90.0, 90, 0.5, 86400, 90]
     """
+    if _SPLIT_NUMBER.search(text):
+        return None
     text = "".join(text.lower().split())
     if clock := _CLOCK.fullmatch(text):
         text = "{}d{}h{}m{}s".format(*clock.groups("0"))

@@ -127,6 +127,8 @@ def shrink(
         echo("nothing to shrink: the run passes", err=True)
         context.exit(0)
     is_written = _write(path, smallest.source)
+    if smallest.has_secrets:
+        smallest = attrs.evolve(smallest, source="")
     write_json({**attrs.asdict(smallest), "file": str(path) if is_written else None}, json_file)
     if not is_stdout(json_file) and not is_stdout(options["report"]):
         echo(f"{smallest.signature}: after {smallest.runs} runs, faults left: {smallest.faults}")

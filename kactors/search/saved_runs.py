@@ -23,6 +23,7 @@ class Smaller:
         faults: the number of remaining faults.
         runs: the number of runs during the search.
         complete: False if Ctrl-C or the time limit ended the search: a smaller one may exist.
+        has_secrets: whether ``source`` may contain the data of Secrets or the values of variables.
     """
 
     signature: str
@@ -32,6 +33,7 @@ class Smaller:
     faults: int
     runs: int
     complete: bool = True
+    has_secrets: bool = False
 
     def of(self, run: Run) -> Run:
         """Return a campaign's run with the simplified scenario."""

@@ -8,6 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kactors.api.patch.three_way import with_last_applied
 from kactors.api.redaction import REDACTED, Redactor, is_sensitive, redacted
 
 MARK = "hunter2xyz"
@@ -30,9 +31,6 @@ def secret(**fields):
         secret(data={"password": MARK}),
         secret(stringData={"name": MARK}),
         secret(stringdata=[MARK]),
-        secret(
-            metadata={"annotations": {"kubectl.kubernetes.io/last-applied-configuration": MARK}}
-        ),
         {"kind": "List", "items": [secret(data={"password": MARK})]},
         {"kind": "ClusterSecret", "data": {"password": MARK}},
         {"kind": "Database", "spec": {"exporter": {"extraEnvVars": {"DSN": MARK}}}},
@@ -72,6 +70,12 @@ def test_a_patch_is_sensitive_if_its_target_is_a_secret(patch) -> None:
 )
 def test_names_and_references_stay(value) -> None:
     assert redacted(value) == value
+
+
+def test_the_copy_that_kubectl_keeps_in_an_annotation_is_replaced() -> None:
+    applied = with_last_applied(pod(env=[{"name": "PASSWORD", "value": MARK}]))
+
+    assert repr(redacted(applied)).count(REDACTED) == repr(applied).count(MARK) == 2
 
 
 def test_paths_of_differences_are_recognized() -> None:

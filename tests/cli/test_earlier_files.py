@@ -78,7 +78,7 @@ ARGUMENTS = [
     ("shrink", "fails.yaml --runs 1", "broken.yaml"),
     ("store", "store.py --no-faults", "broken.yaml"),
     ("verify", "holds.yaml", "broken.yaml"),
-    ("whatif", "dump.yaml", "broken.yaml --lose n1"),
+    ("whatif", "dump.yaml --fit web.yaml", "broken.yaml --lose n1"),
     ("why", "holds.yaml web", "broken.yaml web"),
 ]
 

@@ -10,6 +10,7 @@ import pytest
 from click.testing import CliRunner
 
 from kactors.cli.main import main
+from kactors.forks.forked_process import in_copy
 from kactors.safe_output import PRIVATE
 from tests.cli.commands import COMMANDS, output_words
 
@@ -45,25 +46,33 @@ spec:
         env:
         - {{name: DSN, value: "db://shop:{MARK}@db"}}
 """
-#: A container that prints the password, and objects that differ after a fault.
-PRINTING = MANIFESTS.replace(
-    "      labels: {app: web}\n    spec",
-    f"      labels: {{app: web}}\n      annotations: {{sim.kactors.dev/log: 'uses {MARK}'}}\n    spec",
-)
+PRINTING = f"""
+apiVersion: v1
+kind: Pod
+metadata: {{name: printer, annotations: {{behaviour.kactors.dev/log: uses {MARK}}}}}
+spec: {{containers: [{{name: printer, image: "printer:1"}}]}}
+"""
 SCENARIO = f"""
 apiVersion: kactors.dev/v1
 kind: Scenario
 topology: {{masters: 1, nodes: 1, detail: fast}}
-workload: [MANIFESTS]
+workload: [web.yaml, printing.yaml]
+chaos: 3s
 script:
-  - {{apply: {{apiVersion: v1, kind: Secret, metadata: {{name: b}}, stringData: {{a: {MARK}}}}}, at: 1s}}
-  - {{patch: {{name: login, kind: secrets, patch: {{data: {{password: {ENCODED}}}}}}}, at: 1s}}
-  - patch:
-      name: web
-      patch: {{spec: {{template: {{spec: {{containers: [{{name: web, env: [{{value: {MARK}}}]}}]}}}}}}}}
+  - apply: {{apiVersion: v1, kind: Secret, metadata: {{name: b}}, stringData: {{a: {MARK}}}}}
+    at: 1s
+  - {{exec: web, command: env, at: 1s}}
+  - patch: {{name: login, kind: secrets, patch: {{data: {{password: {ENCODED}}}}}}}
+    at: 1s
+  - patch:  # the error quotes the variable, which has no name
+      name: printer
+      kind: pods
+      patch: {{spec: {{containers: [{{name: printer, env: [{{value: {MARK}}}]}}]}}}}
       may_fail: true
     at: 1s
-chaos: 3s
+"""
+GOAL = """
+goals: [{always: {not: {logged: {prefix: printer, pattern: uses}}}, after: 0s}]
 """
 DUMP = f"""
 {{apiVersion: v1, kind: Node, metadata: {{name: n1}}, status: {{allocatable: {{cpu: 4, pods: 9}}}}}}
@@ -78,7 +87,7 @@ spec: {{containers: [{{name: a, image: a, env: [{{name: A, value: {MARK}}}]}}]}}
 MISTAKES = {
     "unclosed": (f"{MARK}-token}}", f'"{MARK}-token}}'),
     "alias": (f"{MARK}-token", f"*{MARK}"),
-    "tag": (f"{MARK}-token", f"!{MARK} a"),
+    "tag": (f"{MARK}-token", f"!{MARK} ["),
     "type": (f"{MARK}-token", f"!!int {MARK}"),
     "braces": (f"{MARK}-token", f"{{{{{MARK}}}}}"),
     "not base64": (ENCODED, f"{MARK}!"),
@@ -96,15 +105,15 @@ COMMAND_LINES = [
     "list --scenarios holds.yaml",
     "perturb holds.yaml --controller deployment-controller --runs 1 -j1",
     "play start holds.yaml --exec true",
-    "replay fails.yaml --why web",
+    "replay fails.yaml --why printer",
     "run fails.yaml --reference",
     "run holds.yaml",
     "run web.yaml --event rollout --max-outage any --max-lost 100%",
-    "run web.yaml --event drain",
+    "run web.yaml --event node-loss",
     "shrink fails.yaml --runs 1",
     "verify holds.yaml",
     "whatif dump.yaml --add web.yaml",
-    "why fails.yaml web",
+    "why fails.yaml printer",
 ]
 #: Commands that read no manifests, and those for a live cluster, whose tests are in their folder.
 OTHERS = (
@@ -121,11 +130,10 @@ def _in_own_folder(tmp_path, monkeypatch):
 def write_inputs(manifests: str) -> None:
     """Write manifests, and scenarios and a dump with them."""
     Path("web.yaml").write_text(manifests)
-    Path("printing.yaml").write_text(PRINTING if manifests == MANIFESTS else manifests)
+    Path("printing.yaml").write_text(PRINTING)
     Path("dump.yaml").write_text(DUMP + manifests)
-    Path("holds.yaml").write_text(SCENARIO.replace("MANIFESTS", "printing.yaml"))
-    goal = "goals: [{always: {not: {logged: {prefix: web, pattern: uses}}}, after: 2s}, {always: {not: {ready: web}}, after: 2s}]"
-    Path("fails.yaml").write_text(Path("holds.yaml").read_text() + goal)
+    Path("holds.yaml").write_text(SCENARIO)
+    Path("fails.yaml").write_text(SCENARIO + GOAL)
 
 
 def leaks(line: str) -> tuple[int, list[str]]:
@@ -133,18 +141,23 @@ def leaks(line: str) -> tuple[int, list[str]]:
     shutil.rmtree("out", ignore_errors=True)
     Path("out").mkdir()
     words = shlex.split(line)
-    done = CliRunner().invoke(main, words + output_words(words, "out"), catch_exceptions=False)
-    texts = {done.output: done.output}
+
+    def invoke() -> tuple[int, str]:
+        done = CliRunner().invoke(main, words + output_words(words, "out"), catch_exceptions=False)
+        return done.exit_code, done.output
+
+    status, output = in_copy(invoke) if words[0] == "play" else invoke()  # it keeps its sockets
+    texts = {output: output}
     for file in filter(Path.is_file, Path("out").rglob("*")):
         is_private = file.stat().st_mode & 0o777 == PRIVATE
-        if not (is_private and f"out/{file.parts[1]}" in "".join(notes(done.stderr))):
+        if not (is_private and f"out/{file.parts[1]}" in "".join(notes(output))):
             texts[str(file)] = file.read_text()
-    return done.exit_code, [place for place, text in texts.items() if has_value(text)]
+    return status, [place for place, text in texts.items() if has_value(text)]
 
 
-def notes(stderr: str) -> list[str]:
+def notes(output: str) -> list[str]:
     """Return the notes about private files."""
-    return [line for line in stderr.splitlines() if "may contain Secrets" in line]
+    return [line for line in output.splitlines() if "may contain Secrets" in line]
 
 
 def has_value(text: str) -> bool:
@@ -166,7 +179,8 @@ def test_a_result_shows_no_value(line: str) -> None:
     status, places = leaks(line)
 
     assert places == []
-    assert status == 1 if "fails" in line and "why f" not in line else status != 2
+    assert status != 2
+    assert status == 1 or "fails" not in line or line.startswith("why")
 
 
 @pytest.mark.usefixtures("jobs_here")
@@ -185,7 +199,7 @@ def test_an_error_shows_no_value(mistake: str) -> None:
 
 def test_the_files_that_need_the_values_have_them_and_are_private() -> None:
     write_inputs(MANIFESTS)
-    for line in ("run fails.yaml", "run web.yaml --event drain"):
+    for line in ("run fails.yaml", "run web.yaml --event rollout"):
         words = line.split()
         Path("out").mkdir(exist_ok=True)
         assert notes(CliRunner().invoke(main, words + output_words(words, "out")).stderr)
@@ -194,8 +208,8 @@ def test_the_files_that_need_the_values_have_them_and_are_private() -> None:
     files.append(Path("out/write-events-objects.yaml"))
     assert [has_value(file.read_text()) for file in files] == [True] * 3
     assert {file.stat().st_mode & 0o777 for file in files} == {PRIVATE}
-    (log,) = Path().glob("out/logs/default_web*")
-    assert "uses <redacted password>" in log.read_text()
+    (log,) = Path().glob("out/logs/default_printer*")
+    assert "uses <redacted " in log.read_text()
 
 
 @pytest.mark.skipif(not shutil.which("helm"), reason="helm is not installed")

@@ -9,6 +9,7 @@ from typing import Any
 
 import attrs
 
+from kactors.api.redaction import redacted
 from kactors.forks.forked_process import Death
 from kactors.scenario.campaigns.branches import Branches
 from kactors.scenario.campaigns.planted_marks import planted_for
@@ -21,6 +22,7 @@ from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import Options
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import Scenario
+from kactors.scenario.script.steps import step_text
 from kactors.scenario.token import Token
 from kactors.search.delta_debugging import ddmin
 from kactors.search.saved_runs import Smaller
@@ -144,6 +146,14 @@ def _shrunk_case(
         replay=outcome.replay,
         faults=len(outcome.scenario.plan),
         runs=runs,
+        has_secrets=_has_secrets(loaded.scenario),
+    )
+
+
+def _has_secrets(scenario: Scenario) -> bool:
+    objects = (*scenario.workload, *scenario.setup, *(program.pod for program in scenario.programs))
+    return redacted(objects) != objects or any(
+        step_text(step) != repr(step) for step in scenario.script
     )
 
 
