@@ -8,7 +8,7 @@ from typing import IO, TYPE_CHECKING, Any, Final
 
 import click
 
-from kactors.cli.options import fault_plan_option
+from kactors.cli.options import POSITIVE_DURATION, fault_plan_option
 from kactors.cli.output import writable_directory
 from kactors.cli.searching import Search, all_failures_option, search_options, shrink_option
 from kactors.cli.shared_options import spelling_of
@@ -109,18 +109,20 @@ def _concurrency(value: str, nodes: int) -> int:
 )
 @click.option(
     "--time-limit",
-    type=click.FloatRange(min=0, min_open=True),
+    type=POSITIVE_DURATION,
+    metavar="DURATION",
     default=60.0,
     show_default=True,
-    help="Length of each run, in seconds of virtual time.",
+    help="Length of each run, in virtual time.",
 )
 @click.option("--nemesis", default="", hidden=True)  # --fault, with the names of Maelstrom
 @click.option(
     "--nemesis-interval",
-    type=click.FloatRange(min=0, min_open=True),
+    type=POSITIVE_DURATION,
+    metavar="DURATION",
     default=10.0,
     show_default=True,
-    help="Mean duration of a fault, and of the pause after it, in seconds.",
+    help="Mean duration of a fault, and of the pause after it.",
 )
 @fault_plan_option(
     "plan",

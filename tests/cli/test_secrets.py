@@ -75,7 +75,10 @@ GOAL = """
 goals: [{always: {not: {logged: {prefix: printer, pattern: uses}}}, after: 0s}]
 """
 DUMP = f"""
-{{apiVersion: v1, kind: Node, metadata: {{name: n1}}, status: {{allocatable: {{cpu: 4, pods: 9}}}}}}
+apiVersion: v1
+kind: Node
+metadata: {{name: n1}}
+status: {{allocatable: {{cpu: 4, memory: 9Gi, pods: 9}}}}
 ---
 apiVersion: v1
 kind: Pod

@@ -9,6 +9,7 @@ from typing import Final
 
 from kactors.api.names import is_qualified_name
 from kactors.bench.traces.events import GPU, SECOND
+from kactors.plain_text import DURATION_EXAMPLES, parse_seconds
 
 KIB: Final = 2**10
 MIB: Final = 2**20
@@ -22,7 +23,6 @@ _WITH_UNIT: Final = re.compile(rf"({_NUMBER})\s*+([A-Za-zµ]*)\s*", re.ASCII)
 _GROUPED: Final = re.compile(r"[+-]?[1-9]\d{0,2}(?:([ '\u2019,_])\d{3})(?:\1\d{3})*(?:\.\d+)?")
 _GROUPED_BY_POINTS: Final = re.compile(r"[+-]?[1-9]\d{0,2}(?:(?:[. ]\d{3})+,\d+|(?:\.\d{3}){2,})")
 _AMBIGUOUS: Final = re.compile(r"[+-]?[1-9]\d{0,2}[,.]\d{3}")
-_CLOCK: Final = re.compile(r"(?:(\d+)(?:-| days?,? ))?(\d+):([0-5]\d):([0-5]\d(?:\.\d+)?)")
 _YEAR_FIRST: Final = re.compile(r"(\d{4})([-/.])(\d\d?)\2(\d\d?)")
 _DAY_FIRST: Final = re.compile(r"(\d\d?)(?:\.(\d\d?)\.|[ -]([A-Za-z]{3})[a-z]*[ -])(\d{4})")
 _SLASHED: Final = re.compile(r"(?<![\w/])(\d\d?)/(\d\d?)/(\d{4})\b")
@@ -42,15 +42,6 @@ _MONTHS: Final = (
 )
 _PADDED_HOUR: Final = r" 0\1:"
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
-TIME_UNITS: Final = {
-    "ns": 1,
-    **dict.fromkeys(("us", "µs"), 1000),
-    "ms": 1_000_000,
-    **dict.fromkeys(("s", "sec", "secs", "second", "seconds"), SECOND),
-    **dict.fromkeys(("m", "min", "mins", "minute", "minutes"), 60 * SECOND),
-    **dict.fromkeys(("h", "hr", "hour", "hours"), 3600 * SECOND),
-    **dict.fromkeys(("d", "day", "days"), 86400 * SECOND),
-}
 BYTE_UNITS: Final = {
     "b": 1,
     "bytes": 1,
@@ -111,16 +102,9 @@ def duration(text: str, unit_ns: int = SECOND) -> int:
     """Return the nanoseconds of a number of units, of ``1h30m``, or of ``01:30:00``."""
     if _PLAIN.fullmatch(text):
         return round(_bounded(Decimal(text) * unit_ns, text))
-    if clock := _CLOCK.fullmatch(text):
-        days, hours, minutes, seconds = (Decimal(part or 0) for part in clock.groups())
-        return round(_bounded((((days * 24 + hours) * 60 + minutes) * 60 + seconds) * SECOND, text))
-    total, position = Decimal(0), 0
-    while (part := _WITH_UNIT.match(text, position)) and part[2].lower() in TIME_UNITS:
-        total += _bounded(Decimal(part[1]), text) * TIME_UNITS[part[2].lower()]
-        position = part.end()
-    if not position or position < len(text):
-        raise ValueError(f"{text!r} is not a duration: write seconds, 1h30m or 01:30:00")
-    return round(_bounded(total, text))
+    if (seconds := parse_seconds(text, signed=True)) is None:
+        raise ValueError(f"{text!r} is not a duration: write {DURATION_EXAMPLES}")
+    return round(_bounded(Decimal(repr(seconds)) * SECOND, text))
 
 
 def is_date(text: str) -> bool:

@@ -11,8 +11,9 @@ from typing import Final
 
 import attrs
 
-from kactors.bench.traces.cells import BYTE_UNITS, GIB, MIB, TIME_UNITS, is_in_bytes, resource_name
+from kactors.bench.traces.cells import BYTE_UNITS, GIB, MIB, is_in_bytes, resource_name
 from kactors.bench.traces.events import GPU
+from kactors.plain_text import TIME_UNITS
 
 TIMES: Final = ("arrival", "scheduled", "end", "duration")
 
