@@ -100,7 +100,7 @@ def _first_onset(environment: RunEnvironment, injectors: Sequence[Injector]) -> 
             text = f"the fault {fault_text(fault)}"
             onsets.append(_Onset(clock.seconds(span.began_ns), text, over_s))
     first_fault = min(onsets, key=_order, default=None)
-    ends = {record.step: record.ended_s for record in environment.timeline.steps}
+    ends = {step: record.ended_s for step, record in environment.admin.performed.items()}
     onsets += [
         _Onset(step.at_s, f"the step {step.summary}", floor(ends.get(repr(step), step.at_s)) + 1)
         for step in scenario.script
