@@ -119,6 +119,7 @@ def test_requests_and_their_handlers_end_at_the_same_times_as_without_shortcuts(
     assert sent_envelopes(short[2]) < sent_envelopes(usual[2])
 
 
+@pytest.mark.filterwarnings("ignore::kactors.faults.UntestedWarning")  # they are meant to miss
 def test_a_fault_on_other_links_leaves_a_shortcut_open():
     when = {"start": At(0), "end": For(60)}
     faults = Cut("other", "server", **when), Drop(Messages(source="other/*"), **when)

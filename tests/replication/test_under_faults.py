@@ -93,6 +93,7 @@ def test_the_check_objects_to_a_command_that_is_applied_twice() -> None:
         check_journal(0, LOST_ANSWERS)
 
 
+@pytest.mark.filterwarnings("ignore::kactors.faults.UntestedWarning")  # the bug may end it early
 def test_the_check_objects_to_a_stale_read() -> None:
     plan = FaultPlan([Partition((("a",), ("b", "c")), start=At(1), end=For(7))])
     check_journal(0, plan)
