@@ -42,7 +42,9 @@ def _namespaces(_available: None) -> None:
 
 
 needs_namespaces = pytest.mark.usefixtures("_namespaces")
-_WITH_LANDLOCK = {"boundary", "compiler", "disk", "kubectl", "notices", "power", "repeating"}
+_WITH_LANDLOCK = {
+    "boundary", "compiler", "disk", "kubectl", "notices", "power", "repeating", "timestamps",
+}  # fmt: skip
 
 
 @pytest.fixture(scope="module", autouse=True)

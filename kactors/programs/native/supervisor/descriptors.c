@@ -23,6 +23,7 @@ static enum kind find_kind(struct process *p, int fd) {
   struct stat about;
   if (!stat_file(p, fd, &about)) return UNKNOWN;
   unsigned driver = major(about.st_rdev);
+  if (fd < KNOWN_FILES) { p->regular[fd].device = about.st_dev; p->regular[fd].number = S_ISREG(about.st_mode) ? about.st_ino : 0; }
   switch (about.st_mode & S_IFMT) {
     case S_IFSOCK: return is_ours(p, fd) ? OURS : WAITS;
     case S_IFIFO: return !is_named(p, fd, "pipe:") ? FIFO : is_timer(about.st_ino) ? TIMER : WAITS;

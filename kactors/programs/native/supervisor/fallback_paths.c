@@ -97,6 +97,8 @@ static void on_readlink(struct thread *t, const char *real, int index) {
   ssize_t size = readlink(real, target, sizeof target - 1);
   if (size < 0) { answer(t, -errno); return; }
   target[size] = 0;
+  int link = open(real, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+  if (link >= 0) { note_access(link); close(link); }
   const char *seen = is_below(real, "/proc") ? as_seen(target) : target;
   answer_text(t, *argument(t, index + 1), seen, strnlen(seen, (uint32_t)*argument(t, index + 2)));
 }
@@ -121,7 +123,7 @@ static void on_call_with_path(struct thread *t, const struct path_call *call) {
   int error = translate(t, first, executes ? 2 + t->number % 4 : 0, real);
   if (!error && call->second.path) error = translate(t, call->second, 1, second);
   if (error) answer(t, -error);
-  else if (executes) run_next(t);
+  else if (executes) { on_path_call(t); run_next(t); }
   else if (real[0] && (call->number == SYS_readlink || call->number == SYS_readlinkat)) on_readlink(t, real, first.path);
   else if (!on_user_call(t)) {
     on_path_call(t);
@@ -180,7 +182,11 @@ static bool on_address(struct thread *t) {
     }
   }
   if (size < 0) answer(t, size);
-  if (size > 0) { shares = stirs = t->changed = true; finish_call(t); }
+  if (size > 0) {
+    shares = stirs = t->changed = true;
+    if (r->orig_rax == SYS_bind) bind_to_path(t);
+    if (t->state == READY && t->phase == BEFORE_CALL) finish_call(t);
+  }
   return size;
 }
 
@@ -192,7 +198,7 @@ bool on_translated_path(struct thread *t) {
     case SYS_getcwd: on_getcwd(t); return true;
     case SYS_bind: case SYS_connect: case SYS_sendto: case SYS_sendmsg: case SYS_sendmmsg: return on_address(t);
     case SYS_fchmod: case SYS_fsetxattr: case SYS_fremovexattr:
-      if (is_foreign(open_descriptor(t, (int)t->regs.rdi))) answer(t, -EROFS); else finish_call(t);
+      if (is_foreign(open_descriptor(t, (int)t->regs.rdi))) answer(t, -EROFS); else on_path_call(t);
       return true;
     default: return false;
   }

@@ -5,11 +5,14 @@
  */
 #include "fallback.h"
 #include <sys/mman.h>
+#include <sys/statvfs.h>
 #include <sys/sysmacros.h>
 
 #define BUCKETS 16384
 #define INODES (1 << 24)
 #define LONG_AGO ((struct timespec){1700000000, 0})
+#define DAY (24 * 60 * 60)
+#define COMPARED_FOR_STAT (4 << 20) /* comparing a larger mapped file at each stat would be slow */
 
 struct table { uint64_t changes; int64_t file_bytes; uint32_t count, buckets[BUCKETS]; struct inode inodes[INODES]; };
 
@@ -52,10 +55,20 @@ bool is_on_disk(const struct stat *about) {
   return about->st_dev == base_device && !is_output(about);
 }
 
-static struct inode *look_up(struct table *table, uint64_t device, uint64_t real_number, bool is_new) {
-  uint32_t *bucket = &table->buckets[((real_number ^ device) * 0x9E3779B97F4A7C15ULL >> 40) % BUCKETS];
-  for (uint32_t index = is_new ? 0 : *bucket; index; index = table->inodes[index].next)
+static uint32_t *bucket_of(struct table *table, uint64_t device, uint64_t real_number) {
+  return &table->buckets[((real_number ^ device) * 0x9E3779B97F4A7C15ULL >> 40) % BUCKETS];
+}
+
+static struct inode *known_inode(struct table *table, uint64_t device, uint64_t real_number) {
+  for (uint32_t index = *bucket_of(table, device, real_number); index; index = table->inodes[index].next)
     if (table->inodes[index].real_number == real_number && table->inodes[index].device == device) return &table->inodes[index];
+  return NULL;
+}
+
+static struct inode *look_up(struct table *table, uint64_t device, uint64_t real_number, bool is_new) {
+  uint32_t *bucket = bucket_of(table, device, real_number);
+  struct inode *known = is_new ? NULL : known_inode(table, device, real_number);
+  if (known) return known;
   if (table->count == INODES - 1) fail("the programs of this world have used more than 16 million files");
   struct inode *inode = &table->inodes[++table->count];
   *inode = (struct inode){device, real_number, *bucket, table->count + 1, LONG_AGO, LONG_AGO, LONG_AGO, UNSEEN};
@@ -63,10 +76,12 @@ static struct inode *look_up(struct table *table, uint64_t device, uint64_t real
   return inode;
 }
 
+/* The kernel gives the device number of a host that is gone to another one, at a time of its own choice. */
+static uint64_t shared_device(dev_t device) { return device == base_device ? 0 : host_number << 40 ^ device; }
+
 static struct inode *find_inode(const struct stat *about, bool is_new) {
   if (!is_on_disk(about)) return look_up(own, about->st_dev, about->st_ino, is_new);
-  /* The kernel gives the device number of a host that is gone to another one, at a time of its own choice. */
-  return look_up(shared, about->st_dev == base_device ? 0 : host_number << 40 ^ about->st_dev, about->st_ino, is_new);
+  return look_up(shared, shared_device(about->st_dev), about->st_ino, is_new);
 }
 
 struct inode *inode_of(const struct stat *about) { return find_inode(about, false); }
@@ -133,6 +148,52 @@ void touch(const struct stat *about) {
   inode->modified = inode->changed = wall_time();
 }
 
+/* Notes a change of a file's mode, owner, attributes or names. */
+void touch_status(const struct stat *about) {
+  struct inode *inode = inode_of(about);
+  date_foreign_file(inode, about->st_dev, about->st_mode);
+  inode->changed = wall_time();
+}
+
+static bool is_later(struct timespec a, struct timespec b) { return a.tv_sec != b.tv_sec ? a.tv_sec > b.tv_sec : a.tv_nsec > b.tv_nsec; }
+
+/* Returns the entry of a file whose time of access is due by the rule of relatime, or NULL.
+ * The machine's files keep theirs, as in the lower layer of an overlay. */
+static struct inode *due_for_access(const struct stat *about) {
+  struct inode *inode = is_on_disk(about) ? known_inode(shared, shared_device(about->st_dev), about->st_ino) : NULL;
+  if (!inode || inode->changed.tv_sec == LONG_AGO.tv_sec) return NULL;
+  bool is_recent = is_later(inode->accessed, inode->modified) && is_later(inode->accessed, inode->changed);
+  return is_recent && inode->accessed.tv_sec > wall_time().tv_sec - DAY ? NULL : inode;
+}
+
+static bool sets_access_time(int file) {
+  struct statvfs system;
+  return !(fcntl(file, F_GETFL) & O_NOATIME) && !fstatvfs(file, &system) && !(system.f_flag & ST_RDONLY);
+}
+
+/* Notes that a program has read a file, folder or link that the supervisor has open. */
+void note_access(int file) {
+  struct stat about;
+  struct inode *inode = fstat(file, &about) ? NULL : due_for_access(&about);
+  if (inode && sets_access_time(file)) inode->accessed = wall_time();
+}
+
+/* Notes a read from a program's descriptor. Reads are frequent, so this needs no system call after the first. */
+void note_read(struct process *p, int fd) {
+  struct stat about;
+  uint8_t unremembered = 0, *kind = &unremembered;
+  if (kind_of(p, fd) != PLAIN) return;
+  if (fd < KNOWN_FILES) { kind = &p->kinds[fd]; about.st_dev = p->regular[fd].device; about.st_ino = p->regular[fd].number; }
+  else if (!stat_file(p, fd, &about) || !S_ISREG(about.st_mode)) return;
+  struct inode *inode = about.st_ino ? due_for_access(&about) : NULL;
+  if (inode && !(*kind & (SETS_ATIME | KEEPS_ATIME))) {
+    int file = borrow(p, fd), flags = fcntl(file, F_GETFL);
+    *kind |= !(flags & O_PATH) && (flags & O_ACCMODE) != O_WRONLY && sets_access_time(file) ? SETS_ATIME : KEEPS_ATIME;
+    if (file >= 0) close(file);
+  }
+  if (inode && *kind & SETS_ATIME) inode->accessed = wall_time();
+}
+
 /* Returns the device of the file that a call of the stat family has examined. */
 static dev_t shown_device(struct thread *t, struct inode *inode, const struct stat *real) {
   struct stat about;
@@ -151,6 +212,7 @@ void patch_stat(struct thread *t, uint64_t at, bool is_python_source) {
   struct inode *inode = inode_of(&about);
   bool on_disk = is_on_disk(&about);
   date_foreign_file(inode, about.st_dev, about.st_mode);
+  notice_mapped_writes(inode, COMPARED_FOR_STAT);
   /* Python compiles a module again unless its source has the time that is noted in the compiled file. */
   if (is_python_source && inode->changed.tv_sec == LONG_AGO.tv_sec) inode->modified = about.st_mtim;
   /* The real size of a folder depends on the machine's file system. */
@@ -175,6 +237,7 @@ void patch_statx(struct thread *t, uint64_t at) {
   struct inode *inode = inode_of(&identity);
   bool on_disk = is_on_disk(&identity);
   date_foreign_file(inode, identity.st_dev, about.stx_mode);
+  notice_mapped_writes(inode, COMPARED_FOR_STAT);
   if (S_ISDIR(about.stx_mode)) { about.stx_size = 4096; about.stx_blocks = 8; }
   if (S_ISDIR(about.stx_mode) && !on_disk) about.stx_nlink = 2;
   if (has_one_user) show_owner(inode, p, &about.stx_uid, &about.stx_gid);

@@ -64,7 +64,7 @@ void on_read_folder(struct thread *t) {
   /* /proc has a fixed order already. Errors are left to the kernel. */
   if (position >= 0 && !fstat(folder, &about) && S_ISDIR(about.st_mode) && !fstatfs(folder, &system) && system.f_type != PROC_SUPER_MAGIC) {
     struct listing *listing = listing_of(p->pid, fd, folder, &about, !position);
-    if (listing) answer_entries(t, listing, folder, position);
+    if (listing) { answer_entries(t, listing, folder, position); note_access(folder); }
   }
   close(folder);
 }

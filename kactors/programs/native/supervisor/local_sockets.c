@@ -1,4 +1,5 @@
 /* Local (AF_UNIX) sockets are the kernel's, but for the two things in them that would not repeat. */
+#include "files.h"
 #include "sockets.h"
 #include <stddef.h>
 #include <sys/un.h>
@@ -21,6 +22,7 @@ void on_local_socket_call(struct thread *t) {
   int name = (int)r->rdx;
   shares |= r->orig_rax == SYS_bind || r->orig_rax == SYS_connect;
   if (r->orig_rax == SYS_bind && (uint32_t)r->rdx == sizeof(sa_family_t)) bind_any_name(t);
+  else if (r->orig_rax == SYS_bind) bind_to_path(t);
   /* The stamps would be of real time. Without them, syslog daemons read the clock. */
   if (r->orig_rax == SYS_setsockopt && (int)r->rsi == SOL_SOCKET && (name == SO_TIMESTAMP || name == SO_TIMESTAMPNS)) answer(t, 0);
 }

@@ -118,6 +118,12 @@ static struct mapped_file *find_mapped(const struct inode *inode) {
   return NULL;
 }
 
+/* Brings the times of a file up to date before they are read or set, unless it is mapped with more than `largest` bytes. */
+void notice_mapped_writes(const struct inode *inode, off_t largest) {
+  struct mapped_file *file = find_mapped(inode);
+  if (file && file->size <= largest) compare_whole(file);
+}
+
 /* A system call is about to change a part of a file, which must not be taken for a write through its mapping. */
 void before_file_change(int fd, off_t at, off_t size) {
   struct stat about;
@@ -255,6 +261,7 @@ void on_map(struct thread *t) {
   /* Only a call within a turn is watched for the memory that it takes, so the address of this one stays unknown. */
   else if (may_write && asked->r10 & MAP_POPULATE) note_read_only(0, UINT64_MAX);
   else if (may_write && finish_call(t) && (long)t->regs.rax > 0) note_read_only(t->regs.rax, t->regs.rax + asked->rsi);
+  if (is_file) note_read(&processes[t->process], (int)asked->r8);
   reads_mapped_file |= is_file && is_written_file(&about);
   check_mapped_reads();
   close(file);

@@ -83,6 +83,7 @@ static long on_chown(struct thread *t, int folder, int owner, int flags) {
   close(file);
   struct inode *inode = inode_of(&about);
   uint32_t user = (uint32_t)*argument(t, owner), group = (uint32_t)*argument(t, owner + 1);
+  touch_status(&about);
   if (!inode->has_owner) give_to(inode, p);
   if (user != UNCHANGED) inode->user = user;
   if (group != UNCHANGED) inode->group = group;
