@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from datetime import UTC, datetime
+from io import StringIO
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
@@ -112,6 +113,22 @@ timeout_option: Final = click.option(
 )
 
 
+class _TextFile(click.File):
+    """A file or standard input in any encoding that kactors reads."""
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        """Return the decoded file as a stream with its name."""
+        from kactors.wire.documents import MalformedDocument, decoded  # --help need not wait
+
+        file = super().convert(value, param, ctx)
+        try:
+            text = StringIO(decoded(file.read()), newline=None)
+        except MalformedDocument as problem:
+            self.fail(f"{value}:{problem.line}: {problem.problem}", param, ctx)
+        text.name = getattr(file, "name", value)
+        return text
+
+
 def fault_plan_option(parameter: str, text: str) -> Callable[[CommandT], CommandT]:
     """Return the option ``--fault-plan``, whose value is an open file."""
     return click.option(
@@ -119,7 +136,7 @@ def fault_plan_option(parameter: str, text: str) -> Callable[[CommandT], Command
         parameter,
         cls=RenamedOption,
         earlier=["--faults"],
-        type=click.File("r", encoding="utf-8"),
+        type=_TextFile("rb"),
         metavar="FILE",
         help=text,
     )

@@ -4,12 +4,14 @@ Neither command contacts a cluster. Both have template functions and transformer
 every release, so only the programs themselves render what the user will deploy.
 """
 
+import codecs
 import re
 import shutil
 import subprocess
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Final
 
 import attrs
@@ -18,7 +20,7 @@ from kactors.api.redaction import REDACTED, Redactor
 from kactors.api.releases import DEFAULT_RELEASE
 from kactors.safe_output import shell_command
 from kactors.scenario.errors import InvalidScenario
-from kactors.wire.documents import MalformedDocument, read_documents
+from kactors.wire.documents import MalformedDocument, decoded, read_documents
 
 _KUSTOMIZATIONS: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 _TIMEOUT_S: Final = 300
@@ -72,10 +74,11 @@ def render_chart(chart: Path, options: ChartOptions) -> bytes:
     command = [helm, "template", "--include-crds", "--skip-tests"]
     command += [f"--kube-version={options.kubernetes}.0"]
     command += [f"--namespace={options.namespace or 'default'}"]
-    command += [f"--values={Path(file).resolve()}" for file in options.values]
     command += [f"--set={setting}" for setting in options.settings]
     try:
-        return _output_of([*command, "--", options.release, str(chart.resolve())], chart)
+        with ExitStack() as copies:
+            command += [f"--values={_in_utf8(Path(file), copies)}" for file in options.values]
+            return _output_of([*command, "--", options.release, str(chart.resolve())], chart)
     except InvalidScenario as problem:
         text = _redactor_of(chart, options).mask(str(problem))
         if "missing in charts/" in text:
@@ -95,6 +98,21 @@ def _redactor_of(chart: Path, options: ChartOptions) -> Redactor:
         with suppress(OSError, MalformedDocument):  # then helm has quoted nothing from it
             redactor.add_settings([part.value for part in read_documents(file.read_bytes(), [])])
     return redactor
+
+
+def _in_utf8(values: Path, copies: ExitStack) -> Path:
+    """Return the path of a values file, or of a private copy in UTF-8: Helm 4 misreads UTF-16."""
+    try:
+        data = values.read_bytes() if values.is_file() else b""
+        if not data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+            return values.resolve()
+        copy = Path(copies.enter_context(TemporaryDirectory()), values.name)
+        copy.write_bytes(decoded(data).encode())
+    except OSError as problem:
+        raise InvalidScenario(f"{values}: {problem.strerror}") from problem
+    except MalformedDocument as problem:
+        raise InvalidScenario(f"{values}:{problem.line}: {problem.problem}") from problem
+    return copy
 
 
 def render_kustomization(path: Path) -> bytes:

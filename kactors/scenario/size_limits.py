@@ -51,7 +51,7 @@ def check_sizes(scenario: "Scenario") -> None:
 
 
 def _check_pods(scenario: "Scenario", objects: list[Object]) -> None:
-    pods: dict[tuple[str, str], int] = {}
+    pods = {("kube-system", "CoreDNS"): scenario.topology.dns_servers}
     for namespace, name, count in _requests_for_pods(scenario, objects):
         pods[namespace, name] = max(count, pods.get((namespace, name), 0))
     most = min(PODS_MAX, _room_for_pods(scenario.topology) + _PENDING_MAX)
@@ -146,14 +146,14 @@ def _check_clients(scenario: "Scenario") -> None:
             "of the API are cheaper as 'load'",
             literal="count" if count > _CLIENTS_MAX else "keys",
         )
-    rate = 0.0
-    for calls in scenario.calls:
-        if calls.period_s < _CALL_PERIOD_MIN_S:
-            raise InvalidScenario(
-                f"{calls.service} is called every {calls.period_s:g} s, and the limit is "
-                f"{_CALL_PERIOD_MIN_S:g} s: give a longer period_s"
-            )
-        rate += (len(calls.hosts) or scenario.topology.nodes) / calls.period_s
+    period_s = min([scenario.api_clients.period_s, *(calls.period_s for calls in scenario.calls)])
+    if period_s < _CALL_PERIOD_MIN_S:
+        raise InvalidScenario(
+            f"a client calls every {period_s:g} s, and the limit is {_CALL_PERIOD_MIN_S:g} s: give "
+            "a longer period_s"
+        )
+    nodes = scenario.topology.nodes
+    rate = sum((len(calls.hosts) or nodes) / calls.period_s for calls in scenario.calls)
     if (total := rate * scenario.chaos_s) > _CALLS_MAX:
         raise InvalidScenario(
             f"the clients would make {total:,.0f} calls, and the limit is {_CALLS_MAX:,}: give a "

@@ -45,6 +45,8 @@ def test_a_chart_is_rendered_with_its_values(chart, tmp_path):
     values = write(tmp_path, {"mine.yaml": "word: mine\n"}) / "mine.yaml"
     assert names(manifests(chart)) == ["release-plain-default"]
     assert names(manifests(chart, values=values, namespace="shop")) == ["release-mine-shop"]
+    values.write_text("word: wide\r\n", encoding="utf-16")
+    assert names(manifests(chart, values=values)) == ["release-wide-default"]
     options = ChartOptions(values=[values], settings=["word=set"], release="r")
     assert names(read_source(chart / "Chart.yaml", options).objects) == ["r-set-default"]
 

@@ -6,9 +6,12 @@ import os
 import traceback
 from collections import Counter
 
+import click
 import pytest
+from click.testing import CliRunner
 
 from kactors.api.manifest_folders import folder_contents
+from kactors.cli.options import fault_plan_option
 from kactors.cluster import read_manifests
 from kactors.errors import KactorsError
 from kactors.operators import manifests as operator_manifests
@@ -147,6 +150,16 @@ def test_text_from_windows_means_the_same(tmp_path, encoding):
     assert load(tmp_path / "small.yml").scenario.name == "small"
     lines = utf8_lines(from_windows("a\u010a\nb\n", encoding).splitlines(keepends=True))
     assert b"".join(lines).decode("utf-8-sig") == "a\u010a\r\nb\r\n"
+
+
+def test_a_fault_plan_may_come_from_windows():
+    show = click.command()(fault_plan_option("plan", "")(lambda plan: click.echo(plan.read())))
+    results = [
+        CliRunner().invoke(show, ["--fault-plan", "-"], input=data)
+        for data in (from_windows("faults: []\n", "utf-16-le"), b"a: 1\nb: \xe4")
+    ]
+    assert results[0].output == "faults: []\n\n"
+    assert "-:2: this text is not UTF-8" in results[1].output
 
 
 def test_a_long_comment_from_windows_does_not_hang_the_loader():

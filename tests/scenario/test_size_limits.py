@@ -65,6 +65,8 @@ ABSURD = {
     "length": lambda: {"chaos_s": 1e9},
     "clients": lambda: {"api_clients": ApiClients(MILLION)},
     "period": lambda: {"calls": [Calls("web", period_s=1e-9)]},
+    "API period": lambda: {"api_clients": ApiClients(period_s=1e-9)},
+    "DNS": lambda: {"topology": Topology(dns_replicas=MILLION)},
     "calls": lambda: {"calls": [Calls("web", period_s=0.001)], "chaos_s": 86_400},
 }
 LARGE = {

@@ -21,7 +21,7 @@ def test_the_table_of_calls_is_true_of_linux(c_program: Compile, tmp_path: Path)
     assert done.returncode == 0, done.stdout
 
 
-@pytest.mark.parametrize("folder", ["/tmp", "."])  # noqa: S108 - on the simulated host
+@pytest.mark.parametrize("folder", ["/tmp", "."])
 def test_each_call_moves_the_times_that_linux_moves(
     run: Run, c_program: Compile, folder: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
