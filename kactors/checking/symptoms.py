@@ -9,7 +9,7 @@ from collections.abc import Hashable, Iterator, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
-from kactors.checking.actions import Cas, Get, Key, Put, Txn, Value
+from kactors.checking.actions import Cas, Get, Key, Put, Txn
 from kactors.checking.model import REFUSED, KeyValue, Model, Register
 from kactors.checking.object_models import Call
 from kactors.checking.operation import Operation
@@ -54,7 +54,7 @@ def reads_of_unwritten_values(operations: Sequence[Operation]) -> Iterator[Opera
             yield operation
 
 
-def _writes(operation: Operation) -> Iterator[tuple[Key, Value]]:
+def _writes(operation: Operation) -> Iterator[tuple[Key, object]]:
     """Yield the keys and values that an operation asks to write."""
     match operation.action:
         case Put(key=key, value=value) | Cas(key=key, new=value):

@@ -7,7 +7,9 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from kactors.checking.search import SearchBudget
 from kactors.cli.main import main
+from kactors.scenario.runner.component_failures import bug_of
 
 SHOP = """
 import random
@@ -134,3 +136,18 @@ def test_a_shorter_signature_in_a_replay_file_is_the_same_failure(saved, differs
     file = Path(hunt(SUBJECT, "--runs 2")[1]["broken: common"]["file"])
     file.write_text(json.dumps(json.loads(file.read_text()) | {"signature": saved}))
     assert ("differs from the saved one" in failing(f"replay {file}")) is differs
+
+
+def test_crashes_of_different_components_are_different_failures():
+    def autoscaler():
+        raise AssertionError
+
+    def operator():
+        raise AssertionError
+
+    signatures = set()
+    for component in (autoscaler, autoscaler, operator):
+        with pytest.raises(AssertionError) as raised:
+            SearchBudget(1024, stop=component).spend()  # any function of kactors that calls it
+        signatures.add(bug_of(raised.value).signature)
+    assert len(signatures) == 2

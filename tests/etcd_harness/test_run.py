@@ -177,7 +177,10 @@ def test_a_bug_of_the_harness_is_not_swallowed(monkeypatch: pytest.MonkeyPatch) 
     violation = run(PLAIN).violation
 
     assert violation is not None
-    assert (violation.promise, violation.detail) == (Promise.NO_BUG, "RuntimeError")
+    assert (violation.promise, violation.detail) == (
+        Promise.NO_BUG,
+        "RuntimeError: the judge is ill",
+    )
     assert "the judge is ill" in violation.text
 
 

@@ -113,6 +113,7 @@ def shrink_seeds(
     seeds: Sequence[int],
     images: Sequence[str] = (),
     until: float = inf,
+    *,
     further: str = "",
 ) -> Iterator[Smaller | Death]:
     """Shrink runs of a scenario file, in a worker."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 from typing import TYPE_CHECKING, Any
 
@@ -199,8 +200,11 @@ def run_test(settings: Settings) -> MaelstromOutcome:
     events = tuple(cluster.clients.history)
     history = OperationHistory(events, cluster.clients.final_from)
     never_done = list(history.never_done())
-    if cluster.failure or never_done:
-        finding = Finding((cluster.failure,) if cluster.failure else tuple(never_done))
+    if cluster.failure:
+        finding = Finding((cluster.failure,))
+    elif never_done:
+        signatures = {text: re.sub(r"\d+", "the", text.partition(";")[0]) for text in never_done}
+        finding = Finding(tuple(never_done), signatures=signatures)
     else:
         finding = workload.check(history)
     asked = sum(event.type == "invoke" for event in events)
