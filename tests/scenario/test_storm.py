@@ -110,6 +110,7 @@ def test_default_storms_stop_hosts_and_only_unlimited_ones_bounce_all_masters() 
 
 
 @pytest.mark.parametrize("name", ["cut", "loss", "flapping-link"])
+@pytest.mark.filterwarnings("ignore::kactors.faults.UntestedWarning")  # drawn faults may miss
 def test_faults_of_links_strike_links_with_traffic(name: str) -> None:
     """Each is replaced by a harmless one, so that they can all share one cluster."""
     faults = [
