@@ -191,7 +191,7 @@ def test_a_subject_gets_every_option(tmp_path):
     assert "<testsuite" in (tmp_path / "junit.xml").read_text()
     assert json.loads(open_ended.stdout)["wall_s"] >= 0.2
     assert "it has bounce, pause" in call("hunt", "toy_options.py", "--fault=cut").stderr
-    assert "is for scenarios" in call("hunt", "toy_options.py", "--keep-going").stderr
+    assert "is for scenarios" in call("hunt", "toy_options.py", "--reference").stderr
 
 
 @pytest.mark.usefixtures("jobs_here")
