@@ -236,15 +236,15 @@ class _Builder:
         """Process the next event of the YAML parser."""
         if isinstance(event, yaml.StreamStartEvent | yaml.StreamEndEvent):
             return
-        line = event.start_mark.line + self.first_line
+        line, column = event.start_mark.line + self.first_line, event.start_mark.column + 1
         self.line = self.line or line
         if isinstance(event, yaml.ScalarEvent):
             self._add_scalar(event, line)
         elif isinstance(event, yaml.AliasEvent):
-            self._add_alias(event.anchor or "", line, event.start_mark.column + 1)
+            self._add_alias(event.anchor or "", line, column)
         elif isinstance(event, yaml.CollectionStartEvent):
             if len(self.frames) >= DEPTH_MAX:
-                raise MalformedDocument(TOO_DEEP, line, event.start_mark.column + 1)
+                raise MalformedDocument(TOO_DEEP, line, column)
             empty: Any = {} if isinstance(event, yaml.MappingStartEvent) else []
             self.frames.append(_Frame(empty, self._path(), event.anchor, line))
         else:
