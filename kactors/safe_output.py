@@ -13,6 +13,8 @@ from io import BytesIO, StringIO, TextIOWrapper
 from pathlib import Path
 from typing import IO, Any, BinaryIO, Final, NamedTuple, TextIO
 
+from kactors import platforms
+
 #: The permissions of a file that only its owner may read.
 PRIVATE: Final = 0o600
 #: The names of open files. They may lead to a regular file, which its opener would lose sight of.
@@ -93,7 +95,7 @@ def replace_files(files: Iterable[NewFile]) -> None:
     try:
         for file in files:
             path, target = file.path, Path(os.path.realpath(file.path))
-            if path.exists() and not os.access(path, os.W_OK):
+            if file.mode is None and path.exists() and not os.access(path, os.W_OK):
                 raise PermissionError(errno.EACCES, os.strerror(errno.EACCES), str(path))
             if _is_stream(path) or not os.access(target.parent, os.W_OK):
                 direct.append(file)
@@ -126,11 +128,13 @@ def _write_temporary(file: NewFile, temporary: Path) -> None:
     temporary.unlink(missing_ok=True)  # left by a killed process with the same number
     descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode or 0o666)
     with os.fdopen(descriptor, "wb") as stream:
-        _set_mode(descriptor, mode)
+        if mode is not None:
+            with suppress(PermissionError):  # some file systems, such as FAT, have no permissions
+                os.fchmod(descriptor, mode)  # whatever the umask took away
         file.write_to(stream)
         if earlier or file.mode:
             stream.flush()
-            os.fsync(descriptor)  # or a power failure could lose both versions, or a new key
+            platforms.sync_file(descriptor)  # or a power failure could lose it, and the earlier
 
 
 def _overwrite(file: NewFile) -> None:
@@ -144,7 +148,8 @@ def _overwrite(file: NewFile) -> None:
     descriptor = os.open(file.path, os.O_WRONLY | os.O_CREAT, file.mode or 0o666)
     size = os.fstat(descriptor).st_size
     try:
-        _set_mode(descriptor, file.mode)
+        if file.mode is not None:
+            os.fchmod(descriptor, file.mode)  # another user's file must not get a Secret
         _write_from(descriptor, data, size)
         _write_from(descriptor, data, 0)
         size = len(data)
@@ -158,12 +163,6 @@ def _write_from(descriptor: int, data: bytes, offset: int) -> None:
         offset += os.pwrite(descriptor, data[offset:], offset)
 
 
-def _set_mode(descriptor: int, mode: int | None) -> None:
-    if mode is not None:
-        with suppress(PermissionError):  # some file systems, such as FAT, have no permissions
-            os.fchmod(descriptor, mode)
-
-
 def append_line(path: Path, line: str, *, private: bool) -> None:
     """Append a line to a journal; before one that may contain Secrets, make the file `PRIVATE`.
 
@@ -173,7 +172,7 @@ def append_line(path: Path, line: str, *, private: bool) -> None:
     with path.open("a+b") as file:
         status = os.fstat(file.fileno())
         if private and stat.S_ISREG(status.st_mode) and stat.S_IMODE(status.st_mode) != PRIVATE:
-            _set_mode(file.fileno(), PRIVATE)
+            os.fchmod(file.fileno(), PRIVATE)
             note_private(path)
         # A kill or a full disk may have cut off the last line.
         is_cut = status.st_size and os.pread(file.fileno(), 1, status.st_size - 1) != b"\n"

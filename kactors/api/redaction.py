@@ -18,6 +18,7 @@ from base64 import b64decode, b64encode
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from itertools import filterfalse
+from string import ascii_lowercase, digits
 from typing import Any, Final
 from urllib.parse import quote
 
@@ -40,12 +41,16 @@ _LENGTH_MIN: Final = 6
 #: A value such as ``cluster``, which is an ordinary word in other places.
 _WORD: Final = re.compile(r"[A-Za-z]{1,10}")
 #: The names of variables whose value is hidden even if it is such a word.
-_CREDENTIAL: Final = re.compile(r"(?i)pass|pwd?\b|secret|token|key|credential|auth")
+_CREDENTIAL: Final = re.compile(r"(?i)pass|pwd?\b|secret|token|key(?![a-z])|credential|auth")
 #: The value of a variable, in an object that an error of the API server quotes.
 _QUOTED_VALUE: Final = re.compile(r'("[Vv]alue": ?)("(?:[^"\\]|\\.)*")')
 _MASKED: Final = re.compile(r"(<redacted[^<>]*>)")
 #: Values up to this length may be URLs or the like, with a password that is also used alone.
 _COMPOUND_MAX: Final = 200
+_URL_PASSWORD: Final = re.compile(r"://[^:/@]*:([^/@]+)@")
+_IN_NAMES: Final = f"{ascii_lowercase}{digits}-"
+_NAME_MAX: Final = 253
+_ESCAPED_BY_GO: Final = {ord(letter): f"\\u{ord(letter):04x}" for letter in "<>&"}
 
 Replacement = Callable[[str, str, Any], Any]
 """Takes the path, the name and a sensitive value; returns what is shown instead."""
@@ -152,10 +157,22 @@ class Redactor:
             names = self._names.get(text[start : start + _LENGTH_MIN])
             if names and start >= done:
                 matches = (spelling for spelling in names if text.startswith(spelling, start))
-                if (longest := max(matches, key=len, default="")) and longest not in self._public:
+                longest = max(matches, key=len, default="")
+                if longest and not self._is_public(text, start, start + len(longest)):
                     yield from (text[done:start], f"<redacted {names[longest]}>")
                     done = start + len(longest)
         yield text[done:]
+
+    def _is_public(self, text: str, start: int, end: int) -> bool:
+        """Return whether a value in a text is a name, or only a part of a name or of a number."""
+        value = text[start:end]
+        before = text[max(0, start - _NAME_MAX) : start]
+        before = before[len(before.rstrip(_IN_NAMES)) :]
+        after = text[end : end + _NAME_MAX]
+        after = after[: len(after) - len(after.lstrip(_IN_NAMES))]
+        if not value.strip(f"{digits}.") and (before[-1:].isdigit() or after[:1].isdigit()):
+            return True
+        return not self._public.isdisjoint((value, before + value + after))
 
     def _quoted_value(self, match: re.Match[str]) -> str:
         with suppress(ValueError):
@@ -171,13 +188,15 @@ def _spellings(value: str, *, is_encoded: bool) -> Iterator[str]:
         with suppress(ValueError):
             texts.append(b64decode(value).decode())
     for text in texts:
-        words = re.findall(r"\w+", text) if len(text) <= _COMPOUND_MAX else []
-        for part in (
-            text,
-            *map(str.strip, text.splitlines()),
-            *filterfalse(_WORD.fullmatch, words),
-        ):
-            if len(part) >= _LENGTH_MIN:
-                data = part.encode(errors="replace")
-                yield from (part, repr(part)[1:-1], json.dumps(part)[1:-1], quote(data, safe=""))
-                yield b64encode(data).decode()
+        parts = [text, *map(str.strip, text.splitlines())]
+        if len(text) <= _COMPOUND_MAX:
+            parts += filterfalse(_WORD.fullmatch, re.findall(r"\w+", text))
+            parts += _URL_PASSWORD.findall(text)
+        for part in dict.fromkeys(part for part in parts if len(part) >= _LENGTH_MIN):
+            data, in_json = part.encode(errors="replace"), json.dumps(part, ensure_ascii=False)
+            yield from (part, repr(part)[1:-1], json.dumps(part)[1:-1], quote(data, safe=""))
+            yield from (in_json[1:-1].translate(_ESCAPED_BY_GO), b64encode(data).decode())
+            # Inside of a longer text in base64, such as USER:PASSWORD, only whole groups recur.
+            for offset in range(3):
+                groups = data[offset : len(data) - (len(data) - offset) % 3]
+                yield from [b64encode(groups).decode()] * (len(groups) >= _LENGTH_MIN)

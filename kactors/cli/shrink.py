@@ -134,7 +134,8 @@ def shrink(
         echo(f"{smallest.signature}: after {smallest.runs} runs, faults left: {smallest.faults}")
         echo(f"  {smallest.text}")
         again = shell_command("kactors", "replay", path)
-        echo(f"  {again}" if is_written else f"\n{smallest.source}")
+        unwritten = smallest.source or "The file has Secrets, and is not shown: give another --out."
+        echo(f"  {again}" if is_written else f"\n{unwritten}")
     context.exit(VIOLATED)
 
 
@@ -192,7 +193,8 @@ def _shrink_saved(
     refuse_given(list(for_scenarios), "is only for scenarios")
     runner = Runner(until=inf if max_time is None else monotonic() + max_time, display=Terminal())
     with opened(saved) as (source, schedule):
-        result = shrink_saved(source, schedule, runner, runs, on_smaller)
+        signature = str(saved.fields.get("signature", ""))
+        result = shrink_saved(source, schedule, runner, runs, on_smaller, signature)
     if result is None:
         return None
     smallest, explanation = result

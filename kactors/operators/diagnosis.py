@@ -62,7 +62,7 @@ def causes(observed: Observed) -> str:
     half = _LINE_MAX // 2  # the cause is usually at the end
     lines += (
         f"log: {text if len(text) <= _LINE_MAX else f'{text[:half]} ... {text[-half:]}'}"
-        for text in shown
+        for text in map(observed.redactor.mask, shown)
     )
     return "".join(f"\n  {line}" for line in lines)
 
@@ -82,7 +82,7 @@ def lasting_errors(observed: Observed) -> list[str]:
 def lasting_error(observed: Observed) -> str:
     """Return the last of the `lasting_errors` in one short line; empty if there are none."""
     half = _ERROR_MAX // 2  # the cause is usually at the end
-    last = " ".join("".join(lasting_errors(observed)[-1:]).split())
+    last = " ".join(observed.redactor.mask("".join(lasting_errors(observed)[-1:])).split())
     return last if len(last) <= _ERROR_MAX else f"{last[:half]} ... {last[-half:]}"
 
 

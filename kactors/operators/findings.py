@@ -187,7 +187,8 @@ def evidence_of(
     history, usual = _history(observed, title), _history(faultless, title)
     field = field_of(trial.differences[0]) if titles and subject == titles[0] else ""
     panic = last_panic(observed.log)
-    log = panic or lines_around(observed.log, at_s, faultless.log)
+    lines = panic or lines_around(observed.log, at_s, faultless.log)
+    log = tuple((line_s, observed.redactor.mask(text)) for line_s, text in lines)
     damage = frozenset((one.title, field_of(one)) for one in trial.differences)
     field = field or panic_place(observed.log)
     return Evidence(subject, tuple(steps), history, usual, log, field, damage)

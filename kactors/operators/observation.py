@@ -15,6 +15,7 @@ import attrs
 from kactors import wire
 from kactors.api.meta import annotations_of, is_being_deleted, is_true
 from kactors.api.objects import Object, field
+from kactors.api.redaction import Redactor
 from kactors.api.registry import REGISTRY
 from kactors.api.requests import ApiRequest, ApiWatch
 from kactors.cluster.addresses import APISERVER
@@ -125,6 +126,7 @@ class Observed:
         absent: the objects that it has asked for by name, and that do not exist at the end.
         unready: the pods that are neither ready nor finished at the end.
         configuration: the titles of the Secrets and ConfigMaps at the end.
+        redactor: masks the lines of the log that a report shows; diagnoses need the original ones.
     """
 
     events: tuple[ObjectEvent, ...]
@@ -139,6 +141,7 @@ class Observed:
     absent: tuple[str, ...] = ()
     unready: tuple[Object, ...] = ()
     configuration: frozenset[str] = frozenset()
+    redactor: Redactor = attrs.field(factory=Redactor, eq=False, repr=False)
 
     @property
     def writes(self) -> list[tuple[Written, ObjectEvent]]:
@@ -161,13 +164,11 @@ class _Log(io.BytesIO):
         super().__init__()
         self.lines: deque[tuple[int, str]] = deque(maxlen=_LINES_MAX)
         self._scene = environment.scene
-        self._redactor = environment.redactor
         self._begun = b""
 
     def write(self, data: Any, /) -> int:
         *lines, self._begun = (self._begun + bytes(data)).split(b"\n")
-        texts = (self._redactor.mask(line.decode(errors="replace")) for line in lines)
-        self.lines.extend((self._scene.now_ns, text) for text in texts)
+        self.lines.extend((self._scene.now_ns, line.decode(errors="replace")) for line in lines)
         return len(data)
 
 
@@ -334,6 +335,11 @@ class Observation:
             for key in self._asked_for
             if key[0] in truth.names() and key[0] not in _UNIMPORTANT and not truth.get(*key)
         )
+        redactor = self._environment.redactor
+        calls = (
+            call._replace(request=redactor.mask(call.request))
+            for call in (self._simulated_calls() if self._hosts else ())
+        )
         return Observed(
             tuple(self._events),
             resources,
@@ -342,7 +348,7 @@ class Observation:
             self._reads_caches,
             tuple(self.lines_since(-inf)),
             self._streams_lists,
-            tuple(self._simulated_calls()) if self._hosts else (),
+            tuple(calls),
             tuple(line.partition(" s  ")[2] for line in self._failed_calls.lines()),
             tuple(absent),
             tuple(
@@ -355,6 +361,7 @@ class Observation:
                 for name in ("configmaps", "secrets")
                 for key in truth.objects(name)
             ),
+            redactor,
         )
 
 

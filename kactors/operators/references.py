@@ -18,6 +18,7 @@ from kactors.operators.workloads import Workload
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.oracles.end_state import VARIANTS
 from kactors.scenario.runner.end_state import EndState
+from kactors.search.signatures import is_covered_by
 
 _REFUSAL: Final = re.compile(r"^Patch.*? is refused: (.*): make it fit the cluster$")
 #: The further runs that a sample gets, each with something that it may lack.
@@ -115,7 +116,8 @@ def _objection(workload: Workload, trial: Trial, component: str) -> str:
     name, outcome, observed = workload.scenario.name, trial.outcome, trial.observed
     # A sample that was accepted before may be denied when it is created again.
     denied = "liveness: step Apply" if 0 < workload.since_s < inf else ""
-    if outcome.signature not in {"", "program: panics", denied}:
+    has_panicked = is_covered_by(outcome.signature, "program: panics")
+    if outcome.signature not in {"", denied} and not has_panicked:
         text = f"{name} does not hold even without faults: {outcome.violations[0].text}"
         return text + causes(observed)
     if workload.needs_writes and not (observed.writes or outcome.violations):

@@ -4,12 +4,12 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from html import escape
 from pathlib import Path
-from shlex import quote
 from typing import Any, Final
 
 from kactors.evidence.verdict import Judgement
 from kactors.operators.findings import Found, Perturbation, Tried
 from kactors.operators.logs import Line
+from kactors.safe_output import shell_command
 from kactors.scenario.report.markup import heading, tag, verdict_header
 from kactors.scenario.report.style import CAMPAIGN_PAGE, STYLE
 from kactors.search.junit import Case, junit_xml
@@ -91,7 +91,7 @@ def _between(finding: Found) -> list[Line]:
 
 
 def _replay_command(file: Path) -> str:
-    return f"kactors replay {quote(str(file))}"
+    return shell_command("kactors", "replay", file)
 
 
 def _headline(result: Perturbation) -> str:

@@ -29,8 +29,9 @@ from kactors.play.page_server import PageServer
 from kactors.play.snapshots import Worlds
 from kactors.runtime import current_host
 from kactors.runtime.clock import NANOSECONDS
+from kactors.safe_output import replace_file
 from kactors.scenario.runner.run_environment import beginning_of
-from kactors.transport.ca import CA_CERTIFICATE, write_file
+from kactors.transport.ca import CA_CERTIFICATE
 from kactors.transport.endpoint import split_endpoint
 from kactors.transport.streams import ByteStream, Listener, StreamError, network_of
 
@@ -121,8 +122,8 @@ class PlayServer:
         https = await network.listen(port, host=address, tls=https_context(directory.pki))
         address, port = split_endpoint(page)
         http = await network.listen(port, host=address)
-        write_file(directory.kubeconfig, text.encode(), mode=_MODE)
-        write_file(directory.page, page_url.encode(), mode=_MODE)
+        replace_file(directory.kubeconfig, text, mode=_MODE)
+        replace_file(directory.page, page_url, mode=_MODE)
         world, control = (
             trio.SocketListener(trio.socket.from_stdlib_socket(listener))
             for listener in self._sockets

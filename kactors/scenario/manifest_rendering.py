@@ -29,6 +29,7 @@ _ERROR_LINES: Final = 12
 _QUOTED_INPUT: Final = re.compile(
     r"""(?<=with config: `)[^`]*|(?<=\[patch: ).*(?=\])|(?<=literal sources \[).*(?=, expected)"""
     r"""|(?<=unknown anchor ')[^']*|(?<=invalid map key: ).*"""
+    r"|\[[\d ]+\](?= has invalid utf8)|(?<=invalid utf8 bytes : ).*"
 )
 
 

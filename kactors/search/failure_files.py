@@ -21,8 +21,9 @@ _LONGEST: Final = 60
 def file_name(scenario: str, seed: int, signature: str) -> str:
     """Return the name of a failure's files, without a suffix."""
     slug = slug_of(signature.lower())
-    if len(slug) > _LONGEST:  # the end may be all that tells two failures apart
-        slug = f"{slug[:_LONGEST]}_{sha256(signature.encode()).hexdigest()[:6]}"
+    if len(slug) > _LONGEST:  # a signature names the checker first, and the symptom last
+        digest = sha256(signature.encode()).hexdigest()[:6]
+        slug = f"{slug[: _LONGEST // 2]}_{slug[-_LONGEST // 2 :]}_{digest}"
     return f"{slug_of(scenario)}_{seed}_{slug}"
 
 

@@ -117,5 +117,6 @@ def _case_of(campaign: Campaign, result: Result) -> Case:
     parts = [result.text, failure.run.why, failure.again]
     if result.seed != failure.run.seed:
         parts[1:] = [f"{campaign.unit} {failure.run.seed} fails in the same way: {failure.again}"]
+    parts += (f"Also: {other.text}" for other in result.further)
     details = "\n".join(filter(None, parts))
     return Case(name, "failure", result.signature, details, output, result.wall_s)

@@ -6,7 +6,6 @@ argument.
 """
 
 import ipaddress
-import os
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 from pathlib import Path
@@ -18,8 +17,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from kactors import platforms
-from kactors.safe_output import NewFile, replace_files
+from kactors.safe_output import NewFile, replace_file, replace_files
 from kactors.transport.errors import CertificateFileError, TlsError
 from kactors.transport.framing import HOST_LENGTH_MAX
 from kactors.transport.tls import load_certificate, load_key
@@ -36,19 +34,6 @@ BACKDATED: Final = timedelta(minutes=5)
 _COMMON_NAME_LENGTH_MAX: Final = 64  # of X.509; what counts are the alternative names anyway
 _CERTIFICATE_MODE: Final = 0o644
 _KEY_MODE: Final = 0o600
-
-
-def write_file(path: Path, data: bytes, *, mode: int) -> None:
-    """Write a file atomically, with permissions ``mode`` from the start."""
-    new = path.with_name(f"{path.name}.new")
-    new.unlink(missing_ok=True)
-    descriptor = os.open(new, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
-    with os.fdopen(descriptor, "wb") as file:
-        os.fchmod(descriptor, mode)  # whatever the umask took away
-        file.write(data)
-        file.flush()
-        platforms.sync_file(descriptor)
-    new.replace(path)
 
 
 @attrs.frozen
@@ -140,7 +125,7 @@ class Authority:
             return cls.load(directory)
         if (directory / CA_KEY).exists():
             authority = cls.create(name, now=now, key=_load_signing_key(directory, None))
-            write_file(
+            replace_file(
                 directory / CA_CERTIFICATE, authority.certificate_pem, mode=_CERTIFICATE_MODE
             )
             return authority
@@ -171,8 +156,8 @@ class Authority:
                 raise FileExistsError(
                     f"{directory / name} exists: remove it if no host needs it any more"
                 )
-        write_file(directory / CA_KEY, _key_pem(self._key), mode=_KEY_MODE)
-        write_file(directory / CA_CERTIFICATE, self.certificate_pem, mode=_CERTIFICATE_MODE)
+        replace_file(directory / CA_KEY, _key_pem(self._key), mode=_KEY_MODE)
+        replace_file(directory / CA_CERTIFICATE, self.certificate_pem, mode=_CERTIFICATE_MODE)
 
     @property
     def certificate_pem(self) -> bytes:

@@ -102,6 +102,29 @@ def test_a_password_in_a_url_and_a_line_of_a_key_are_masked_alone() -> None:
     assert masked == "postgres: <redacted url>, <redacted tls.key>"
 
 
+@pytest.mark.parametrize("user", ["a", "ab", "abc"])
+def test_a_password_is_masked_in_the_header_of_basic_authentication(user: str) -> None:
+    header = b64encode(f"{user}:{MARK}".encode()).decode()
+
+    assert "<redacted key>" in Redactor(secret(stringData={"key": MARK})).mask(header)
+
+
+def test_a_password_is_masked_as_go_escapes_it_and_if_it_is_a_word_in_a_url() -> None:
+    mask = Redactor(secret(stringData={"a": "a b c d &", "b": "db://app:swordfish@db"})).mask
+
+    assert mask(r"a b c d \u0026, swordfish") == "<redacted a>, <redacted b>"
+
+
+def test_a_value_is_not_masked_inside_of_a_name_or_a_number() -> None:
+    values = {"APP": "shop-api", "HOST": "0.0.0.0", "LIMIT": "100000", "KEYSPACE": "cluster"}
+    variables = [{"name": name, "value": value} for name, value in values.items()]
+    mask = Redactor(pod(name="shop-api-server", env=variables)).mask
+    text = "the cluster has deployments/shop-api-server, 10.0.0.0/8 and 1000000 calls"
+
+    assert mask(text) == text
+    assert mask("at 0.0.0.0:80") == "at <redacted HOST>:80"
+
+
 def test_ordinary_words_short_values_and_names_stay_readable() -> None:
     values = {"MODE": "cluster", "PORT": "8080", "HOST": "postgres", "PASSWORD": "password"}
     variables = [{"name": name, "value": value} for name, value in values.items()]

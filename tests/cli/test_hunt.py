@@ -225,7 +225,7 @@ def test_a_hunt_goes_on_where_an_earlier_one_ended(tmp_path: Path) -> None:
 def test_a_budget_of_time_ends_a_hunt(tmp_path: Path) -> None:
     (tmp_path / "tiny.py").write_text(LINES)
 
-    done = call("hunt", tmp_path / "tiny.py", "--budget", "1ms", "--jobs", 1, "--json", "-")
+    done = call("hunt", tmp_path / "tiny.py", "--budget", "1 moment", "--jobs", 1, "--json", "-")
 
     assert done.exit_code == 2
     assert "write 90s, 10m or 1h30m" in done.output

@@ -14,6 +14,8 @@ from kactors.forks.forked_process import in_copy
 from kactors.safe_output import PRIVATE
 from tests.cli.commands import COMMANDS, output_words
 
+pytest_plugins = "pytester"
+
 MARK = "hunter2xyz"
 ENCODED = b64encode(MARK.encode()).decode()
 #: The value in base64 at each of the three offsets that it can have within a longer text.
@@ -225,3 +227,35 @@ def test_an_error_of_helm_shows_no_value(password: str) -> None:
     Path("chart/values.schema.json").write_text(json.dumps(schema))
 
     assert leaks(f"run chart --event rollout --set 'password={password}'") == (2, [])
+
+
+@pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not installed")
+@pytest.mark.parametrize(
+    "kustomization",
+    [
+        f"secretGenerator: [{{name: a, literals: [{MARK}]}}]",
+        "secretGenerator: [{name: a, envs: [latin.env]}]",
+        f'patches: [{{patch: "stringData: {{a: {MARK}}}"}}]',
+    ],
+)
+def test_an_error_of_kustomize_shows_no_value(kustomization: str) -> None:
+    Path("kustomization.yaml").write_text(kustomization)
+    Path("latin.env").write_text(f"A={MARK}\xe4", encoding="latin-1")
+
+    assert leaks("run . --event rollout") == (2, [])
+
+
+def test_pytest_shows_no_value_of_a_refused_manifest(pytester) -> None:
+    pytester.makefile(".yaml", web=MANIFESTS.replace(*MISTAKES["no name"]))
+    pytester.makepyfile("""
+        import pytest
+
+        @pytest.mark.kactors(seeds=1)
+        def test_web(cluster):
+            cluster.apply("web.yaml")
+    """)
+
+    result = pytester.runpytest_subprocess("-p", "no:randomly")
+
+    assert "env[0].name: Required value" in str(result.stdout)
+    assert not has_value(str(result.stdout))

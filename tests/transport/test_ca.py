@@ -9,7 +9,7 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from kactors.transport.ca import Authority, Credentials, write_file
+from kactors.transport.ca import Authority, Credentials
 from kactors.transport.errors import CertificateFileError, CertificateMismatchError, TlsError
 from kactors.transport.tls import load_tls
 from tests.transport.test_tls import shake_hands
@@ -124,18 +124,6 @@ def test_an_authority_is_not_overwritten(authority: Authority, tmp_path: Path) -
 
     with pytest.raises(FileExistsError, match=r"ca\.crt exists: remove it"):
         Authority.create("other", now=NOW).save(tmp_path)
-
-
-def test_a_hosts_files_are_replaced_at_once(tmp_path: Path) -> None:
-    """A file is there before and after, whole, and what a crash left behind does no harm."""
-    path = tmp_path / "a.key"
-    (tmp_path / "a.key.new").write_bytes(b"half a k")
-
-    for data in (b"first", b"second"):
-        write_file(path, data, mode=0o600)
-        assert path.read_bytes() == data
-
-    assert [path.name for path in tmp_path.iterdir()] == ["a.key"]
 
 
 def test_a_key_is_not_shown() -> None:

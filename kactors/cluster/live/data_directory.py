@@ -34,7 +34,8 @@ from kactors.cluster.live.settings import (
     free_endpoints,
 )
 from kactors.cluster.manifests import DEFAULT_STORAGE_CLASS
-from kactors.transport.ca import CA_CERTIFICATE, write_file
+from kactors.safe_output import replace_file
+from kactors.transport.ca import CA_CERTIFICATE
 
 #: The host that the supervisor plays when it looks after the cluster.
 SUPERVISOR: Final = "supervisor"
@@ -204,7 +205,7 @@ class DataDirectory:
     def write_settings(self, settings: LiveSettings) -> None:
         """Save settings for later starts."""
         self.root.mkdir(parents=True, exist_ok=True)
-        write_file(self._settings_path, settings.to_json().encode(), mode=_MODE)
+        replace_file(self._settings_path, settings.to_json(), mode=_MODE)
 
     def add_nodes(self, count: int, address: str) -> tuple[str, ...]:
         """Add nodes on another machine; return their names.
@@ -287,7 +288,7 @@ class DataDirectory:
             settings, identities.admin_token(self.pki), admin_user().name, ""
         )
         if not self.kubeconfig.exists() or self.kubeconfig.read_text(encoding="utf-8") != text:
-            write_file(self.kubeconfig, text.encode(), mode=_MODE)
+            replace_file(self.kubeconfig, text, mode=_MODE)
 
     def _check(self, settings: LiveSettings) -> None:
         """Create the configurations of all components once, to detect invalid knobs early."""

@@ -21,7 +21,8 @@ from kactors.apiserver.authentication.user import admin_user
 from kactors.cluster.live.errors import DataDirectoryBroken
 from kactors.cluster.manifests import authentication_config_map
 from kactors.controllers.certificates.authority import SigningAuthority
-from kactors.transport.ca import CA_CERTIFICATE, CA_KEY, LOOPBACK, Authority, write_file
+from kactors.safe_output import replace_file
+from kactors.transport.ca import CA_CERTIFICATE, CA_KEY, LOOPBACK, Authority
 from kactors.transport.tls import load_certificate, load_key
 
 #: Maximum concurrent commands on a cluster; each needs its own certificate.
@@ -77,10 +78,10 @@ def ensure(
     if not _is_good(certificate.parent, certificate.stem, now):
         issue_certificate(pki, now=now)
     if not (pki / _TOKEN_KEY).exists():
-        write_file(pki / _TOKEN_KEY, _new_token_key(), mode=_SECRET_MODE)
+        replace_file(pki / _TOKEN_KEY, _new_token_key(), mode=_SECRET_MODE)
     if not (pki / _ADMIN_TOKEN).exists():
         token = token_authority(pki).for_user(admin_user())
-        write_file(pki / _ADMIN_TOKEN, token.encode(), mode=_SECRET_MODE)
+        replace_file(pki / _ADMIN_TOKEN, token, mode=_SECRET_MODE)
 
 
 def _is_good(pki: Path, host: str, now: datetime) -> bool:

@@ -34,7 +34,8 @@ from kactors.cluster.live.errors import DataDirectoryBroken, LiveClusterError
 from kactors.cluster.live.identities import https_context
 from kactors.cluster.live.settings import LiveSettings
 from kactors.errors import KactorsError
-from kactors.transport.ca import CA_CERTIFICATE, Authority, write_file
+from kactors.safe_output import replace_file
+from kactors.transport.ca import CA_CERTIFICATE, Authority
 
 _FILE: Final = "join.token"
 _ISSUED: Final = "tokens.json"
@@ -58,7 +59,7 @@ def join_token(pki: Path) -> str:
     """
     path = pki / _FILE
     if not path.exists():
-        write_file(path, secrets.token_hex(16).encode(), mode=_MODE)
+        replace_file(path, secrets.token_hex(16), mode=_MODE)
     return f"{path.read_text('ascii')}.{digest_of((pki / CA_CERTIFICATE).read_bytes())}"
 
 
@@ -109,7 +110,7 @@ class IssuedTokens:
     @staticmethod
     def save(pki: Path, tokens: Any) -> None:
         """Save tokens for later starts."""
-        write_file(pki / _ISSUED, json.dumps(tokens).encode(), mode=_MODE)
+        replace_file(pki / _ISSUED, json.dumps(tokens), mode=_MODE)
 
     def for_user(self, user: User) -> str:
         """Return the token of a user. Raises: `JoinRefused`."""
@@ -243,10 +244,10 @@ async def join(
     except (OSError, trio.TooSlowError, trio.BrokenResourceError, ValueError) as problem:
         raise JoinRefused(f"cannot connect to the cluster at {host}:{port}: {problem}") from problem
     data.pki.mkdir(parents=True, exist_ok=True)
-    write_file(data.pki / CA_CERTIFICATE, authority.encode(), mode=0o644)
+    replace_file(data.pki / CA_CERTIFICATE, authority, mode=0o644)
     for name, key in keys.items():
-        write_file(data.pki / f"{name}.crt", signed["certificates"][name].encode(), mode=0o644)
-        write_file(data.pki / f"{name}.key", _private_key_pem(key), mode=_MODE)
+        replace_file(data.pki / f"{name}.crt", signed["certificates"][name], mode=0o644)
+        replace_file(data.pki / f"{name}.key", _private_key_pem(key), mode=_MODE)
     IssuedTokens.save(data.pki, joined["tokens"])
     settings = attrs.evolve(
         LiveSettings.from_json(joined["settings"]),

@@ -23,9 +23,8 @@ from kactors.cluster.live.events import OnEvent, Reachable, Ready, Seen, Stoppin
 from kactors.cluster.live.joining import JOIN_PORT, JoinServer, join_token
 from kactors.cluster.live.machines.machines import machines_for
 from kactors.cluster.live.settings import LiveSettings
-from kactors.safe_output import shell_command
+from kactors.safe_output import replace_file, shell_command
 from kactors.storage.live_disk import LiveDisk
-from kactors.transport.ca import write_file
 from kactors.transport.endpoint import join_endpoint
 
 #: Between two looks, before and after everything was there for the first time.
@@ -142,7 +141,7 @@ class Supervisor:
         if address and machines is not None:
             token = join_token(self._data.pki)
             text = shell_command("kactors", "join", join_endpoint(address, JOIN_PORT), token) + "\n"
-            write_file(self._data.root / "join", text.encode(), mode=0o600)
+            replace_file(self._data.root / "join", text, mode=0o600)
             await JoinServer(self._data, address, machines.extend).run()
 
     async def _look_on(self) -> None:

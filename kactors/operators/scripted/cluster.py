@@ -11,9 +11,10 @@ from typing import Any, Final, TypeVar
 
 import attrs
 
-from kactors.api.errors import NotFound, UnknownKind
+from kactors.api.errors import ApiError, NotFound, UnknownKind
 from kactors.api.meta import labels_of
 from kactors.api.objects import Object, deep_copy
+from kactors.api.redaction import Redactor
 from kactors.api.registry import REGISTRY
 from kactors.client.errors import ClientError, OutcomeUnknown
 from kactors.client.resources import GroupVersionResource
@@ -144,10 +145,15 @@ class Cluster:
         Raises:
             ApiError, ClientError: the apiservers refuse, or do not answer.
         """
+        __tracebackhide__ = True  # pytest prints the arguments of each frame, and so the Secrets
         objects = [obj for source in manifests for obj in read_manifests(source, self._folder)]
         self._wait_a_while()
         self.timeline.add(f"applied: {', '.join(map(_kind_and_name, objects))}")
-        return self._call_with_retries(lambda: self.simulated.apply(*objects))
+        try:
+            return self._call_with_retries(lambda: self.simulated.apply(*objects))
+        except (ApiError, ClientError) as problem:
+            problem.args = (Redactor(objects).mask(str(problem)),)
+            raise problem.with_traceback(None) from None
 
     def images(self, *paths: str | Path) -> None:
         """Run containers of these images as real programs, if they start from now on.

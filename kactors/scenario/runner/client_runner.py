@@ -78,9 +78,8 @@ class ClientRunner:
         detail = str(error) or (frames[-1].line if frames else "")
         text = f"{history.name} raised {kind}{location}: {detail}"
         place = place_of(error, lambda name: name == file) or "in a library"
-        signature = refined(
-            f"client: {clients.name} raised {kind}: {place}", without_details(str(error))
-        )
+        words = without_details(self._environment.redactor.mask(str(error)))
+        signature = refined(f"client: {clients.name} raised {kind}: {place}", words)
         return Violation("client", signature, text, self._environment.clock.now_s)
 
     def look(self, view: View) -> None:
@@ -179,4 +178,4 @@ class ClientRunner:
                 begin_ns = history.operations[index].call_ns
                 failure = environment.connections.between(history.name, begin_ns, end_ns)
                 texts.append(error if failure is None else failure.text(environment.records))
-        return most_frequent((text, 1) for text in texts)
+        return most_frequent((environment.redactor.mask(text), 1) for text in texts)

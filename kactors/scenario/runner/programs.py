@@ -222,7 +222,7 @@ class Programs:
             elif now_s - self._calm_since_s >= _PATIENCE_S and (
                 text := ends_at_every_start(program, member.excused)
             ):
-                yield "ends at every start", text
+                yield f"ends at every start: {member.custom.name}", text
 
     def panics(self) -> Iterator[tuple[str, str]]:
         """Yield a signature and a text for each program that Go's runtime has just ended."""

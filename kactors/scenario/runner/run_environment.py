@@ -59,6 +59,7 @@ from kactors.scenario.why.overload import REMEDIES, overload_causes
 from kactors.scenario.why.pods import Explanation, explain, pods_named
 from kactors.scenario.why.records import FaultPeriod, Records
 from kactors.scenario.why.unready import not_created, problem_of
+from kactors.search.signatures import refined, without_details
 
 #: The number of neighbouring seeds that share the start of their cluster.
 SHARED: Final = 10
@@ -408,8 +409,11 @@ class RunEnvironment:
         calm = self._workload_applied and not (
             self.admin.pending or disturbed or any(unready(view))
         )
-        failures = (*self.programs.panics(), *self.programs.failures(self.world.time, calm=calm))
-        for signature, text in failures:
+        panics = (
+            (refined(signature, without_details(self.redactor.mask(text))), text)
+            for signature, text in self.programs.panics()
+        )
+        for signature, text in (*panics, *self.programs.failures(self.world.time, calm=calm)):
             self._record_finding(Finding("program", signature, text, self.scene.now_ns))
 
     def view(self) -> View:
