@@ -20,7 +20,7 @@ from kactors.checking.events import (
     log_events,
     plain,
 )
-from kactors.checking.history import parse_history
+from kactors.checking.history import in_utf8, parse_history
 from kactors.checking.model import action_of
 from kactors.checking.object_models import OBJECT_MODELS, Call
 from kactors.checking.operation import Operation
@@ -65,7 +65,7 @@ def read_any_history(
     Raises:
         MalformedHistory: the format is unknown, or a line is malformed.
     """
-    remaining = iter(lines)
+    remaining = in_utf8(lines)
     head: list[bytes] = []
     for line in remaining:
         head.append(line)
@@ -77,7 +77,7 @@ def read_any_history(
         whole = _lines_of_list(b"".join(whole))
         lines_with_more = (line.strip() for line in whole if not line.startswith(b";"))
         first = next(filter(None, lines_with_more), b"")
-    if first[:2] in {b"\xff\xfe", b"\xfe\xff"} or b"\0" in first[:4]:
+    if b"\0" in first[:4]:
         raise MalformedHistory(1, "this is UTF-16 or UTF-32", "save the history as UTF-8")
     format_name = _format_of(first)
     if format_name == "operations":

@@ -112,8 +112,8 @@ def invocations(events: Iterable[Event]) -> Iterator[Invocation]:
 
 _TYPES: Final = ("invoke", *ENDS)
 _LOGGED: Final = re.compile(
-    r"(?:^|[\s:-])(?P<process>:?[\w-]+)\s+:(?P<type>invoke|ok|fail|info)\s+:(?P<f>\S+)\s+"
-    r"(?P<rest>.*)$"
+    r"(?:^|[\s:-])(?P<process>:?[\w-]{1,100}+)\s+:(?P<type>invoke|ok|fail|info)\s+"
+    r":(?P<f>\S+)\s+(?P<rest>.*)$"
 )
 
 

@@ -22,6 +22,7 @@ from kactors.checking.actions import (
 from kactors.checking.errors import MalformedHistory
 from kactors.checking.fields import FieldFault, Json
 from kactors.checking.operation import Operation
+from kactors.wire.documents import MalformedDocument, utf8_lines
 
 
 def read_history(path: Path) -> list[Operation]:
@@ -41,12 +42,24 @@ def parse_history(lines: Iterable[bytes]) -> Iterator[Operation]:
     Raises:
         MalformedHistory: a line is malformed.
     """
-    for number, line in enumerate(lines, start=1):
+    for number, line in enumerate(in_utf8(lines), start=1):
         if line.strip():
             try:
                 yield _parse_operation(fields.decode(line))
             except FieldFault as problem:
                 raise MalformedHistory(number, problem.problem, problem.remedy) from None
+
+
+def in_utf8(lines: Iterable[bytes]) -> Iterator[bytes]:
+    """Return the lines of a history in UTF-8, also if it is in UTF-16.
+
+    Raises:
+        MalformedHistory: the file is not in the encoding that its byte-order mark names.
+    """
+    try:
+        return utf8_lines(lines)
+    except MalformedDocument as problem:
+        raise MalformedHistory(problem.line, "invalid bytes", "save the history as UTF-8") from None
 
 
 def write_history(operations: Iterable[Operation], file: IO[str]) -> None:

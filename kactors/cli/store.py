@@ -152,8 +152,9 @@ def _run_one(
     """Run the schedule of a file, or that of a number."""
     from kactors.faults import FaultPlan
     from kactors.testing.stores.run import Schedule
+    from kactors.wire.documents import decoded
 
     schedule = hunt.subject.draw(hunt.seed, number)
     if file is not None:
-        schedule = Schedule.from_json(file.read_text(encoding="utf-8", errors="replace"))
+        schedule = Schedule.from_json(decoded(file.read_bytes(), lenient=True))
     return hunt.run_one(attrs.evolve(schedule, plan=FaultPlan()) if no_faults else schedule)

@@ -27,7 +27,7 @@ from kactors.faults.plan import FaultPlan
 from kactors.faults.when import TRIGGERS, At, For, Messages, Until, When
 from kactors.plain_text import DURATION_EXAMPLES, parse_seconds
 from kactors.transport.latency import LATENCIES
-from kactors.wire.yaml_values import yaml_documents
+from kactors.wire.yaml_values import TOO_MANY_ALIASES, yaml_documents
 from kactors.wire.yaml_writer import yaml_text
 
 #: The classes of all faults.
@@ -217,8 +217,13 @@ def _load_plan(text: str, load: Callable[[str], Any]) -> FaultPlan:
 
 def _load_yaml(text: str) -> Any:
     repeated: list[tuple[int, str]] = []
-    with suppress(ValueError):
+    cause = "a tag, key or value is invalid"  # PyYAML's messages quote the text
+    try:
         list(yaml_documents(text, repeated=repeated))
+    except ValueError as exc:
+        cause = getattr(exc, "problem", cause).removeprefix("this is not valid YAML: ")
+        if cause.startswith(TOO_MANY_ALIASES):
+            raise SchemaError(f"{cause}: write the faults out") from None
     for line, key in repeated:
         raise SchemaError(f"{key!r} is given twice: keep one of them", line=line)
     # The values of that reader would change what stored plans mean: it reads a host named y as
@@ -227,9 +232,8 @@ def _load_yaml(text: str) -> Any:
         return yaml.safe_load(text)
     except (yaml.YAMLError, ValueError) as exc:  # the latter for 0x_ and impossible dates
         mark = getattr(exc, "problem_mark", None)
-        problem = getattr(exc, "problem", None) or str(exc)
         number = mark.line + 1 if mark is not None else None
-        raise SchemaError(f"this is not YAML ({problem}): correct it", line=number) from exc
+        raise SchemaError(f"this is not YAML ({cause}): correct it", line=number) from None
     except RecursionError as exc:
         raise SchemaError("this is nested too deeply for a fault plan: flatten it") from exc
 

@@ -223,7 +223,7 @@ def test_a_missing_field_is_named(name: str) -> None:
         (b"put x 1", "not JSON: expecting value at column 1"),
         (b'{"client": "a",', "not JSON"),
         (b"[1, 2]", r"JSON, but \[1, 2\]"),
-        (b"\xff\xfe", "not UTF-8"),
+        (b"\xe4\xfe", "not UTF-8"),
         (b"9" * 5000, "beyond any sense"),
         (b"[" * 100_000, "beyond any sense"),
     ],

@@ -11,6 +11,7 @@ import pytest
 from click.testing import CliRunner
 
 from kactors.api.manifest_folders import folder_contents
+from kactors.checking.any_history import read_any_history
 from kactors.cli.options import fault_plan_option
 from kactors.cluster import read_manifests
 from kactors.errors import KactorsError
@@ -147,9 +148,17 @@ def test_text_from_windows_means_the_same(tmp_path, encoding):
         assert is_release(tmp_path / name)
     assert read_source(tmp_path).objects == parse_source(data, "").objects == expected
     (tmp_path / "small.yml").write_bytes(from_windows(SCENARIO, encoding))
+    assert not is_release(tmp_path / "small.yml")
     assert load(tmp_path / "small.yml").scenario.name == "small"
     lines = utf8_lines(from_windows("a\u010a\nb\n", encoding).splitlines(keepends=True))
     assert b"".join(lines).decode("utf-8-sig") == "a\u010a\r\nb\r\n"
+
+
+@pytest.mark.parametrize("encoding", ENCODINGS)
+def test_a_history_may_come_from_windows(encoding):
+    text = "".join(f"{{:type :{end} :f :write :value 1 :process 0}}\n" for end in ("invoke", "ok"))
+    history = read_any_history(from_windows(text, encoding).splitlines(keepends=True))
+    assert history.operations == read_any_history(text.encode().splitlines()).operations != []
 
 
 def test_a_fault_plan_may_come_from_windows():

@@ -22,7 +22,7 @@ from kactors.scenario.yaml_format.records import Field, Record, in_yaml_terms
 from kactors.scenario.yaml_format.values import Choice, Count, Flag, Place, Schema, Text
 from kactors.scenario.yaml_format.vocabulary import record_of
 from kactors.search.job_files import YAML_SUFFIXES, split_selector
-from kactors.wire.documents import Document, MalformedDocument, read_documents
+from kactors.wire.documents import Document, MalformedDocument, decoded, read_documents
 from kactors.wire.yaml_writer import yaml_text
 
 API_VERSION: Final = "kactors.dev/v1"
@@ -32,7 +32,7 @@ KIND: Final = "Scenario"
 ManifestReference: TypeAlias = tuple[str | Mapping[str, Any], Sequence[Object]]
 
 _HEADER: Final = re.compile(
-    r"""^\W*(apiVersion\W+kactors\.dev/v\w*|kind\W+Scenario)\W*(#.*)?$""", re.MULTILINE
+    r"^[^\w\n]*+(apiVersion\W+kactors\.dev/v\w*+|kind\W+Scenario)[^\w\n#]*+(#.*)?$", re.MULTILINE
 )
 
 
@@ -72,7 +72,7 @@ def is_scenario_file(path: Path) -> bool:
     if file.suffix.lower() not in YAML_SUFFIXES or not file.is_file():
         return False
     try:
-        text = file.read_bytes().decode(errors="replace")
+        text = decoded(file.read_bytes(), lenient=True)
     except OSError:
         return False
     if "kactors.dev/v" not in text and KIND not in text:
