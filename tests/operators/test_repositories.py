@@ -116,7 +116,7 @@ def test_the_operator_runs_with_the_programs_and_files_of_its_image(deploy):
     file.write_text(file.read_text().replace("${VERSION}", "1"))
     done = kactors("perturb", "--samples=deploy", "--images=operator:1=root", "-j1")
 
-    assert "manager ends at every start: template by-name" in done.stderr
+    assert "manager ends at every start: template <redacted MODE>" in done.stderr
     with pytest.raises(InvalidScenario, match="or the image operator:1 with --images"):
         Installation("", [str(deploy)], images=["other=root"])
 
