@@ -181,10 +181,11 @@ def append_line(path: Path, line: str, *, private: bool) -> None:
 
 def note_private(files: object) -> None:
     """Tell the user why files were written with the permissions `PRIVATE`."""
-    _say(f"Note: {files} may contain Secrets, and can be read only by you, the owner.")
+    say(f"Note: {files} may contain Secrets, and can be read only by you, the owner.")
 
 
-def _say(line: str) -> None:
+def say(line: str) -> None:
+    """Print a line about a file to standard error."""
     erase = "\r\x1b[K" if sys.stderr.isatty() else ""  # a line of progress may stand there
     sys.stderr.write(f"{erase}{printable(line)}\n")
 
@@ -204,7 +205,7 @@ class OutputFile(StringIO):
 def warn_unwritten(path: Path | str, problem: OSError | str) -> None:
     """Warn that a file could not be written, without ending the command."""
     reason = problem if isinstance(problem, str) else problem.strerror or str(problem)
-    _say(f"Warning: cannot write {str(path)!r}: {reason}")
+    say(f"Warning: cannot write {str(path)!r}: {reason}")
 
 
 @contextmanager

@@ -41,7 +41,7 @@ def manifest_entries(
         data: the text.
         origin: what errors call the text, such as the name of its file.
         strict: whether to refuse duplicate keys, as today's kubectl does. Older ones took the
-            last, and manifests of those years rely on it.
+            last, and manifests of those years rely on it. A missing ``---`` is always refused.
         required: the fields that every object must have. ``metadata.generateName`` counts as a
             name.
 
@@ -49,14 +49,25 @@ def manifest_entries(
         MalformedManifest: the text is malformed, has something other than objects, or is a file of
             another tool.
     """
+    repeated: list[tuple[int, str]] = []
     try:
-        for document in read_documents(data, repeated=None if strict else []):
+        for document in read_documents(data, repeated=None if strict else repeated):
+            _refuse_joined_objects(repeated)
+            repeated.clear()
             for obj in _objects_of(document.value, document.line, required):
                 yield ManifestEntry(obj, document.line)
     except MalformedDocument as problem:
         if advice := other_tool_advice(data):
             raise MalformedManifest(f"{origin}: {advice}") from problem
         raise MalformedManifest(f"{origin}:{problem.line}: {problem.problem}") from problem
+
+
+def _refuse_joined_objects(repeated: list[tuple[int, str]]) -> None:
+    """Refuse a document whose duplicate keys show that one object would replace another."""
+    lines = {key: line for line, key in reversed(repeated)}
+    if {"kind", "metadata"} <= lines.keys():
+        line = min(lines.get("apiVersion", lines["kind"]), lines["kind"])
+        raise MalformedDocument("another object begins here: put '---' before it", line)
 
 
 def _objects_of(value: Any, line: int, required: tuple[str, ...]) -> Iterator[Object]:

@@ -47,6 +47,7 @@ _QUOTED_VALUE: Final = re.compile(r'("[Vv]alue": ?)("(?:[^"\\]|\\.)*")')
 _MASKED: Final = re.compile(r"(<redacted[^<>]*>)")
 #: Values up to this length may be URLs or the like, with a password that is also used alone.
 _COMPOUND_MAX: Final = 200
+_JOINED: Final = re.compile(r"([^:=]*+)([:=])(.+)")
 _URL_PASSWORD: Final = re.compile(r"://[^:/@]*:([^/@]+)@")
 _IN_NAMES: Final = f"{ascii_lowercase}{digits}-"
 _NAME_MAX: Final = 253
@@ -89,12 +90,23 @@ def _copied(value: Any, path: str, name: str, replace: Replacement) -> Any:
         return {**value, "value": _copied(value["value"], inner, inner.rpartition(".")[2], replace)}
     if isinstance(kind := value.get("kind"), str) and (not path or "metadata" in value):
         path = kind
-    return {
-        key: _copied(
-            member, f"{path}.{key}", str(value.get("name", key) if key == "value" else key), replace
-        )
-        for key, member in value.items()
-    }
+    copy = {}
+    for key, member in value.items():
+        inner, name = f"{path}.{key}", str(value.get("name", key) if key == "value" else key)
+        if key == "name" and isinstance(member, str) and "=" in member:  # as in Docker's syntax
+            copy[key] = _with_replaced_end(member, path, replace)
+        else:
+            shown = _with_replaced_end(key, path, replace) if isinstance(key, str) else key
+            copy[shown] = _copied(member, inner, name, replace)
+    return copy
+
+
+def _with_replaced_end(text: str, path: str, replace: Replacement) -> str:
+    """Replace the value in a key or a name that has one by mistake, such as ``value:hunter2``."""
+    joined = _JOINED.fullmatch(text)
+    if joined is None:
+        return text
+    return f"{joined[1]}{joined[2]}{replace(f'{path}.value', joined[1], joined[3])}"
 
 
 class Redactor:

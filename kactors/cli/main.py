@@ -15,6 +15,7 @@ from kactors.cli.loading import loading_modules
 from kactors.cli.output import echo, refuse_replaced_inputs
 from kactors.errors import KactorsError
 from kactors.evidence.supervision_log import quiet_supervisors
+from kactors.evidence.verdict import EXIT_STATUS
 from kactors.safe_output import printable
 
 #: The three main uses, whose commands ``kactors --help`` describes in a line each.
@@ -112,6 +113,9 @@ class LazyGroup(click.Group):
             except click.ClickException as problem:
                 vars(problem)["message"] = printable(problem.message)  # declared as final
                 raise
+            except KeyboardInterrupt:  # click would end with 1, as if a test had failed
+                echo("Interrupted before there was a result.", err=True)
+                ctx.exit(EXIT_STATUS["inconclusive"])
             except KactorsError as problem:
                 from kactors.programs import ProgramError  # slow, and most commands need none of it
 

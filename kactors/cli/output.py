@@ -47,7 +47,7 @@ class OutputPath(_FileType):
 
 
 def refuse_replaced_inputs(context: click.Context) -> None:
-    """End a command that would write its result over one of the files that it reads.
+    """End a command that would write a result over its input, or over another result.
 
     Raises:
         UsageError: an output option names such a file.
@@ -65,12 +65,27 @@ def refuse_replaced_inputs(context: click.Context) -> None:
                 # A baseline is an earlier result, and is meant to be renewed.
                 name = value.name if isinstance(parameter.type, click.File) else value
                 inputs += [Path(name)] * (parameter.name != "baseline")
+    written: dict[Path, str] = {}
     for option, path in outputs.items():
-        if path.is_file() and any(other.is_file() and other.samefile(path) for other in inputs):
-            raise click.UsageError(
-                f"{option} would replace {path}, which this command reads: give another file.",
-                context,
-            )
+        if path.exists() and not path.is_file():
+            continue
+        if any(path.exists() and other.is_file() and other.samefile(path) for other in inputs):
+            problem = f"{option} would replace {path}, which this command reads"
+        elif option != "--write-events" and _is_manifest(path):  # a scenario may read it
+            problem = f"{option} would replace {path}, which has manifests"
+        elif (earlier := written.setdefault(path.resolve(), option)) != option:
+            problem = f"{earlier} and {option} would both write {path}"
+        else:
+            continue
+        raise click.UsageError(f"{problem}: give another file.", context)
+
+
+def _is_manifest(path: Path) -> bool:
+    if path.suffix not in {".yaml", ".yml"} or not path.exists():
+        return False
+    from kactors.api.manifest_folders import is_manifest  # slow, and results are rarely named so
+
+    return is_manifest(path)
 
 
 def echo(text: object = "", *, err: bool = False) -> None:

@@ -2,12 +2,13 @@
 
 from collections import deque
 from collections.abc import Iterator
+from itertools import islice
 from typing import Any, Final, Protocol
 
-from kactors.api.meta import metadata_of, owner_of_controller
+from kactors.api.meta import kind_of, metadata_of, owner_of_controller
 from kactors.api.objects import Object, field
 from kactors.scenario.runner.ground_truth import Change
-from kactors.scenario.why.objects import author_text
+from kactors.scenario.why.objects import author_text, differences
 from kactors.scenario.why.records import Records
 
 
@@ -22,8 +23,6 @@ class ScenarioTime(Protocol):
 _CHANGES_MAX: Final = 10_000
 _QUIET: Final = ("leases", "events")
 _PATHS_MAX: Final = 12
-#: Bookkeeping that says nothing about what was changed.
-_SKIPPED: Final = ("metadata.managedFields", "metadata.resourceVersion", "metadata.generation")
 
 
 class ChangeHistory:
@@ -118,26 +117,5 @@ def manager_of(change: Change) -> str:
 
 def changed_paths(before: Object, after: Object) -> list[str]:
     """Return the changed fields of an object, each with its new value."""
-    paths: list[str] = []
-    _collect_changed_paths("", before, after, paths)
-    return paths[:_PATHS_MAX]
-
-
-def _collect_changed_paths(path: str, before: Any, after: Any, paths: list[str]) -> None:
-    if before == after or path in _SKIPPED:
-        return
-    if isinstance(before, dict) and isinstance(after, dict):
-        for key in sorted({**before, **after}):
-            _collect_changed_paths(
-                f"{path}.{key}" if path else key, before.get(key), after.get(key), paths
-            )
-    elif isinstance(before, list) and isinstance(after, list):
-        for index in range(max(len(before), len(after))):
-            old = before[index] if index < len(before) else None
-            new = after[index] if index < len(after) else None
-            name = (new or old or {}).get("type") or (new or old or {}).get("name") if isinstance(
-                new or old, dict) else None  # fmt: skip
-            _collect_changed_paths(f"{path}[{name or index}]", old, new, paths)
-    else:
-        text = "removed" if after is None else str(after)
-        paths.append(f"{path}: {text[:80]}")
+    changes = islice(differences(before, after, kind=kind_of(after)), _PATHS_MAX)
+    return [f"{path}: {'removed' if new is None else str(new)[:80]}" for path, _, new in changes]

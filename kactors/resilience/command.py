@@ -24,6 +24,7 @@ from kactors.safe_output import (
     NewFile,
     note_private,
     replace_files,
+    say,
     warn_unwritten,
     warns_unwritten,
     write_json,
@@ -110,10 +111,15 @@ def write_files(result: Result, options: Mapping[str, Any]) -> None:
         if file is not None:
             write_text(writer(result), file)
     json_file, baseline = options["json_file"], options["baseline"]
-    if json_file and baseline and result.interrupted and _is_same(baseline, Path(json_file.name)):
+    renews = json_file and baseline and _is_same(baseline, Path(json_file.name))
+    if renews and result.interrupted:
         warn_unwritten(baseline, _INCOMPLETE)
+    elif renews and not (result.trial.runs and result.trial.is_complete):
+        warn_unwritten(baseline, "not all events were run, so the earlier result is kept")
     else:
         write_json(result.as_json(), json_file)
+        if renews and result.judgement.verdict == "violated":
+            say(f"Note: this result has replaced {baseline}, so the next check will accept it.")
     if folder := options["patches"]:
         patches = {folder / name: content for name, content in result.patched_files().items()}
         _write_manifests(result, folder, patches)

@@ -13,6 +13,7 @@ from kactors.api.errors import ApiError, UnknownKind
 from kactors.api.meta import annotations_of, name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.api.pod_counts import initial_pods
+from kactors.api.redaction import Redactor
 from kactors.api.registry import REGISTRY
 from kactors.api.releases import find_removed, public_registry
 from kactors.api.resource import Resource
@@ -180,10 +181,11 @@ def validated(obj: Object, resource: Resource, minor: int) -> tuple[Object, Sequ
     except ApiError as problem:
         faults = [str(problem)]
     if faults:
-        raise InvalidScenario(f"{obj['kind']} {name_of(obj)} is invalid: {'; '.join(faults[:5])}")
+        text = Redactor(obj).mask("; ".join(faults[:5]))
+        raise InvalidScenario(f"{obj['kind']} {name_of(obj)} is invalid: {text}")
     if obj["kind"] == "Service":
         _forget_addresses(conformed.obj.setdefault("spec", {}))
-    return conformed.obj, conformed.unknown
+    return conformed.obj, [Redactor(obj).mask(path) for path in conformed.unknown]
 
 
 def _forget_addresses(spec: Object) -> None:

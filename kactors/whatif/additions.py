@@ -15,6 +15,7 @@ from kactors.api.manifests import (
 from kactors.api.meta import key_of, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field, replaced
 from kactors.api.pod_counts import PODS_MAX, initial_pods
+from kactors.api.redaction import Redactor
 from kactors.api.registry import REGISTRY
 from kactors.api.schema.conform import conform
 from kactors.whatif.admission import Admission
@@ -120,7 +121,7 @@ def _check_acceptable(location: str, obj: Object) -> None:
         faults = [str(problem)]
     if faults:
         label = f"{resource.singular}{'.' if resource.group else ''}{resource.group}/{name_of(obj)}"
-        raise WhatIfError(f"{location}: {label}: {'; '.join(faults)}")
+        raise WhatIfError(f"{location}: {label}: {Redactor(obj).mask('; '.join(faults))}")
 
 
 # Adding -------------------------------------------------------------------------------------------

@@ -58,6 +58,14 @@ def test_a_custom_resource_whose_kind_ends_in_list_is_an_object():
     assert [entry.obj["kind"] for entry in manifest_entries(text, "text")] == ["AllowList"]
 
 
+def test_two_objects_without_a_separator_are_refused_even_if_not_strict():
+    text = "apiVersion: v1\nkind: Service\nmetadata: {name: a}\n"
+
+    assert len(list(manifest_entries(f"{text}---\n{text}", "t", strict=False))) == 2
+    with pytest.raises(MalformedManifest, match="t:4: another object begins here"):
+        list(manifest_entries(text * 2, "t", strict=False))
+
+
 def test_duplicate_keys_are_refused_only_if_strict():
     text = "apiVersion: v1\nkind: Pod\nkind: Secret\nmetadata: {name: a}\n"
 

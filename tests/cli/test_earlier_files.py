@@ -167,6 +167,20 @@ def test_an_interrupted_check_keeps_the_files_that_later_commands_read(monkeypat
     assert Path("out/patches/kustomization.yaml") in before
 
 
+def test_a_baseline_is_renewed_only_by_a_check_that_ran_and_a_failure_says_so() -> None:
+    words = ["--event", "node-loss", "--json", "baseline.json"]
+    Path("baseline.json").write_text(earlier := '{"findings": [], "workloads": []}')
+    variable = "{name: A, valueFrom: {configMapKeyRef: {name: kube-root-ca.crt, key: missing}}}"
+    Path("down.yaml").write_text(WEB.replace('"web:1"', f'"web:1", env: [{variable}]'))
+
+    untested = CliRunner().invoke(main, ["run", "down.yaml", *words, "--baseline=baseline.json"])
+    assert (untested.exit_code, Path("baseline.json").read_text()) == (3, earlier)
+
+    failed = CliRunner().invoke(main, ["run", "web.yaml", *words, "--baseline=baseline.json"])
+    assert failed.exit_code == 1
+    assert "so the next check will accept it" in failed.stderr
+
+
 def test_a_saved_failure_stays_until_its_successor_is_written(monkeypatch) -> None:
     files = FailureFiles(Path("out"))
     first = files.write(Run(scenario="shop", seed=7, signature="goal", source="SEED = 7"))

@@ -185,6 +185,27 @@ def test_a_result_does_not_replace_the_input(tmp_path: Path, option: str) -> Non
     assert file.read_text() == "manifests"
 
 
+def test_a_result_replaces_neither_manifests_nor_another_result(tmp_path: Path) -> None:
+    manifest, same = tmp_path / "web.yaml", str(tmp_path / "out")
+    manifest.write_text("{apiVersion: v1, kind: Service, metadata: {name: web}}")
+
+    over_manifest = CliRunner().invoke(main, ["run", "master-loss", "--json", str(manifest)])
+    twice = CliRunner().invoke(main, ["run", "master-loss", "--json", same, "--junit", same])
+
+    assert (over_manifest.exit_code, twice.exit_code) == (2, 2)
+    assert "which has manifests" in over_manifest.stderr
+    assert "--json and --junit would both write" in twice.stderr
+
+
+def test_an_interruption_before_any_result_is_inconclusive(monkeypatch) -> None:
+    def interrupt(*_: object) -> None:
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr("kactors.scenario.loader.load", interrupt)
+
+    assert CliRunner().invoke(main, ["run", "master-loss"]).exit_code == 3
+
+
 @given(st.lists(st.text(st.characters(codec="utf-8", exclude_characters="\0")), max_size=3))
 def test_a_shell_passes_on_the_words_of_a_command(words: list[str]) -> None:
     command = shell_command("printf", r"%s\0", *words, Path("-file"))

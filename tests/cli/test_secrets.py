@@ -64,6 +64,12 @@ script:
   - apply: {{apiVersion: v1, kind: Secret, metadata: {{name: b}}, stringData: {{a: {MARK}}}}}
     at: 1s
   - {{exec: web, command: env, at: 1s}}
+  - patch:  # the explanation of the old pod's end names the change
+      name: web
+      patch:
+        spec:
+          template: {{spec: {{containers: [{{name: web, env: [{{name: A, value: {MARK}}}]}}]}}}}
+    at: 1s
   - patch: {{name: login, kind: secrets, patch: {{data: {{password: {ENCODED}}}}}}}
     at: 1s
   - patch:  # the error quotes the variable, which has no name
@@ -98,6 +104,8 @@ MISTAKES = {
     "not base64": (ENCODED, f"{MARK}!"),
     "no list": ("- {name: DSN, value:", "  {DSN:"),
     "no name": ("name: DSN, value", "value"),
+    "no space": (f'value: "db://shop:{MARK}@db"', f"value:{MARK}"),
+    "with =": ("name: DSN,", f"name: DSN={MARK},"),
     "misspelled": ("DSN, value", "DSN, valeu"),
 }
 MANAGER = f"'python3 {Path(__file__).parents[1]}/programs/control_plane.py manager'"
@@ -118,7 +126,7 @@ COMMAND_LINES = [
     "shrink fails.yaml --runs 1",
     "verify holds.yaml",
     "whatif dump.yaml --add web.yaml",
-    "why fails.yaml printer",
+    "why holds.yaml web",
 ]
 #: Commands that read no manifests, and those for a live cluster, whose tests are in their folder.
 OTHERS = (
@@ -185,7 +193,7 @@ def test_a_result_shows_no_value(line: str) -> None:
 
     assert places == []
     assert status != 2
-    assert status == 1 or "fails" not in line or line.startswith("why")
+    assert status == 1 or "fails" not in line
 
 
 @pytest.mark.usefixtures("jobs_here")

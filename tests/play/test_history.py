@@ -56,3 +56,13 @@ def test_signs_of_life_are_no_history() -> None:
     assert [row["what"] for row in history.latest(9)] == ["deleted", "created"]
     assert [row["at_s"] for row in history.of("pods", "default", "a")] == [3.0, 2.0]
     assert list(history.of("pods", "default", "b")) == []
+
+
+def test_a_change_names_the_new_variable_and_shows_no_value() -> None:
+    old, new = {"name": "OLD", "value": "hunter2"}, {"name": "NEW", "value": "hunter3"}
+    secret = {"kind": "Secret", "data": {"password": "aHVudGVyMg=="}}
+
+    assert changed_paths({"spec": {"env": [old]}}, {"spec": {"env": [new, old]}}) == [
+        "spec.env[NEW]: {'name': 'NEW', 'value': '<redacted>'}"
+    ]
+    assert changed_paths({**secret, "data": {}}, secret) == ["data.password: <redacted>"]

@@ -103,6 +103,16 @@ def test_a_step_that_matches_nothing_gets_a_warning(outcome, kind):
     assert any(text.startswith(expected) for text in outcome.warnings), outcome.warnings
 
 
+def test_a_misspelled_field_of_a_patch_and_a_misspelled_reason_get_warnings():
+    script = [vocabulary.Patch("web", patch={"spec": {"replica": 0}}, at_s=1)]
+    goals = [Always("no crashes", Not(vocabulary.Waiting("web", "CrashloopBackoff")))]
+
+    warnings = "\n".join(tiny(script=script, goals=goals, faults=FaultPlan()).run().warnings)
+
+    assert 'Patch web has an unknown field "spec.replica", which the API server' in warnings
+    assert "did you mean `CrashLoopBackOff`?" in warnings
+
+
 def test_an_object_for_a_namespace_that_does_not_exist_fails_its_step():
     lost = deployment("web", 1)
     lost["metadata"]["namespace"] = NOWHERE

@@ -61,7 +61,8 @@ class Logged(Predicate):
         """Say that no such line was printed."""
         if self._first_match(view) is not None:
             return ""
-        return f"no line of {self.prefix}* matches {self.pattern!r}"
+        text = f"no line of {self.prefix}* matches {self.pattern!r}"
+        return ": ".join(filter(None, (text, self.unmatched(view))))
 
     def evidence(self, view: View) -> str:
         """Return the first matching line."""

@@ -14,7 +14,7 @@ import attrs
 from kactors.api.meta import is_being_deleted, is_true, labels_of, name_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.faults.checks import as_call
-from kactors.scenario.runner.known_objects import WORKLOADS
+from kactors.scenario.runner.known_objects import WORKLOADS, did_you_mean
 from kactors.scenario.runner.view import View
 from kactors.scenario.why.objects import thing
 from kactors.scenario.why.unready import not_created, state_of
@@ -249,6 +249,14 @@ def _why_unscheduled(pod: Object) -> str:
     return str(scheduled.get("message", ""))
 
 
+_WAITING_REASONS: Final = (
+    "ContainerCreating", "ContainerStatusUnknown", "CrashLoopBackOff", "CreateContainerConfigError",
+    "CreateContainerError", "ErrImageNeverPull", "ErrImagePull", "ImagePullBackOff",
+    "InvalidImageName", "PodInitializing", "PostStartHookError", "RestartingAllContainers",
+    "RunContainerError",
+)  # fmt: skip
+
+
 @attrs.frozen(repr=False)
 class Waiting(Predicate):
     """A container waits for a reason, such as ``ImagePullBackOff`` or ``CrashLoopBackOff``.
@@ -278,7 +286,10 @@ class Waiting(Predicate):
         return f"{text}; there are pods that wait for {others}" if others else text
 
     def unmatched(self, view: View) -> str:
-        """Describe a prefix that no pod has had."""
+        """Describe a reason that no kubelet gives, or a prefix that no pod has had."""
+        if self.reason not in _WAITING_REASONS:
+            hint = did_you_mean(self.reason, _WAITING_REASONS)
+            return f"no kubelet gives the reason `{self.reason}` for a waiting container{hint}"
         return view.known.no_pod_named(self.namespace, self.prefix)
 
 

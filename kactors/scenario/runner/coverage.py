@@ -169,6 +169,8 @@ def _untested_steps(environment: RunEnvironment) -> Untested:
         record = environment.admin.performed.get(repr(step))
         if unmatched := step.unmatched(view):
             text = f"matched nothing: {unmatched}"
+        elif warning := environment.admin.ignored_fields.get(repr(step)):
+            text = f"has an {warning}, which the API server has ignored"
         elif record is None:
             text = "had not finished at the end of the run"
         elif (

@@ -67,6 +67,7 @@ class Administrator:
         pending: the number of unfinished steps.
         problems: the last error of each step that is still repeated, by its summary.
         performed: the record of each finished step, by its repr.
+        ignored_fields: the warning about a field that the API server dropped, by the step's repr.
         has_faults: whether the run has faults.
         refused: the error of a step that apiservers always refuse, which ends the run.
     """
@@ -81,6 +82,7 @@ class Administrator:
         self.pending = 0
         self.problems: dict[str, str] = {}
         self.performed: dict[str, Performed] = {}
+        self.ignored_fields: dict[str, str] = {}
         self.has_faults = False
         self.refused: InvalidScenario | None = None
         self._cluster = cluster
@@ -189,7 +191,11 @@ class Administrator:
         """Return a function that tries a step once, always with the same client."""
         if isinstance(step, EtcdStep):
             return partial(step.perform, self._cluster.etcd_client())
-        return partial(step.perform, self._cluster.client())
+        return partial(step.perform, self._cluster.client(on_warning=partial(self._warned, step)))
+
+    def _warned(self, step: AnyStep, warning: str) -> None:
+        if warning.startswith("unknown field"):
+            self.ignored_fields.setdefault(repr(step), self._redactor.mask(warning))
 
     async def _try(self, attempt: Callable[[], Awaitable[str | None]]) -> tuple[bool, str]:
         """Try a step once; return True and its output, or False and why not.

@@ -5,6 +5,7 @@ same way, until a user, a namespace or a fault is reached.
 """
 
 from collections.abc import Iterator, Sequence
+from itertools import count
 from typing import Any, Final
 
 import attrs
@@ -12,6 +13,7 @@ import attrs
 from kactors.api.errors import UnknownKind
 from kactors.api.meta import generation_of, is_being_deleted, kind_of, owners_of, uid_of
 from kactors.api.objects import Object, field
+from kactors.api.redaction import redacted
 from kactors.api.registry import REGISTRY
 from kactors.cluster.pod_killer import FAULT_INJECTOR
 from kactors.faults.services import DeletePods
@@ -270,22 +272,26 @@ def _short_value_text(value: Any) -> str:
     return text if len(text) <= 60 else f"{text[:57]}..."
 
 
-def differences(before: Any, after: Any, path: str = "") -> Iterator[tuple[str, Any, Any]]:
-    """Yield the differences between two states of an object: path, old and new value."""
+def differences(
+    before: Any, after: Any, path: str = "", kind: str = ""
+) -> Iterator[tuple[str, Any, Any]]:
+    """Yield the differences between two states of an object: path, old and new value, redacted."""
     if before == after or path in _SKIPPED:
         return
     if isinstance(before, dict) and isinstance(after, dict):
         for key in sorted({**before, **after}):
             inner = f"{path}.{key}" if path else key
-            yield from differences(before.get(key), after.get(key), inner)
-    elif isinstance(before, Sequence) and isinstance(after, Sequence) and not (
-        isinstance(before, str) or isinstance(after, str)
-    ):  # fmt: skip
-        for index in range(max(len(before), len(after))):
-            old = before[index] if index < len(before) else None
-            new = after[index] if index < len(after) else None
-            named = new or old
-            name = (named.get("type") or named.get("name")) if isinstance(named, dict) else None
-            yield from differences(old, new, f"{path}[{name or index}]")
+            yield from differences(before.get(key), after.get(key), inner, kind)
+    elif isinstance(before, list | tuple) and isinstance(after, list | tuple):
+        old, new = _by_name(before), _by_name(after)
+        for name in old | new:
+            yield from differences(old.get(name), new.get(name), f"{path}[{name}]", kind)
     else:
-        yield path, before, after
+        yield path, redacted(before, f"{kind}.{path}"), redacted(after, f"{kind}.{path}")
+
+
+def _by_name(items: Sequence[Any]) -> dict[str, Any]:
+    """Return the items of a list by their types or names, or by position if these do not differ."""
+    names = (item.get("type") or item.get("name") for item in items if isinstance(item, dict))
+    keys = list(dict.fromkeys(map(str, filter(None, names))))
+    return dict(zip(keys if len(keys) == len(items) else map(str, count()), items, strict=False))
