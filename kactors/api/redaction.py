@@ -32,7 +32,7 @@ _SENSITIVE: Final = re.compile(
     | \.stringData\b
     | /last-applied-configuration$
     | (?:\.env|Env)(?:s|Vars?|ironment(?:Variables)?)?(?:\.|\[[^]]*\](?!\.(?:name|valueFrom)\b))
-    | ontainers\[[^]]*\]\.env$
+    | (?:containers|Containers)\[[^]]*\]\.env$
     """,
     re.VERBOSE,
 )
@@ -43,7 +43,7 @@ _WORD: Final = re.compile(r"[A-Za-z]{1,10}")
 #: The names of variables whose value is hidden even if it is such a word.
 _CREDENTIAL: Final = re.compile(r"(?i)pass|pwd?\b|secret|token|key(?![a-z])|credential|auth")
 #: The value of a variable, in an object that an error of the API server quotes.
-_QUOTED_VALUE: Final = re.compile(r'("[Vv]alue": ?)("(?:[^"\\]|\\.)*")')
+_QUOTED_VALUE: Final = re.compile(r'("(?:Value|value)": ?)("(?:[^"\\]|\\.)*")')
 _MASKED: Final = re.compile(r"(<redacted[^<>]*>)")
 #: Values up to this length may be URLs or the like, with a password that is also used alone.
 _COMPOUND_MAX: Final = 200
@@ -207,6 +207,7 @@ def _spellings(value: str, *, is_encoded: bool) -> Iterator[str]:
         for part in dict.fromkeys(part for part in parts if len(part) >= _LENGTH_MIN):
             data, in_json = part.encode(errors="replace"), json.dumps(part, ensure_ascii=False)
             yield from (part, repr(part)[1:-1], json.dumps(part)[1:-1], quote(data, safe=""))
+            yield repr(data)[2:-1]
             yield from (in_json[1:-1].translate(_ESCAPED_BY_GO), b64encode(data).decode())
             # Inside of a longer text in base64, such as USER:PASSWORD, only whole groups recur.
             for offset in range(3):

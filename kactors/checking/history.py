@@ -22,7 +22,6 @@ from kactors.checking.actions import (
 from kactors.checking.errors import MalformedHistory
 from kactors.checking.fields import FieldFault, Json
 from kactors.checking.operation import Operation
-from kactors.wire.documents import MalformedDocument, utf8_lines
 
 
 def read_history(path: Path) -> list[Operation]:
@@ -56,6 +55,8 @@ def in_utf8(lines: Iterable[bytes]) -> Iterator[bytes]:
     Raises:
         MalformedHistory: the file is not in the encoding that its byte-order mark names.
     """
+    from kactors.wire.documents import MalformedDocument, utf8_lines  # --help need not load YAML
+
     try:
         return utf8_lines(lines)
     except MalformedDocument as problem:

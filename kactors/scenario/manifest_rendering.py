@@ -30,6 +30,7 @@ _QUOTED_INPUT: Final = re.compile(
     r"""(?<=with config: `)[^`]*|(?<=\[patch: ).*(?=\])|(?<=literal sources \[).*(?=, expected)"""
     r"""|(?<=unknown anchor ')[^']*|(?<=invalid map key: ).*"""
     r"|\[[\d ]+\](?= has invalid utf8)|(?<=invalid utf8 bytes : ).*"
+    r'|(?<=--set data: key ").*(?=" has no value)'
 )
 
 

@@ -35,7 +35,7 @@ def secret(**fields):
         {"kind": "ClusterSecret", "data": {"password": MARK}},
         {"kind": "Database", "spec": {"exporter": {"extraEnvVars": {"DSN": MARK}}}},
         pod(env=[{"name": "PASSWORD", "value": MARK}]),
-        pod(env=[{"name": "PASSWORD", "valeu": MARK}]),
+        pod(env=[{"name": "PASSWORD", "values": MARK}]),
         pod(env={"PASSWORD": MARK}),
         pod(env=[f"PASSWORD={MARK}"]),
         pod(env=f"PASSWORD={MARK}"),
@@ -92,6 +92,7 @@ def test_a_value_is_masked_however_a_program_prints_it(ending: str) -> None:
         for printed in (password, encoded, repr(password), json.dumps(password), quote(password)):
             assert MARK not in mask(printed)
             assert encoded not in mask(printed)
+        assert mask(repr(password.encode()))[2:-1].startswith("<redacted ")
 
 
 def test_a_password_in_a_url_and_a_line_of_a_key_are_masked_alone() -> None:

@@ -67,7 +67,7 @@ def test_a_run_is_a_test_for_continuous_integration(folder: Path) -> None:
 def test_a_scenario_that_does_not_ends_with_1(folder: Path) -> None:
     done = call("run", folder / "failing.py", "--seed", 1, "--json", "-")
     assert done.exit_code == 1
-    found = json.loads(done.output)
+    found = json.loads(done.stdout)
     assert found["violations"][0]["signature"] == "goal: all run"
     names = sorted(path.name for path in Path("replays").iterdir())
     assert names == ["failing_1_goal_all_run.html", "failing_1_goal_all_run.py"]

@@ -106,7 +106,7 @@ MISTAKES = {
     "no name": ("name: DSN, value", "value"),
     "no space": (f'value: "db://shop:{MARK}@db"', f"value:{MARK}"),
     "with =": ("name: DSN,", f"name: DSN={MARK},"),
-    "misspelled": ("DSN, value", "DSN, valeu"),
+    "misspelled": ("DSN, value", "DSN, values"),
 }
 MANAGER = f"'python3 {Path(__file__).parents[1]}/programs/control_plane.py manager'"
 #: The command lines for input that passes or fails; each is also given invalid input.

@@ -52,7 +52,7 @@ def test_lines_for_programs(capsys: pytest.CaptureFixture[str]) -> None:
 def test_nobody_reads(monkeypatch: pytest.MonkeyPatch) -> None:
     """A cluster whose lines go nowhere goes on."""
 
-    def broken(_: str) -> None:
+    def broken(_: str, **_options: object) -> None:
         raise BrokenPipeError
 
     monkeypatch.setattr("click.echo", broken)

@@ -160,7 +160,7 @@ def test_a_stand_in_speaks_its_own_protocol_with_and_without_tls_and_reads_secre
     ).run()
 
     assert not outcome.violations
-    assert capsys.readouterr().out.splitlines() == ["open sesame", "open sesame"]
+    assert capsys.readouterr().out.splitlines() == ["open <redacted password>"] * 2
 
 
 @pytest.mark.parametrize(

@@ -66,7 +66,7 @@ def test_an_operator_that_declines_a_change_holds_and_a_resumed_campaign_repeats
         in done.stderr
     )
     assert (again["runs"], again["failures"]) == (result["runs"], [])
-    assert Path("state.jsonl").read_text().endswith('["cut off\n')
+    assert Path("state.jsonl").read_text().endswith('["cut off')
     assert "another command" in perturbed("merges", *options)[0].stderr
 
 

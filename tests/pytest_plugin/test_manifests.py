@@ -23,4 +23,4 @@ def test_a_key_that_stands_there_twice_is_refused(tmp_path: Path) -> None:
 def test_a_document_that_is_no_object_is_refused(tmp_path: Path, text: str) -> None:
     (tmp_path / "odd.yaml").write_text(text)
     with pytest.raises(KactorsError, match=r"odd.yaml:1: an object needs apiVersion, kind and"):
-        list(read_manifests(tmp_path, tmp_path))
+        list(read_manifests("odd.yaml", tmp_path))

@@ -47,7 +47,9 @@ TestStrangers.settings = settings(QUICK, stateful_step_count=10)
 def test_pytest_lists_the_warnings_and_fails_only_in_strict_mode(pytester, options, status, failed):
     pytester.makepyfile(TESTS)
 
-    result = pytester.runpytest("-p", "no:randomly", "-W", "error", "--junit-xml=j.xml", *options)
+    # In this process kactors is already imported, of which pytest would warn.
+    words = ("-p", "no:randomly", "-W", "error", "--junit-xml=j.xml", *options)
+    result = pytester.runpytest_subprocess(*words)
 
     result.assert_outcomes(passed=4 - failed, failed=failed)
     assert result.ret == status

@@ -199,8 +199,8 @@ def test_an_error_in_json_has_its_column():
         list(read_documents('{"a": 1,\n "b": 2 "c": 3}'))
 
 
-def aliases(levels, first="[a]", each="[{0}, {0}, {0}, {0}, {0}]"):
-    lines = (f"k{n}: &k{n} {each.format(f'*k{n - 1}')}\n" for n in range(1, levels))
+def aliases(levels, first="[a]", level="[{0}, {0}, {0}, {0}, {0}]"):
+    lines = (f"k{n}: &k{n} {level.format(f'*k{n - 1}')}\n" for n in range(1, levels))
     return f"k0: &k0 {first}\n{''.join(lines)}"
 
 
@@ -209,7 +209,7 @@ def aliases(levels, first="[a]", each="[{0}, {0}, {0}, {0}, {0}]"):
     [
         ("---\n".join([aliases(8)] * 1000), "aliases make more"),
         (aliases(7, first="a" * 100_000), "aliases make more"),
-        (aliases(50, each="[" * 90 + "{}" + "]" * 90), "nested more than"),
+        (aliases(50, level="[" * 90 + "{}" + "]" * 90), "nested more than"),
         (json.dumps({"a": 10**400}), "too large"),
     ],
     ids=["many documents", "long texts", "depth", "number"],

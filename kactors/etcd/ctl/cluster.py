@@ -16,7 +16,7 @@ from kactors.etcd.server.config import MemberConfig
 from kactors.etcd.server.snapshot import load
 from kactors.etcd.server.startup import begin_cluster
 from kactors.runtime import sleep
-from kactors.safe_output import PRIVATE, note_private, replace_file
+from kactors.safe_output import PRIVATE, replace_file
 from kactors.storage.live_disk import LiveDisk
 
 
@@ -115,7 +115,6 @@ async def snapshot_save(session: Session, *, file: Path) -> None:
     data = b"".join([piece async for piece in session.client.snapshot(session.addresses[0])])
     revision = load([data]).mvcc.revision  # it is whole, or this raises
     await trio.to_thread.run_sync(replace_file, file, data, PRIVATE)
-    note_private(file)
     saved = {"file": str(file), "bytes": len(data), "revision": revision}
     session.show(saved, f"{file}: {len(data)} bytes, revision {revision}")
 

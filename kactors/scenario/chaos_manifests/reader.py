@@ -115,7 +115,7 @@ class _Reader:
     def read(self, document: Any) -> None:
         """Convert one manifest."""
         if not isinstance(document, Mapping) or "kind" not in document:
-            raise InvalidManifest(f"{str(document)[:60]!r} is not a manifest: it has no kind")
+            raise InvalidManifest("a document is not a manifest: it has no kind")
         kind = str(document["kind"])
         metadata = document.get("metadata") or {}
         self._name = f"{kind} {metadata.get('name', '')}".strip()

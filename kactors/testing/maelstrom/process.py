@@ -60,8 +60,12 @@ class NodeProcess(ABC):
         self._command = tuple(command)
         self._folder = folder
         self._partial_line = b""
-        folder.mkdir(parents=True, exist_ok=True)
-        self._log_file = self.log.open("ab", buffering=0)
+        try:
+            folder.mkdir(parents=True, exist_ok=True)
+            self._log_file = self.log.open("ab", buffering=0)
+        except OSError as problem:
+            reason = f"cannot write {self.log}: {problem.strerror}"
+            raise CannotStart(f"{reason}; give --store another directory") from problem
         host.on_crash.append(self.kill)
 
     def start(self) -> None:
