@@ -238,6 +238,7 @@ def maelstrom(
         verdict_text,
     )
     from kactors.testing.maelstrom import report
+    from kactors.testing.maelstrom.messages import CannotStart
     from kactors.testing.maelstrom.process import why_no_tracer
     from kactors.testing.maelstrom.run import save
     from kactors.testing.maelstrom.source import MaelstromSource
@@ -252,10 +253,13 @@ def maelstrom(
 
     # The earlier spelling only ever shortened a series, which has one test by default.
     runs = search.runs if spelling_of("max_time") == "--budget" else search.runs_wanted
-    campaign, failed = SubjectHunt(
-        source=MaelstromSource(settings), runner=search.runner, files=search.files,
-        seed=search.seed, shrinks=shrink, keep_going=keep_going, on_run=keep_latest,
-    ).run(runs)  # fmt: skip
+    try:
+        campaign, failed = SubjectHunt(
+            source=MaelstromSource(settings), runner=search.runner, files=search.files,
+            seed=search.seed, shrinks=shrink, keep_going=keep_going, on_run=keep_latest,
+        ).run(runs)  # fmt: skip
+    except CannotStart as problem:
+        raise click.UsageError(str(problem)) from None
     outcome = failed.outcome if failed else next(iter(outcomes), None)
     if outcome is not None:
         save(outcome)
