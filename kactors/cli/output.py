@@ -67,7 +67,7 @@ def refuse_replaced_inputs(context: click.Context) -> None:
                 inputs += [Path(name)] * (parameter.name != "baseline")
     written: dict[Path, str] = {}
     for option, path in outputs.items():
-        if path.exists() and not path.is_file():
+        if _problem(path) or (path.exists() and not path.is_file()):  # nothing is replaced there
             continue
         if any(path.exists() and other.is_file() and other.samefile(path) for other in inputs):
             problem = f"{option} would replace {path}, which this command reads"
