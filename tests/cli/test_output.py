@@ -201,7 +201,7 @@ def test_an_interruption_before_any_result_is_inconclusive(monkeypatch) -> None:
     def interrupt(*_: object) -> None:
         raise KeyboardInterrupt
 
-    monkeypatch.setattr("kactors.scenario.loader.load", interrupt)
+    monkeypatch.setattr("kactors.cli.run.run_if_release", interrupt)
 
     assert CliRunner().invoke(main, ["run", "master-loss"]).exit_code == 3
 
