@@ -125,7 +125,10 @@ _SENTENCES: tuple[tuple[Predicate, str], ...] = (
         FasterThan("web", 0.05),
         "of 5 calls of web, 5 got no answer in time; 99% should take at most 0.05 s",
     ),
-    (Logged("web", "ready"), "no line of web* matches 'ready'"),
+    (
+        Logged("web", "ready"),
+        "no line of web* matches 'ready': no pod whose name begins with `web`",
+    ),
     (ApiAnswers(2), "the API answered 1 requests in 5 s, and should answer 2"),
     (
         NoWriteAcknowledged(),
