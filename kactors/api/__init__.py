@@ -11,5 +11,6 @@ Start with `registry`, which has an entry for each kind (defined in `kinds`) wit
 * `labels`, `fields`, `placement`, `quantity`, `pods`, `service_addresses`, `volume_binding`:
   calculations of controllers, schedulers and kubelets;
 * `patch`: the three kinds of patches;
+* `costs`, `timing`: the work of a real control plane, and the times of starting and stopping;
 * `requests`, `errors`: requests, responses, and the errors in them.
 """

@@ -371,6 +371,7 @@ def kubelet(
         pending_seconds=_LEAN_PENDING_SECONDS if blueprint.topology.lean else 0.0,
         pod_cidr="" if in_cloud else ",".join(pod_cidrs(blueprint.topology, number)),
         second_ip="".join(machine.node_ips[1:]),
+        timing=blueprint.timing,
         taints=tuple(
             {"key": key, "value": value, "effect": effect} for key, value, effect in pool.taints
         ),

@@ -33,6 +33,7 @@ _CONFIGS: Final[Mapping[str, str]] = {
     "addons": "kactors.cluster.manifests:AddonManagerConfig",
     "cloud": "kactors.cloud.state:CloudFaults",
     "autoscaler": "kactors.cluster.autoscaler.autoscaler:AutoscalerConfig",
+    "timing": "kactors.api.timing:Timing",
 }
 
 

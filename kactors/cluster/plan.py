@@ -7,6 +7,7 @@ import attrs
 
 from kactors.actors import Actor, RestartPolicy
 from kactors.api.objects import Object
+from kactors.api.timing import Timing
 from kactors.apiserver.audit.auditor import AuditConfig
 from kactors.apiserver.authentication.tokens import TokenAuthority
 from kactors.apiserver.authentication.user import User
@@ -151,6 +152,11 @@ class Blueprint:
         ):
             config = attrs.evolve(config, release_on_cancel=False)
         return config
+
+    @property
+    def timing(self) -> Timing:
+        """The speed at which processes start and stop, from the knobs ``timing.*``."""
+        return self.configured("timing", Timing)
 
     def configured(self, component: str, config: type[ConfigT], **fixed: Any) -> ConfigT:
         """Return a component's configuration; see `kactors.cluster.knobs.configured`."""

@@ -8,6 +8,7 @@ import attrs
 from kactors.actors.supervision import above
 from kactors.api.features import MINOR
 from kactors.api.objects import Object
+from kactors.api.timing import Timing
 from kactors.client.config import ClientConfig
 from kactors.node.capacity import DEFAULT_CAPACITY
 
@@ -50,6 +51,7 @@ class KubeletConfig:
         controller_attach_detach: volumes with a driver are attached by a controller, which is
             waited for.
         static_pods: manifests of pods that this node runs whether an apiserver knows them or not.
+        timing: the speed at which sandboxes, containers and the kubelet itself start and stop.
     """
 
     node: str
@@ -76,6 +78,7 @@ class KubeletConfig:
     controller_attach_detach: bool = True
     static_pods: tuple[Object, ...] = ()
     second_ip: str = ""
+    timing: Timing = attrs.field(factory=Timing)
 
     @property
     def node_ips(self) -> tuple[str, ...]:

@@ -33,8 +33,8 @@ def test_a_knob_is_a_field_of_a_components_configuration(name: str) -> None:
     assert len(kinds - {type(None)}) == 1, kinds
 
 
-def test_storms_turn_knobs_of_every_component_but_the_controllers_of_endpoints() -> None:
-    assert set(COMPONENTS) - {"endpoints"} == {name.partition(".")[0] for name in KNOBS}
+def test_storms_turn_knobs_of_every_component_but_endpoints_and_timing() -> None:
+    assert set(COMPONENTS) - {"endpoints", "timing"} == {name.partition(".")[0] for name in KNOBS}
 
 
 @settings(max_examples=60, deadline=None)
@@ -61,6 +61,8 @@ def test_extremes_go_together(knobs: dict[str, Any]) -> None:
         ("node-lifecycle.grace.no_such", 1, "node-lifecycle.grace.no_such = 1 is refused"),
         ("node-lifecycle.monitor_period", 0, "node-lifecycle.monitor_period = 0 is refused"),
         ("node-lifecycle.no_such", 1, "give one of node-lifecycle.grace, node-lifecycle.rates"),
+        ("timing.scale", "slow", "timing.scale = 'slow' is refused: give a number of at least 0"),
+        ("timing.quick", "yes", "timing.quick = 'yes' is refused: give true or false"),
         ("no_such.x", 1, "begin it with one of etcd, apiserver"),
     ],
 )
