@@ -16,7 +16,14 @@ from kactors.actors.logs import LOGGER, ActorLogger
 from kactors.actors.supervision import RestartHistory, RestartPolicy
 from kactors.actors.system_messages import SYSTEM
 from kactors.evidence.supervision_log import supervisors_are_quiet
-from kactors.runtime import CancelScope, cancel_scope, checkpoint, current_time, sleep
+from kactors.runtime import (
+    CancelScope,
+    cancel_scope,
+    checkpoint,
+    current_time,
+    sleep,
+    sleep_forever,
+)
 from kactors.transport.envelope import Address, Envelope
 
 if TYPE_CHECKING:
@@ -38,6 +45,7 @@ class CellState(Enum):
     RUNNING = "running"
     ENDING = "ending"
     WAITING = "waiting to be restarted"
+    KEPT_DOWN = "kept down"
     ENDED = "ended"
 
 
@@ -76,6 +84,7 @@ class Cell:
         self._early: list[tuple[int, Envelope]] = []
         self._watchers: dict[Callable[[str], object], None] = {}
         self._dismissed = False
+        self._was_put_down = False
         self._backoff: CancelScope | None = None
 
     def __repr__(self) -> str:
@@ -99,8 +108,15 @@ class Cell:
         history = RestartHistory(policy, self.system.host.random("supervise", *self.address))
         try:
             while not self._dismissed:
+                if self.address.name in self.system.kept_down:
+                    await self._stay_down()
+                    continue
+                self._was_put_down = False
                 error = await self._live()
                 await checkpoint()  # if it failed while being cancelled, that is its end
+                if self._was_put_down:  # not its own failure, so the policy has no say
+                    self.state = CellState.STARTING
+                    continue
                 if not self._should_restart(failed=error is not None):
                     return
                 pause = history.note(current_time())
@@ -121,6 +137,14 @@ class Cell:
             self.log.ended()
             self._refuse_early()
             self.system.forget(self)
+
+    async def _stay_down(self) -> None:
+        """Refuse all messages until `let_start` or `dismiss` is called."""
+        self.state = CellState.KEPT_DOWN
+        self._refuse_early()
+        with cancel_scope() as self._backoff:
+            await sleep_forever()
+        self.state = CellState.STARTING
 
     def _should_restart(self, *, failed: bool) -> bool:
         return not self._dismissed and self.policy.restart.after(failed=failed)
@@ -191,6 +215,15 @@ class Cell:
             return False
         self.life.fail(KilledError(reason))
         return True
+
+    def put_down(self, reason: str) -> None:
+        """Kill the actor, whose name is in `System.kept_down`, without counting a failure."""
+        self._was_put_down = self.kill(reason)
+
+    def let_start(self) -> None:
+        """Start the actor, whose name has been removed from `System.kept_down`."""
+        if self.state is CellState.KEPT_DOWN and self._backoff is not None:
+            self._backoff.cancel()
 
     # -- messages that come too soon ----------------------------------------------------
 

@@ -57,6 +57,7 @@ class System:
 
     Attributes:
         cells: the actors, by name.
+        kept_down: the names of the actors that must not start; see `WorldHost.keep_down`.
         outgoing: the outgoing messages, requests and streams of this host's actors.
         dead_letters: the messages that no actor has received.
         large_answers: answers that wait to be fetched.
@@ -79,6 +80,7 @@ class System:
         self.transport = transport
         self.incarnation = host.incarnation
         self.cells: dict[str, Cell] = {}
+        self.kept_down: Set[str] = frozenset()
         self.failures = 0
         self.dead_letters = DeadLetters(host, recorder)
         # Only in the simulated world are receivers in this process.
@@ -312,7 +314,7 @@ class SystemActor(Actor):
         cell = self._system.cells.get(request.name)
         if cell is None:
             await out.send(Down("no such actor"))
-        elif cell.state is CellState.WAITING:
+        elif cell.state in {CellState.WAITING, CellState.KEPT_DOWN}:
             await out.send(Down(cell.state.value))
         else:
             await out.send(Down(await _end_of_life(cell)))

@@ -109,7 +109,9 @@ class WorldHost:
         self._new_system = new_system
         self._gave_up = gave_up
         self._deployments: list[Deployment] = []
+        self._kept_down: set[str] = set()
         self.system = new_system()
+        self.system.kept_down = self._kept_down
         machine.boot = self._boot
         machine.on_crash.append(self._silence_system)
         if recorder is not None:
@@ -135,6 +137,22 @@ class WorldHost:
         if self.machine.up:
             self.system.stop(name)
 
+    def has_actor(self, name: str) -> bool:
+        """Return whether an actor of this name exists here, or starts with the host."""
+        return name in self.system.cells or any(other.name == name for other in self._deployments)
+
+    def keep_down(self, name: str) -> None:
+        """Kill an actor, and do not start it before `let_start`, even if the host restarts."""
+        self._kept_down.add(name)
+        if self.machine.up and (cell := self.system.cells.get(name)):
+            cell.put_down("stopped by a fault")
+
+    def let_start(self, name: str) -> None:
+        """Start an actor that was kept down: now, or with its host if that is down."""
+        self._kept_down.discard(name)
+        if self.machine.up and (cell := self.system.cells.get(name)):
+            cell.let_start()
+
     def spawn(self, async_fn: AsyncFunction, *args: Any) -> Any:
         """Start ``async_fn(system, *args)`` as a root task of the host; return the task."""
         run = with_loop_if_needed(self.machine, async_fn, async_fn, *args)
@@ -154,6 +172,7 @@ class WorldHost:
         """Run the host's actor system for one incarnation."""
         if self.machine.incarnation > self.system.incarnation:
             self.system = self._new_system()
+            self.system.kept_down = self._kept_down
         try:
             await self.system.run(self._start_deployments)
         except BaseExceptionGroup as group:

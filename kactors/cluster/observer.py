@@ -105,7 +105,7 @@ class Observer:
         #: The latest life of each actor, by its name and its host.
         self._replicas: dict[str, dict[str, Actor]] = {}
         #: The actors of each requested class, until another actor is made.
-        self._kinds: dict[type[Actor], list[tuple[str, Any]]] = {}
+        self._kinds: dict[type[Actor], list[tuple[str, str, Any]]] = {}
         self._machines: dict[str, NodeMachine] = {}
         self._committed = _CommittedState()
         self.on_made: list[Callable[[str, Actor], None]] = [self._committed.follow]
@@ -135,22 +135,26 @@ class Observer:
     # -- actors and leaders --------------------------------------------------------------
 
     def of_kind(self, kind: type[ActorT]) -> list[tuple[str, ActorT]]:
-        """Return all actors of a class on running hosts, with their hosts."""
-        hosts = self._world.hosts
-        known: list[tuple[str, ActorT]] | None = self._kinds.get(kind)
+        """Return all actors of a class that are not down, with their hosts."""
+        known: list[tuple[str, str, ActorT]] | None = self._kinds.get(kind)
         if known is None:
             known = self._kinds[kind] = [
-                (host, actor)
-                for (host, _), actor in self._actors.items()
+                (host, name, actor)
+                for (host, name), actor in self._actors.items()
                 if isinstance(actor, kind)
             ]
-        return [member for member in known if hosts[member[0]].machine.up]
+        return [(host, actor) for host, name, actor in known if self._is_up(host, name)]
+
+    def _is_up(self, host: str, name: str) -> bool:
+        """Return whether the host of an actor runs, and no fault keeps the actor down."""
+        world_host = self._world.hosts[host]
+        return world_host.machine.up and name not in world_host.system.kept_down
 
     def informers(self) -> Iterator[tuple[str, str, SharedInformerFactory]]:
         """Yield the host, name and informers of each component that has informers."""
         for (host, name), actor in self._actors.items():
             # As `isinstance` finds it out of a protocol, for a tenth of the price.
-            if hasattr(actor, "informers") and self._world.hosts[host].machine.up:
+            if hasattr(actor, "informers") and self._is_up(host, name):
                 yield host, name, cast("HasInformers", actor).informers
 
     def apiservers(self) -> list[str]:
@@ -179,7 +183,9 @@ class Observer:
         hosts = self._world.hosts
         replicas: dict[str, Any] = self._replicas.get(name, {})
         leading = [
-            host for host, replica in replicas.items() if hosts[host].machine.up and replica.leading
+            host
+            for host, replica in replicas.items()
+            if self._is_up(host, name) and replica.leading
         ]
         awake = [host for host in leading if not hosts[host].machine.paused]
         return next(iter(awake or leading), None)

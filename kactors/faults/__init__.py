@@ -31,6 +31,7 @@ from kactors.faults.host import Pause as Pause
 from kactors.faults.host import Reboot as Reboot
 from kactors.faults.host import Restart as Restart
 from kactors.faults.host import Stop as Stop
+from kactors.faults.host import StopActor as StopActor
 from kactors.faults.message import Drop as Drop
 from kactors.faults.message import Hold as Hold
 from kactors.faults.network import Bridge as Bridge

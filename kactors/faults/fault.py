@@ -130,6 +130,14 @@ class FaultTarget(Protocol):
         """End an actor as if it had failed; return whether it existed."""
         ...
 
+    def stop_actor(self, address: Address) -> bool:
+        """Kill an actor and keep it down, also if its host restarts; return whether it exists."""
+        ...
+
+    def start_actor(self, address: Address) -> None:
+        """Let an actor start that `stop_actor` has kept down."""
+        ...
+
     def service_of(self, fault: Any) -> Any:
         """Return the `FaultyService` that a fault concerns; ``None`` if there is none."""
         ...

@@ -240,6 +240,61 @@ class KillActor(Fault):
     address: str = attrs.field(validator=check_address, metadata=ADDRESS)
 
 
+class _KeptDown(Effect["StopActor"]):
+    """Keeps one actor down until the last `StopActor` of it has ended."""
+
+    def __init__(
+        self, target: FaultTarget, fault: "StopActor", owner: str, overlaps: Overlaps
+    ) -> None:
+        super().__init__(target, fault, owner, overlaps)
+        host, _, name = fault.address.partition("/")
+        self._address = Address(host, name)
+        self._stops: Overlap[None, None] = overlaps.of(_KeptDown, lambda _: None)
+        self._lasts = False
+
+    def begin(self) -> bool:
+        """Kill the actor if it exists; on a host that is down, keep it from starting."""
+        if not self._target.stop_actor(self._address):
+            return False
+        self._stops.add(self._fault.address, self._owner, None)
+        self._lasts = True
+        self.felt()
+        return True
+
+    def end(self) -> None:
+        """Let the actor start, unless another fault still keeps it down."""
+        self.felt()
+        self._lasts = False
+        address = self._fault.address
+        if self._stops.remove(address, self._owner) and not self._stops.values(address):
+            self._target.start_actor(self._address)
+
+    def heal(self, core: Collection[str] | None) -> None:
+        """Let the actor start if its host is to be healed."""
+        if core is None or self._address.host in core:
+            self.end()
+
+    def felt(self) -> bool:
+        """Return whether the host has been up without the actor."""
+        self._felt = self._felt or (self._lasts and self._target.up(self._address.host))
+        return self._felt
+
+
+@kind_of_fault
+@attrs.frozen(repr=False)
+class StopActor(Fault):
+    """One actor is killed and stays down until the fault ends, while its host refuses its callers.
+
+    Unlike after a crash of the host, its streams break and requests to it fail at once. Finds
+    clients that back off for too long, or that give up.
+    """
+
+    live = True
+    effect = _KeptDown
+
+    address: str = attrs.field(validator=check_address, metadata=ADDRESS)
+
+
 # -- clocks --------------------------------------------------------------------------------------
 
 _SLOWEST_PPM = -999_999

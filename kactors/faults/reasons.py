@@ -10,7 +10,7 @@ import attrs
 from kactors.actors.world_host import WorldHost
 from kactors.faults.disk import LoseDisk
 from kactors.faults.fault import SYMBOL, Fault
-from kactors.faults.host import Bounce, Crash, KillActor, Pause, Reboot, Restart, Stop
+from kactors.faults.host import Bounce, Crash, KillActor, Pause, Reboot, Restart, Stop, StopActor
 from kactors.faults.message import Drop, Hold
 from kactors.faults.network import NetworkFault
 from kactors.faults.pod_network import PodNetworkFault
@@ -83,7 +83,7 @@ def why_not_started(fault: Fault, hosts: Mapping[str, WorldHost]) -> str:
     match fault:
         case _ if symbols:
             return f"{opening} when no host was {' or '.join(symbols)}"
-        case KillActor(address=address):
+        case KillActor(address=address) | StopActor(address=address):
             host, _, name = address.partition("/")
             # The hosts of a live cluster have their actors in other processes.
             names = list(getattr(getattr(hosts.get(host), "system", None), "cells", ()))

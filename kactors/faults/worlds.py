@@ -113,6 +113,19 @@ class WorldTarget(ABC):
         cell.kill("killed by a fault")
         return True
 
+    def stop_actor(self, address: Address) -> bool:
+        """Kill an actor and keep it down, also if its host restarts; return whether it exists."""
+        host = self._hosts.get(address.host)
+        if host is None or not host.has_actor(address.name):
+            return False
+        host.keep_down(address.name)
+        return True
+
+    def start_actor(self, address: Address) -> None:
+        """Let an actor start that `stop_actor` has kept down."""
+        if host := self._hosts.get(address.host):
+            host.let_start(address.name)
+
     def service_of(self, fault: object) -> Any:
         """Return the service that a fault concerns; ``None`` if there is none."""
         return self._services.get(type(fault))

@@ -193,6 +193,7 @@ EXAMPLES: Final[Mapping[str, str]] = {
     "SlowDisk": f"SlowDisk('m1', factor=50, {_WHEN})",
     "StalledDisk": f"StalledDisk('m1', {_WHEN})",
     "Stop": f"Stop('@leader', {_WHEN})",
+    "StopActor": f"StopActor('m1/kube-apiserver', {_WHEN})",
     "Throttle": f"Throttle('m1', '*', 10_000, {_WHEN})",
     "TornWrite": f"TornWrite('m1', {_WHEN})",
     "VolumeFull": f"VolumeFull('default/data-db-0', {_WHEN})",

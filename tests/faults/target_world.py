@@ -211,6 +211,14 @@ class TargetWorld:
             hook(address)
         return True
 
+    def stop_actor(self, address: Address) -> bool:
+        """Forget an actor, and tell."""
+        return self.kill_actor(address)
+
+    def start_actor(self, address: Address) -> None:
+        """Know an actor again."""
+        self.actors[address] = True
+
     def service_of(self, _fault: object) -> "FakeService":
         """Return the service that every fault of one concerns."""
         return self.service

@@ -99,6 +99,7 @@ class DesiredFaults:
         jumps: the offset of each host's wall clock from that of the machine, in nanoseconds.
         drifts: the drift of each host's clock from that of the machine, in parts per million.
         kills: the number of times that each actor was killed, by address.
+        stopped: the addresses of the actors that are kept down.
         on_change: called after each change.
     """
 
@@ -110,6 +111,7 @@ class DesiredFaults:
     drifts: dict[str, int] = attrs.field(factory=dict)
     kills: dict[str, int] = attrs.field(factory=dict)
     disks: dict[str, DiskFaults] = attrs.field(factory=dict)
+    stopped: set[str] = attrs.field(factory=set)
     on_change: list[Callable[[], None]] = attrs.field(factory=list)
 
     def changed(self) -> None:
@@ -117,12 +119,18 @@ class DesiredFaults:
         for listener in tuple(self.on_change):
             listener()
 
+    def set_stopped(self, address: str, stopped: bool) -> None:
+        """Keep an actor down, or let it start."""
+        (self.stopped.add if stopped else self.stopped.discard)(address)
+        self.changed()
+
     def line(self) -> bytes:
         """Return the faults as a line of JSON."""
         plain = {
             "rules": [rule.as_json() for rule in self.rules],
             "spared": self.spared, "down": sorted(self.down), "paused": sorted(self.paused),
             "jumps": self.jumps, "drifts": self.drifts, "kills": self.kills,
+            "stopped": sorted(self.stopped),
             "disks": {host: disk.settings() for host, disk in self.disks.items()},
         }  # fmt: skip
         return json.dumps(plain).encode() + b"\n"
@@ -135,6 +143,7 @@ class DesiredFaults:
             rules=[DesiredRule.from_json(rule) for rule in plain["rules"]],
             spared=tuple(plain["spared"]), down=set(plain["down"]), paused=set(plain["paused"]),
             jumps=plain["jumps"], drifts=plain["drifts"], kills=plain["kills"],
+            stopped=set(plain["stopped"]),
             disks={host: DiskFaults(**settings) for host, settings in plain["disks"].items()},
         )  # fmt: skip
 
@@ -163,6 +172,7 @@ class FaultApplier:
         desired = DesiredFaults.read(line)
         self._set_rules(desired)
         self._set_hosts(desired)
+        self._set_actors(desired)
         self._set_clocks(desired)
         self._set_disks(desired)
         for address, count in desired.kills.items():
@@ -203,6 +213,12 @@ class FaultApplier:
                 self.keep_down(host)
             if host in self._now.down - desired.down:
                 self.start_again(host)
+
+    def _set_actors(self, desired: DesiredFaults) -> None:
+        for address in sorted(desired.stopped ^ self._now.stopped):
+            host, _, name = address.partition("/")
+            stops = address in desired.stopped
+            (self.target.stop_actor if stops else self.target.start_actor)(Address(host, name))
 
     def _set_disks(self, desired: DesiredFaults) -> None:
         for host, wanted in desired.disks.items():

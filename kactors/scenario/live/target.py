@@ -120,6 +120,15 @@ class ClusterTarget:
         self._call(self._control.desired.changed)
         return self.up(address.host)
 
+    def stop_actor(self, address: Address) -> bool:
+        """Kill an actor and keep it down; return True, because only its process knows it."""
+        self._call(self._control.desired.set_stopped, f"{address.host}/{address.name}", True)
+        return True
+
+    def start_actor(self, address: Address) -> None:
+        """Let an actor start that `stop_actor` has kept down."""
+        self._call(self._control.desired.set_stopped, f"{address.host}/{address.name}", False)
+
     def service_of(self, fault: Any) -> Any:
         """Return None, because the services around a live cluster are real."""
         del fault
