@@ -15,7 +15,7 @@ from kactors.plain_text import DURATION_EXAMPLES, parse_seconds
 PREFIX: Final = "behaviour.kactors.dev/"
 
 POD_KEYS: Final[Mapping[str, tuple[str, str]]] = {
-    "pull-seconds": ("", "how long pulling its image takes, if the node does not have it yet"),
+    "pull-seconds": ("", "how long pulling its image takes, if it is missing; 0: nodes have it"),
     "pull-failure": ("0", "probability that one pull fails"),
     "up-seconds": ("uniform(0.1,0.5)", "time from its start until it listens on its ports"),
     "ready-seconds": ("0", "time from then until readiness probes succeed; never: they fail"),

@@ -23,6 +23,7 @@ SINCE: Final = {
     "HugepageAwareEviction": 37,
     "MaxUnavailableStatefulSet": 37,
     "NodeControllerLeaseCircuitBreaker": 37,
+    "PLEGOnDemandRelist": 36,
     "PersistentVolumeClaimUnusedSinceTime": 37,
     "PodCertificateRequest": 37,
     "PodLevelResourcesFixDefaulting": 37,
@@ -31,6 +32,7 @@ SINCE: Final = {
     "StorageVersionMigrator": 37,
     "VolumeLimitScaling": 37,
     # Upstream has no feature gates for the following.
+    "BackOffExpiration": 35,
     "BalanceChangeScoring": 36,
     "BindingRetries": 37,
     "BindingValidation": 37,

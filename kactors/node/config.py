@@ -42,8 +42,8 @@ class KubeletConfig:
         sync_seconds: the period at which mounted ConfigMaps and Secrets are read again.
         events: whether the lifecycle of pods is reported as Events.
         pending_seconds: the time for which a starting pod's status is not reported.
-        detailed_events: whether Events also report that an image was pulled and that a container
-            was created, as upstream's do. Each is a write: simulated clusters save it.
+        detailed_events: whether Events also report that an image was pulled, that a container was
+            created, and the changes of the Node, as upstream's do. Each is a write.
         secure_keys: whether the keys of pods are really random, instead of following from the seed.
         eviction_hard: what must be available, as quantities or percentages by signal; pods are
             evicted below that.
@@ -70,7 +70,7 @@ class KubeletConfig:
     report_seconds: float = attrs.field(default=300.0, validator=above(0))
     sync_seconds: float = attrs.field(default=60.0, validator=above(0))
     events: bool = True
-    detailed_events: bool = False
+    detailed_events: bool = True
     pending_seconds: float = 0.0
     secure_keys: bool = False
     eviction_hard: Mapping[str, str] = DEFAULT_EVICTION

@@ -28,7 +28,7 @@ from kactors.node.errors import (
 )
 from kactors.node.node_status import allocatable_of
 from kactors.node.pod_context import PodContext
-from kactors.node.pods.backoff import backoff_key, seconds_to_sync
+from kactors.node.pods.backoff import backoff_key, seconds_to_retry, seconds_to_sync
 from kactors.node.pods.container_status import RESTARTING_ALL, Waiting, next_attempt
 from kactors.node.pods.containers import PodRuntime, unused_sandboxes
 from kactors.node.pods.environment import environment_of
@@ -38,7 +38,8 @@ from kactors.node.runtime.cri import ContainerStatus, SandboxStatus, VolumeDir
 from kactors.runtime import Random, current_time
 from kactors.runtime.clock import NANOSECONDS
 
-CONFIG_RETRY_SECONDS: Final = 10.0
+#: The pause after a sync that has failed, before jitter. Source: ``backOffPeriod``.
+RETRY_SECONDS: Final = 10.0
 _SOON: Final = 1.0
 
 
@@ -94,8 +95,7 @@ class ContainerStarter:
         ended = 0.0 if last is None else (last.finished_ns or 0) / NANOSECONDS
         now = node.host.clock.wall_ns() / NANOSECONDS
         if ended and (left := node.restarts.left(key, ended, now)) > 0:
-            self._record_back_off(pod, name, node.restarts.seconds(key))
-            return self._sync_in(uid, left)
+            return self._back_off(pod, container, node.restarts.seconds(key), left)
         for needed in (*_with_images_of_volumes(pod, container), container):
             pause = await self._pull(pod, needed)
             if pause > 0:
@@ -105,7 +105,7 @@ class ContainerStarter:
         except (ConfigMissing, VolumeNotReady) as error:
             self.waiting[name] = Waiting("CreateContainerConfigError", str(error))
             node.tell(pod, WARNING, "Failed", f"Error: {error}")
-            return CONFIG_RETRY_SECONDS
+            return self.retry_in(pod)
         if last is not None:
             node.restarts.next(key, ended, now)
         attempt = next_attempt(view, name, old)
@@ -117,11 +117,11 @@ class ContainerStarter:
         except (MalformedBehaviour, NoSuchContainer) as error:
             self.waiting[name] = Waiting("CreateContainerError", str(error))
             node.tell(pod, WARNING, "Failed", f"Error: {error}")
-            return CONFIG_RETRY_SECONDS
+            return self.retry_in(pod)
         except ContainerNotStarted as error:
             self.waiting[name] = Waiting(error.reason, str(error))
             node.tell(pod, WARNING, "Failed", f"Error: {error}")
-            return CONFIG_RETRY_SECONDS
+            return self.retry_in(pod)
         self.waiting.pop(name, None)
         # One dead container stays, for `lastState` and `kubectl logs --previous`.
         self._remove_older(uid, name, attempt - 1)
@@ -135,11 +135,38 @@ class ContainerStarter:
             self._stop(started, "FailedPostStartHook")
         return 0.0  # it may be what others have waited for
 
-    def _sync_in(self, uid: str, left: float, interval: float = inf) -> float:
-        """Return the seconds until the next check of a pod that has to wait."""
+    def retry_in(
+        self, pod: Object, seconds: float = RETRY_SECONDS, *, quick: float = RETRY_SECONDS
+    ) -> float:
+        """Return the seconds until the next sync after one that has failed.
+
+        Args:
+            seconds: the pause that upstream's kubelet intends.
+            quick: the result with quick timings.
+        """
+        if self._node.config.timing.quick:
+            return quick
+        return seconds_to_retry(seconds, self._jitter(pod))
+
+    def _jitter(self, pod: Object) -> Random:
         if self._random is None:
-            self._random = self._node.host.random("pod sync", uid)
-        return seconds_to_sync(left, self._random, interval)
+            self._random = self._node.host.random("pod sync", uid_of(pod))
+        return self._random
+
+    def _back_off(self, pod: Object, container: Object, seconds: float, left: float) -> float:
+        """Record that a restart has to wait; return the seconds until the next sync.
+
+        Only that sync puts ``CrashLoopBackOff`` into the status.
+        """
+        config, is_news = self._node.config, self._record_back_off(pod, container["name"], seconds)
+        if config.timing.quick:
+            return seconds_to_sync(left, self._jitter(pod))
+        knows_end = enabled("BackOffExpiration", config.minor)
+        pause = self.retry_in(pod, left if knows_end else RETRY_SECONDS)
+        probe = container.get("livenessProbe") or container.get("readinessProbe")
+        if is_news and probe:  # it finds the container stopped, and that result causes a sync
+            return min(pause, (probe.get("periodSeconds") or 10) * self._jitter(pod).random())
+        return pause
 
     def _record_detailed_event(self, pod: Object, reason: str, message: str) -> None:
         if self._node.config.detailed_events:
@@ -174,14 +201,17 @@ class ContainerStarter:
                 self._node.runtime.remove_container(status.id)
         return 0.0
 
-    def _record_back_off(self, pod: Object, name: str, seconds: float) -> None:
+    def _record_back_off(self, pod: Object, name: str, seconds: float) -> bool:
+        """Note why a container waits; return whether that is new."""
         pod_text = f"{name_of(pod)}_{namespace_of(pod)}({uid_of(pod)})"
         pause = format_duration(round(seconds * NANOSECONDS))
         message = f"back-off {pause} restarting failed container={name} pod={pod_text}"
-        if self.waiting.get(name) != Waiting("CrashLoopBackOff", message):
-            self.waiting[name] = Waiting("CrashLoopBackOff", message)
-            text = f"Back-off restarting failed container {name} in pod {pod_text}"
-            self._node.tell(pod, WARNING, "BackOff", text)
+        if self.waiting.get(name) == Waiting("CrashLoopBackOff", message):
+            return False
+        self.waiting[name] = Waiting("CrashLoopBackOff", message)
+        text = f"Back-off restarting failed container {name} in pod {pod_text}"
+        self._node.tell(pod, WARNING, "BackOff", text)
+        return True
 
     async def _environment(
         self,
@@ -255,8 +285,8 @@ class ContainerStarter:
             self.waiting[name] = Waiting("InvalidImageName", message)
             node.tell(pod, WARNING, "InspectFailed", message)
             node.tell(pod, WARNING, "Failed", "Error: InvalidImageName")
-            return CONFIG_RETRY_SECONDS
-        if image in node.runtime.images() and policy != "Always":
+            return self.retry_in(pod)
+        if node.runtime.has_image(pod, container) and policy != "Always":
             present = f'Container image "{image}" already present on machine'
             present = f"{present} and can be accessed by the pod"
             self._record_detailed_event(pod, "Pulled", present)
@@ -273,7 +303,9 @@ class ContainerStarter:
                 message = f"{message}: {before.reason}: {before.message}"
                 self.waiting[name] = Waiting("ImagePullBackOff", message)
             self.waiting.setdefault(name, Waiting("ImagePullBackOff", message))
-            return self._sync_in(uid_of(pod), left, CONFIG_RETRY_SECONDS)
+            if node.config.timing.quick:
+                return seconds_to_sync(left, self._jitter(pod), RETRY_SECONDS)
+            return self.retry_in(pod)
         try:
             async with node.pull_lock:
                 if policy == "Always" or (policy != "Never" and image not in node.runtime.images()):
@@ -281,19 +313,19 @@ class ContainerStarter:
                 await self._pull_with_secrets(pod, container)
         except MalformedBehaviour as error:
             self.waiting[name] = Waiting("CreateContainerError", str(error))
-            return CONFIG_RETRY_SECONDS
+            return self.retry_in(pod)
         except ImagePullError as error:
             if policy == "Never":
                 self.waiting[name] = Waiting("ErrImageNeverPull", str(error))
                 node.tell(pod, WARNING, "ErrImageNeverPull", str(error))
                 node.tell(pod, WARNING, "Failed", "Error: ErrImageNeverPull")
-                return CONFIG_RETRY_SECONDS  # nothing was tried that could be too much
+                return self.retry_in(pod)  # nothing was tried that could be too much
             now = self._pull_failed[image] = current_time()
             node.pulls.next(key, now, now)
             self.waiting[name] = Waiting("ErrImagePull", str(error))
             node.tell(pod, WARNING, "Failed", f'Failed to pull image "{image}": {error}')
             node.tell(pod, WARNING, "Failed", "Error: ErrImagePull")
-            return _SOON
+            return self.retry_in(pod, quick=_SOON)
         took = current_time() - began
         self._record_detailed_event(
             pod, "Pulled", f'Successfully pulled image "{image}" in {took:.3f}s'

@@ -68,6 +68,11 @@ class ContainerStopper:
     run_hook: RunHook | None = None
     _stops: dict[str, _Stop] = attrs.field(factory=dict, init=False)
 
+    @property
+    def busy(self) -> bool:
+        """True while a container is being stopped."""
+        return bool(self._stops)
+
     def stops(self, status: ContainerStatus) -> bool:
         """Return whether a container is being stopped."""
         return status.id in self._stops

@@ -55,13 +55,17 @@ from kactors.node.runtime.cri import ContainerStatus
 from kactors.node.server import KubeletServer
 from kactors.node.shutdown import Shutdown
 from kactors.node.static_pods import MIRROR, SOURCE, StaticPods, static_pod
-from kactors.node.status_manager import StatusManager
+from kactors.node.status_manager import RETRY_SECONDS, StatusManager
 from kactors.node.streaming import ContainerStreams
+from kactors.node.timings import KUBELET_START, RELIST_SECONDS, Ticker
 from kactors.node.volume_manager import VolumeManager
-from kactors.runtime import sleep
+from kactors.runtime import current_time, sleep
 
 #: Bytes of a page that are sent at a time.
 _PIECE: Final = 256 * 1024
+#: The period at which a new kubelet checks whether it knows its Node, before it lists its pods.
+#: Source: pkg/kubelet/config/apiserver.go (WaitForAPIServerSyncPeriod).
+_NODE_SYNC_SECONDS: Final = 1.0
 
 
 class Kubelet(Actor):
@@ -98,11 +102,18 @@ class Kubelet(Actor):
         """Take over the state of the machine, and start the kubelet's tasks."""
         config = self.config
         self._life = life = self._machine.enter(self.host)
+        life.runtime.delays.timing = timing = config.timing
+        random = self.host.random("kubelet start", self.host.incarnation)
+        began = current_time() + KUBELET_START.draw(random, timing)
+        # Real loops drift, so that their ticks are unrelated to those of other nodes.
+        relists = None if timing.quick else Ticker(RELIST_SECONDS, random.random())
         self._client = client = Client.connect(self, config.client)
         recorder = EventRecorder(client, "kubelet") if config.events else None
         static = tuple(static_pod(manifest, config.node) for manifest in config.static_pods)
         self._static = StaticPods(client, static, self._node)
-        self._statuses = StatusManager(client, self._in_api, config.pending_seconds)
+        self._statuses = StatusManager(
+            client, self._in_api, config.pending_seconds, RETRY_SECONDS * random.random(), relists
+        )
         self._streams = ContainerStreams(
             life.runtime, self._pod_of_uid, self.host.clock, self._past_of_uid
         )
@@ -136,6 +147,9 @@ class Kubelet(Actor):
             admit=self._admit,
             resize=self._pending_resize_of,
             finished=self._on_worker_finished,
+            relists=relists,
+            booted_ns=life.runtime.booted_ns,
+            began=began,
         )
         self._eviction = EvictionManager(
             config, life.runtime, self._context, self._active_pods, self._evict_pod, self._node,
@@ -144,7 +158,7 @@ class Kubelet(Actor):
         self._shutdown = Shutdown(self._running_workers, self._shutdown_changed)
         self._agent = NodeAgent(
             config, client, life.runtime, self.host, self._node, self._look,
-            lambda: self._claimed.in_use,
+            lambda: self._claimed.in_use, recorder if config.detailed_events else None,
         )  # fmt: skip
         if config.pod_cidr:
             life.runtime.set_pod_cidr(config.pod_cidr)
@@ -155,14 +169,16 @@ class Kubelet(Actor):
         self.start_soon(self._agent.keep_status, name="node status")
         self.start_soon(self._statuses.run, name="pod statuses")
         self.start_soon(self._collect_images, name="image garbage collection")
+        self.informers = SharedInformerFactory(client, self.start_soon)
+        self.start_soon(self._begin, self.informers, static, name="begin")
+
+    async def _begin(self, informers: SharedInformerFactory, static: Sequence[Object]) -> None:
+        """Wait for the start of the process, register the node, and start to run pods."""
+        name, began, quick = self.config.node, self._context.began, self.config.timing.quick
+        if not quick:
+            await sleep(max(0.0, began - current_time()))
         for pod in static:
             self._begin_worker(PodWorker(self._context, pod))
-        self.informers = SharedInformerFactory(client, self.start_soon)
-        self.start_soon(self._begin, self.informers, name="begin")
-
-    async def _begin(self, informers: SharedInformerFactory) -> None:
-        """Register the node, then start to run pods."""
-        name = self.config.node
         await self._agent.register()
         await self._life.runtime.wait_until_listed()
         self._nodes = informers.informer("nodes", field_selector=f"metadata.name={name}")
@@ -174,6 +190,8 @@ class Kubelet(Actor):
         await self._nodes.wait_for_sync()
         if self.config.static_pods:
             self.start_soon(self._static.run, name="mirror pods")
+        if not quick:
+            await sleep(Ticker(_NODE_SYNC_SECONDS, began).after(current_time()) - current_time())
         self._pods = informers.informer("pods", field_selector=f"spec.nodeName={name}")
         await self._pods.wait_for_sync()
         # The oldest first: pods that ran before a restart keep their resources.
@@ -417,7 +435,7 @@ class Kubelet(Actor):
     def _container_ended(self, pod_uid: str) -> None:
         worker = self.workers.get(pod_uid)
         if worker is not None:
-            worker.wake()
+            worker.container_ended()
 
 
 def _with_new_object_only(function: Callable[[Object], None]) -> Callable[[Object, Object], None]:

@@ -9,13 +9,14 @@ from typing import Final, NoReturn
 
 from kactors.api.errors import AlreadyExists, ApiError, Conflict, NotFound
 from kactors.api.meta import name_of, uid_of
-from kactors.api.objects import Object
+from kactors.api.objects import Object, field
 from kactors.api.times import format_micro_time
 from kactors.client.errors import ClientError
+from kactors.client.events import EventRecorder
 from kactors.client.leader_election import LEASES
 from kactors.client.rest import Client
 from kactors.node.config import KubeletConfig
-from kactors.node.node_status import is_news, new_node, node_status
+from kactors.node.node_status import is_news, new_node, node_events, node_status, status_event
 from kactors.node.runtime.cri import ContainerRuntime
 from kactors.runtime import Event, Host, current_time, move_on_after, sleep
 
@@ -23,6 +24,7 @@ LEASE_NAMESPACE: Final = "kube-node-lease"
 _RETRY_FIRST: Final = 0.1
 _RETRY_LONGEST: Final = 7.0
 _RENEWALS: Final = 4
+_JITTER: Final = 0.04
 _TRIES: Final = 5
 """Immediate attempts for a renewal, or a status report, that fails."""
 
@@ -38,6 +40,7 @@ class NodeAgent:
         look: called before each report; returns why the node is not ready, and its pressure
             conditions.
         volumes_in_use: returns the attached volumes that must not be detached.
+        recorder: writes the Events about the Node, if there are any.
 
     Attributes:
         node: as it was last seen; ``None`` before it was registered.
@@ -52,10 +55,13 @@ class NodeAgent:
         known: Callable[[], Object | None],
         look: Callable[[], tuple[str, Collection[str]]] = lambda: ("", ()),
         volumes_in_use: Callable[[], Collection[str]] = tuple,
+        recorder: EventRecorder | None = None,
     ) -> None:
         self.registered = Event()
         self._config = config
         self._nodes = client.resource("nodes")
+        heartbeat = client.impatient(min(config.status_seconds, config.lease_seconds))
+        self._statuses = heartbeat.resource("nodes")
         # A renewal that takes longer than its period is of no use.
         self._leases = client.impatient(config.lease_seconds / _RENEWALS).resource(LEASES)
         self._runtime = runtime
@@ -63,6 +69,9 @@ class NodeAgent:
         self._known = known
         self._look = look
         self._volumes_in_use = volumes_in_use
+        self._recorder = recorder
+        self._has_reported = False
+        self._unschedulable = False
         self._registered: Object | None = None
         self._lease: Object | None = None
         self._reported_at = -1.0e9
@@ -103,6 +112,7 @@ class NodeAgent:
     async def keep_status(self) -> NoReturn:
         """Report the node's status after each change, and every few minutes."""
         await self.registered.wait()
+        jitter = self._host.random("node status", self._config.node).random
         while True:
             for _ in range(_TRIES):
                 try:
@@ -111,7 +121,7 @@ class NodeAgent:
                     self._in_doubt = True
                 else:
                     break
-            with move_on_after(self._config.status_seconds):
+            with move_on_after(self._config.status_seconds * (1.0 + _JITTER * jitter())):
                 await self._changed.wait()
             self._changed = Event()
 
@@ -123,12 +133,16 @@ class NodeAgent:
         ready, the scheduler would assign pods to it, and deleted pods there would never terminate.
         """
         if self._in_doubt:
-            self._registered = await self._nodes.get(self._config.node)
+            self._registered = await self._statuses.get(self._config.node)
             self._in_doubt, self._reported_at = False, -1.0e9
             node: Object | None = self._registered
         else:
             node = self.node
         before: Object = (node or {}).get("status") or {}
+        if self._unschedulable != bool(field(node or {}, "spec", "unschedulable")):
+            self._unschedulable = not self._unschedulable
+            reason = "NodeNotSchedulable" if self._unschedulable else "NodeSchedulable"
+            self._tell(*status_event(self._config.node, reason))
         problem, pressure = self._look()
         problem = problem if self._runtime.network_ready else (
             "container runtime network not ready: NetworkReady=false reason:NetworkPluginNotReady "
@@ -159,9 +173,20 @@ class NodeAgent:
         if self._config.second_ip and "addresses" in status:
             # A strategic patch knows addresses by their types: the second would replace the first.
             status["addresses"].append({"$patch": "replace"})
-        patch = {"status": status}
-        self._registered = await self._nodes.patch(self._config.node, patch, subresource="status")
+        name, patch = self._config.node, {"status": status}
+        self._registered = await self._statuses.patch(name, patch, subresource="status")
         self._reported_at = current_time()
+        # After the report, and not before it as upstream: they then need only one request.
+        for event in node_events(name, before, status, first=not self._has_reported):
+            self._tell(*event)
+        self._has_reported = True
+
+    def _tell(self, kind: str, reason: str, message: str) -> None:
+        """Record an Event about the Node, whose name stands for its uid, as upstream."""
+        if self._recorder is not None:
+            metadata = {"name": self._config.node, "uid": self._config.node}
+            node = {"apiVersion": "v1", "kind": "Node", "metadata": metadata}
+            self._recorder.event(node, kind, reason, message)
 
     # -- the Lease -----------------------------------------------------------------------
 
@@ -178,7 +203,7 @@ class NodeAgent:
                 created = await self._ensure_lease()
                 if not created:
                     await self._renew()
-            await sleep(period * (1.0 + 0.04 * jitter()))
+            await sleep(period * (1.0 + _JITTER * jitter()))
 
     def _jitter_source(self) -> Callable[[], float]:
         random = self._host.random("lease", self._config.node)

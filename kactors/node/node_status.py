@@ -3,16 +3,17 @@
 Source: kubernetes pkg/kubelet/kubelet_node_status.go, pkg/kubelet/nodestatus/setters.go.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final
 
 from kactors import __version__
 from kactors.api.meta import get_condition
-from kactors.api.objects import Object
+from kactors.api.objects import Object, field
 from kactors.api.quantity import Quantity, format_quantity, parse_quantity
 from kactors.api.releases import full_version
 from kactors.api.service_addresses import IPV6, family_of
 from kactors.api.times import format_time
+from kactors.client.events import NORMAL, WARNING
 from kactors.node.config import KubeletConfig
 from kactors.node.runtime.cri import ALL_FEATURES, RuntimeFeatures
 
@@ -178,6 +179,31 @@ def _node_conditions(
             "lastTransitionTime": since or now,
         })  # fmt: skip
     return conditions
+
+
+def node_events(
+    node: str, before: Object, after: Object, *, first: bool
+) -> Iterator[tuple[str, str, str]]:
+    """Yield the type, the reason and the message of each Event for a change of a node's status.
+
+    Args:
+        first: whether this is the first report since the start of the kubelet.
+    """
+    if first:
+        yield NORMAL, "Starting", "Starting kubelet."
+        yield NORMAL, "NodeAllocatableEnforced", "Updated Node Allocatable limit across pods"
+    boot_id = after["nodeInfo"]["bootID"]
+    if (field(before, "nodeInfo", "bootID") or boot_id) != boot_id:
+        yield WARNING, "Rebooted", f"Node {node} has been rebooted, boot id: {boot_id}"
+    for condition in after["conditions"]:
+        old = get_condition({"status": before}, condition["type"]) or {}
+        if old.get("status") != condition["status"] or (first and condition["type"] != "Ready"):
+            yield status_event(node, condition["reason"].replace("Kubelet", "Node"))
+
+
+def status_event(node: str, reason: str) -> tuple[str, str, str]:
+    """Return the type, the reason and the message of an Event such as ``NodeReady``."""
+    return NORMAL, reason, f"Node {node} status is now: {reason}"
 
 
 def is_news(before: Object, after: Object) -> bool:

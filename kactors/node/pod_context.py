@@ -17,8 +17,9 @@ from kactors.node.pods.volumes import needs_objects
 from kactors.node.prober import StartSoon
 from kactors.node.runtime.cri import ContainerRuntime, VolumeDir
 from kactors.node.status_manager import StatusManager
+from kactors.node.timings import Ticker
 from kactors.node.volume_manager import VolumeManager
-from kactors.runtime import Host, Lock, current_time
+from kactors.runtime import Host, Lock, current_time, sleep
 from kactors.runtime.hardware import Process
 
 
@@ -36,6 +37,9 @@ class PodContext:
         admit: returns why the node rejects a pod, or ``None``.
         resize: returns why a pod cannot have the resources that it asks for, or ``None``.
         finished: called with the uid of a pod of which nothing is left.
+        relists: the times at which the kubelet lists the containers; ``None`` with quick timings,
+            with which it sees each change at once.
+        booted_ns: when the runtime started, on the wall clock.
         began: when the kubelet started, on the monotonic clock.
         restarts, pulls: back-offs, by pod uid and what failed.
         pull_lock: images are pulled one at a time, so that one is whole rather than ten half.
@@ -52,6 +56,8 @@ class PodContext:
     admit: Callable[[Object], Awaitable[Rejection | None]]
     resize: Callable[[Object], PendingResize | None]
     finished: Callable[[str], None]
+    relists: Ticker | None
+    booted_ns: int
     began: float = attrs.field(factory=current_time)
     restarts: BackOff = attrs.field(factory=BackOff)
     pulls: BackOff = attrs.field(factory=BackOff)
@@ -68,9 +74,12 @@ class PodContext:
             self.recorder.event(pod, kind, reason, message)
 
 
+#: The period at which attachments are checked; with quick timings, also the pause after a failure.
 _RETRY_SECONDS: Final = 2.0
-
-
+#: The first and the longest pause after a failure. Source: ``exponentialbackoff``.
+_BACK_OFF_SECONDS: Final = (0.5, 122.0)
+#: A worker sees its new volumes at its second look. Source: ``podAttachAndMountRetryInterval``.
+_POLL_SECONDS: Final = 0.3
 #: Upstream's ``podAttachAndMountTimeout``.
 ATTACH_SECONDS: Final = 123.0
 
@@ -90,6 +99,7 @@ class PodMounts:
         self._node = node
         self._mounted_at = -inf
         self._attach_since = inf
+        self._back_off = 0.0
 
     @property
     def ready(self) -> bool:
@@ -97,7 +107,7 @@ class PodMounts:
         return self._mounted_at > -inf
 
     async def mount(self, pod: Object) -> float:
-        """Mount or update the volumes; return 0, or the seconds until a retry after a failure."""
+        """Mount or update the volumes; return the seconds until a retry, or ``inf`` if done."""
         try:
             self.volumes = await self._node.volumes.mount(pod)
         except VolumeNotAttached:
@@ -115,15 +125,23 @@ class PodMounts:
             return _RETRY_SECONDS
         except VolumeNotReady as error:
             self._node.tell(pod, WARNING, "FailedMount", f"MountVolume.SetUp failed: {error}")
-            return _RETRY_SECONDS
-        self._mounted_at = current_time()
+            return self.retry_in()
+        if self.volumes and not self.ready and not self._node.config.timing.quick:
+            await sleep(_POLL_SECONDS)
+        self._mounted_at, self._back_off = current_time(), 0.0
         return inf
+
+    def retry_in(self) -> float:
+        """Record a failure to mount or unmount; return the seconds until the next attempt."""
+        first, longest = _BACK_OFF_SECONDS
+        self._back_off = min(2 * self._back_off or first, longest)
+        return _RETRY_SECONDS if self._node.config.timing.quick else self._back_off
 
     async def keep_up(self, pod: Object) -> float:
         """Update the files in the volumes if it is time; return the seconds until the next time."""
         if not needs_objects(pod):
             return inf
         every = self._node.config.sync_seconds
-        if current_time() >= self._mounted_at + every:
-            await self.mount(pod)
+        if current_time() >= self._mounted_at + every and (pause := await self.mount(pod)) < inf:
+            return pause
         return max(_RETRY_SECONDS, self._mounted_at + every - current_time())

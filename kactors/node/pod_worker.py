@@ -12,6 +12,10 @@ it *terminates*: after the preStop hook its containers get SIGTERM, and SIGKILL 
 grace period, which may be shortened but always counts from the beginning. When no container runs,
 the final status is reported, sandbox and volumes are removed, and the pod may be deleted.
 
+A kubelet learns what containers do by listing them once a second (the PLEG). So an exit is seen at
+the next relist, and the outcome of an iteration is in the status only with the next one. Each phase
+of the termination waits for a relist, too.
+
 Source: kubernetes pkg/kubelet/pod_workers.go, kubelet.go (SyncPod, SyncTerminatingPod,
 SyncTerminatedPod).
 """
@@ -23,6 +27,7 @@ from typing import Final
 import attrs
 
 from kactors.api import costs
+from kactors.api.features import enabled
 from kactors.api.meta import is_being_deleted, uid_of
 from kactors.api.objects import Object
 from kactors.api.times import format_time, parse_time
@@ -35,7 +40,7 @@ from kactors.node.pod_resizer import PodResizer
 from kactors.node.pods.actions import Kill, PodActions, compute_pod_actions
 from kactors.node.pods.admission import Rejection
 from kactors.node.pods.conditions import OWN_CONDITIONS
-from kactors.node.pods.container_status import missing_exit_codes
+from kactors.node.pods.container_status import after_reboot, missing_exit_codes
 from kactors.node.pods.containers import (
     PodRuntime,
     every_container,
@@ -53,10 +58,12 @@ from kactors.node.pods.status import (
 )
 from kactors.node.prober import ProbeCount, Prober
 from kactors.node.runtime.cri import ContainerStatus, ProbeKind
-from kactors.runtime import CancelScope, Waiter, cancel_scope, current_time, waiter
+from kactors.runtime import CancelScope, Waiter, cancel_scope, current_time, sleep, waiter
 from kactors.runtime.clock import NANOSECONDS
 
-_RETRY_SECONDS: Final = 2.0
+_QUICK_RETRY_SECONDS: Final = 2.0
+#: The pause while the node has no network. Source: ``backOffOnTransientErrorPeriod``.
+_NETWORK_RETRY_SECONDS: Final = 1.0
 _GRACE_SECONDS: Final = 30
 _MOMENT: Final = 1e-6  # less might be no time at all: clocks count nanoseconds, sums do not
 _LONG: Final = 1e6
@@ -103,9 +110,12 @@ class PodWorker:
             self._record_unhealthy_event,
             node.began,
             self._record_probe_error,
+            quick=node.config.timing.quick,
         )
         self._mounts = PodMounts(node)
         self._news = False
+        self._has_reported = False
+        self._not_before = -inf
         self._resting: Waiter[None] | None = None
         self._busy: CancelScope | None = None
 
@@ -167,6 +177,17 @@ class PodWorker:
         if self._resting is not None:
             self._resting.wake(None)
 
+    def container_ended(self) -> None:
+        """Process the exit of a container: at once if this worker waits for it."""
+        if not self._stopper.busy:
+            self._await_relist()
+        self.wake()
+
+    def _await_relist(self) -> None:
+        """Take another turn after the next relist, and none before it."""
+        if self._node.relists is not None:
+            self._not_before, self._news = self._node.relists.after(current_time()), True
+
     def _drop_work(self) -> None:
         """Cancel the current work, for example an image pull, because the pod is terminating."""
         if self._busy is not None:
@@ -177,6 +198,8 @@ class PodWorker:
     async def run(self) -> None:
         """Run the pod until nothing of it is left on the node."""
         while True:
+            if (left := self._not_before - current_time()) > 0:
+                await sleep(left)
             await self._node.process.work(costs.SYNC_POD, "pods of the kubelet")
             self._news = False
             pause = await self._turn()
@@ -192,11 +215,11 @@ class PodWorker:
         if self._over_since is None:
             await self._consider_the_end()
         if self._over_since is not None:
-            return self._terminate()
+            return await self._terminate()
         view = self._runtime_state()
         self._prober.follow(self.pod, view)
         self._resizer.advance(self.pod, view)
-        status = self._report_status(view)
+        status = self._report_status(view, sandbox_runs=self._node.relists is not None)
         ended = missing_exit_codes(status, view)
         # While a resize is pending, a container that starts gets the allocated resources, not the
         # requested ones.
@@ -204,6 +227,7 @@ class PodWorker:
         actions = compute_pod_actions(pod, view, self._prober.results, self._redefined, ended)
         if actions.kill_pod or is_terminal(status):
             self._mark_ended()
+            self._await_relist()
             return 0.0
         # Cancelled when the pod has to end, so that a hanging pull or mount does not delay that.
         with cancel_scope() as self._busy:
@@ -212,10 +236,16 @@ class PodWorker:
         if dropped or is_being_deleted(self.pod) or self._gone:
             return 0.0
         before, view = view, self._runtime_state()
-        self._prober.follow(self.pod, view)
-        # A resting pod's status was computed above, and is not computed a second time.
-        if actions != _NO_ACTIONS or view != before or self._news or self.pod is not pod:
-            self._report_status(view)
+        if self._node.relists is None:
+            self._prober.follow(self.pod, view)
+            # A resting pod's status was computed above, and is not computed a second time.
+            if actions != _NO_ACTIONS or view != before or self._news or self.pod is not pod:
+                self._report_status(view)
+        elif view != before:
+            pause = 0.0
+            # After a sync without errors, the kubelet may ask for a relist of this pod alone.
+            if self._starter.waiting or not enabled("PLEGOnDemandRelist", self._node.config.minor):
+                self._await_relist()
         pause = min(pause, self._stopper.advance(view.running))
         return max(0.0, min(pause, self._deadline() - self._wall_seconds()))
 
@@ -243,7 +273,11 @@ class PodWorker:
             if self._stopped_sandbox:
                 self._node.runtime.remove_sandbox(self._stopped_sandbox)
                 self._stopped_sandbox = ""
-            return await self._prepare(actions.create_sandbox)
+            pause = await self._prepare(actions.create_sandbox, replaces=bool(ended))
+            if pause > 0 or self._node.relists is None:
+                return pause
+            view = self._runtime_state()  # the same sync starts the containers
+            actions = compute_pod_actions(pod, view, self._prober.results, self._redefined, ended)
         if actions.start_over is not None:
             return self._starter.start_over(self.pod, view, ended)
         for kill in actions.kill:
@@ -252,6 +286,7 @@ class PodWorker:
         for killed_container in killed:
             # This is its restart; after it, the exit code decides.
             del self._redefined[killed_container.id]
+            self._await_relist()
         pause = inf
         if not self._mounts.ready or (actions.start and not self._mounts.volumes):
             pause = await self._mounts.mount(self.pod)
@@ -265,24 +300,25 @@ class PodWorker:
             pause = min(pause, left)
         return min(pause, await self._mounts.keep_up(self.pod))
 
-    async def _prepare(self, attempt: int) -> float:
-        """Mount the volumes, and create a sandbox."""
-        if attempt:
-            message = "Pod sandbox changed, it will be killed and re-created."
-            self._node.tell(self.pod, NORMAL, "SandboxChanged", message)
+    async def _prepare(self, attempt: int, *, replaces: bool) -> float:
+        """Mount the volumes, and create a sandbox, which ``replaces`` one that a reboot took."""
         pause = await self._mounts.mount(self.pod)
         if not self._mounts.ready:
             return pause
+        if attempt or replaces:
+            message = "Pod sandbox changed, it will be killed and re-created."
+            self._node.tell(self.pod, NORMAL, "SandboxChanged", message)
         try:
             handler = await self._node.volumes.runtime_handler(self.pod)
             await self._node.runtime.run_pod_sandbox(self.pod, attempt, handler)
         except NetworkNotReady as error:
             self._node.tell(self.pod, WARNING, "NetworkNotReady", f"network is not ready: {error}")
-            return _RETRY_SECONDS
+            seconds = _NETWORK_RETRY_SECONDS
+            return self._starter.retry_in(self.pod, seconds, quick=_QUICK_RETRY_SECONDS)
         except (SandboxFailed, VolumeNotReady) as error:
             message = f"Failed to create pod sandbox: {error}"
             self._node.tell(self.pod, WARNING, "FailedCreatePodSandBox", message)
-            return _RETRY_SECONDS
+            return self._starter.retry_in(self.pod, quick=_QUICK_RETRY_SECONDS)
         return 0.0
 
     def _stop(self, kill: Kill) -> None:
@@ -364,7 +400,7 @@ class PodWorker:
             seconds = self.pod["spec"].get("terminationGracePeriodSeconds", _GRACE_SECONDS)
         return max(1.0, min(float(seconds), self._grace_at_most))
 
-    def _terminate(self) -> float:
+    async def _terminate(self) -> float:
         """Continue the termination; return the seconds until the next action."""
         assert self._over_since is not None, "nothing is terminated before its end has begun"
         view = self._runtime_state()
@@ -372,7 +408,10 @@ class PodWorker:
         if not running:
             if not self._node.volumes.unmount(self.uid):
                 self._report_status(view)
-                return _RETRY_SECONDS
+                return self._mounts.retry_in()
+            if view.sandbox is not None:
+                self._prober.stop()
+                await self._node.runtime.stop_sandbox(view.sandbox)
             self._finish(view)
             return 0.0
         for container in running:
@@ -432,10 +471,16 @@ class PodWorker:
         old = self._node.statuses.get(self.pod)
         return {status["name"]: status for name in STATUSES for status in old.get(name) or ()}
 
-    def _report_status(self, view: PodRuntime, *, over: bool = False) -> Object:
+    def _report_status(
+        self, view: PodRuntime, *, over: bool = False, sandbox_runs: bool = False
+    ) -> Object:
+        """Compute the pod's status, and return it; a final phase waits while ``sandbox_runs``."""
         if self._gone:
             return {}
         old = self._last_reported_status()
+        if not self._has_reported and view.sandbox is None and not is_terminal(old):
+            old = after_reboot(old, self._node.booted_ns)
+        self._has_reported = True
         if self._redefined and self._killed(view):
             return old  # it was killed to be restarted, and is not over
         if is_terminal(old) and not view.latest:
@@ -457,7 +502,10 @@ class PodWorker:
                 minor=self._node.config.minor,
             )
             self._resizer.add_to(status, old, format_time(self._node.host.clock.wall_ns()))
-        self._node.statuses.set(self.pod, status, over=over)
+        shown = status
+        if sandbox_runs and is_terminal(status) and not is_terminal(old):
+            shown = {**status, "phase": old.get("phase") or "Pending"}
+        self._node.statuses.set(self.pod, shown, over=over)
         return status
 
     def _record_unhealthy_event(self, container: str, kind: ProbeKind) -> None:

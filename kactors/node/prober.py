@@ -19,15 +19,12 @@ from kactors.node.errors import ProbeErrored
 from kactors.node.pods.containers import PodRuntime
 from kactors.node.pods.probes import PROBE_FIELDS, ProbeResult, ProbeTracker, is_started, probe_of
 from kactors.node.runtime.cri import ContainerRuntime, ContainerStatus, ProbeKind
+from kactors.node.timings import RELIST_SECONDS
 from kactors.runtime import Host, current_time, sleep
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.interface import AsyncFunction
 
 Key = tuple[str, ProbeKind]
-
-#: A kubelet sees a container that has started when it lists them again, and probes it then; most
-#: servers listen by that time. Source: pkg/kubelet/kubelet.go (genericPlegRelistPeriod).
-_RELIST_SECONDS: Final = 1.0
 
 #: A container that started less than this before its kubelet may not have been probed at all.
 #: Source: ``kubeletRestartGracePeriod``.
@@ -85,6 +82,8 @@ class Prober:
         unhealthy: called after each failure with the container and the kind of the probe.
         began: the start time of the kubelet, on the monotonic clock.
         errored: called with the kind of a probe that could not be executed, and the reason.
+        quick: whether containers are followed from their start, and not from a relist. They are
+            then left alone for their first second.
 
     Attributes:
         counts: the results so far, by the name of the container and the kind of the probe.
@@ -99,7 +98,10 @@ class Prober:
         unhealthy: Callable[[str, ProbeKind], None],
         began: float = -inf,
         errored: Callable[[ProbeKind, str], None] = lambda _kind, _reason: None,
+        *,
+        quick: bool = False,
     ) -> None:
+        self._quick = quick
         self._runtime = runtime
         self._host = host
         self._start_soon = start_soon
@@ -178,16 +180,18 @@ class Prober:
             tracker.result = ProbeResult.SUCCESS
             if key[1] is ProbeKind.STARTUP:
                 return  # a container starts once
-        wait = self._first_in(tracker, status)
+        waits = self._first_waits(tracker, status)
         name = f"{key[1].value} probe of {status.name}"
-        self._start_soon(self._ask, key, tracker, container, status, wait, name=name)
+        self._start_soon(self._ask, key, tracker, container, status, *waits, name=name)
 
-    def _first_in(self, tracker: ProbeTracker, status: ContainerStatus) -> float:
-        """Return the seconds until the first probe of a container.
+    def _first_waits(self, tracker: ProbeTracker, status: ContainerStatus) -> tuple[float, float]:
+        """Return the seconds until the first probe of a container, and from there to the second.
 
-        Probes are due at fixed intervals from the start of the pod, or, for readiness, from the
-        time at which the container was first seen running. Those within the initial delay are
-        skipped: with a delay of 5 s and a period of 10 s a container is ready after 11 s.
+        Probes are due at fixed intervals from the start of the pod. But each sync triggers the
+        readiness probe of an unready container, and its intervals count from there. One sync sees
+        the container running, and the probe's initial result causes another, a relist later.
+        Probes within the initial delay are skipped: with a delay of 5 s and a period of 10 s, a
+        container is ready 11 s after it was seen.
 
         Source: ``worker.run``, ``UpdatePodStatus``.
         """
@@ -197,13 +201,17 @@ class Prober:
         if self._since - self._began < period:
             # Many are probed for the first time when a kubelet starts: not all at once.
             due += period * self._host.random("probe", status.id).random()
-        seen = now + max(0.0, _RELIST_SECONDS - age)
+        seen = now + max(0.0, RELIST_SECONDS - age) if self._quick else now
+        earliest = max(seen, now + tracker.initial_delay - age)
         if tracker.kind is ProbeKind.READINESS:
             due = max(due, seen)
-        earliest = max(seen, now + tracker.initial_delay - age)
+            if not self._quick and tracker.result is not ProbeResult.SUCCESS:
+                if due >= earliest:
+                    return due - now, RELIST_SECONDS
+                due += RELIST_SECONDS
         if due < earliest:
             due += ceil((earliest - due) / period - _ROUNDING) * period
-        return max(0.0, due - now)
+        return max(0.0, due - now), period
 
     def _age(self, status: ContainerStatus) -> float:
         """Return for how many seconds a container has run."""
@@ -220,13 +228,14 @@ class Prober:
         container: Object,
         status: ContainerStatus,
         wait: float,
+        second_wait: float,
     ) -> None:
         """Run one probe of a container periodically until its result is final."""
         container_id, kind = key
         await sleep(wait)
         while self._trackers.get(key) is tracker:
+            asked = current_time()
             if kind is ProbeKind.STARTUP or is_started(container, container_id, self.results):
-                asked = current_time()
                 try:
                     success = await self._runtime.probe(container_id, kind, tracker.spec)
                 except ProbeErrored as error:  # upstream discards such a result
@@ -246,7 +255,10 @@ class Prober:
                     return
                 if tracker.is_settled:
                     return
-            await sleep(tracker.period)
+            interval = tracker.period if tracker.result is ProbeResult.SUCCESS else second_wait
+            second_wait = tracker.period
+            # The interval includes the time that the probe has taken.
+            await sleep(max(0.0, interval - (current_time() - asked)))
 
     def _ask_readiness(self, container: Object, status: ContainerStatus) -> None:
         """Probe the readiness of a started container immediately."""

@@ -1,7 +1,8 @@
 """The status manager: writes the pods' latest statuses to the apiservers.
 
 Each status is stored here until an apiserver has accepted it. A later status replaces an earlier
-one that was not sent yet, so after an outage each pod needs one request.
+one that was not sent yet, so after an outage each pod needs one request. Writes that have
+failed, and statuses that others have changed, wait for the manager's pass every ten seconds.
 
 Source: kubernetes pkg/kubelet/status/status_manager.go.
 """
@@ -28,6 +29,7 @@ from kactors.node.pods.conditions import OWN_CONDITIONS
 from kactors.node.pods.resize import RESIZE_CONDITIONS
 from kactors.node.pods.status import TERMINATED_BY_KUBELET, is_terminal
 from kactors.node.static_pods import MIRROR, SOURCE
+from kactors.node.timings import Ticker
 from kactors.runtime import Event, current_time, move_on_after
 
 RETRY_SECONDS: Final = 10.0
@@ -47,6 +49,7 @@ class _StatusEntry:
     over: bool = False  # nothing of it runs, nothing is mounted
     retry_at: float = 0.0
     pending_until: float = 0.0
+    delete_at: float = 0.0
 
 
 def covers(known: Object, status: Object) -> bool:
@@ -103,11 +106,23 @@ class StatusManager:
     Args:
         current: returns the latest known pod for a uid.
         pending_seconds: the time for which a new pod's status is not sent while it is Pending.
+        phase: the time of any one of the passes.
+        relists: the times at which the kubelet lists containers. A pod that has ended is deleted
+            after the next one; without them, at once.
     """
 
     def __init__(
-        self, client: Client, current: Callable[[str], Object | None], pending_seconds: float = 0.0
+        self,
+        client: Client,
+        current: Callable[[str], Object | None],
+        pending_seconds: float = 0.0,
+        phase: float = 0.0,
+        relists: Ticker | None = None,
     ) -> None:
+        self._passes = Ticker(RETRY_SECONDS, phase)
+        self._relists = relists
+        self._next_pass = inf  # while a write is under way: the first pass after its start
+        self._overdue_until = -inf
         self._pending_seconds = pending_seconds
         self._pods = client.resource("pods")
         self._current = current
@@ -143,6 +158,8 @@ class StatusManager:
             entry.status, entry.over = status, over
             entry.version += 1
             entry.retry_at = 0.0
+        if over and self._relists is not None and not entry.delete_at:
+            entry.delete_at = self._relists.after(current_time())
         if self._pending_seconds and not (entry.sent or over) and status["phase"] == "Pending":
             entry.pending_until = entry.pending_until or current_time() + self._pending_seconds
             entry.retry_at = entry.pending_until
@@ -152,9 +169,8 @@ class StatusManager:
         """Process a change of the pod in the API, after which its deletion may be due.
 
         If another component has changed the status there, such as to not ready because the node
-        was silent, the kubelet's status is sent again: after a while, because the watch may not
-        have delivered the last write yet. Source: ``needsReconcile``, which upstream calls every
-        ten seconds.
+        was silent, the kubelet's status is sent again with the next pass.
+        Source: ``needsReconcile``.
 
         Args:
             uid: the uid of the static pod, if ``pod`` is a mirror pod.
@@ -169,8 +185,18 @@ class StatusManager:
         # because the kubelet's own status has not changed.
         elif entry.sent == entry.version and not covers(pod.get("status") or {}, entry.status):
             entry.version += 1
-            entry.retry_at = current_time() + RETRY_SECONDS
+            entry.retry_at = self._reconcile_at()
             self._mark_dirty(uid or uid_of(pod))
+
+    def _reconcile_at(self) -> float:
+        """Return the time of the next pass, which is now if a write has held one up.
+
+        Upstream's watch and writes share a connection, and so resume together after a partition.
+        Here the watch may be later than the write, so an overdue pass lasts until the next one.
+        """
+        now = current_time()
+        is_overdue = self._next_pass <= now or now < self._overdue_until
+        return now if is_overdue else self._passes.after(now)
 
     def forget(self, uid: str) -> None:
         """Remove a pod that was deleted from the API."""
@@ -209,6 +235,7 @@ class StatusManager:
         if entry is None:
             return
         version, over = entry.version, entry.over
+        self._next_pass = self._passes.after(current_time())
         try:
             if entry.sent < version:
                 if not await self._send(uid, entry):
@@ -216,12 +243,19 @@ class StatusManager:
                     return
                 entry.sent = version
             if over and is_being_deleted(self._current(uid) or entry.pod):
+                if current_time() < entry.delete_at:
+                    entry.retry_at = entry.delete_at
+                    return
                 await self._delete(entry.pod)
         except _GIVEN_UP:
             entry.sent = version  # it is gone, or another pod has its name
         except (ApiError, ClientError):
-            entry.retry_at = current_time() + RETRY_SECONDS
+            entry.retry_at = self._next_pass
             return
+        finally:
+            if self._next_pass <= current_time():
+                self._overdue_until = self._passes.after(current_time())
+            self._next_pass = inf
         if entry.version == version:
             self._dirty.pop(uid, None)
 

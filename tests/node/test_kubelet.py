@@ -101,10 +101,10 @@ def test_grace_ends_in_sigkill_and_may_be_shortened() -> None:
 
 
 def test_a_crash_loop_backs_off() -> None:
-    """At once, then after 10, 20, 40 seconds and up to half as much again."""
-    with NodeCluster() as cluster:
+    """At once, then after 10, 20, 40 seconds and up to 15 seconds more."""
+    with NodeCluster(minor=34) as cluster:
         cluster.run_pod(behaviour=QUICK | {"run-seconds": "1", "exit-code": "2"})
-        cluster.world.run_for(120)
+        cluster.world.run_for(130)
         (main,) = cluster.status()["containerStatuses"]
         assert main["restartCount"] == 4
         assert main["state"]["waiting"]["reason"] == "CrashLoopBackOff"
@@ -175,14 +175,15 @@ def test_images_that_cannot_be_had() -> None:
             return str(waiting.get("reason"))
 
         cluster.until(lambda: reason() == "ErrImagePull", 10)
-        cluster.until(lambda: reason() == "ImagePullBackOff", 10)
+        cluster.world.run_for(8)
         assert cluster.life().runtime.pulls == 1
+        cluster.until(lambda: reason() == "ImagePullBackOff", 17)
         (status,) = cluster.status()["containerStatuses"]
         assert status["state"]["waiting"]["message"] == (
             'Back-off pulling image "example.org/web:1": ErrImagePull: '
             'failed to pull and unpack image "example.org/web:1"'
         )
-        cluster.until(lambda: cluster.life().runtime.pulls == 2, 16)
+        assert cluster.life().runtime.pulls == 2, "the sync that reports the back-off ends it"
 
 
 def test_an_image_that_may_not_be_pulled_is_waited_for() -> None:
@@ -261,7 +262,8 @@ def test_a_host_that_crashes_loses_its_containers_and_starts_them_again() -> Non
         cluster.until(lambda: cluster.phase("job") == "Failed", 20)
         cluster.until(lambda: cluster.status()["containerStatuses"][0]["restartCount"] == 1, 20)
         main = cluster.status()["containerStatuses"][0]
-        assert main["lastState"]["terminated"]["reason"] == "ContainerStatusUnknown"
+        assert main["lastState"]["terminated"]["reason"] == "Unknown"
+        assert main["lastState"]["terminated"]["exitCode"] == 255
         cluster.until(cluster.ready, 20)
 
 
@@ -426,12 +428,12 @@ def test_images_are_on_the_disk() -> None:
         host = cluster.world.hosts["n1"].machine
         host.crash()
         host.restart()
-        cluster.world.run_for(1)
+        cluster.until(lambda: not cluster.ready(), 3)
         assert cluster.until(cluster.ready, 40) < 10
         host.crash()
         host.disk.wipe()  # type: ignore[attr-defined]
         host.restart()
-        cluster.world.run_for(1)
+        cluster.until(lambda: not cluster.ready(), 3)
         assert cluster.until(cluster.ready, 60) > 25
 
 

@@ -8,6 +8,7 @@ from kactors.actors.requester import HostRequester
 from kactors.api.kubelet_requests import ShutDown, ShutDownDone
 from kactors.api.meta import get_condition
 from kactors.api.objects import Object
+from kactors.api.timing import Timing
 from kactors.node.pods.pressure import (
     DISK,
     MEMORY,
@@ -144,7 +145,7 @@ def test_a_sidecar_is_held_to_its_limit_on_disk() -> None:
 
 def test_a_full_disk_costs_unused_images_before_pods() -> None:
     capacity = {"cpu": "4", "memory": "16Gi", "pods": "10", "ephemeral-storage": "2Gi"}
-    with NodeCluster(capacity=capacity) as cluster:
+    with NodeCluster(capacity=capacity, timing=Timing(quick=True)) as cluster:
         once = QUICK | {"run-seconds": "1"}
         for number in range(12):
             image = container(image=f"example.org/job:{number}")

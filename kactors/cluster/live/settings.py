@@ -38,8 +38,9 @@ _KNOBS: Final[Mapping[str, Any]] = {
     # One process serves them all, on one core: more at once would only wait in there.
     "apiserver.flow_control.requests_max": 60,
     "apiserver.flow_control.batches": True,
-    "kubelet.detailed_events": True,
     "kubelet.secure_keys": True,
+    # Processes take their real time to start; a drawn time would be added to it.
+    "timing.quick": True,
 }
 _ADDRESS: Final = "127.0.0.1"
 #: Below the ports from which the system takes those of outgoing connections: a port of ours is not

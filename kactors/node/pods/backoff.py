@@ -90,11 +90,21 @@ def backoff_key(pod: Object, container: Object) -> str:
     return "/".join((uid_of(pod), container["name"], container["image"], *amounts))
 
 
-def seconds_to_sync(left: float, random: Random, interval: float = inf) -> float:
-    """Return the seconds until a kubelet checks a waiting pod again.
+def seconds_to_retry(seconds: float, random: Random) -> float:
+    """Return the seconds until a kubelet syncs a pod again, if it means to wait for ``seconds``.
 
-    It checks pods at intervals with jitter, so the result is usually later than the end of the
-    delay.
+    It waits for at most a minute, adds jitter, and looks for pods that are due once a second.
+
+    Source: kubernetes pkg/kubelet/pod_workers.go (completeWork), kubelet.go (syncLoop).
+    """
+    return min(seconds, _RESYNC_SECONDS) * (1 + _JITTER * random.random()) + random.random()
+
+
+def seconds_to_sync(left: float, random: Random, interval: float = inf) -> float:
+    """Return the seconds until the first check of a waiting pod after the end of its delay.
+
+    A kubelet checks pods at intervals with jitter, so the result is usually later than the end of
+    the delay.
 
     Args:
         random: adds jitter.

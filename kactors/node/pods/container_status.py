@@ -1,7 +1,7 @@
 """The ``ContainerStatus`` of one container, from the runtime and earlier statuses.
 
-If the runtime has no data on a container, its last reported status counts: a container that ran
-before a restart of its host is reported as *lost*, and not as never started.
+If the runtime has no data on a container, its last reported status counts: a container that was
+removed while it ran is reported as *lost*, and not as never started.
 
 Source: kubernetes pkg/kubelet/kubelet_pods.go (convertToAPIContainerStatuses).
 """
@@ -83,6 +83,32 @@ def _lost_state(old: Object) -> Object:
             "containerID": old.get("containerID", ""),
         }
     }
+
+
+def after_reboot(status: Object, booted_ns: int) -> Object:
+    """Return a pod's status in which the containers that ran before a reboot have ended.
+
+    containerd finds them without a process when it starts, and records that as their end. The
+    simulated runtime keeps nothing across a reboot, so the pod's status stands in for that record.
+
+    Source: containerd pkg/cri/server/restart.go (loadContainer).
+    """
+
+    def ended(container: Object) -> Object:
+        running = (container.get("state") or {}).get("running")
+        if running is None:
+            return container
+        end = {
+            "exitCode": 255,
+            "reason": "Unknown",
+            "startedAt": running.get("startedAt"),
+            "finishedAt": format_time(booted_ns),
+            "containerID": container.get("containerID", ""),
+        }
+        return {**container, "state": {"terminated": end}}
+
+    parts = ("initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses")
+    return {**status, **{part: [*map(ended, status[part])] for part in parts if status.get(part)}}
 
 
 def restart_count(runtime: PodRuntime, name: str, old: Mapping[str, Object]) -> int:
@@ -218,7 +244,8 @@ def container_status(
 def _last_state(old: Object, status: ContainerStatus) -> Object:
     """Return the last termination state of a container from its reported status."""
     state: Object = old.get("state") or {}
-    if "terminated" in state and old.get("containerID") != status.url:
+    # A simulated runtime counts its IDs from 1 again after a reboot.
+    if "terminated" in state and (status.running or old.get("containerID") != status.url):
         return state
     last: Object = old.get("lastState") or {}
     return last

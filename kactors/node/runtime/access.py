@@ -198,7 +198,12 @@ class SimulatedAccess:
 
     async def forward(self, pod: Object, port: int, terminal: Terminal) -> None:
         """Answer connections to a port like an HTTP server with one fixed response."""
-        listener = self.runtime.listener(pod["metadata"]["uid"], port, "TCP")
+        uid = pod["metadata"]["uid"]
+        listener = self.runtime.listener(uid, port, "TCP")
+        if listener is None and self.runtime.hangs_at(uid, port, "TCP"):
+            while await terminal.read():  # the kernel accepts the connection and its data
+                pass
+            return
         if listener is None:
             raise ConnectionRefused(f"nothing listens on port {port}")
         body = f"{text_of(pod, listener.name, 'answer')}\n".encode()
@@ -212,6 +217,8 @@ class SimulatedAccess:
                     line = data.partition(b" HTTP/")[0]
                     self._note_call(pod, listener.name, port, line.decode("latin-1"))
                     silent = None
+                if self.runtime.hangs_at(uid, port, "TCP"):
+                    continue
                 parser.feed(data)
                 while parser.requests:
                     parser.requests.popleft()

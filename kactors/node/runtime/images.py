@@ -1,17 +1,19 @@
 """The images of a simulated node, with their sizes and the duration of pulls."""
 
 from collections.abc import Callable, Container
+from contextlib import suppress
 from typing import Final
 
 from kactors.api.objects import Object
 from kactors.images.names import full_reference
-from kactors.node.errors import ImagePullError
-from kactors.node.runtime.behaviour import behaviour_of, text_of
+from kactors.node.errors import ImagePullError, MalformedBehaviour
+from kactors.node.runtime.behaviour import behaviour_of, parse_distribution, text_of
 from kactors.runtime import Random, sleep
 
 PULL_BYTES_PER_SECOND: Final = 50_000_000
 #: One request to the registry: to compare a digest, or to hear that there is no such tag.
 _REQUEST_SECONDS: Final = 0.2
+_ZERO: Final = parse_distribution("0")
 
 
 def image_bytes(image: str, random: Callable[..., Random]) -> int:
@@ -55,6 +57,22 @@ class ImageStore:
         for image in [image for image in self.images if image not in used]:
             self._note_bytes(-self.images.pop(image))
 
+    def preload(self, pod: Object, container: Object) -> None:
+        """Add the image of a container if pulling it takes no time and cannot fail."""
+        image, name = container["image"], container["name"]
+        if image in self.images:
+            return
+        with suppress(MalformedBehaviour):  # the pull reports it
+            behaviour = behaviour_of(pod, name)
+            is_free = behaviour.pull_seconds == behaviour.pull_failure == _ZERO
+            if is_free and not _is_missing(image, text_of(pod, name, "image-tags")):
+                self.images[image] = self._size_of(image)
+                self._note_bytes(self.images[image])
+
+    def _size_of(self, image: str) -> int:
+        size = self.known_size(image)
+        return image_bytes(image, self._random) if size is None else size
+
     async def pull(self, pod: Object, container: Object) -> None:
         """Pull the image of a container if necessary and permitted by its pull policy.
 
@@ -79,9 +97,7 @@ class ImageStore:
                 f'failed to resolve reference "{name}": {name}: not found'
             )
         random = self._random("pull", image, self.pulls)
-        size = self.known_size(image)
-        if size is None:
-            size = image_bytes(image, self._random)
+        size = self._size_of(image)
         if image in self.images:
             seconds = _REQUEST_SECONDS
         elif behaviour.pull_seconds is not None:

@@ -38,6 +38,7 @@ from kactors.node.runtime.files import ContainerFiles
 from kactors.node.runtime.images import ImageStore
 from kactors.node.runtime.pod_networks import PodNetworks
 from kactors.node.runtime.web_commands import Web
+from kactors.node.timings import RuntimeDelays
 from kactors.runtime import Clock, Random, current_time, sleep
 from kactors.runtime.clock import NANOSECONDS
 
@@ -77,6 +78,8 @@ class SimulatedRuntime:
         networks: the addresses and ports of pods, for real programs.
         on_start: called with each container that starts, and its sandbox, if set.
         node_memory: the bytes of the node's memory; 0 until the kubelet has set it.
+        delays: the times that sandboxes and containers take to start and to stop.
+        booted_ns: the start of the runtime, by the host's wall clock.
         starts: the number of started containers.
         node_info: see `ContainerRuntime.node_info`.
         used_at_most: bytes of memory and disk that all containers use together, or more.
@@ -104,6 +107,8 @@ class SimulatedRuntime:
         self.networks = PodNetworks(machine, self._has_tcp_listener, self.simulated_access.forward)
         self.web: Callable[[SandboxStatus], Web] | None = None
         self.on_start: Callable[[ContainerStatus, SandboxStatus], None] | None = None
+        self.delays = RuntimeDelays()
+        self.booted_ns = machine.clock.wall_ns()
         self.starts = 0
         self.node_info: Mapping[str, str] = {}
         self.node_memory = 0
@@ -151,6 +156,11 @@ class SimulatedRuntime:
         """See `ContainerRuntime.images`."""
         return self._images.images
 
+    def has_image(self, pod: Object, container: Object) -> bool:
+        """See `ContainerRuntime.has_image`."""
+        self._images.preload(pod, container)
+        return container["image"] in self.images()
+
     @property
     def pulls(self) -> int:
         """The number of pulled images."""
@@ -167,16 +177,28 @@ class SimulatedRuntime:
         A container listens on the ports that it declares or probes, and on every port if there are
         none, unless it shares the ports of its pod with a program.
         """
-        now, shares = self._now_ns(), self.networks.has_programs(pod_uid)
+        container, now = self._holder_of(pod_uid, port, protocol), self._now_ns()
+        return None if container is None or container.hangs(now) else container.status(now)
+
+    def hangs_at(self, pod_uid: str, port: int, protocol: str) -> bool:
+        """Return whether a port is open, but its container hangs, so that callers time out."""
+        container = self._holder_of(pod_uid, port, protocol)
+        return container is not None and container.hangs(self._now_ns())
+
+    def _holder_of(self, pod_uid: str, port: int, protocol: str) -> SimulatedContainer | None:
+        """Return the container that has a port open; of several, one that does not hang."""
+        now, shares, hung = self._now_ns(), self.networks.has_programs(pod_uid), None
         for container_id in self._of_pod.get(pod_uid, {}):
             container = self._containers[container_id]
-            listens = declares(container.ports, port, protocol) and (container.ports or not shares)
-            if listens and container.answers(now):
-                return container.status(now)
-        return None
+            if declares(container.ports, port, protocol) and (container.ports or not shares):
+                if container.answers(now):
+                    return container
+                if container.hangs(now) and container.fate.up <= container.fate.hangs:
+                    hung = container
+        return hung
 
     def _has_tcp_listener(self, pod_uid: str, port: int) -> bool:
-        return SimulatedRuntime.listener(self, pod_uid, port, "TCP") is not None
+        return self._holder_of(pod_uid, port, "TCP") is not None
 
     def read_file(self, container_id: str, path: str) -> bytes:
         """Return the contents of a file in a container.
@@ -292,7 +314,7 @@ class SimulatedRuntime:
         del handler
         uid = uid_of(pod)
         host_network = bool((pod.get("spec") or {}).get("hostNetwork"))
-        await sleep(self._random("sandbox", uid, attempt).uniform(0.1, 0.4))
+        await self.delays.start_sandbox(self._random("sandbox", uid, attempt))
         self._numbers += 1
         sandbox_id = f"sandbox-{self._numbers}"
         ip, *second = self._node_ips if host_network else self._addresses.allocate(sandbox_id)
@@ -327,7 +349,7 @@ class SimulatedRuntime:
         # A stream for each attempt: a container's fate must not depend on the order of starts.
         random = self._random("container", uid, name, attempt)
         fate = draw_fate(behaviour, random, memory_limit=memory_limit_of(pod, container))
-        await sleep(random.uniform(0.05, 0.2))
+        await self.delays.start_container(random)
         if sandbox_id not in self._sandboxes:
             # The pod may have been killed during the sleep.
             raise NoSuchContainer(f"{name} cannot be started: {sandbox_id} is gone")
@@ -412,6 +434,10 @@ class SimulatedRuntime:
             del others[container_id]
             if not others:
                 del self._of_pod[container.first.pod_uid]
+
+    async def stop_sandbox(self, sandbox: SandboxStatus) -> None:
+        """See `ContainerRuntime.stop_sandbox`."""
+        await self.delays.stop_sandbox(self._random("teardown", sandbox.pod_uid, sandbox.attempt))
 
     def remove_sandbox(self, sandbox_id: str) -> None:
         """See `ContainerRuntime.remove_sandbox`."""

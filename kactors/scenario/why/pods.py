@@ -327,7 +327,9 @@ def _restarted(
     probe_failures = tuple(
         Cause(event.at_s, f"{event.reason}: {event.message}", f"event {event.reason}")
         for event in records.events("Pod", namespace_of(life.last), name_of(life.last))
-        if since_s <= event.at_s <= at_s and "probe" in event.message
+        if since_s <= event.at_s <= at_s
+        and "probe" in event.message
+        and not event.message.startswith("Readiness")  # its failures restart nothing
     )[-2:]
     if probe_failures:
         return Explanation(life.called, f"{text}, as its probe had failed", probe_failures)

@@ -3,12 +3,13 @@
 The reasons are those that the scheduler, the volume binder, the kubelet and controllers report.
 """
 
+from math import inf
 from typing import Final
 
-from kactors.api.meta import get_condition, is_being_deleted, name_of, namespace_of
+from kactors.api.meta import get_condition, is_being_deleted, is_true, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.scenario.why.nodes import node_trouble
-from kactors.scenario.why.records import Records
+from kactors.scenario.why.records import RecordedEvent, Records
 
 _DELETED: Final = "it is being deleted"
 #: The reasons of Events that explain why a scheduled pod does not start.
@@ -111,15 +112,13 @@ def reason_of(records: Records, pod: Object) -> tuple[str, str]:
         return _DELETED, ""
     if not field(pod, "spec", "nodeName", default=""):
         return _without_node(records, pod)
+    events = _current_events(records, pod)
     for part in ("initContainerStatuses", "containerStatuses"):
         for status in field(pod, "status", part, default=()):
-            waiting = field(status, "state", "waiting") or {}
-            ended = termination(records, status)
-            again = waiting.get("reason") == "CrashLoopBackOff"
+            ended, again = termination(records, status), _backs_off(status, events)
             if ended and (again or (part.startswith("init") and "exit code 0" not in ended)):
                 remedy = remedy_for(ended) or "see the last lines of its log"
                 return f"CrashLoopBackOff: {ended}" if again else ended, remedy
-    events = records.events("Pod", namespace_of(pod), name_of(pod))
     attaching = [event for event in events if event.reason.endswith("AttachVolume")]
     if attaching and attaching[-1].reason == "FailedAttachVolume":
         events = attaching[-1:]  # the kubelet's FailedMount only says that it is still waiting
@@ -131,6 +130,33 @@ def reason_of(records: Records, pod: Object) -> tuple[str, str]:
     if ready.get("status") == "True":
         return "", ""
     return str(ready.get("message") or "its containers are being started"), ""
+
+
+def _current_events(records: Records, pod: Object) -> list[RecordedEvent]:
+    """Return the Events of a pod, without those about problems that it has overcome.
+
+    Those are the Events from before it last became ready, and those of earlier pods of its name.
+    """
+    namespace, name, since_s = namespace_of(pod), name_of(pod), -inf
+    for change in records.history("pods", namespace, name):
+        after, before = change.after or {}, change.before or {}
+        if uid_of(after) == uid_of(pod) and (
+            not before or (is_true(after, "Ready") and not is_true(before, "Ready"))
+        ):
+            since_s = records.seconds(change.at_ns)
+        if change.after is pod:
+            break
+    return [event for event in records.events("Pod", namespace, name) if event.at_s >= since_s]
+
+
+def _backs_off(status: Object, events: list[RecordedEvent]) -> bool:
+    """Return whether a container waits for its restart; its status says so only after a while."""
+    ended = field(status, "state", "terminated")
+    if not ended or not status.get("restartCount"):
+        return bool(field(status, "state", "waiting", "reason") == "CrashLoopBackOff")
+    text = f"Back-off restarting failed container {status['name']} "
+    has_completed = status.get("ready")  # an init container
+    return not has_completed and any(event.message.startswith(text) for event in events)
 
 
 def _without_node(records: Records, pod: Object) -> tuple[str, str]:

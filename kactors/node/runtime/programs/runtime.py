@@ -44,7 +44,6 @@ from kactors.node.runtime.simulated import SimulatedRuntime
 from kactors.programs.native.container import ContainerProcess
 from kactors.programs.native.disk import Sandbox
 from kactors.programs.native.mounts import Volume
-from kactors.runtime import sleep
 
 #: For containers that start before kube-proxy has read the Services.
 _API_VARIABLES: Final = {
@@ -210,7 +209,7 @@ class ProgramRuntime(SimulatedRuntime):
                 self._start_stand_in(kind, pod, status)
             return status
         uid, name = uid_of(pod), container["name"]
-        await sleep(self._random("container", uid, name, attempt).uniform(0.05, 0.2))
+        await self.delays.start_container(self._random("container", uid, name, attempt))
         if sandbox_id not in self._sandboxes:
             raise NoSuchContainer(f"{name} cannot be started: {sandbox_id} is gone")
         sandbox = self._sandboxes[sandbox_id].status
