@@ -111,6 +111,7 @@ class Target:
             client. If it is empty, the nodes themselves call.
         host: the host of an HTTP request, if the name or address is that of an Ingress controller.
         page: the path of an HTTP GET that the pod has to answer; without it a call only connects.
+        keep_alive: whether the connection of a served call is used again.
     """
 
     name: str
@@ -123,6 +124,7 @@ class Target:
     host: str = ""
     path: str = "/"
     page: str = ""
+    keep_alive: bool = False
 
 
 @attrs.frozen
@@ -296,6 +298,8 @@ class TrafficClient(Actor):
         self._underlay = underlay
         self._conf = ResolvConf.cluster_first(dns_server, traffic.target.namespace)
         self._turn = 0
+        #: The connections that are kept alive and not in use, by the client's address.
+        self._idle: dict[str, list[Connection]] = {}
         self._life: Life
 
     async def on_start(self) -> None:
@@ -344,9 +348,11 @@ class TrafficClient(Actor):
         ticket = traffic.begin()
         try:
             with move_on_after(target.timeout_seconds):
-                outcome, connection = await self._connect_once(dialer, target)
+                outcome, connection = await self._connect_once(dialer, target, ip)
         finally:
             traffic.end(ticket)
+        if target.keep_alive and connection is not None and outcome is CallOutcome.SERVED:
+            self._idle.setdefault(ip, []).append(connection)
         attempt = None if outcome is CallOutcome.SERVED else dialer.attempt
         took_s = current_time() - began
         answered = ("", "", "", "")
@@ -356,10 +362,11 @@ class TrafficClient(Actor):
         traffic.record(Call(began_s, took_s, source, target.name, outcome, *answered, attempt))
 
     async def _connect_once(
-        self, dialer: Dialer, target: Target
+        self, dialer: Dialer, target: Target, ip: str
     ) -> tuple[CallOutcome, Connection | None]:
         try:
-            connection = await dialer.connect(
+            kept = await self._kept_connection(dialer, target, ip) if target.keep_alive else None
+            connection = kept or await dialer.connect(
                 target.name, target.port, protocol=target.protocol, seconds=target.timeout_seconds
             )
         except NoSuchName:
@@ -372,12 +379,20 @@ class TrafficClient(Actor):
             return CallOutcome.TIMED_OUT, None
         if target.host:
             return await self._fetch(connection, target)
-        astray = connection.misrouted or not self._traffic.behind(connection)
+        astray = not kept and (connection.misrouted or not self._traffic.behind(connection))
         if target.page and not astray:
             dialer.attempt.problem = await self._get(connection, target)
             if dialer.attempt.problem:
                 return CallOutcome.FAILED, connection
         return (CallOutcome.MISROUTED if astray else CallOutcome.SERVED), connection
+
+    async def _kept_connection(self, dialer: Dialer, target: Target, ip: str) -> Connection | None:
+        """Return the idle connection that was used last, of those that are still open."""
+        while idle := self._idle.get(ip):
+            connection = idle.pop()
+            if await self._plane.is_open(connection, ip, target.timeout_seconds, dialer.attempt):
+                return connection
+        return None
 
     async def _get(self, connection: Connection, target: Target) -> str:
         """Request the page from the pod that has answered; return the problem, if there is one."""

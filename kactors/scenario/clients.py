@@ -52,6 +52,9 @@ class Calls:
         path: the path of an HTTP GET, such as ``/health``: a call is then served only with a status
             below 400. Without it, a call only connects.
         protocol: ``TCP``, ``UDP`` or ``SCTP``.
+        keep_alive: whether a client keeps its connections open for later calls, as most HTTP and
+            gRPC libraries do. A connection stays with its pod, even one that is no longer ready,
+            until that pod's container ends or a call times out.
     """
 
     service: str
@@ -61,10 +64,13 @@ class Calls:
     timeout_s: float = attrs.field(default=2.0, kw_only=True, validator=above(0))
     path: str = attrs.field(default="", kw_only=True)
     protocol: str = attrs.field(default="TCP", kw_only=True)
+    keep_alive: bool = attrs.field(default=False, kw_only=True)
 
     def __attrs_post_init__(self) -> None:
         if self.protocol not in {"TCP", "UDP", "SCTP"}:
             raise InvalidScenario(f"protocol is {self.protocol!r}: give TCP, UDP or SCTP")
+        if self.keep_alive and self.protocol == "UDP":
+            raise InvalidScenario("UDP has no connections to keep alive: leave out keep_alive")
         if self.path and not re.fullmatch("/[!-~]*", str(self.path)):
             raise InvalidScenario(
                 f"path is {self.path!r}: give the path of a URL, such as '/health'"
@@ -79,6 +85,7 @@ class Calls:
         return Target(
             name=self.service, port=self.port, period_seconds=self.period_s,
             timeout_seconds=self.timeout_s, page=self.path, protocol=self.protocol,
+            keep_alive=self.keep_alive,
         )  # fmt: skip
 
     @property

@@ -124,6 +124,7 @@ class Connect(Request[Connected]):
         source_ip: the client's address.
         ip, port, protocol: whereto: a pod of the node, or one of the node's own addresses.
         seconds: the timeout of the client.
+        pod_uid: the pod at the other end, if the connection is established already.
     """
 
     source_ip: str
@@ -131,6 +132,7 @@ class Connect(Request[Connected]):
     port: int
     protocol: str
     seconds: float
+    pod_uid: str = ""
 
 
 @message("node.health")
@@ -313,6 +315,33 @@ class DataPlane:
             end_point = join_endpoint(destination.ip, destination.port)
             raise ConnectionRefused(f"{endpoint}: nothing listens on {end_point}")
         return self._build_connection(destination, end)
+
+    async def is_open(
+        self, connection: Connection, source_ip: str, seconds: float, attempt: Attempt
+    ) -> bool:
+        """Use an established connection; return False if its server has closed it.
+
+        Its packets follow conntrack, so neither Services nor NetworkPolicies are consulted.
+
+        Raises:
+            ConnectionTimedOut: no answer came.
+        """
+        ip, port, until = connection.ip, connection.port, current_time() + seconds
+        sent = Connect(source_ip, ip, port, "TCP", seconds, connection.end.pod_uid)
+        attempt.addresses = (ip,)
+        attempt.destination = Destination(Verdict.DIRECT, ip, port, connection.service)
+        end = await self._deliver(sent, attempt)
+        links = self._life.runtime.networks.faulty_links
+        if end is not None and end.outcome == "refused":
+            return False
+        if end is None or end.outcome == "timed out":
+            attempt.problem = f"{join_endpoint(ip, port)} does not answer on an open connection"
+        elif links is None or await self._passes(links, sent, end, until):
+            return True
+        else:
+            attempt.problem = POD_NETWORK_FAULT
+        await self._time_out(join_endpoint(ip, port), attempt.problem, until)
+        return False
 
     def source_for(self, source_ip: str, ip: str) -> str:
         """Return the client's address in the IP family of ``ip``."""
