@@ -1,0 +1,153 @@
+"""Compares the real runs of a scenario with its simulated runs."""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from pathlib import Path
+from statistics import median
+from typing import Final
+
+import attrs
+
+from kactors.scenario import Scenario
+from tools.real_cluster.milestones import Milestone, Run, actions_of
+from tools.real_cluster.timeline import read
+
+RECORDINGS: Final = Path(__file__).with_name("recordings")
+SEEDS: Final = (0, 10, 20, 30, 40)
+_TOLERANCE_S: Final = 2.0
+_TOLERANCE_SHARE: Final = 0.1
+
+
+def recorded_runs(name: str, folder: Path = RECORDINGS) -> list[Run]:
+    """Return the real runs of a scenario."""
+    return [Run(read(file)) for file in sorted(folder.glob(f"{name}.*.jsonl"))]
+
+
+@attrs.frozen
+class Interval:
+    """The seconds from one event to another in each run; None where one of them did not happen."""
+
+    event: str
+    since: str
+    real: tuple[float | None, ...]
+    simulated: tuple[float | None, ...]
+
+    @property
+    def agrees(self) -> bool:
+        """Whether the medians are close, or the real one is within the range of the seeds."""
+        real, simulated = _known(self.real), _known(self.simulated)
+        if not real or not simulated:
+            return False
+        middle = median(real)
+        tolerance = max(_TOLERANCE_S, _TOLERANCE_SHARE * middle)
+        is_close = abs(middle - median(simulated)) <= tolerance
+        return is_close or min(simulated) <= middle <= max(simulated)
+
+    @property
+    def is_long(self) -> bool:
+        """Whether one side's median exceeds the tolerance; otherwise the sides cannot differ."""
+        sides = map(_known, (self.real, self.simulated))
+        return any(not values or median(values) > _TOLERANCE_S for values in sides)
+
+    def __str__(self) -> str:
+        real, simulated = (
+            " ".join("never" if value is None else f"{value:.1f}" for value in values)
+            for values in (self.real, self.simulated)
+        )
+        return f"{self.event}, after {self.since}: real {real}; simulated {simulated}"
+
+
+def _known(values: Iterable[float | None]) -> list[float]:
+    return [value for value in values if value is not None]
+
+
+def _in_most(groups: Sequence[Iterable[str]]) -> list[str]:
+    """Return the items that are in more than half of some groups."""
+    counts = Counter(item for group in groups for item in group)
+    return [item for item, count in counts.items() if 2 * count > len(groups)]
+
+
+@attrs.frozen
+class Comparison:
+    """The real and the simulated runs of one scenario."""
+
+    scenario: Scenario
+    real: Sequence[Run]
+    simulated: Sequence[Run]
+
+    @property
+    def intervals(self) -> list[Interval]:
+        """The intervals of each kind of change that happens in most runs of either side.
+
+        Its first occurrence is measured from the latest earlier change of the same object or the
+        latest action of the scenario, whichever is later in most runs. If it happens repeatedly,
+        the last occurrence that all those runs have is measured from the latest action, so that
+        errors which add up are noticed.
+        """
+        sides = [(runs, _in_most([run.milestones for run in runs])) for runs in self._sides]
+        deciding = {change: runs for runs, changes in reversed(sides) for change in changes}
+        intervals = []
+        for change, runs in deciding.items():
+            series = [run.milestones[change] for run in runs if change in run.milestones]
+            last = min(map(len, series)) - 1
+            intervals += [self._interval(change, index, series) for index in sorted({0, last})]
+        return intervals
+
+    @property
+    def _sides(self) -> tuple[Sequence[Run], Sequence[Run]]:
+        return self.real, self.simulated
+
+    def _interval(self, change: str, index: int, series: Sequence[Sequence[Milestone]]) -> Interval:
+        actions = actions_of(self.scenario)
+
+        def origins(milestone: Milestone) -> Mapping[str, float]:
+            return {**actions, **({} if index else milestone.earlier)}
+
+        def latest_origin(milestone: Milestone) -> str:
+            earlier = ((at, name) for name, at in origins(milestone).items() if at <= milestone.at)
+            return max(earlier)[1]
+
+        since = Counter(latest_origin(run[index]) for run in series).most_common(1)[0][0]
+
+        def seconds(run: Run) -> float | None:
+            for milestone in run.milestones.get(change, [])[index : index + 1]:
+                if since in origins(milestone):
+                    return round(milestone.at - origins(milestone)[since], 2)
+            return None
+
+        event = f"{change} (number {index + 1})" if index else change
+        return Interval(event, since, *(tuple(map(seconds, runs)) for runs in self._sides))
+
+    @property
+    def outages(self) -> tuple[list[str], list[str]]:
+        """The Services that have an outage in most real runs, and in most simulated ones."""
+        real, simulated = (_in_most([run.outages for run in runs]) for runs in self._sides)
+        return real, simulated
+
+    def wrong_outages(self) -> Iterator[str]:
+        """Yield a sentence for each outage that only one side has."""
+        real, simulated = self.outages
+        yield from (f"the outage of {name} is missing" for name in real if name not in simulated)
+        yield from (f"the outage of {name} is invented" for name in simulated if name not in real)
+
+    def wrong_final_states(self) -> Iterator[str]:
+        """Yield a sentence for each real run that ends as no simulated one does."""
+        states = [run.final_state for run in self.simulated]
+        for state in (run.final_state for run in self.real):
+            if state not in states:
+                only_real, only_simulated = dict(state - states[0]), dict(states[0] - state)
+                yield f"a real run ends with {only_real}, a simulated one with {only_simulated}"
+
+    @property
+    def missing_events(self) -> list[str]:
+        """The reasons of Events that most real runs have, and no simulated one."""
+        simulated = {reason for run in self.simulated for reason in run.reasons}
+        return sorted({*_in_most([run.reasons for run in self.real])} - simulated)
+
+    def lost_shares(self, service: str) -> tuple[list[float], list[float]]:
+        """Return the percentage of a Service's calls that each real and each simulated run lost."""
+        real, simulated = (
+            [round(100 * len(run.lost[service]) / (run.sent[service] or 1), 1) for run in runs]
+            for runs in self._sides
+        )
+        return real, simulated
