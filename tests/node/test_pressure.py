@@ -8,7 +8,6 @@ from kactors.actors.requester import HostRequester
 from kactors.api.kubelet_requests import ShutDown, ShutDownDone
 from kactors.api.meta import get_condition
 from kactors.api.objects import Object
-from kactors.api.timing import Timing
 from kactors.node.pods.pressure import (
     DISK,
     MEMORY,
@@ -145,17 +144,19 @@ def test_a_sidecar_is_held_to_its_limit_on_disk() -> None:
 
 def test_a_full_disk_costs_unused_images_before_pods() -> None:
     capacity = {"cpu": "4", "memory": "16Gi", "pods": "10", "ephemeral-storage": "2Gi"}
-    with NodeCluster(capacity=capacity, timing=Timing(quick=True)) as cluster:
+    with NodeCluster(capacity=capacity) as cluster:
         once = QUICK | {"run-seconds": "1"}
-        for number in range(12):
+        for number in range(6):
             image = container(image=f"example.org/job:{number}")
             cluster.run_pod(
                 f"job-{number}", behaviour=once, containers=[image], restartPolicy="Never"
             )
-        cluster.run_pod(behaviour=QUICK)
-        cluster.world.run_for(60)
+        cluster.world.run_for(450)  # until the images are known, and old enough to be removed
         runtime = cluster.life().runtime
-        assert 0 < len(runtime.images()) < 13
+        assert len(runtime.images()) == 6
+        cluster.run_pod(behaviour=QUICK | {"disk-bytes": str(GIB)})
+        cluster.world.run_for(30)
+        assert list(runtime.images()) == ["example.org/web:1"]
         assert cluster.phase() == "Running"
         limited = container(resources={"limits": {DISK: "1Ki"}})
         cluster.run_pod("writer", behaviour=QUICK | {"disk-bytes": "2000"}, containers=[limited])

@@ -219,6 +219,8 @@ class SimulatedAccess:
                     silent = None
                 if self.runtime.hangs_at(uid, port, "TCP"):
                     continue
+                if self.runtime.listener(uid, port, "TCP") is None:
+                    return  # it has exited, and no kubelet was there to notice
                 parser.feed(data)
                 while parser.requests:
                     parser.requests.popleft()

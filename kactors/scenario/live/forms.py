@@ -96,6 +96,8 @@ def _unsupported_parts(scenario: Scenario) -> Iterator[str]:
     for name in ("controllers", "plugins", "programs", "clients", "load"):
         if getattr(scenario, name):
             yield f"{name}: they run on simulated hosts"
+    if any(calls.keep_alive for calls in scenario.calls):
+        yield "keep_alive: live clients open a new connection for each call"
     for name, line in scenario.topology.replaced.items():
         yield f"{line!r} as {name}: it runs on simulated hosts; the built-in one runs"
     if scenario.topology.master_machine != Machine() or scenario.topology.stands_for:

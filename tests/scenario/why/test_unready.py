@@ -1,0 +1,75 @@
+"""The reason why a pod is not ready is a present one."""
+
+import pytest
+
+from kactors.scenario.runner.ground_truth import Change
+from kactors.scenario.why.records import Records
+from kactors.scenario.why.unready import reason_of
+
+MISSING = 'MountVolume.SetUp failed: configmap "kube-root-ca.crt" not found'
+UNREADY = "containers with unready status: [main]"
+
+
+class Story:
+    """The records of the pod ``web``, in which each step takes a second."""
+
+    def __init__(self):
+        self.now_ns = 0
+        self.records = Records(self, lambda: self.now_ns)
+        self.pod = None
+
+    def seconds(self, at_ns):
+        return at_ns / 1e9
+
+    def status(self, *, ready=False, uid="first", **container):
+        self.now_ns += 10**9
+        condition = {"type": "Ready", "status": str(ready), "message": "" if ready else UNREADY}
+        before = self.pod if self.pod and self.pod["metadata"]["uid"] == uid else None
+        self.pod = {
+            "metadata": {"name": "web", "namespace": "default", "uid": uid},
+            "spec": {"nodeName": "n1"},
+            "status": {
+                "conditions": [condition],
+                "containerStatuses": [{"name": "main", **container}],
+            },
+        }
+        self.records.changed(Change(0, self.now_ns, "pods", "default", "web", before, self.pod))
+        return self.pod
+
+    def event(self, reason, message):
+        self.now_ns += 10**9
+        about = {"kind": "Pod", "namespace": "default", "name": "web"}
+        self.records.record_event({"involvedObject": about, "reason": reason, "message": message})
+
+    def reason(self, pod):
+        return reason_of(self.records, pod)[0]
+
+
+@pytest.fixture
+def story():
+    return Story()
+
+
+def test_a_mount_that_failed_at_the_start_does_not_explain_a_later_outage(story):
+    starting = story.status()
+    story.event("FailedMount", MISSING)
+    story.status(ready=True)
+    rebooted = story.status(state={"terminated": {"reason": "Unknown", "exitCode": 255}})
+    assert story.reason(starting) == f"FailedMount: {MISSING}"
+    assert story.reason(rebooted) == UNREADY
+    story.event("FailedMount", "no token")
+    assert story.reason(rebooted) == "FailedMount: no token"
+
+
+def test_the_events_of_an_earlier_pod_of_the_same_name_explain_nothing(story):
+    story.status()
+    story.event("FailedMount", MISSING)
+    assert story.reason(story.status(uid="second")) == UNREADY
+
+
+def test_a_crash_loop_is_named_before_the_status_names_it(story):
+    ended = {"terminated": {"reason": "Error", "exitCode": 1}}
+    crashed = story.status(state=ended, restartCount=1)
+    assert story.reason(crashed) == UNREADY
+    story.event("BackOff", "Back-off restarting failed container main in pod web_default(first)")
+    assert story.reason(crashed) == "CrashLoopBackOff: container main ended with Error, exit code 1"
