@@ -15,13 +15,11 @@ from kactors.runtime import Random, current_time, sleep
 #: From the start of the kubelet's process to its Event ``Starting``.
 KUBELET_START: Final = Duration(0.5, 0.15)
 #: From the mounted volumes of a pod to its first Event ``Pulled``.
-SANDBOX_START: Final = Duration(0.22, 0.3)
+SANDBOX_START: Final = Duration(0.26, 0.6)
 #: From the Event ``Pulled`` to ``Started``.
-CONTAINER_START: Final = Duration(0.15, 0.25)
+CONTAINER_START: Final = Duration(0.16, 0.3)
 #: From the exit of a pod's last container to its final phase.
-SANDBOX_STOP: Final = Duration(0.24, 0.3)
-#: The part of each of the last three during which the runtime does nothing for other pods.
-_SERIAL_SHARE: Final = 0.5
+SANDBOX_STOP: Final = Duration(0.35, 0.35)
 
 #: The period at which a kubelet lists the containers. Source: ``genericPlegRelistPeriod``.
 RELIST_SECONDS: Final = 1.0
@@ -52,7 +50,10 @@ class Ticker:
 
 @attrs.define
 class RuntimeDelays:
-    """The delays of one container runtime, which is slower when many pods start or stop at once.
+    """The delays of one container runtime.
+
+    Its steps mostly compute, so pods that start or stop together slow each other down. They take
+    turns here, as on a node with one core to spare.
 
     Attributes:
         timing: the speed of the cluster.
@@ -78,7 +79,6 @@ class RuntimeDelays:
 
     def _queued(self, duration: Duration, random: Random) -> float:
         """Return the seconds of one step, including its wait for those of other pods."""
-        now, seconds = current_time(), duration.draw(random, self.timing)
-        begin = max(now, self._busy_until)
-        self._busy_until = begin + _SERIAL_SHARE * seconds
-        return begin + seconds - now
+        now = current_time()
+        self._busy_until = max(now, self._busy_until) + duration.draw(random, self.timing)
+        return self._busy_until - now

@@ -158,6 +158,7 @@ def test_a_full_disk_costs_unused_images_before_pods() -> None:
         cluster.world.run_for(30)
         assert list(runtime.images()) == ["example.org/web:1"]
         assert cluster.phase() == "Running"
+        cluster.world.run_for(300)  # until the node's condition has ended
         limited = container(resources={"limits": {DISK: "1Ki"}})
         cluster.run_pod("writer", behaviour=QUICK | {"disk-bytes": "2000"}, containers=[limited])
         cluster.until(lambda: cluster.phase("writer") == "Failed", 30)

@@ -52,9 +52,9 @@ def lives(cluster, count=20):
 @pytest.mark.parametrize(
     ("config", "start", "stop"),
     [
-        ({}, (0.9, 1.7), (0.6, 0.95)),
-        ({"minor": 37}, (0.6, 0.85), (0.6, 0.95)),
-        ({"minor": 37, "timing": Timing(scale=10)}, (3.5, 5.5), (2.4, 3.8)),
+        ({}, (0.9, 1.7), (0.6, 1.1)),
+        ({"minor": 37}, (0.65, 0.9), (0.6, 1.1)),
+        ({"minor": 37, "timing": Timing(scale=10)}, (4, 6), (3, 4.6)),
         ({"timing": Timing(quick=True)}, (0.3, 0.5), (0.0, 0.05)),
     ],
 )
@@ -70,7 +70,7 @@ def test_many_pods_of_one_node_start_more_slowly_than_one():
         names = [f"web-{number}" for number in range(30)]
         for name in names:
             cluster.run_pod(name, behaviour=INSTANT)
-        assert 4 < cluster.until(lambda: all(map(cluster.ready, names)), 30) < 15
+        assert 10 < cluster.until(lambda: all(map(cluster.ready, names)), 30) < 20
 
 
 def test_a_pod_ends_a_relist_after_its_container():
@@ -78,7 +78,7 @@ def test_a_pod_ends_a_relist_after_its_container():
         cluster.run_pod(behaviour=INSTANT | {"run-seconds": "3"}, restartPolicy="Never")
         cluster.until(lambda: "terminated" in main_status(cluster)["state"], 10)
         assert cluster.phase() == "Running"
-        assert 1.05 < cluster.until(lambda: cluster.phase() == "Succeeded", 5) < 1.7
+        assert 1.05 < cluster.until(lambda: cluster.phase() == "Succeeded", 5) < 1.9
 
 
 def test_a_pod_that_has_its_final_phase_has_made_room():
