@@ -14,6 +14,7 @@ from kactors.cluster.topology import DETAILS, EXACT
 from tools.real_cluster import sandbox
 from tools.real_cluster.comparison import RECORDINGS, SEEDS, Comparison, recorded_runs
 from tools.real_cluster.milestones import Run
+from tools.real_cluster.picture import picture
 from tools.real_cluster.programs import Programs
 from tools.real_cluster.scenarios import SCENARIOS
 from tools.real_cluster.simulation import simulate
@@ -93,9 +94,10 @@ def _report(comparison: Comparison, *, shows_all: bool) -> dict[str, float]:
     print(f"{comparison.scenario.name}: {agreeing} of {len(intervals)} intervals agree")
     for interval in intervals:
         if shows_all or not interval.agrees:
-            print(f"  {'agrees ' if interval.agrees else 'DIFFERS'} {interval}")
+            word = "agrees" if interval.agrees else "APART" if interval.is_apart else "differs"
+            print(f"  {word:7} {interval}")
     for sentence in (*ends, *outages):
-        print(f"  DIFFERS {sentence}")
+        print(f"  differs {sentence}")
     for service in dict.fromkeys(name for side in comparison.outages for name in side):
         real, simulated = comparison.lost_shares(service)
         print(f"  lost calls of {service} in %: real {real}, simulated {simulated}")
@@ -134,6 +136,17 @@ def show(name: str, recordings: Path, detail: str, run: int, seed: int | None) -
     for row in rows:
         words = f"{row.pop('t', 0):7.2f}", row.pop("kind"), row.pop("name", "")
         print(*words, *(f"{key}={value}" for key, value in row.items()))
+
+
+@main.command()
+@click.argument("name", type=_NAME, metavar="SCENARIO")
+@_recordings
+@_detail
+def draw(name: str, recordings: Path, detail: str) -> None:
+    """Print an SVG picture of the first real run above the first simulated one."""
+    real, simulated = read(recordings / f"{name}.1.jsonl"), simulate(SCENARIOS[name], 0, detail)
+    timelines = {f"Kubernetes {real[0]['kubernetes']}": real, "kactors, seed 0": simulated}
+    print(picture(SCENARIOS[name], timelines), end="")
 
 
 if __name__ == "__main__":

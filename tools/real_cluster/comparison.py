@@ -39,9 +39,22 @@ class Interval:
         if not real or not simulated:
             return False
         middle = median(real)
-        tolerance = max(_TOLERANCE_S, _TOLERANCE_SHARE * middle)
-        is_close = abs(middle - median(simulated)) <= tolerance
+        is_close = abs(middle - median(simulated)) <= _tolerance(middle)
         return is_close or min(simulated) <= middle <= max(simulated)
+
+    @property
+    def is_apart(self) -> bool:
+        """Whether no seed comes close to the range of the real runs.
+
+        Medians of a few runs often differ by chance, whereas this points to a mistake of the model.
+        """
+        if None in self.real and None in self.simulated:
+            return False
+        real = _known(self.real)
+        return not real or not any(
+            min(real) - _tolerance(min(real)) <= value <= max(real) + _tolerance(max(real))
+            for value in _known(self.simulated)
+        )
 
     @property
     def is_long(self) -> bool:
@@ -55,6 +68,10 @@ class Interval:
             for values in (self.real, self.simulated)
         )
         return f"{self.event}, after {self.since}: real {real}; simulated {simulated}"
+
+
+def _tolerance(seconds: float) -> float:
+    return max(_TOLERANCE_S, _TOLERANCE_SHARE * seconds)
 
 
 def _known(values: Iterable[float | None]) -> list[float]:
@@ -101,11 +118,11 @@ class Comparison:
         actions = actions_of(self.scenario)
 
         def origins(milestone: Milestone) -> Mapping[str, float]:
-            return {**actions, **({} if index else milestone.earlier)}
+            return {**actions, **({} if index and not milestone.origin else milestone.earlier)}
 
         def latest_origin(milestone: Milestone) -> str:
             earlier = ((at, name) for name, at in origins(milestone).items() if at <= milestone.at)
-            return max(earlier)[1]
+            return milestone.origin or max(earlier)[1]
 
         since = Counter(latest_origin(run[index]) for run in series).most_common(1)[0][0]
 

@@ -132,7 +132,7 @@ class Configuration:
         for arguments in (
             "genrsa -out accounts.key 2048",
             (
-                "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj /CN=real "
+                "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=real "
                 f"-keyout tls.key -out tls.crt -addext subjectAltName=IP:{',IP:'.join(addresses)}"
             ),
         ):

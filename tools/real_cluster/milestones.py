@@ -19,6 +19,11 @@ OUTAGE_CALLS: Final = 3
 #: From this many restarts on, the state of a pod depends on the moment at which one looks.
 _LOOPING_RESTARTS: Final = 3
 _RENEWAL: Final = "its last lease renewal"
+_FINAL_FIELDS: Final = {
+    "node": ("ready", "taints"),
+    "pod": ("phase", "ready", "restarts", "deleting"),
+    "job": ("succeeded", "failed", "end"),
+}
 
 
 @attrs.frozen
@@ -27,10 +32,12 @@ class Milestone:
 
     Attributes:
         earlier: the latest time of each earlier change of the same object.
+        origin: the one of these from which it is measured, if that is always the same.
     """
 
     at: float
-    earlier: Mapping[str, float]
+    earlier: Mapping[str, float] = attrs.field(factory=dict)
+    origin: str = ""
 
 
 def actions_of(scenario: Scenario) -> dict[str, float]:
@@ -115,11 +122,12 @@ class Run:
         self.reasons = {row["reason"] for row in rows if row["kind"] == "event"}
         self._states: dict[tuple[str, str], Row] = {}
         self._earlier: dict[tuple[str, str], dict[str, float]] = defaultdict(dict)
+        self._renewals: dict[str, float] = {}
         for row in rows:
             if "name" in row:
                 self._follow(row)
             elif row["kind"] == "step":
-                self.milestones[f"{row['step']} is done"].append(Milestone(row["t"], {}))
+                self.milestones[f"{row['step']} is done"].append(Milestone(row["t"]))
             elif row["kind"] == "calls":
                 self.sent[row["service"]] += row["sent"]
                 self.lost[row["service"]] += [at for times in row["lost"].values() for at in times]
@@ -128,18 +136,20 @@ class Run:
                 ("begins", min(self.lost[service])),
                 ("ends", max(self.lost[service])),
             ):
-                self.milestones[f"the outage of {service} {word}"].append(Milestone(at, {}))
+                self.milestones[f"the outage of {service} {word}"].append(Milestone(at))
 
     def _follow(self, row: Row) -> None:
         key = row["kind"], row["name"]
         before = {"taints": []} if row.get("new") else self._states[key]
         self._states[key] = state = {**before, **row}
         if row.get("renewed"):
-            self._earlier["node", row["name"]][_RENEWAL] = row.get("at", row["t"])
+            self._renewals[row["name"]] = row.get("at", row["t"])
         if row["t"] >= 0:
-            earlier = dict(self._earlier[key])
+            milestone = Milestone(row["t"], dict(self._earlier[key]))
+            if row.get("ready") == "Unknown":  # the fault meets the renewals in a random phase
+                milestone = Milestone(row["t"], {_RENEWAL: self._renewals[row["name"]]}, _RENEWAL)
             for change in _changes(row, before):
-                self.milestones[f"{_subject(state)} {change}"].append(Milestone(row["t"], earlier))
+                self.milestones[f"{_subject(state)} {change}"].append(milestone)
                 self._earlier[key][f"it {change}"] = row["t"]
 
     @property
@@ -166,10 +176,3 @@ class Run:
                 values = ", ".join(f"{name} {state[name]}" for name in fields if state.get(name))
                 phrases[f"{_subject(state)}: {values}"] += 1
         return phrases
-
-
-_FINAL_FIELDS: Final = {
-    "node": ("ready", "taints"),
-    "pod": ("phase", "ready", "restarts", "deleting"),
-    "job": ("succeeded", "failed", "end"),
-}

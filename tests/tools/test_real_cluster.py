@@ -1,0 +1,109 @@
+"""The simulation agrees with the recordings of a real cluster, and the comparison can object."""
+
+import xml.etree.ElementTree as ET
+
+import attrs
+import pytest
+
+from tools.real_cluster.comparison import RECORDINGS, SEEDS, Comparison, Interval, recorded_runs
+from tools.real_cluster.containers import pass_behaviour
+from tools.real_cluster.milestones import Run
+from tools.real_cluster.picture import picture
+from tools.real_cluster.scenarios import SCENARIOS
+from tools.real_cluster.simulation import simulate
+from tools.real_cluster.timeline import read
+
+#: The changes for which the model is known to be wrong; docs/fidelity.md lists them.
+KNOWN: dict[str, set[str]] = {}
+
+
+def mistakes(scenario, detail, seeds=SEEDS):
+    """Return what no seed does as a real run does. Further seeds run only while there is any."""
+    real, simulated = recorded_runs(scenario.name), []
+    assert len(real) >= 3
+    for seed in seeds:
+        simulated.append(Run(simulate(scenario, seed, detail)))
+        comparison = Comparison(scenario, real, simulated)
+        found = [
+            str(interval)
+            for interval in comparison.intervals
+            if interval.is_apart and interval.event not in KNOWN.get(scenario.name, ())
+        ]
+        found += comparison.wrong_final_states()
+        if not found:
+            break
+    return found
+
+
+@pytest.mark.parametrize("detail", ["exact", "fast"])
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_the_simulation_does_what_a_real_cluster_did(name, detail):
+    assert mistakes(SCENARIOS[name], detail) == []
+
+
+@pytest.mark.parametrize(
+    ("name", "knob", "value", "change"),
+    [
+        ("e3-manager-restart", "election.lease_duration", 25.0, "gets a new leader"),
+        ("e4-manager-restart-node-down", "node-lifecycle.grace.monitor", 40.0, "Ready=Unknown"),
+        ("b-drain", "timing.scale", 5, "is ready"),
+    ],
+)
+def test_the_comparison_objects_to_a_changed_timer(name, knob, value, change):
+    scenario = SCENARIOS[name]
+    changed = attrs.evolve(scenario, topology=attrs.evolve(scenario.topology, knobs={knob: value}))
+
+    assert any(change in mistake for mistake in mistakes(changed, "fast", SEEDS[:2]))
+
+
+@pytest.mark.parametrize(
+    ("real", "simulated", "agrees", "is_apart"),
+    [
+        ((1, 3, 9), (5, 5, 5), True, False),
+        ((1, 3, 9), (6, 6, 6), False, False),
+        ((100, 100, 100), (91, 91, 91), True, False),
+        ((100, 100, 100), (89, 89, 89), False, True),
+        ((50, 50, 50), (10, 20, 60), True, True),
+        ((5, 5, 5), (None, None), False, True),
+        ((None, None, None), (5, 5), False, True),
+        ((5, 5, None), (None, None), False, False),
+    ],
+)
+def test_an_interval_agrees_within_two_seconds_or_a_tenth(real, simulated, agrees, is_apart):
+    interval = Interval("", "", real, simulated)
+
+    assert (interval.agrees, interval.is_apart) == (agrees, is_apart)
+
+
+def test_outages_and_final_states_that_only_one_side_has_are_named():
+    scenario = SCENARIOS["c2-reboot"]
+    rows = read(RECORDINGS / "c2-reboot.1.jsonl")
+    real, uneventful = [Run(rows)], [Run([row for row in rows if row.get("t", -1) < 0][:-5])]
+
+    assert "the outage of solo is missing" in Comparison(scenario, real, uneventful).wrong_outages()
+    assert (
+        "the outage of solo is invented" in Comparison(scenario, uneventful, real).wrong_outages()
+    )
+    assert "restarts 1" in next(Comparison(scenario, real, uneventful).wrong_final_states())
+    assert not [*Comparison(scenario, real, real).wrong_final_states()]
+
+
+def test_every_recording_belongs_to_a_scenario_of_its_length():
+    for file in RECORDINGS.iterdir():
+        header = read(file)[0]
+        assert header["seconds"] == SCENARIOS[header["scenario"]].chaos_s, file
+
+
+def test_a_behaviour_that_the_real_image_cannot_follow_is_refused():
+    annotations = {"behaviour.kactors.dev/up-seconds": "uniform(1,2)"}
+
+    with pytest.raises(SystemExit, match="cannot follow"):
+        pass_behaviour({"metadata": {"annotations": annotations}, "spec": {"containers": []}})
+
+
+def test_the_picture_has_a_lane_for_each_pod():
+    rows = read(RECORDINGS / "e3-manager-restart.1.jsonl")
+
+    drawing = ET.fromstring(picture(SCENARIOS["e3-manager-restart"], {"real": rows}))
+
+    assert [*drawing.itertext()].count("pod of web") == 3
