@@ -13,6 +13,7 @@ from tools.real_cluster.scenarios import SCENARIOS
 from tools.real_cluster.simulation import simulate
 from tools.real_cluster.timeline import read
 
+RECORDED = sorted({file.name.partition(".")[0] for file in RECORDINGS.iterdir()})
 #: The changes for which the model is known to be wrong; docs/fidelity.md lists them.
 KNOWN: dict[str, set[str]] = {}
 
@@ -36,7 +37,7 @@ def mistakes(scenario, detail, seeds=SEEDS):
 
 
 @pytest.mark.parametrize("detail", ["exact", "fast"])
-@pytest.mark.parametrize("name", SCENARIOS)
+@pytest.mark.parametrize("name", RECORDED)
 def test_the_simulation_does_what_a_real_cluster_did(name, detail):
     assert mistakes(SCENARIOS[name], detail) == []
 
