@@ -50,6 +50,9 @@ Change = Callable[[Object], list[Object] | None]
 
 EVICTION_PERIOD: Final = 0.1
 """Seconds between two passes over the nodes whose pods are to go; upstream's constant."""
+_PASS_SECONDS: Final = 0.001
+"""The least time that a look at all nodes takes. Without it, ten periods would be exactly the grace
+period and not exceed it, and a silent node would be noticed one period later than by upstream."""
 UPDATE_WORKERS: Final = 8
 """Nodes that are checked concurrently; upstream's ``nodeUpdateWorkerSize``."""
 #: Older manifests select nodes by these. Source: ``labelReconcileInfo`` of upstream.
@@ -156,7 +159,7 @@ class NodeLifecycleController(ObjectController):
         """Check the health of all nodes periodically."""
         while True:
             await self._look()
-            await sleep(self.monitor_period)
+            await sleep(_PASS_SECONDS + self.monitor_period)
 
     async def _look(self) -> None:
         """Check every node once.
@@ -331,7 +334,7 @@ class NodeLifecycleController(ObjectController):
         elif change is Disruption.LEFT:
             self._health = {name: health.reset(now) for name, health in self._health.items()}
         for zone in counts:
-            queue = self._queues.setdefault(zone, RateLimitedQueue(0.0))
+            queue = self._queues.setdefault(zone, RateLimitedQueue(self.rates.normal))
             queue.set_rate(self._eviction_rate_of(zone), now)
         queued, self._queued = self._queued, Event()
         queued.set()

@@ -333,10 +333,13 @@ class RateLimitedQueue:
         return self._rate
 
     def set_rate(self, rate: float, now: float) -> None:
-        """Change the rate, which also applies to names taken recently."""
+        """Change the rate, which also applies to names taken recently.
+
+        A queue that was blocked waits for one whole interval. Source: ``SwapLimiter``.
+        """
         if rate == self._rate:
             return
-        if self._free_at > now and rate:
+        if rate and (self._free_at > now or not self._rate):
             self._free_at = now + 1 / rate
         self._rate = rate
 
