@@ -11,7 +11,7 @@ from kactors.actors.errors import RequestError
 from kactors.actors.requester import Requester
 from kactors.api.names import is_ip
 from kactors.node.dns.records import DnsAnswer, DnsQuery, address_type
-from kactors.node.errors import ConnectionFailed, LookupFailed, NoSuchName
+from kactors.node.errors import ConnectionFailed, ConnectionRefused, LookupFailed, NoSuchName
 from kactors.node.proxy.dataplane import Attempt, Connection, DataPlane
 from kactors.runtime import Random, current_time
 
@@ -126,16 +126,18 @@ class Resolver:
     async def query(self, name: str, kind: str) -> DnsAnswer:
         """Send one question to the DNS servers.
 
+        After a timeout glibc asks again from the same socket, and so reaches the same server.
+
         Raises:
             LookupFailed: no server has responded successfully.
         """
         problem: Exception | None = None
-        conf = self._conf
+        conf, attempt, tracked = self._conf, self._attempt or Attempt(), None
         for _ in range(conf.attempts):
             try:
                 connection = await self._network.connect(
                     conf.server, DNS_PORT, protocol="UDP", source_ip=self._source_ip,
-                    seconds=conf.timeout, attempt=self._attempt,
+                    seconds=conf.timeout, attempt=attempt, tracked=tracked,
                 )  # fmt: skip
                 server = connection.end.program
                 if server is None:
@@ -147,6 +149,8 @@ class Resolver:
                 problem = LookupFailed(f"{connection.ip} knows nothing yet (SERVFAIL)")
             except (ConnectionFailed, RequestError) as error:
                 problem = error
+                if attempt.destination is not None and not isinstance(error, ConnectionRefused):
+                    tracked = attempt.destination.endpoint
         raise LookupFailed(f"{name}: no DNS server has answered: {problem}") from problem
 
 

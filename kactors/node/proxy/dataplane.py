@@ -18,6 +18,7 @@ from kactors.actors.requester import Requester
 from kactors.api.service_addresses import canonical_ip, family_of, number_of
 from kactors.node.errors import ConnectionRefused, ConnectionTimedOut
 from kactors.node.machine import Life
+from kactors.node.proxy.endpoint import Endpoint
 from kactors.node.proxy.network_policy import EGRESS
 from kactors.node.proxy.routing import Destination, Verdict, route
 from kactors.runtime import Random, current_time, sleep
@@ -251,6 +252,7 @@ class DataPlane:
         seconds: float = 1.0,
         local: bool = True,
         attempt: Attempt | None = None,
+        tracked: Endpoint | None = None,
     ) -> Connection:
         """Connect to the address of a Service, a pod or a node.
 
@@ -264,6 +266,7 @@ class DataPlane:
             local: whether the client is on this node; otherwise the connection has arrived from
                 outside.
             attempt: records the progress of the connection.
+            tracked: see `route`.
 
         Raises:
             ConnectionRefused: the connection was refused.
@@ -283,6 +286,7 @@ class DataPlane:
             node_ips=self.node_ips,
             local_source=local,
             now=current_time(),
+            tracked=tracked,
         )
         attempt = attempt or Attempt()
         attempt.destination, attempt.host, attempt.problem = destination, "", ""

@@ -119,6 +119,7 @@ def route(
     node_ips: tuple[str, ...] = (),
     local_source: bool = True,
     now: float = 0.0,
+    tracked: Endpoint | None = None,
 ) -> Destination:
     """Return the destination of a new connection.
 
@@ -133,6 +134,8 @@ def route(
         local_source: whether the client is on this node, so that the policy Local for external
             traffic does not apply.
         now: the time in seconds, for session affinity.
+        tracked: the endpoint of an earlier packet of the same UDP socket. Its entry in conntrack
+            lasts until kube-proxy removes the endpoint (``pkg/proxy/conntrack/cleanup.go``).
     """
     entry = table.find((ip, port, protocol))
     if entry is None and ip in node_ips:
@@ -150,9 +153,9 @@ def route(
     if not endpoints:
         verdict = Verdict.DROP if categories.anywhere and local else Verdict.REJECT
         return Destination(verdict, service=wanted.service)
-    chosen = None
+    chosen = tracked if tracked is not None and tracked in endpoints else None
     key = (wanted.uid, source_ip, protocol, wanted.port)
-    if wanted.affinity_seconds:
+    if wanted.affinity_seconds and chosen is None:
         chosen = affinity.find(key, endpoints, now)
     if chosen is None:
         chosen = endpoints[random.below(len(endpoints))]

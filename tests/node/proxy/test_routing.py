@@ -104,3 +104,12 @@ def test_clients_whose_time_is_over_are_forgotten() -> None:
     for number in range(3000):
         node.route(source_ip=f"c{number}", now=number * 100.0)
     assert len(node.affinity) < 1024
+
+
+def test_a_udp_socket_stays_with_its_endpoint_until_that_is_removed():
+    node = Node(service(), endpoint("10.1.0.1"), endpoint("10.1.0.2"))
+    first = node.route()
+    assert {node.route(tracked=first.endpoint).ip for _ in range(20)} == {first.ip}
+    (other,) = {"10.1.0.1", "10.1.0.2"} - {first.ip}
+    node.endpoints(endpoint(other))
+    assert node.route(tracked=first.endpoint).ip == other
