@@ -38,7 +38,8 @@ REPLICA_SET = Sent("api.request", MANAGERS, where={"verb": "create", "resource":
 
 SCENARIO = Scenario(
     name="takeover-behind",
-    topology=Topology.of(masters=3, nodes=6),
+    # With quick timings a controller manager uses any API server, not only that of its own host.
+    topology=Topology.of(masters=3, nodes=6, knobs={"timing.quick": True}),
     workload=(
         deployment("web", replicas=10),
         service("web"),

@@ -6,6 +6,7 @@ import logging
 import sys
 from collections.abc import Callable, Iterable
 from enum import Enum
+from math import inf
 from traceback import walk_tb
 from typing import TYPE_CHECKING, Final
 
@@ -108,8 +109,7 @@ class Cell:
         history = RestartHistory(policy, self.system.host.random("supervise", *self.address))
         try:
             while not self._dismissed:
-                if self.address.name in self.system.kept_down:
-                    await self._stay_down()
+                if not await self._start_up():
                     continue
                 self._was_put_down = False
                 error = await self._live()
@@ -128,22 +128,30 @@ class Cell:
                     self.log.gave_up(gave_up)
                     raise gave_up from error
                 self.log.restarts(pause)
-                self.state = CellState.WAITING
-                with cancel_scope() as self._backoff:
-                    await sleep(pause)
-                self.state = CellState.STARTING
+                await self._stay_down(CellState.WAITING, pause)
         finally:
             self.state = CellState.ENDED
             self.log.ended()
             self._refuse_early()
             self.system.forget(self)
 
-    async def _stay_down(self) -> None:
-        """Refuse all messages until `let_start` or `dismiss` is called."""
-        self.state = CellState.KEPT_DOWN
+    async def _start_up(self) -> bool:
+        """Wait for as long as the next start is prevented or takes; return whether it may begin."""
+        name, kept_down = self.address.name, self.system.kept_down
+        if name in kept_down:
+            await self._stay_down(CellState.KEPT_DOWN, inf)
+            return False
+        draw = self.policy.start_seconds
+        if draw and (seconds := draw(self.host.random("start", *self.address, self.lives))):
+            await self._stay_down(CellState.WAITING, seconds)
+        return not self._dismissed and name not in kept_down
+
+    async def _stay_down(self, state: CellState, seconds: float) -> None:
+        """Refuse all messages for a time, which `let_start` or `dismiss` may end."""
+        self.state = state
         self._refuse_early()
         with cancel_scope() as self._backoff:
-            await sleep_forever()
+            await (sleep_forever() if seconds == inf else sleep(seconds))
         self.state = CellState.STARTING
 
     def _should_restart(self, *, failed: bool) -> bool:

@@ -83,6 +83,11 @@ class StreamReader(Generic[EventT]):
         return f"<stream {self.id} from {self.target}, {self._received} events received>"
 
     @property
+    def was_accepted(self) -> bool:
+        """True if any message of the server has arrived."""
+        return self._incarnation > 0
+
+    @property
     def unconfirmed(self) -> bool:
         """True if events are missing, a grant is owed, or the server may be gone."""
         doubtful = self._doubt and not self.heard

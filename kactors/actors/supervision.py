@@ -78,6 +78,8 @@ class RestartPolicy:
         backoff: the pause before the first restart in seconds; doubles with each further one.
         backoff_max: the longest pause in seconds.
         jitter: the share by which a pause may be longer or shorter.
+        start_seconds: draws the time that each start takes, also with the host. Meanwhile the
+            actor refuses its callers, like a process that does not listen yet.
 
     Raises:
         PolicyError: a number is out of range.
@@ -89,6 +91,9 @@ class RestartPolicy:
     backoff: float = attrs.field(default=0.1, validator=at_least(0))
     backoff_max: float = attrs.field(default=10.0, validator=at_least(0))
     jitter: float = attrs.field(default=0.2, validator=share)
+    start_seconds: Callable[[Random], float] | None = attrs.field(
+        default=None, kw_only=True, repr=False
+    )
 
 
 class RestartHistory:

@@ -49,6 +49,7 @@ SINCE: Final = {
     "ObjectMetricMessage": 37,
     "OnDeleteCompletesUpdates": 37,
     "PatchMessages": 37,
+    "PeriodicBackoffReset": 36,
     "PodStatusValidation": 37,
     "PreemptionMessage": 37,
     "PullSecretEventOnFailure": 37,

@@ -80,6 +80,8 @@ class ApiServerConfig:
             ``--proxy-client-key-file``.
         fault_log: called with the traceback of an unexpected exception in a request handler; only
             that request fails. Without it, the exception ends the replica, so that tests detect it.
+        is_down: returns whether a host is off. A replica that knows this does not wait for a dead
+            member of etcd, like one of kubeadm, which speaks only to the member on its own host.
 
     Raises:
         BadServerConfig: no etcd member is configured, or a range or an address is malformed.
@@ -113,6 +115,7 @@ class ApiServerConfig:
     audit_log: AuditLogConfig = attrs.Factory(AuditLogConfig)
     audit_webhook: AuditWebhookConfig = attrs.Factory(AuditWebhookConfig)
     webhooks_fail_open: bool = False
+    is_down: Callable[[str], bool] | None = None
 
     @etcd.validator
     def _check_etcd(self, _: object, members: tuple[Address, ...]) -> None:

@@ -86,7 +86,7 @@ class Meter:
     async def start(self) -> None:
         """Charge the time of a restart, if the replica was killed for lack of memory.
 
-        Other starts take no time: faults of hosts say themselves how long a server is down.
+        The time of an ordinary start is left to the replica's supervisor.
         """
         kills = self.process.recent_kills
         if kills > 1:

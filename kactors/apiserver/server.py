@@ -121,7 +121,7 @@ class ApiServer(Actor):
     async def on_start(self) -> None:
         """Create the replica's components, and start to watch etcd."""
         config = self.config
-        etcd = EtcdClient(self, config.etcd)
+        etcd = EtcdClient(self, config.etcd, is_down=config.is_down)
         storage = Storage(etcd)
         registry = internal_registry(config.minor)
         caches = Caches(registry, current_time, config.ring)

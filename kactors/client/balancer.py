@@ -28,17 +28,22 @@ rarely writes, a failed request.
 When a replica becomes suspect, the client also pings it if watches are open there
 (`ReplicaLiveness`).
 
+A balancer that *keeps connections* stays with a silent replica until client-go would give up its
+connection (`kactors.client.connection`). Its watches are still cut and opened again meanwhile,
+which stands for the retransmissions of TCP.
+
 gRPC does the same: an unhealthy backend gets no calls before its health check reports that it
 serves again, and the check is repeated with exponential backoff (gRFC A17, client-side health
 checking).
 """
 
 import math
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Final, Protocol
 
 import attrs
 
+from kactors.client.connection import Connection
 from kactors.runtime import Random, current_time
 from kactors.transport.envelope import Address
 
@@ -176,10 +181,16 @@ PAUSE_LONGEST: Final = 30.0
 _PAUSE_FIRST: Final = 1.0
 
 
+def is_never_down(_host: str) -> bool:
+    """Return False: by default a client learns of a host's state only from its answers."""
+    return False
+
+
 @attrs.define
 class _Replica:
     address: Address
     liveness: ReplicaLiveness
+    connection: Connection = attrs.field(factory=Connection)
     failures: int = 0  # and probes, since it has answered a request last
     suspect_since: float | None = None  # when it has failed, unless it has passed a probe since
     pause_until: float = 0.0  # no probe before
@@ -232,6 +243,11 @@ class Attempt:
         return self._replica.liveness
 
     @property
+    def connection(self) -> Connection:
+        """The client's connection to the replica."""
+        return self._replica.connection
+
+    @property
     def silent_in(self) -> float:
         """Seconds until the replica is suspect if no message arrives; 0 or less if it is now."""
         return self._replica.silent_in(current_time(), self._silence)
@@ -241,12 +257,17 @@ class Attempt:
         replica = self._replica
         replica.pending.pop(self.number, None)
         replica.heard()
+        replica.connection.answered(replica.heard_at)
         replica.failures = 0
 
-    def failed(self) -> None:
+    def failed(self, *, silently: bool = False) -> None:
         """Record that the replica has failed or not replied, so that others are used."""
-        self.abandoned()
         replica = self._replica
+        is_request = replica.pending.pop(self.number, None) is not None
+        if not silently:
+            replica.connection.close()
+        elif is_request:
+            replica.connection.stall()
         if replica.suspect_since is None or self.sent_at > replica.suspect_since:
             replica.suspect_since = current_time()
             replica.pause(self._random)
@@ -255,7 +276,7 @@ class Attempt:
     def given_up(self) -> None:
         """Record that the request was cancelled; a long wait counts as a failure."""
         if self.silent_in <= MOMENT:
-            self.failed()
+            self.failed(silently=True)
         else:
             self.abandoned()
 
@@ -284,6 +305,8 @@ class Balancer:
         random: the source of the first choice and of jitter.
         silence: seconds after which a replica that has not answered a request is suspect.
         ping: seconds without a message from the watches at a replica after which it is pinged.
+        keeps_connections: whether to stay with a silent replica for as long as client-go does.
+        is_down: returns whether a host is known to be off; its replica is the last choice.
     """
 
     def __init__(
@@ -293,7 +316,11 @@ class Balancer:
         *,
         silence: float,
         ping: float = PING_SECONDS,
+        keeps_connections: bool = False,
+        is_down: Callable[[str], bool] = is_never_down,
     ) -> None:
+        self._is_down = is_down
+        self._keeps_connections = keeps_connections
         self.silence = silence
         self._random = random
         self._replicas = [
@@ -338,19 +365,37 @@ class Balancer:
         return tuple(Probe(replica.address, replica) for replica in due)
 
     def all_suspected(self) -> bool:
-        """Return whether every replica is suspect."""
+        """Return whether every replica that the client could use now is suspect."""
         now = current_time()
-        return all(replica.suspected(now, self.silence) for replica in self._replicas)
+        return self.stuck_seconds() > 0 or all(
+            replica.suspected(now, self.silence) for replica in self._replicas
+        )
+
+    def stuck_seconds(self) -> float:
+        """Return the time for which the client still stays with a suspect replica; 0 for none."""
+        if not self._keeps_connections:
+            return 0.0
+        replica, now = self._replicas[self._current], current_time()
+        left = replica.connection.lost_at - now
+        return left if left > MOMENT and replica.suspected(now, self.silence) else 0.0
 
     def _choose_replica(self, now: float) -> _Replica:
         replicas, current = self._replicas, self._current
-        if replicas[current].failures or replicas[current].suspected(now, self.silence):
+        is_avoided = not self._keeps_connections and self._is_down(replicas[current].address.host)
+        if (
+            is_avoided
+            or replicas[current].failures
+            or replicas[current].suspected(now, self.silence)
+        ):
             replicas[current].liveness.doubt()
+            if self.stuck_seconds():
+                return replicas[current]
             ring = [*range(current + 1, len(replicas)), *range(current + 1)]
             self._current = min(ring, key=lambda index: self._cost(replicas[index], now))
         return replicas[self._current]
 
-    def _cost(self, replica: _Replica, now: float) -> tuple[bool, float, int]:
+    def _cost(self, replica: _Replica, now: float) -> tuple[bool, bool, float, int]:
         """Order replicas: those without suspicion, then those whose pause ends first."""
         suspected = replica.suspected(now, self.silence)
-        return suspected, max(now, replica.pause_until) if suspected else 0.0, replica.failures
+        pause_until = max(now, replica.pause_until) if suspected else 0.0
+        return self._is_down(replica.address.host), suspected, pause_until, replica.failures

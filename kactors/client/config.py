@@ -6,7 +6,8 @@ from typing import Any, TypeVar
 import attrs
 
 from kactors.actors.supervision import above, at_least
-from kactors.client.balancer import PING_SECONDS
+from kactors.api.features import MINOR
+from kactors.client.balancer import PING_SECONDS, is_never_down
 from kactors.transport.envelope import Address
 
 AnswerT = TypeVar("AnswerT")
@@ -67,6 +68,12 @@ class ClientConfig:
             modify objects can turn this off to save time. Objects in informers' caches are always
             shared.
         divert_events: takes the Events that a component records, which are then not written.
+        client_go: whether to recover as slowly as client-go: stay with a silent replica for up to
+            45 s, give up a call that all replicas refuse, and back off from a refused watch for up
+            to a minute. Otherwise calls are retried until their timeout, and watches resume soon.
+        is_down: returns whether a host is known to be off, so that connecting to it fails with "no
+            route to host", or a load balancer avoids it.
+        minor: the second number of the release whose client-go is followed.
     """
 
     replicas: tuple[Address, ...] = attrs.field(
@@ -84,3 +91,6 @@ class ClientConfig:
     burst: int = attrs.field(default=30, validator=at_least(1))
     own_copies: bool = True
     divert_events: Callable[[dict[str, Any]], None] | None = attrs.field(default=None, repr=False)
+    client_go: bool = False
+    is_down: Callable[[str], bool] = attrs.field(default=is_never_down, repr=False)
+    minor: int = MINOR

@@ -25,6 +25,14 @@ class WatchBroken(ClientError):
     """A watch ended early; all changes before that were delivered."""
 
 
+class WatchRefused(WatchBroken):
+    """A watch did not begin, because no apiserver listens at that address."""
+
+
+class ConnectionLost(WatchBroken):
+    """A watch ended because its apiserver was silent until the health check gave up."""
+
+
 class NotLeading(ClientError):
     """A write that only the leader may make was not sent: another candidate may lead by now."""
 

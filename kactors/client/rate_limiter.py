@@ -149,6 +149,7 @@ class Backoff:
         longest: the longest pause, seconds, before it is stretched.
         jitter: a pause is stretched by up to this share of itself.
         reset_after: seconds without a failure after which it begins anew; 0 for never.
+        periodic: whether these seconds count from the last reset instead, as in ``DelayWithReset``.
 
     Source: client-go ``NewReflectorWithOptions``, apimachinery ``wait.Backoff``.
     """
@@ -158,6 +159,7 @@ class Backoff:
     longest: float
     jitter: float = 1.0
     reset_after: float = 0.0
+    periodic: bool = attrs.field(default=False, kw_only=True)
     _next: float = attrs.field(init=False, default=0.0)
     _last_at: float = attrs.field(init=False, default=0.0)
 
@@ -165,10 +167,11 @@ class Backoff:
         """Return the seconds to wait now."""
         now = current_time()
         if self._next == 0.0 or (0 < self.reset_after < now - self._last_at):
-            self._next = self.first
+            self._next, self._last_at = self.first, now
         pause = self._next
         self._next = min(2 * pause, self.longest)
-        self._last_at = now
+        if not self.periodic:
+            self._last_at = now
         return pause * (1.0 + self.jitter * self.random.random())
 
     def reset(self) -> None:

@@ -15,7 +15,12 @@ impossible, because it is compacted, no replica has reached it, or no watch can 
 most recent state is listed. Repeated lists are delayed with exponential backoff, because they are
 expensive.
 
-Source: client-go ``tools/cache/reflector.go``.
+With `ClientConfig.client_go` the same backoff delays a watch that is refused, and a lost connection
+leads to a new list. After an apiserver was down for a minute, the pauses are 30 to 60 s long, and
+two of them pass: one until the next watch, which is too old by then, and one until the list.
+
+Source: client-go ``tools/cache/reflector.go``, `RunWithContext`, `watch` and
+`isWatchErrorRetriable`.
 """
 
 from collections.abc import Sequence
@@ -32,10 +37,11 @@ from kactors.api.errors import (
     Timeout,
     TooManyRequests,
 )
+from kactors.api.features import enabled
 from kactors.api.fields import FieldSelector
 from kactors.api.labels import LabelSelector
 from kactors.api.objects import Object
-from kactors.client.errors import ClientError, WatchBroken
+from kactors.client.errors import ClientError, ConnectionLost, WatchBroken, WatchRefused
 from kactors.client.rate_limiter import Backoff
 from kactors.client.resource_client import ObjectList, ResourceClient
 from kactors.client.watch import BOOKMARK, WatchEvent
@@ -116,8 +122,9 @@ class Reflector:
         self._selection = selection
         self._store = store
         self._random = random
+        periodic = client.config.client_go and enabled("PeriodicBackoffReset", client.config.minor)
         self._backoff = Backoff(
-            random, _BACKOFF_FIRST, _BACKOFF_LONGEST, reset_after=_BACKOFF_RESET
+            random, _BACKOFF_FIRST, _BACKOFF_LONGEST, reset_after=_BACKOFF_RESET, periodic=periodic
         )
         self._nobody = Backoff(random, _NOBODY_FIRST, _NOBODY_LONGEST, reset_after=_BACKOFF_FIRST)
         self._latest = False  # whether only the most recent state will do
@@ -158,7 +165,7 @@ class Reflector:
 
     async def _watch(self) -> None:
         """Watch until the history that is needed is gone; any other error is passed on."""
-        listed = self.revision
+        listed, config, refusals = self.revision, self._client.config, 0
         while True:
             began, before = current_time(), self.revision
             try:
@@ -171,8 +178,15 @@ class Reflector:
                 return
             except (WatchBroken, ServiceUnavailable) as problem:
                 self.problem = problem
-                if self._client.nobody_serves():
-                    await sleep(self._nobody.next())
+                if config.client_go and isinstance(problem, ConnectionLost):
+                    return
+                refusals = refusals + 1 if isinstance(problem, WatchRefused) else 0
+                if config.client_go and refusals >= len(config.replicas):
+                    refusals = 0
+                    await sleep(self._backoff.next())
+                elif self._client.nobody_serves():
+                    wanted = problem.retry_after_s if isinstance(problem, ApiError) else 0
+                    await sleep(wanted if config.client_go and wanted else self._nobody.next())
                 sometimes(_RESUMED)
                 continue
             except (TooManyRequests, InternalError) as problem:

@@ -14,6 +14,7 @@ from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, deep_copy
 from kactors.api.requests import ApiRequest, ApiResponse, ApiWatch
 from kactors.client.binder import Binder
+from kactors.client.config import ClientConfig
 from kactors.client.resources import (
     APPLY_PATCH,
     STRATEGIC_MERGE_PATCH,
@@ -224,6 +225,11 @@ class ResourceClient:
             token=self._session.config.token(),
         )
         return Watch(self._session, request, self._record_revision)
+
+    @property
+    def config(self) -> ClientConfig:
+        """The settings of the client."""
+        return self._session.config
 
     def nobody_serves(self) -> bool:
         """Return whether all replicas have failed recently, so that a retry should wait."""

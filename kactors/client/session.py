@@ -15,6 +15,9 @@ The result of a request belongs to one of four groups:
 * *final*: the timeout has passed, or the request itself is the cause, because it or its response is
   too large, or because it made the replica fail. It is not sent to another replica then.
 
+With `ClientConfig.client_go`, a call also ends once every replica has refused it, and after ten
+retries that the apiserver has asked for. Its caller then backs off by its own rules.
+
 Two additional requests may be sent during a request, and end with it (`_accompanied`):
 
 * probes of suspect replicas, see `kactors.client.balancer`: a read that a replica answers from
@@ -30,6 +33,7 @@ whose fate is unknown is an error of its own is ours.
 
 from collections.abc import Awaitable, Callable
 from functools import partial
+from math import inf
 from typing import Final, TypeAlias
 
 import attrs
@@ -37,6 +41,7 @@ import attrs
 from kactors.actors.errors import (
     ActorFailedError,
     AnswerTooLargeError,
+    DeadlineExceededError,
     MessageTooLargeError,
     NoSuchActorError,
     NotRunningError,
@@ -79,6 +84,10 @@ _AT_FAULT: Final = (ActorFailedError, AnswerTooLargeError, MessageTooLargeError)
 UNKNOWN_CODES: Final = (502, 504)
 _PAUSE_FIRST: Final = 0.05
 _PAUSE_LONGEST: Final = 1.0
+#: client-go repeats a request so often if the answer has ``Retry-After``.
+_RETRIES_MAX: Final = 10
+#: Linux reports "no route to host" after three unanswered ARP requests.
+_NO_ROUTE_SECONDS: Final = 3.0
 #: The query of a read that is served from the cache.
 _BY_HEART: Final = {"resourceVersion": "0"}
 
@@ -106,6 +115,8 @@ class Session:
             requester.random("client", "balancer"),
             silence=config.silence,
             ping=config.ping,
+            keeps_connections=config.client_go,
+            is_down=config.is_down,
         )
         self._jitter = requester.random("client", "retries")
         self._limiter = BucketRateLimiter(config.qps, config.burst) if config.qps else None
@@ -144,6 +155,7 @@ class Session:
         end = current_time() + config.timeout
         backoff: Backoff | None = None
         problem: Exception | None = None
+        refusals = retries = 0
         while (left := end - current_time()) > MOMENT:
             patience = min(left, config.read_timeout if reads else config.write_timeout)
             if guard is not None and not reads:
@@ -151,6 +163,8 @@ class Session:
                 patience = min(patience, guard())
             attempt = self.balancer.begin()
             try:
+                if config.client_go:
+                    patience = await self._connect(attempt, patience)
                 response = await self._send(attempt, request, patience, reads=reads)
                 if response.code == CALLS_WEBHOOKS:
                     response = await self._send_patiently(request, guard)
@@ -159,20 +173,41 @@ class Session:
                 pause, wanted = again.pause, _retry_after(again.problem)
                 if isinstance(again.problem, ApiError) or not isinstance(problem, ApiError):
                     problem = again.problem  # an apiserver's error is more useful than a timeout
+                retries += wanted > 0
+                refusals += not (wanted or isinstance(again.problem, DeadlineExceededError))
+            if config.client_go and (retries > _RETRIES_MAX or refusals >= len(config.replicas)):
+                break
             if self.balancer.all_suspected():
                 # No back-off while another replica is left: failing over should be immediate.
                 backoff = backoff or Backoff(self._jitter, _PAUSE_FIRST, _PAUSE_LONGEST)
-                pause = max(pause, backoff.next(), wanted)
+                until_free = self.balancer.stuck_seconds() or inf
+                pause = max(pause, min(backoff.next(), until_free), wanted)
             if pause >= end - current_time():
                 break
             if pause:
                 await sleep(pause)
         if isinstance(problem, ApiError):
             raise problem
+        is_refused = config.client_go and refusals >= len(config.replicas)
+        within = "" if is_refused else f" within {config.timeout:g} s"
         raise Unavailable(
-            f"{_name(request)}: no replica has served it within {config.timeout:g} s; "
-            f"the last problem: {problem}"
+            f"{_name(request)}: no replica has served it{within}; the last problem: {problem}"
         ) from problem
+
+    async def _connect(self, attempt: Attempt, patience: float) -> float:
+        """Return the time that an attempt has on client-go's connection.
+
+        Raises:
+            _Again: there is no connection, and the replica's host is off.
+        """
+        if attempt.connection.lost_at > attempt.sent_at + MOMENT:
+            return min(patience, self.balancer.stuck_seconds() or patience)
+        if not self.config.is_down(attempt.address.host):
+            return patience
+        attempt.failed()
+        if all(self.config.is_down(replica.host) for replica in self.config.replicas):
+            await sleep(min(patience, _NO_ROUTE_SECONDS / len(self.config.replicas)))
+        raise _Again(Unavailable(f"no route to host {attempt.address.host}"))
 
     async def _send(
         self, attempt: Attempt, request: ApiRequest, patience: float, *, reads: bool
@@ -246,7 +281,7 @@ class Session:
             attempt.failed()
             raise _Again(problem) from problem
         except RequestError as problem:
-            attempt.failed()
+            attempt.failed(silently=isinstance(problem, DeadlineExceededError))
             if reads and isinstance(problem, _AT_FAULT):
                 raise Unavailable(f"{_name(request)} cannot be served: {problem}") from problem
             if reads:

@@ -6,14 +6,14 @@ from typing import Final, Self
 
 import attrs
 
-from kactors.actors.errors import RequestError, StreamBrokenError
+from kactors.actors.errors import NoSuchActorError, NotRunningError, RequestError, StreamBrokenError
 from kactors.actors.stream_reader import StreamReader
 from kactors.api.codec import decode
 from kactors.api.errors import from_status
 from kactors.api.objects import Object
 from kactors.api.requests import ApiWatch, WatchBatch
-from kactors.client.balancer import Attempt, ReplicaLiveness
-from kactors.client.errors import WatchBroken
+from kactors.client.balancer import MOMENT, Attempt, ReplicaLiveness
+from kactors.client.errors import ConnectionLost, WatchBroken, WatchRefused
 from kactors.client.session import Session
 from kactors.runtime import EndOfChannel, current_time
 from kactors.wire.construct import maker
@@ -107,11 +107,11 @@ class Watch:
             except EndOfChannel:
                 return None
             except RequestError as problem:
-                self._attempt.failed()
-                raise WatchBroken(
+                raise self._note_failure(self._stream, self._attempt, problem)(
                     f"the watch of {self._request.resource} at {self._attempt.address} was cut "
                     f"off: {problem}; watch again from the last revision"
                 ) from problem
+            self._attempt.connection.received(self._stream.heard_at)
             for change in batch.events:
                 if change.type == ERROR:
                     # What came before it in the same batch is not handed out: it comes again.
@@ -123,6 +123,20 @@ class Watch:
                 events.append(_make_event(change.type, obj, change.revision))
         self._on_revision(events[-1].revision)
         return tuple(events)
+
+    def _note_failure(
+        self, stream: StreamReader[WatchBatch], attempt: Attempt, problem: RequestError
+    ) -> type[WatchBroken]:
+        """Tell the balancer that the watch has failed; return the class of the error."""
+        balancer = self._session.balancer
+        is_silent = self._cut or current_time() - stream.heard_at >= balancer.silence - MOMENT
+        if is_silent and stream.was_accepted:
+            attempt.connection.was_alive(attempt.sent_at, stream.heard_at)
+        attempt.failed(silently=is_silent)
+        if is_silent:
+            return WatchBroken if attempt.connection.lost_at > current_time() else ConnectionLost
+        is_refused = isinstance(problem, NotRunningError | NoSuchActorError)
+        return WatchRefused if is_refused else WatchBroken
 
     async def _receive(
         self, stream: StreamReader[WatchBatch], liveness: ReplicaLiveness
@@ -143,7 +157,11 @@ class Watch:
     @property
     def heard_at(self) -> float:
         """The time of the latest message of the watch, by the host's monotonic clock."""
-        return self._stream.heard_at if self._stream is not None else -math.inf
+        stream = self._stream
+        # A client that is stuck opens its watches again and again, which is no sign of life.
+        if stream is None or (self._session.config.client_go and not stream.was_accepted):
+            return -math.inf
+        return stream.heard_at
 
     def ask_for_word(self) -> None:
         """Ping the replica, as it has been silent."""

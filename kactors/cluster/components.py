@@ -10,6 +10,7 @@ from kactors.api.errors import MalformedQuantity
 from kactors.api.features import enabled
 from kactors.api.quantity import milli_value
 from kactors.api.registry import REGISTRY
+from kactors.api.timing import Timing
 from kactors.apiserver.authentication.user import (
     KUBE_CONTROLLER_MANAGER,
     KUBE_PROXY,
@@ -47,6 +48,14 @@ from kactors.cluster.plan import (
     ActorPlan,
     Blueprint,
     HostPlan,
+)
+from kactors.cluster.processes import (
+    APISERVER_START,
+    ETCD_START,
+    MANAGER_START,
+    PROXY_START,
+    SCHEDULER_START,
+    process_policy,
 )
 from kactors.cluster.topology import Machine, NodePool
 from kactors.controllers.certificates.controllers import SigningController
@@ -123,8 +132,8 @@ def masters(blueprint: Blueprint) -> Iterator[HostPlan]:
             etcd_member(blueprint, name),
             *etcd_front(blueprint, number),
             apiserver(blueprint, number),
-            scheduler(blueprint),
-            controller_manager(blueprint),
+            scheduler(blueprint, name),
+            controller_manager(blueprint, name),
             *cloud_controller_manager(blueprint),
             *cluster_autoscaler(blueprint),
             *addons(blueprint),
@@ -137,9 +146,10 @@ def masters(blueprint: Blueprint) -> Iterator[HostPlan]:
 def etcd_member(blueprint: Blueprint, host: str) -> ActorPlan:
     """Return the plan of the etcd member on ``host``."""
     config, shared = etcd_config(blueprint, host), blueprint.shared_store
+    policy = process_policy(blueprint, ETCD_START, MEMBER_POLICY)
     if shared is not None:
-        return ActorPlan(ETCD, lambda: FastMember(config, shared), MEMBER_POLICY)
-    return ActorPlan(ETCD, lambda: EtcdMember(config), MEMBER_POLICY)
+        return ActorPlan(ETCD, lambda: FastMember(config, shared), policy)
+    return ActorPlan(ETCD, lambda: EtcdMember(config), policy)
 
 
 def etcd_config(blueprint: Blueprint, host: str) -> MemberConfig:
@@ -182,9 +192,11 @@ def apiserver(blueprint: Blueprint, number: int) -> ActorPlan:
         api_services=blueprint.api_services,
         proxy_certificate=blueprint.proxy_certificate,
         fault_log=blueprint.fault_log,
+        is_down=blueprint.recovery.get("is_down"),
         **({} if is_chosen else {"service_cidr": service_cidr(topology)}),
     )
-    return ActorPlan(APISERVER, lambda: ApiServer(config))
+    policy = process_policy(blueprint, APISERVER_START)
+    return ActorPlan(APISERVER, lambda: ApiServer(config), policy)
 
 
 def _checked_weights(weights: tuple[tuple[str, int], ...]) -> tuple[tuple[str, int], ...]:
@@ -198,33 +210,43 @@ def _checked_weights(weights: tuple[tuple[str, int], ...]) -> tuple[tuple[str, i
     return weights
 
 
-def scheduler(blueprint: Blueprint) -> ActorPlan:
-    """Return the plan of a scheduler replica."""
+def scheduler(blueprint: Blueprint, host: str) -> ActorPlan:
+    """Return the plan of the scheduler on ``host``."""
     configured = blueprint.configured("scheduler", SchedulerConfig)
     config, new_core = scheduler_with(blueprint.plugins, configured)
     context = SchedulerContext(
-        config=blueprint.client_of(component_user(KUBE_SCHEDULER), SCHEDULER_LIMIT),
+        config=blueprint.client_of(component_user(KUBE_SCHEDULER), SCHEDULER_LIMIT, host),
         scheduler=attrs.evolve(config, minor=blueprint.topology.minor),
         election=blueprint.election(SCHEDULER),
         new_core=new_core,
+        exits=blueprint.has_upstream_delays,
     )
-    return ActorPlan(SCHEDULER, lambda: Scheduler(context))
+    policy = process_policy(blueprint, SCHEDULER_START)
+    return ActorPlan(SCHEDULER, lambda: Scheduler(context), policy)
 
 
-def controller_manager(blueprint: Blueprint) -> ActorPlan:
-    """Return the plan of a controller manager replica."""
+def controller_manager(blueprint: Blueprint, host: str) -> ActorPlan:
+    """Return the plan of the controller manager on ``host``."""
 
     def as_account(name: str) -> ClientConfig:
-        return blueprint.client_of(service_account_user(_SYSTEM, name), CONTROLLER_LIMIT)
+        return blueprint.client_of(service_account_user(_SYSTEM, name), CONTROLLER_LIMIT, host)
 
     config = ManagerConfig(
         controllers=controllers(blueprint),
-        client=blueprint.client_of(component_user(KUBE_CONTROLLER_MANAGER), CONTROLLER_LIMIT),
+        client=blueprint.client_of(component_user(KUBE_CONTROLLER_MANAGER), CONTROLLER_LIMIT, host),
         as_account=as_account,
         election=blueprint.election(CONTROLLER_MANAGER),
         minor=blueprint.topology.minor,
+        exits=blueprint.has_upstream_delays,
+        timing=_simulated_timing(blueprint),
     )
-    return ActorPlan(CONTROLLER_MANAGER, lambda: ControllerManager(config))
+    policy = process_policy(blueprint, MANAGER_START)
+    return ActorPlan(CONTROLLER_MANAGER, lambda: ControllerManager(config), policy)
+
+
+def _simulated_timing(blueprint: Blueprint) -> Timing:
+    """Return the timing of work that takes its own time in a live cluster."""
+    return blueprint.timing if blueprint.has_upstream_delays else Timing(quick=True)
 
 
 def controllers(blueprint: Blueprint) -> Mapping[str, Kind]:
@@ -327,14 +349,20 @@ def _size_of(pool: NodePool) -> Machine:
 def kube_proxy(blueprint: Blueprint, name: str, machine: NodeMachine) -> ActorPlan:
     """Return the plan of a node's kube-proxy."""
     client = blueprint.client_of(component_user(KUBE_PROXY), PROXY_LIMIT)
-    config = blueprint.configured("kube-proxy", KubeProxyConfig, node=name, client=client)
-    return ActorPlan("kube-proxy", lambda: KubeProxy(config, machine))
+    config = blueprint.configured(
+        "kube-proxy", KubeProxyConfig, node=name, client=client, timing=_simulated_timing(blueprint)
+    )
+    policy = process_policy(blueprint, PROXY_START)
+    return ActorPlan("kube-proxy", lambda: KubeProxy(config, machine), policy)
 
 
 def network(blueprint: Blueprint, name: str, machine: NodeMachine) -> ActorPlan:
     """Return the plan of a node's network."""
     replicas = apiservers(blueprint.topology)
-    programs = {COREDNS: coredns(replicas), INGRESS_IMAGE: ingress_program(replicas)}
+    programs = {
+        COREDNS: coredns(replicas, **blueprint.recovery),
+        INGRESS_IMAGE: ingress_program(replicas),
+    }
     policies = blueprint.client_of(admin_user("system:network-policies"))
     dns = dns_ip(blueprint.topology) if blueprint.topology.dns_servers else ""
 

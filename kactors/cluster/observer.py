@@ -143,18 +143,19 @@ class Observer:
                 for (host, name), actor in self._actors.items()
                 if isinstance(actor, kind)
             ]
-        return [(host, actor) for host, name, actor in known if self._is_up(host, name)]
+        return [(host, actor) for host, name, actor in known if self._runs(host, name)]
 
-    def _is_up(self, host: str, name: str) -> bool:
-        """Return whether the host of an actor runs, and no fault keeps the actor down."""
+    def _runs(self, host: str, name: str) -> bool:
+        """Return whether the host of an actor is up, and the actor does not wait to be started."""
         world_host = self._world.hosts[host]
-        return world_host.machine.up and name not in world_host.system.kept_down
+        cell = world_host.system.cells.get(name)
+        return world_host.machine.up and (cell is None or cell.life is not None)
 
     def informers(self) -> Iterator[tuple[str, str, SharedInformerFactory]]:
         """Yield the host, name and informers of each component that has informers."""
         for (host, name), actor in self._actors.items():
             # As `isinstance` finds it out of a protocol, for a tenth of the price.
-            if hasattr(actor, "informers") and self._is_up(host, name):
+            if hasattr(actor, "informers") and self._runs(host, name):
                 yield host, name, cast("HasInformers", actor).informers
 
     def apiservers(self) -> list[str]:
@@ -183,9 +184,7 @@ class Observer:
         hosts = self._world.hosts
         replicas: dict[str, Any] = self._replicas.get(name, {})
         leading = [
-            host
-            for host, replica in replicas.items()
-            if self._is_up(host, name) and replica.leading
+            host for host, replica in replicas.items() if self._runs(host, name) and replica.leading
         ]
         awake = [host for host in leading if not hosts[host].machine.paused]
         return next(iter(awake or leading), None)

@@ -94,6 +94,7 @@ class Blueprint:
             none.
         on_unstored_event: called with each Event that a lean topology keeps out of the store.
         shared_store: the store of all members of etcd, if they are not to replicate their own.
+        is_down: returns whether a simulated host is off; None in a live cluster.
     """
 
     topology: Topology
@@ -115,20 +116,28 @@ class Blueprint:
         factory=list, eq=False, kw_only=True
     )
     shared_store: SharedStore | None = attrs.field(default=None, eq=False, kw_only=True)
+    is_down: Callable[[str], bool] | None = attrs.field(default=None, eq=False, kw_only=True)
 
     @underlay.default
     def _underlying_network(self) -> Underlay:
         return self.cloud or wires(self.topology)
 
-    def client_of(self, user: User, limit: RequestLimit | None = None) -> ClientConfig:
+    def client_of(
+        self, user: User, limit: RequestLimit | None = None, master: str = ""
+    ) -> ClientConfig:
         """Return the client configuration of a component.
 
         Args:
             limit: the rate limit, unless knobs of clients set another one.
+            master: the host of a component that uses only the apiserver there, as with kubeadm.
         """
         token = self.authority.for_user(user)
         replicas = apiservers(self.topology)
-        config = self.configured("client", ClientConfig, replicas=replicas, token=token)
+        if master and self.has_upstream_delays:
+            replicas = tuple(replica for replica in replicas if replica.host == master)
+        # Administrators have no limit, and each of their commands connects anew.
+        recovery = self.recovery | ({} if limit else {"client_go": False})
+        config = self.configured("client", ClientConfig, replicas=replicas, token=token, **recovery)
         if limit is None:
             return config
         divert = self._pass_on_event if self.topology.lean else None
@@ -136,6 +145,18 @@ class Blueprint:
         if "qps" in self.topology.knobs_of("client"):
             return config
         return attrs.evolve(config, qps=limit.qps, burst=limit.burst)
+
+    @property
+    def has_upstream_delays(self) -> bool:
+        """True if components recover as slowly as upstream's; live ones never wait on purpose."""
+        return self.is_down is not None and not self.timing.quick
+
+    @property
+    def recovery(self) -> dict[str, Any]:
+        """The fields of a `ClientConfig` that decide how a component recovers from failures."""
+        if not self.has_upstream_delays:
+            return {}
+        return {"client_go": True, "is_down": self.is_down, "minor": self.topology.minor}
 
     def _pass_on_event(self, event: Object) -> None:
         for listener in self.on_unstored_event:

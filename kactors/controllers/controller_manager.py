@@ -3,7 +3,8 @@
 The controllers share the informers of the manager, but each writes under its own identity. They
 exist only while this manager leads, because their state would be outdated otherwise. When the
 manager loses its Lease they are stopped, and the guard of the leader election refuses their
-remaining writes.
+remaining writes. Upstream's process then exits, and its successor has to wait for the Lease like
+any other candidate.
 
 Source: kubernetes cmd/kube-controller-manager/app/controllermanager.go, and core.go beside it for
 the limits of requests.
@@ -19,6 +20,7 @@ from kactors.actors import Actor, serves
 from kactors.actors.request import Request
 from kactors.api import costs
 from kactors.api.features import MINOR
+from kactors.api.timing import Duration, Timing
 from kactors.client.config import ClientConfig
 from kactors.client.controller import Controller, ControllerContext
 from kactors.client.events import EventRecorder
@@ -86,6 +88,10 @@ from kactors.runtime.probes import declare, sometimes
 from kactors.wire import message
 
 NAME: Final = "kube-controller-manager"
+
+#: A new leader sets up its controllers one after another, each with a token of its own. They all
+#: begin to work together, because the shared informers start last. Source: ``Run``.
+_CONTROLLERS_START: Final = Duration(1.1, 0.1)
 
 _TAKEN_OVER: Final = "controller manager: a standby has taken over"
 declare(_TAKEN_OVER)
@@ -221,6 +227,8 @@ class ManagerConfig:
         controllers: the names of the enabled controllers.
         election: the settings of the leader election.
         minor: the second number of the cluster's release.
+        exits: whether the manager stops when it loses its Lease, to be restarted by its supervisor.
+        timing: the speed at which the controllers start after a change of leaders.
     """
 
     client: ClientConfig
@@ -228,6 +236,8 @@ class ManagerConfig:
     controllers: Mapping[str, Kind] = CONTROLLERS
     election: LeaderElectionConfig = attrs.field(factory=_default_election)
     minor: int = MINOR
+    exits: bool = False
+    timing: Timing = attrs.field(factory=lambda: Timing(quick=True))
 
     def config_of(self, kind: Kind) -> ClientConfig:
         """Return the client configuration of a controller."""
@@ -298,6 +308,9 @@ class ControllerManager(Actor):
         """Take part in leader elections, and run the controllers while leading."""
         while True:
             await self._elector.run(self._lead)
+            if self._config.exits:
+                self.stop()
+                return
             await self._until_stopped()
 
     async def _lead(self) -> None:
@@ -306,6 +319,8 @@ class ControllerManager(Actor):
         self._terms += 1
         self.leading = True
         try:
+            if self._led_by_another and not self._config.timing.quick:
+                await sleep(_CONTROLLERS_START.draw(self.random("start"), self._config.timing))
             for name, kind in self._config.controllers.items():
                 context = ControllerContext(
                     config=self._config.config_of(kind),

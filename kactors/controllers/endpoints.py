@@ -128,8 +128,8 @@ class EndpointsController(ObjectController):
 
     component: ClassVar[str] = "endpoint-controller"
     max_retries: ClassVar[int | None] = MAX_RETRIES
-    #: As for slices: upstream's ``--endpoint-updates-batch-period``, where it is 0 unless set.
-    batch_seconds: ClassVar[float] = 0.2
+    #: As for slices: upstream's ``--endpoint-updates-batch-period``.
+    batch_seconds: ClassVar[float] = 0.0
 
     def setup(self) -> None:
         """Watch Services, the pods that they select, and Endpoints."""

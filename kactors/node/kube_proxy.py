@@ -1,6 +1,7 @@
 """kube-proxy: updates the node's routing table from Services and EndpointSlices.
 
-Source: kubernetes pkg/proxy/iptables/proxier.go, cmd/kube-proxy/app/server.go.
+Source: kubernetes pkg/proxy/iptables/proxier.go, cmd/kube-proxy/app/server.go;
+pkg/proxy/runner/bounded_frequency_runner.go for the pause between two updates.
 """
 
 from collections.abc import Callable, Iterable
@@ -13,6 +14,7 @@ from kactors.actors.supervision import at_least
 from kactors.api.meta import is_being_deleted, key_of, labels_of
 from kactors.api.objects import Object, field
 from kactors.api.placement import TO_BE_DELETED
+from kactors.api.timing import Duration, Timing
 from kactors.client.config import ClientConfig
 from kactors.client.informer import ResourceEventHandlerFuncs, SharedInformer, SharedInformerFactory
 from kactors.client.rest import Client
@@ -28,6 +30,9 @@ ZONE_LABEL: Final = "topology.kubernetes.io/zone"
 PROXIED: Final = "!service.kubernetes.io/headless,!service.kubernetes.io/service-proxy-name"
 """Selects the Services that have rules: not the headless ones, nor those of another proxy."""
 
+#: The time in which ``iptables-restore`` writes the rules of a few Services.
+_SYNC: Final = Duration(0.04, 0.4)
+
 
 @attrs.frozen(kw_only=True)
 class KubeProxyConfig:
@@ -36,12 +41,15 @@ class KubeProxyConfig:
     Attributes:
         node: the name of the node.
         client: how to reach the apiservers, as ``system:kube-proxy``.
-        min_sync_seconds: the minimum time between two updates of the Service rules.
+        min_sync_seconds: the minimum time from the end of one update of the Service rules to the
+            start of the next. So of two changes in quick succession, the second takes that long.
+        timing: the speed at which the rules are written.
     """
 
     node: str
     client: ClientConfig
     min_sync_seconds: float = attrs.field(default=1.0, validator=at_least(0))
+    timing: Timing = attrs.field(factory=lambda: Timing(quick=True))
 
 
 class KubeProxy(Actor):
@@ -69,6 +77,7 @@ class KubeProxy(Actor):
     async def on_start(self) -> None:
         """Start the informers."""
         self._life = self._machine.enter(self.host)
+        self._durations = self.random("sync")
         client = Client.connect(self, self._config.client)
         self.informers = SharedInformerFactory(client, self.start_soon)
         self.start_soon(self._begin, self.informers)
@@ -120,11 +129,20 @@ class KubeProxy(Actor):
         self.after(max(0.0, due - current_time()), self._sync)
 
     def _sync(self) -> None:
-        """Write the rules of the Services that have changed."""
+        """Start to write the rules of the Services that have changed so far."""
+        changes = self._tracker.take_changes()
+        if seconds := _SYNC.draw(self._durations, self._config.timing):
+            self.after(seconds, self._finish_sync, changes)
+        else:
+            self._finish_sync(changes)
+
+    def _finish_sync(self, changes: dict[str, list[ServiceRule]]) -> None:
+        for key, rules in changes.items():
+            self._life.services.replace(key, rules)
         self._pending = False
         self._synced_at = current_time()
         self.syncs += 1
-        self._tracker.sync(self._life.services)
+        self._schedule_sync()
 
 
 class ServiceTracker:
@@ -193,10 +211,15 @@ class ServiceTracker:
 
     def sync(self, table: ServiceTable) -> int:
         """Write pending changes to a table; return the number of changed Services."""
+        changes = self.take_changes()
+        for key, rules in changes.items():
+            table.replace(key, rules)
+        return len(changes)
+
+    def take_changes(self) -> dict[str, list[ServiceRule]]:
+        """Return the rules of the Services that have changed since the last call, by key."""
         dirty, self._dirty = self._dirty, {}
-        for key in dirty:
-            table.replace(key, self._rules_of_service(key))
-        return len(dirty)
+        return {key: self._rules_of_service(key) for key in dirty}
 
     def sync_all(self, table: ServiceTable) -> None:
         """Rewrite a table whose contents are unknown, because another process has filled it."""

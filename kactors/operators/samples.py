@@ -38,8 +38,6 @@ from kactors.scenario.script.steps import Apply, Delete, Patch, Step
 #: The workloads in which each step undoes the one before it.
 _UNDOING: Final = ("off-and-on", "down-and-up", "down-up-and-down", "on-off-and-on")
 _KNOBS: Final = {
-    # As upstream: operators read Endpoints when a pod gets ready, often without watching them.
-    "endpoints.batch_seconds": 0,
     # Pings and renewals are half of an idle cluster's work, and the only master never fails.
     "client.ping": 600,
     "election.lease_duration": 600,

@@ -1,7 +1,6 @@
 """The check of a release from its objects to its result."""
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from typing import Final
 
 import attrs
 
@@ -23,10 +22,6 @@ from kactors.resilience.sizing import like_dump, sized_for
 from kactors.resilience.trial import Progress, Trial, run_trial
 from kactors.scenario.errors import InvalidScenario
 from kactors.whatif.dump import Dump
-
-#: In a real cluster it takes about a second until all nodes know that a pod is going. With less,
-#: a pod that stops too early would lose so few calls that a run might miss them.
-_KNOBS: Final = {"endpoints.batch_seconds": 1.0}
 
 
 @attrs.frozen(kw_only=True)
@@ -119,9 +114,7 @@ class Check:
                 + "".join(f"; {sentence}" for sentence in self.ignored)
             )
         cluster = sized_for(release) if self.dump is None else like_dump(self.dump, release)
-        topology = attrs.evolve(
-            cluster.topology, kubernetes=self.kubernetes, detail=self.detail, knobs=_KNOBS
-        )
+        topology = attrs.evolve(cluster.topology, kubernetes=self.kubernetes, detail=self.detail)
         cluster = attrs.evolve(cluster, topology=topology)
         installation = Installation(release, cluster, Assumptions.parse(self.assume, release))
         if not self.images:

@@ -142,6 +142,8 @@ class SchedulerContext:
         election: the settings of the leader election; None to start immediately.
         bindings_max: the number of bindings that are written at the same time.
         new_core: makes the core of each term, of the configuration and a seed.
+        exits: whether the scheduler stops when it loses its Lease, as upstream's process does, to
+            be restarted by its supervisor.
     """
 
     config: ClientConfig
@@ -149,6 +151,7 @@ class SchedulerContext:
     election: LeaderElectionConfig | None = None
     bindings_max: int = 64
     new_core: Callable[[SchedulerConfig, int], SchedulerCore] = SchedulerCore.with_seed
+    exits: bool = False
 
 
 @attrs.define
@@ -338,6 +341,10 @@ class Scheduler(Actor):
 
     async def _run(self) -> None:
         """Wait for the caches, then schedule pods, while leading if there is an elector."""
+        if self._context.exits and self.life.number > 1:
+            # Upstream waits for all its informers. After an outage of the apiservers each backs
+            # off by itself, and the slowest of the many decides when the scheduler can lead.
+            self._observe_storage()
         for informer in tuple(self._informers.values()):  # a pod with volumes adds more
             await informer.wait_for_sync()
         while True:
@@ -346,6 +353,9 @@ class Scheduler(Actor):
             else:
                 self._state = "waiting to lead"
                 await self._elector.run(self._lead)
+                if self._context.exits:
+                    self.stop()
+                    return
                 self._begin_anew()
 
     async def _lead(self) -> None:

@@ -27,3 +27,15 @@ def test_a_long_time_without_trouble_begins_anew() -> None:
         assert backoff.next() == 1.0
 
     sim.run(main)
+
+
+def test_a_periodic_backoff_begins_anew_although_the_trouble_goes_on():
+    async def main():
+        backoff = Backoff(stream(0, "a"), 1.0, 30.0, jitter=0.0, reset_after=60.0, periodic=True)
+        pauses = []
+        for _ in range(4):
+            pauses.append(backoff.next())
+            await sleep(25.0)
+        assert pauses == [1.0, 2.0, 4.0, 1.0]
+
+    sim.run(main)

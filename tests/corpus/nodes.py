@@ -18,9 +18,9 @@ PLANTED: Final = (
         apply=edited(
             Edit(
                 "kactors.node.kube_proxy",
-                "ServiceTracker.sync",
-                "for key in dirty:",
-                "for key in list(dirty)[:1]:",
+                "ServiceTracker.take_changes",
+                "for key in dirty}",
+                "for key in list(dirty)[:1]}",
             )
         ),
     ),

@@ -47,8 +47,8 @@ PLANTED: Final = (
             Edit(
                 "kactors.scheduler.scheduler",
                 "Scheduler._run",
-                "self._begin_anew()",
-                "return",
+                "await self._elector.run(self._lead)",
+                "return await self._elector.run(self._lead)",
             ),
         ),
     ),

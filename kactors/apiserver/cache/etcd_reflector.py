@@ -112,6 +112,11 @@ class EtcdReflector:
         """Return whether the caches are filled, have no gap, and are connected to etcd."""
         return self._whole and not self._lost
 
+    @property
+    def lost_seconds(self) -> float:
+        """The time since the last contact with etcd, if the caches count as outdated; else 0."""
+        return current_time() - self._in_touch_at if self._lost else 0.0
+
     async def run(self) -> None:
         """Keep the caches up to date until cancelled."""
         while True:
@@ -256,7 +261,7 @@ class EtcdReflector:
             now, watch = current_time(), self._watch
             if watch is not None:
                 quiet = now - watch.heard_at
-                if quiet >= _SILENCE_SECONDS:
+                if quiet >= _SILENCE_SECONDS or watch.is_member_off:
                     self._go_elsewhere("the member that is watched says nothing")
                 elif quiet >= _PING_SECONDS:
                     watch.ask_for_word()

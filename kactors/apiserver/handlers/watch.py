@@ -10,12 +10,13 @@ Source: ``staging/src/k8s.io/apiserver/pkg/storage/cacher/cache_watcher.go`` of 
 
 from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
+from math import exp
 from typing import Final, Protocol
 
 import attrs
 
 from kactors.api.codec import encode
-from kactors.api.errors import ApiError, Expired
+from kactors.api.errors import ApiError, Expired, ServiceUnavailable
 from kactors.api.objects import Object
 from kactors.api.requests import WatchBatch, WatchEvent
 from kactors.api.resource import Resource
@@ -87,6 +88,7 @@ async def begin(
     Raises:
         BadRequest: a selector is malformed.
         Expired: the changes since the revision are no longer available.
+        ServiceUnavailable: the cache is not filled, or has lost touch with etcd.
         Timeout: the cache did not reach the revision in time.
     """
     selection = select(resource, namespace, options.labels, options.fields)
@@ -95,7 +97,13 @@ async def begin(
     if revision is None and options.initial_events is not False:
         revision = await backend.storage.current_revision()
     state = options.initial_events or (options.initial_events is None and not options.revision)
-    await backend.wait_for((revision or 0) if state else 0)
+    try:
+        await backend.wait_for((revision or 0) if state else 0)
+    except ServiceUnavailable as problem:
+        seconds = retry_after(backend.reflector.lost_seconds)
+        raise ServiceUnavailable(
+            "the watch cache is being filled", retry_after_s=seconds
+        ) from problem
     entries: Sequence[Entry] = ()
     after = backend.reflector.revision if state or not revision else revision
     try:
@@ -108,6 +116,18 @@ async def begin(
         entries = cache.select(selection.scope, selection.matches)
     bookmark = backend.reflector.revision if options.initial_events else 0
     return Beginning(watcher, entries, bookmark, state)
+
+
+def retry_after(lost_seconds: float) -> int:
+    """Return the pause that a watch is asked to make after the caches were outdated for a time.
+
+    Example:
+        >>> [retry_after(seconds) for seconds in (0, 30, 86_400)]
+        [1, 6, 30]
+
+    Source: apiserver ``pkg/storage/cacher/util.go``, `calculateRetryAfterForUnreadyCache`.
+    """
+    return min(30, int(exp(0.06 * min(lost_seconds, 60.0))))
 
 
 async def serve(

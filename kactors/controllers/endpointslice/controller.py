@@ -109,8 +109,8 @@ class EndpointSliceController(SliceWriter):
     component: ClassVar[str] = "endpoint-slice-controller"
     manager: ClassVar[str] = CONTROLLER
     #: Pods of a Service that change within so many seconds are one change of its slices: upstream's
-    #: ``--endpointslice-updates-batch-period``, where it is 0 unless set.
-    batch_seconds: ClassVar[float] = 0.2
+    #: ``--endpointslice-updates-batch-period``.
+    batch_seconds: ClassVar[float] = 0.0
 
     def setup(self) -> None:
         """Watch Services, the pods that they select, and EndpointSlices."""

@@ -81,6 +81,7 @@ class EtcdClient:
             book.
         history: records the operations of this client on single keys.
         name: the name of this client in the history.
+        is_down: returns whether a host is known to be off; no request waits for its member.
     """
 
     def __init__(
@@ -93,9 +94,15 @@ class EtcdClient:
         learn: Callable[[MemberUrl], None] | None = None,
         history: History | None = None,
         name: str = "client",
+        is_down: Callable[[str], bool] | None = None,
     ) -> None:
         self.session = Session(
-            requester, endpoints, timeout=timeout, attempt_timeout=attempt_timeout, learn=learn
+            requester,
+            endpoints,
+            timeout=timeout,
+            attempt_timeout=attempt_timeout,
+            learn=learn,
+            is_down=is_down,
         )
         self._history = history
         self._name = name

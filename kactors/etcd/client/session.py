@@ -110,6 +110,7 @@ class Session:
         timeout: the timeout of a call in seconds, including retries.
         attempt_timeout: the timeout of one attempt that can be repeated, in seconds.
         learn: called with the addresses of members that were not among the endpoints.
+        is_down: returns whether a host is known to be off; no request waits for its member.
 
     Attributes:
         timeout: the timeout of a call in seconds.
@@ -123,6 +124,7 @@ class Session:
         timeout: float,
         attempt_timeout: float,
         learn: Callable[[MemberUrl], None] | None = None,
+        is_down: Callable[[str], bool] | None = None,
     ) -> None:
         if not endpoints:
             raise ValueError("a client needs at least one endpoint: give the members' addresses")
@@ -131,6 +133,7 @@ class Session:
         self._endpoints = list(dict.fromkeys(endpoints))
         self._attempt_timeout = attempt_timeout
         self._learn = learn
+        self._is_down = is_down
         self._next = 0
         self._leader: Address | None = None
         self._term = 0  # in which it was found to lead
@@ -148,7 +151,13 @@ class Session:
         """Return the next member to try; suspects come last."""
         first = self._next % len(self._endpoints)
         in_turn = self._endpoints[first:] + self._endpoints[:first]
-        return min(in_turn, key=lambda address: self._suspects.get(address, 0.0))
+        if not (self._suspects or self.is_off(in_turn[0])):
+            return in_turn[0]
+        return min(in_turn, key=lambda one: (self.is_off(one), self._suspects.get(one, 0.0)))
+
+    def is_off(self, address: Address) -> bool:
+        """Return whether the host of a member is known to be off."""
+        return self._is_down is not None and self._is_down(address.host)
 
     def turn_away(self, address: Address, *, silent: bool = False) -> None:
         """Use another member from now on; a silent one is suspect until it responds."""
@@ -200,6 +209,8 @@ class Session:
         pause = _PAUSE_SECONDS
         problem: Exception | None = None
         while (left := end - current_time()) > _MOMENT_SECONDS:
+            if self._leader is not None and self.is_off(self._leader):
+                self._leader = None
             address = self._leader if leader and self._leader is not None else self.endpoint()
             patience = min(left, self._attempt_timeout)
             try:
@@ -295,7 +306,8 @@ class Session:
         if member and member not in self._members:
             await self._discover(told_by)
         led_by = self._members.get(member)
-        self._leader = None if led_by is None or term <= self._lost.get(led_by, -1) else led_by
+        is_gone = led_by is None or term <= self._lost.get(led_by, -1) or self.is_off(led_by)
+        self._leader = None if is_gone else led_by
         self._term = term
         return self._leader is not None
 

@@ -86,6 +86,11 @@ class ClientWatch:
         if self._stream is not None:
             self._stream.ask_for_word()
 
+    @property
+    def is_member_off(self) -> bool:
+        """True if the host of the present member is known to be off."""
+        return self._stream is not None and self._session.is_off(self._stream.target)
+
     def turn_away(self) -> None:
         """Avoid the present member for a while; call this before leaving the watch."""
         if self._stream is not None:

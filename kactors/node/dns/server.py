@@ -4,7 +4,7 @@ Source: coredns plugin/kubernetes; client-go rest ``InClusterConfig``; coredns p
 """
 
 from collections.abc import Callable, Iterable
-from typing import Final
+from typing import Any, Final
 
 from kactors.actors import Actor, serves
 from kactors.api.objects import Object
@@ -122,17 +122,18 @@ class MountedToken:
         return self._text
 
 
-def coredns(replicas: Iterable[Address], zone: str = "cluster.local") -> Program:
+def coredns(replicas: Iterable[Address], zone: str = "cluster.local", **client: Any) -> Program:
     """Return CoreDNS as a simulated program.
 
     Args:
         replicas: the addresses of the apiservers.
         zone: the cluster domain.
+        client: further fields of its `ClientConfig`.
     """
     addresses = tuple(replicas)
 
     def make_actor(context: ProgramContext) -> DnsServer:
         token = MountedToken(context)
-        return DnsServer(ClientConfig(replicas=addresses, token=token), zone)
+        return DnsServer(ClientConfig(replicas=addresses, token=token, **client), zone)
 
     return make_actor
