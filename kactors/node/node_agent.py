@@ -4,7 +4,7 @@ Source: kubernetes pkg/kubelet/kubelet_node_status.go,
 component-helpers apimachinery/lease/controller.go.
 """
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
 from typing import Final, NoReturn
 
 from kactors.api.errors import AlreadyExists, ApiError, Conflict, NotFound
@@ -18,7 +18,8 @@ from kactors.client.rest import Client
 from kactors.node.config import KubeletConfig
 from kactors.node.node_status import is_news, new_node, node_events, node_status, status_event
 from kactors.node.runtime.cri import ContainerRuntime
-from kactors.runtime import Event, Host, current_time, move_on_after, sleep
+from kactors.node.timings import FIRST_STATUS
+from kactors.runtime import Event, Host, Random, current_time, move_on_after, sleep
 
 LEASE_NAMESPACE: Final = "kube-node-lease"
 _RETRY_FIRST: Final = 0.1
@@ -70,6 +71,7 @@ class NodeAgent:
         self._look = look
         self._volumes_in_use = volumes_in_use
         self._recorder = recorder
+        self._is_new = False  # this kubelet has created the Node
         self._has_reported = False
         self._unschedulable = False
         self._registered: Object | None = None
@@ -100,6 +102,7 @@ class NodeAgent:
         wanted = new_node(self._config, self._runtime.node_info)
         try:
             self._registered = await self._nodes.create(wanted)
+            self._is_new = True
         except AlreadyExists:
             own = {part: wanted["metadata"][part] for part in ("annotations", "labels")}
             self._registered = await self._nodes.patch(self._config.node, {"metadata": own})
@@ -112,7 +115,11 @@ class NodeAgent:
     async def keep_status(self) -> NoReturn:
         """Report the node's status after each change, and every few minutes."""
         await self.registered.wait()
-        jitter = self._host.random("node status", self._config.node).random
+        config = self._config
+        random = self._host.random("node status", config.node)
+        if not config.timing.quick:
+            await sleep(FIRST_STATUS.draw(random, config.timing))
+        pauses = self._pauses(config.status_seconds, random)
         while True:
             for _ in range(_TRIES):
                 try:
@@ -121,7 +128,7 @@ class NodeAgent:
                     self._in_doubt = True
                 else:
                     break
-            with move_on_after(self._config.status_seconds * (1.0 + _JITTER * jitter())):
+            with move_on_after(next(pauses)):
                 await self._changed.wait()
             self._changed = Event()
 
@@ -197,17 +204,24 @@ class NodeAgent:
         """
         await self.registered.wait()
         period = self._config.lease_seconds / _RENEWALS
-        jitter = self._jitter_source()
+        pauses = self._pauses(period, self._host.random("lease", self._config.node))
         while True:
             if self._lease is None or not await self._renew():
                 created = await self._ensure_lease()
                 if not created:
                     await self._renew()
-            await sleep(period * (1.0 + _JITTER * jitter()))
+            await sleep(next(pauses))
 
-    def _jitter_source(self) -> Callable[[], float]:
-        random = self._host.random("lease", self._config.node)
-        return random.random
+    def _pauses(self, period: float, random: Random) -> Iterator[float]:
+        """Yield the pauses of a periodic loop, with jitter.
+
+        The first one of a new node is cut short. Otherwise all nodes of a simulated cluster would
+        be in step, and a fault at a given time would meet the same phase with every seed.
+        """
+        if self._is_new and not self._config.timing.quick:
+            yield period * random.random()
+        while True:
+            yield period * (1.0 + _JITTER * random.random())
 
     async def _renew(self) -> bool:
         """Renew the Lease, with immediate retries; return whether that succeeded.

@@ -410,7 +410,6 @@ class PodWorker:
                 self._report_status(view)
                 return self._mounts.retry_in()
             if view.sandbox is not None:
-                self._prober.stop()
                 await self._node.runtime.stop_sandbox(view.sandbox)
             self._finish(view)
             return 0.0

@@ -13,7 +13,9 @@ from kactors.api.timing import Duration, Timing
 from kactors.runtime import Random, current_time, sleep
 
 #: From the start of the kubelet's process to its Event ``Starting``.
-KUBELET_START: Final = Duration(0.5, 0.15)
+KUBELET_START: Final = Duration(0.52, 0.15)
+#: From there to its first report of the Node, for which it checks the runtime.
+FIRST_STATUS: Final = Duration(0.24, 0.25)
 #: From the mounted volumes of a pod to its first Event ``Pulled``.
 SANDBOX_START: Final = Duration(0.26, 0.6)
 #: From the Event ``Pulled`` to ``Started``.

@@ -220,3 +220,12 @@ def test_detailed_events_can_be_left_out():
         cluster.run_pod(behaviour=INSTANT)
         cluster.world.run_for(5)
         assert (reasons(cluster, "web"), reasons(cluster, "n1")) == (["Started"], [])
+
+
+def test_nodes_that_boot_together_renew_their_leases_at_unrelated_times():
+    names = [f"n{number}" for number in range(1, 9)]
+    with NodeCluster(*names) as cluster:
+        cluster.world.run_for(25)
+        leases = [cluster.get("Lease", name, "kube-node-lease") for name in names]
+    times = [parse_time(lease["spec"]["renewTime"]) / 1e9 for lease in leases]
+    assert max(times) - min(times) > 4
