@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from difflib import get_close_matches
-from itertools import chain, pairwise
+from itertools import chain, count, filterfalse, pairwise
 from typing import Any, Final
 
 import attrs
@@ -43,12 +43,16 @@ class AnyHistory:
         operations: the operations for a linearizability check; empty for a history of transactions.
         transactions: the operations for an isolation check.
         model: the name of the matching model: ``register``, or one of `OBJECT_MODELS`.
+        initial_writes: the number of operations at the beginning that only set the initial value.
+        warnings: the parts of the input that are incomplete, or have no effect.
     """
 
     format: str
     operations: Sequence[Operation] = ()
     transactions: Sequence[Invocation] = ()
     model: str = "register"
+    initial_writes: int = 0
+    warnings: tuple[str, ...] = ()
 
 
 def read_any_history(
@@ -60,11 +64,16 @@ def read_any_history(
         lines: the lines of the file.
         model: the name of the model; by default it is detected. With a user-defined model, calls
             are not converted.
-        initial: the initial value of registers; None if they do not exist at first.
+        initial: the initial value of registers, texts or a counter; None if there is none.
 
     Raises:
         MalformedHistory: the format is unknown, or a line is malformed.
     """
+    history = _read(lines, model)
+    return history if initial is None else _with_initial_value(history, initial)
+
+
+def _read(lines: Iterable[bytes], model: str) -> AnyHistory:
     remaining = in_utf8(lines)
     head: list[bytes] = []
     for line in remaining:
@@ -84,7 +93,7 @@ def read_any_history(
         return AnyHistory(format_name, operations=list(parse_history(whole)))
     if format_name == "porcupine":
         calls = _with_separate_clients(list(_read_porcupine(_numbered_lines(whole))))
-        return history_of("Porcupine's operations", calls, model, initial)
+        return history_of("Porcupine's operations", calls, model)
     readers = {"json": json_events, "edn": edn_events, "log": log_events}
     name = {"json": "events in JSON", "edn": "events in EDN", "log": "a log of Jepsen's"}[
         format_name
@@ -92,7 +101,15 @@ def read_any_history(
     events = list(readers[format_name](_numbered_lines(whole)))
     if not events:
         raise MalformedHistory(len(head), f"no events are in {name}", "give a history.edn instead")
-    return history_of(name, list(invocations(events)), model, initial)
+    calls = list(invocations(events))
+    history = history_of(name, calls, model)
+    if begun := [call.invoke.line for call in calls if call.end is None]:
+        warning = (
+            f"operations without an end count as unknown: {len(begun):,} of {len(calls):,}, the "
+            f"first in line {begun[0]}; check whether the file is cut off or damaged"
+        )
+        return attrs.evolve(history, warnings=(warning,))
+    return history
 
 
 def _lines_of_list(data: bytes) -> list[bytes]:
@@ -191,19 +208,27 @@ def _read_porcupine(lines: Iterator[tuple[int, str]]) -> Iterator[Invocation]:
                 number, f"not JSON: {problem}", "write one operation on each line"
             ) from problem
         for record in decoded if isinstance(decoded, list) else [decoded]:
-            inputs = {str(key).lower(): value for key, value in dict(record["Input"]).items()}
-            name = inputs.get("op")
-            name = (
-                _PORCUPINE[name] if isinstance(name, int) and 0 <= name < 3 else str(name).lower()
-            )
-            answer = record.get("Output")
-            if isinstance(answer, dict):
-                answer = next(iter(answer.values()), None)
-            invoke = Event(
-                number, record["ClientId"], "invoke", name, inputs.get("value"), inputs.get("key")
-            )
-            end = attrs.evolve(invoke, type="ok", value=answer)
-            yield Invocation(invoke, end, int(record["Call"]), int(record["Return"]))
+            try:
+                yield _porcupine_invocation(number, record)
+            except (KeyError, TypeError, ValueError):
+                raise MalformedHistory(
+                    number, "an operation is incomplete or damaged",
+                    "give it a ClientId, an object as Input, and numbers as Call and Return",
+                ) from None  # fmt: skip
+
+
+def _porcupine_invocation(line: int, record: Any) -> Invocation:
+    inputs = {str(key).lower(): value for key, value in dict(record["Input"]).items()}
+    name = inputs.get("op")
+    name = _PORCUPINE[name] if isinstance(name, int) and 0 <= name < 3 else str(name).lower()
+    answer = record.get("Output")
+    if isinstance(answer, dict):
+        answer = next(iter(answer.values()), None)
+    call_ns, return_ns = int(record["Call"]), int(record["Return"])
+    if return_ns < call_ns:
+        raise MalformedHistory(line, "Return is before Call", "take both from one clock")
+    invoke = Event(line, record["ClientId"], "invoke", name, inputs.get("value"), inputs.get("key"))
+    return Invocation(invoke, attrs.evolve(invoke, type="ok", value=answer), call_ns, return_ns)
 
 
 def _with_separate_clients(calls: list[Invocation]) -> list[Invocation]:
@@ -226,64 +251,78 @@ def _with_separate_clients(calls: list[Invocation]) -> list[Invocation]:
 # The model --------------------------------------------------------------------------------------
 
 
-def history_of(
-    name: str, invocations: list[Invocation], model: str = "", initial: int | str | None = None
-) -> AnyHistory:
+def history_of(name: str, invocations: list[Invocation], model: str = "") -> AnyHistory:
     """Convert operations to the input of a checker.
 
     Args:
         name: the name of their format.
         invocations: the operations in the order of their invocation.
         model: the name of the model; by default it is detected.
-        initial: the initial value of registers; None if they do not exist at first.
 
     Raises:
         MalformedHistory: no model supports the operations.
     """
     used = {invocation.invoke.f for invocation in invocations}
     if used & {"txn"} and model == "register":
-        return AnyHistory(
-            name, operations=_with_initial_puts([*map(_as_one_transaction, invocations)], initial)
-        )
+        return AnyHistory(name, operations=[*map(_as_one_transaction, invocations)])
     if used & {"txn"}:
         return AnyHistory(name, transactions=invocations)
     if not model:
         model = _guess_model(used, invocations)
     if model == "register":
         keyed = _are_keyed(invocations)
-        actions = _with_initial_puts(
-            [_register_operation(invocation, keyed) for invocation in invocations], initial
-        )
+        actions = [_register_operation(invocation, keyed) for invocation in invocations]
     else:
         actions = [_call_operation(invocation) for invocation in invocations]
     return AnyHistory(name, operations=actions, model=model)
 
 
-def _with_initial_puts(operations: list[Operation], initial: int | str | None) -> list[Operation]:
-    """Return the operations with additional puts of the registers' initial value.
-
-    As in Knossos, reads of null and failed ``cas`` operations are then ignored.
-    """
-    if initial is None:
-        return operations
-    keys = dict.fromkeys(key for operation in operations for key in keys_of(action_of(operation)))
+def _with_initial_value(history: AnyHistory, initial: int | str) -> AnyHistory:
+    """Return a history that begins with writes of an initial value, or has a warning why not."""
+    operations, warnings = history.operations, history.warnings
+    actions: list[Put | Call]
+    if history.model == "register" and not history.transactions:
+        keys = (key for operation in operations for key in keys_of(action_of(operation)))
+        actions = [Put(key, initial) for key in dict.fromkeys(keys)]
+        if history.format != "operations":  # there null means absent, and not unknown
+            operations = [*filterfalse(_is_ignored_by_knossos, operations)]
+        if ignored := len(history.operations) - len(operations):
+            warning = (
+                "with --initial, reads of null and failed cas operations are ignored, as in "
+                f"Knossos: {ignored:,} of {len(history.operations):,} operations"
+            )
+            warnings += (warning,)
+    elif history.model == "append":
+        names = (op.action.key for op in operations if isinstance(op.action, Call))
+        actions = [Call("put", initial, name) for name in dict.fromkeys(names)]
+    elif history.model == "counter" and isinstance(initial, int):
+        actions = [Call("add", initial)]
+    else:
+        warning = "--initial has no effect: it is for registers, texts, and a counter's integer"
+        return attrs.evolve(history, warnings=(*warnings, warning))
     first = min((operation.call_ns for operation in operations), default=0)
     writes = [
-        Operation(
-            client="initial", action=Put(key, initial), call_ns=first - 2, return_ns=first - 1
-        )
-        for key in keys
+        Operation(client="initial", action=action, call_ns=first - 2, return_ns=first - 1)
+        for action in actions
     ]
-    reads = [
-        operation
-        for operation in operations
-        if operation.unknown
-        or (
-            not (isinstance(operation.action, Get) and operation.result is None)
-            and not (isinstance(operation.action, Cas) and operation.result is False)
-        )
-    ]
-    return [*writes, *reads]
+    if last := max((op.return_sequence or op.call_sequence or 0 for op in operations), default=0):
+        # Sequence numbers count only if every event has one of its own.
+        free = count(last + 1)
+        writes = [
+            attrs.evolve(op, call_sequence=next(free), return_sequence=next(free)) for op in writes
+        ]
+    return attrs.evolve(
+        history, operations=[*writes, *operations], initial_writes=len(writes), warnings=warnings
+    )
+
+
+def _is_ignored_by_knossos(operation: Operation) -> bool:
+    if operation.unknown or operation.error is not None:
+        return False
+    action, result = operation.action, operation.result
+    return (isinstance(action, Get) and result is None) or (
+        isinstance(action, Cas) and result is False
+    )
 
 
 def _as_one_transaction(invocation: Invocation) -> Operation:
@@ -292,8 +331,15 @@ def _as_one_transaction(invocation: Invocation) -> Operation:
     steps = invocation.end.value if done and invocation.end is not None else invocation.invoke.value
     actions: list[Get | Put] = []
     answers: list[Any] = []
-    for name, key, value in steps or ():
-        reads = str(name).removeprefix(":") in {"r", "read"}
+    for step in steps or ():
+        is_step = isinstance(step, list | tuple) and len(step) == 3
+        name, key, value = step if is_step else ("", None, None)
+        reads = (name := str(name).removeprefix(":")) in {"r", "read", "get"}
+        if not reads and name not in {"w", "write", "put"}:
+            raise MalformedHistory(
+                invocation.invoke.line, f"a transaction on registers has the step {step!r}",
+                "write [r KEY VALUE] or [w KEY VALUE], or leave out --model",
+            )  # fmt: skip
         actions.append(
             Get(_as_model_value(key))
             if reads
@@ -349,7 +395,11 @@ def _register_operation(invocation: Invocation, keyed: bool) -> Operation:
     if keyed:
         key, value = value
         answer = answer[1] if isinstance(answer, list | tuple) and len(answer) == 2 else answer
-    name = _STORE[invoke.f]
+    name = _STORE.get(invoke.f)
+    if name is None:
+        raise MalformedHistory(
+            invoke.line, f"a register has no operation {invoke.f}", "give another --model"
+        )
     action: Action
     if name == "get":
         action = Get(_as_model_value(key) or "register")
@@ -364,7 +414,7 @@ def _register_operation(invocation: Invocation, keyed: bool) -> Operation:
         action = Cas(
             _as_model_value(key) or "register", _as_model_value(value[0]), _as_model_value(value[1])
         )
-        result = invocation.outcome == "ok"
+        result = invocation.outcome == "ok" and answer is not False
     refused = invocation.outcome == "fail"
     if (
         refused

@@ -115,22 +115,40 @@ _LOGGED: Final = re.compile(
     r"(?:^|[\s:-])(?P<process>:?[\w-]{1,100}+)\s+:(?P<type>invoke|ok|fail|info)\s+"
     r":(?P<f>\S+)\s+(?P<rest>.*)$"
 )
+#: The first words of a message, after the time and the name of its logger.
+_MESSAGE: Final = re.compile(
+    r"(?:^|\s-\s|:\s)\s*+(?=(?P<process>:?[\w-]{1,100}+)\s++"
+    r"(?P<type>\S{1,9}+)(?:\s++(?P<f>\S)|\s*+$))"
+)
 
 
 def log_events(lines: Iterator[tuple[int, str]]) -> Iterator[Event]:
-    """Yield the events in the lines of ``jepsen.log`` or ``history.txt``; skip all other lines."""
+    """Yield the events in the lines of ``jepsen.log`` or ``history.txt``; skip all other lines.
+
+    Raises:
+        MalformedHistory: the line of an event is cut off or damaged.
+    """
+    clients: set[str] = set()
     for number, line in lines:
         match = _LOGGED.search(line)
         if match is None:
+            if any(_begins_event(words, clients) for words in _MESSAGE.finditer(line)):
+                raise MalformedHistory(
+                    number, "an event is cut off or damaged",
+                    "write PROCESS :TYPE :F VALUE, such as 1 :ok :read 2, or remove the line",
+                )  # fmt: skip
             continue
         process: Any = match["process"]
+        if process.removeprefix(":") == "nemesis":  # its values need not be EDN
+            continue
+        clients.add(process)
         rest = match["rest"]
         try:
             value, end = parse_some_edn(rest, 0)
         except MalformedEdn as problem:
             raise MalformedHistory(number, str(problem), "write the value in EDN") from problem
         name = match["f"]
-        timed_out = match["type"] != "invoke" and rest.startswith(":")
+        timed_out = match["type"] in {"fail", "info"} and rest.startswith(":")
         yield Event(
             line=number,
             process=int(process) if process.isdigit() else process,
@@ -139,6 +157,15 @@ def log_events(lines: Iterator[tuple[int, str]]) -> Iterator[Event]:
             value=None if timed_out else value,
             error=value if timed_out else rest[end:].strip() or None,
         )
+
+
+def _begins_event(words: re.Match[str], clients: set[str]) -> bool:
+    """Return whether a message begins with a client and with what is left of a type."""
+    process, kind = words["process"], words["type"].lower()
+    if process in clients and words["f"] == ":":
+        return True
+    is_type = any(f":{name}".startswith(kind) for name in _TYPES)
+    return is_type and (process in clients or process.isdigit())
 
 
 #: A map of plain values on a line of its own, as most histories have it: quick to read.
@@ -197,7 +224,7 @@ def json_events(lines: Iterator[tuple[int, str]]) -> Iterator[Event]:
             continue
         try:
             decoded = json.loads(text)
-        except ValueError as problem:
+        except (ValueError, RecursionError) as problem:
             raise MalformedHistory(
                 number, f"not JSON: {problem}", "write one event on each line"
             ) from problem
@@ -231,5 +258,5 @@ def _parse_event(line: int, record: Any) -> Event:
         value=fields.get("value"),
         key=fields.get("key"),
         time_ns=time if isinstance(time, int) else None,
-        error=fields.get("error"),
+        error=fields.get("error") or fields.get("exception"),
     )

@@ -102,6 +102,8 @@ def _parse_operation(line: dict[str, Json]) -> Operation:
     error = None
     if isinstance(result, dict) and "error" in result:
         error, result = fields.text(result, "error"), None
+    elif returned is not None and (reason := line.get("error")):
+        error = fields.text(line, "error") if isinstance(reason, str) else fields.show(reason)
     elif returned is None and result is not None:
         raise FieldFault(
             "'return' is null but there is a 'result'",

@@ -9,8 +9,8 @@ import click
 from kactors.checking.isolation import LEVELS
 from kactors.checking.linearizability import DEFAULT_BUDGET
 from kactors.cli.options import json_option
-from kactors.cli.output import echo
-from kactors.cli.shared_options import RenamedOption, max_time_option, report_option
+from kactors.cli.output import echo, warn
+from kactors.cli.shared_options import RenamedOption, is_given, max_time_option, report_option
 from kactors.safe_output import is_stdout, write_json, write_text
 
 
@@ -26,7 +26,8 @@ from kactors.safe_output import is_stdout, write_json, write_text
 @click.option(
     "--initial",
     metavar="VALUE",
-    help="Initial value of registers, such as 0.  [default: none, they are absent]",
+    help="Initial value of registers, texts or a counter, such as 0.  [default: registers are "
+    "absent, texts empty, and a counter is 0]",
 )
 @click.option(
     "--isolation",
@@ -77,15 +78,17 @@ def check(
     from kactors.search.user_code import CannotLoad
     from kactors.testing.history_files import HistoryCheck
 
+    name, given = report.name if report else None, [*filter(is_given, settings)]
     try:
-        answer = HistoryCheck(report_name=report.name if report else None, **settings).of(history)
+        answer = HistoryCheck(report_name=name, given=given, **settings).of(history)
     except CannotLoad as problem:
         raise click.UsageError(str(problem), context) from None
-    except (MalformedHistory, TypeError) as problem:
+    except (MalformedHistory, TypeError, ValueError) as problem:
         raise click.UsageError(f"{history.name}: {problem}", context) from None
     if report is not None and answer.page is not None:
         write_text(answer.page(), report)
-    write_json(answer.body, json_file)
-    if not is_stdout(json_file):
+    write_json({**answer.body, "warnings": answer.warnings}, json_file)
+    if not is_stdout(json_file) and not is_stdout(report):
         echo(answer.text)
+    warn(answer.warnings)
     context.exit(answer.exit_status)

@@ -2,9 +2,10 @@
 
 import gc
 import json
+import re
 import signal
 import time  # noqa: TID251 - the time limit is real time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
 from threading import (  # noqa: TID251 - signals reach the main thread alone
@@ -15,6 +16,7 @@ from typing import IO, Any, Final
 
 import attrs
 
+from kactors.checking.actions import Delete, Get, Put, Txn
 from kactors.checking.any_history import AnyHistory, read_any_history
 from kactors.checking.drawing import draw, draw_cycles
 from kactors.checking.fields import Json
@@ -25,6 +27,7 @@ from kactors.checking.linearizability import check as check_history
 from kactors.checking.model import Model
 from kactors.checking.object_models import OBJECT_MODELS, Call
 from kactors.checking.operation import Operation
+from kactors.checking.transactions import transactions_of
 from kactors.search.cpu_limit import interrupted_after
 from kactors.search.user_code import CannotLoad, import_from, load_named
 
@@ -32,6 +35,9 @@ from kactors.search.user_code import CannotLoad, import_from, load_named
 EXIT_STATUS = {Verdict.LINEARIZABLE: 0, Verdict.NOT_LINEARIZABLE: 1, Verdict.UNKNOWN: 3}
 #: Delay before other work is interrupted; the search itself stops at the time limit.
 _GRACE_S: Final = 0.5
+#: The operations of `OBJECT_MODELS` that fit every state.
+_BLIND_WRITES: Final = frozenset({"add", "append", "enqueue", "put", "remove", "subtract"})
+_NO_READS: Final = "no read was answered, so the history could not have shown a violation"
 
 
 class _TimeUp(Exception):
@@ -76,7 +82,28 @@ def _model_of(name: str) -> Model[Any] | None:
 
 
 def _number_or_text(value: str | None) -> int | str | None:
-    return int(value) if value is not None and value.lstrip("-").isdecimal() else value
+    """Return an initial value; digits are a number, unless they are in double quotes."""
+    match = re.fullmatch(r'(-?\d+)|"(.*)"', value or "")
+    return value if match is None else int(match[1]) if match[1] else match[2]
+
+
+def _answered(history: AnyHistory) -> Iterator[Operation]:
+    """Yield the operations of clients that were certainly carried out."""
+    for operation in history.operations[history.initial_writes :]:
+        if operation.error is None and not operation.unknown:
+            yield operation
+
+
+def _observes(operation: Operation, model: str) -> bool:
+    """Return whether the answer of an operation could contradict a built-in model."""
+    match operation.action:
+        case Put() | Delete():
+            return operation.result is not None
+        case Txn(compare=compare, success=success):
+            return bool(compare) or any(isinstance(part, Get | Delete) for part in success)
+        case Call(name=name):
+            return OBJECT_MODELS[model].names.get(name) not in _BLIND_WRITES
+    return True
 
 
 def _check_order(history: AnyHistory, model: Model[Any] | None, budget: int, end: float) -> Check:
@@ -87,7 +114,7 @@ def _check_order(history: AnyHistory, model: Model[Any] | None, budget: int, end
         return time.perf_counter() > end
 
     outcome = check_history(history.operations, model, budget=budget, stop=stop)
-    if all(operation.error is not None for operation in history.operations):
+    if not any(_answered(history)):
         outcome = attrs.evolve(outcome, verdict=Verdict.UNKNOWN)
     return outcome
 
@@ -99,12 +126,14 @@ class Answer:
     Attributes:
         body: the JSON object.
         page: returns the HTML report; None if the time has ended before there was anything to draw.
+        warnings: the options without an effect, and the weaknesses of the history.
     """
 
     exit_status: int
     body: dict[str, Any]
     text: str
     page: Callable[[], str] | None = None
+    warnings: tuple[str, ...] = ()
 
 
 @attrs.frozen(kw_only=True)
@@ -113,6 +142,7 @@ class HistoryCheck:
 
     Attributes:
         report_name: the file in which a failure is drawn, if there is one.
+        given: the names of the settings that are not defaults.
     """
 
     model: str
@@ -121,13 +151,14 @@ class HistoryCheck:
     max_steps: int
     max_time: float | None
     report_name: str | None = None
+    given: Collection[str] = ()
 
     def of(self, history: IO[bytes]) -> Answer:
         """Read a history, and check its operations or its transactions.
 
         Raises:
             CannotLoad: the model does not exist.
-            MalformedHistory, TypeError: the file is no history for the model.
+            MalformedHistory, TypeError, ValueError: the file is no history for the model.
         """
         began = time.perf_counter()
         end = float("inf") if self.max_time is None else began + self.max_time
@@ -138,7 +169,8 @@ class HistoryCheck:
                 loaded = read_any_history(history, self.model, _number_or_text(self.initial))
             with _interrupted_at(end + _GRACE_S):
                 if loaded.transactions:
-                    return _isolation_answer(loaded, self.isolation, began)
+                    answer = _isolation_answer(loaded, self.isolation, began)
+                    return attrs.evolve(answer, warnings=(*self._warnings(loaded, answer),))
                 outcome = _check_order(
                     loaded, model or _model_of(loaded.model), self.max_steps, end
                 )
@@ -149,13 +181,38 @@ class HistoryCheck:
                 EXIT_STATUS[Verdict.UNKNOWN],
                 {"verdict": str(Verdict.UNKNOWN), "operations": count},
                 f"unknown: the time limit ended while the history {stage}",
+                warnings=(f"{self.report_name} was not written: there is nothing to draw",)
+                if self.report_name
+                else (),
             )
-        return Answer(
+        answer = Answer(
             EXIT_STATUS[outcome.verdict],
             outcome_json(outcome, time.perf_counter() - began),
             outcome_text(outcome, self.report_name),
             partial(draw, outcome, title=history.name),
         )
+        return attrs.evolve(answer, warnings=(*self._warnings(loaded, answer),))
+
+    def _warnings(self, history: AnyHistory, answer: Answer) -> Iterator[str]:
+        yield from history.warnings
+        if history.transactions:
+            reason = "has no effect: the transactions are checked for their isolation level"
+            if self.model:
+                yield f"--model {self.model} {reason}, except with --model register"
+            if "max_steps" in self.given:
+                yield f"--max-steps {reason}, which needs no search"
+        elif "isolation" in self.given:
+            yield "--isolation has no effect: this history is checked for linearizability"
+        if answer.exit_status == 0 and ":" not in self.model and not _has_reads(history):
+            yield _NO_READS
+
+
+def _has_reads(history: AnyHistory) -> bool:
+    committed = (call for call in history.transactions if call.outcome == "ok")
+    steps = (step for call in committed for step in transactions_of([call])[0].steps)
+    return any(name == "r" for name, _, _ in steps) or any(
+        _observes(operation, history.model) for operation in _answered(history)
+    )
 
 
 def _isolation_answer(history: AnyHistory, level: str, began: float) -> Answer:
@@ -262,6 +319,6 @@ def outcome_text(outcome: Check, report: str | None) -> str:
         )
     elif outcome.verdict is Verdict.UNKNOWN:
         lines.append(
-            "there was nothing to check: the history has no operation that was carried out"
+            "there was nothing to check: the history has no operation that was surely carried out"
         )
     return "\n".join(lines)

@@ -174,6 +174,8 @@ def test_appended_texts_are_checked_by_key() -> None:
             "{:type :invoke, :f :frobnicate, :value 1, :process 0}",
             "has the operations frob",
         ),
+        ('{"ClientId": 0, "Input": {"Op": 0}, "Call": 1}', "incomplete or damaged"),
+        ('{"ClientId": 0, "Input": {"Op": 0}, "Call": 1, "Return": 0}', "Return is before Call"),
         ("\ufeff", "no history|not JSON|no events"),
     ],
 )
@@ -215,3 +217,65 @@ def test_transactions_on_registers_have_one_order() -> None:
 
     assert verdict(read_any_history(lines[:1] + lines[2:3], "register", 0)) == "linearizable"
     assert verdict(read_any_history(lines, "register", 0)) == "not linearizable"
+
+
+STALE = ordered((0, "write", 1, 1), (1, "read", None, 2))
+
+
+@pytest.mark.parametrize("write", [as_edn, as_json, as_log])
+def test_a_file_that_is_cut_anywhere_in_its_last_event_is_no_silent_pass(write) -> None:
+    text = write(STALE)
+    for end in range(text.rindex("\n"), len(text)):
+        try:
+            history = read(text[:end])
+        except MalformedHistory:
+            continue
+        assert "without an end count as unknown: 1 of 2" in history.warnings[0]
+
+
+@pytest.mark.parametrize("head", ["", "INFO  jepsen.util - ", "10:00:00 INFO [w 1] jepsen.util: "])
+@pytest.mark.parametrize(
+    "line",
+    ["1 :ok :read", "1 :OK :read 2", "1 ok :read 2", "1 :ok read 2", "1\t:o", "7 :invoke :read"],
+)
+def test_a_damaged_event_in_a_log_is_an_error(head: str, line: str) -> None:
+    with pytest.raises(MalformedHistory, match="line 2: an event is cut off or damaged"):
+        read(f"{head}1 :invoke :read nil\n{head}{line}")
+
+
+def test_ordinary_lines_of_a_log_are_skipped() -> None:
+    lines = [
+        "INFO  jepsen.core - Worker 1 starting",
+        "INFO  jepsen.core - 1 nodes are up: 0 failed",
+        "INFO  jepsen.util - :nemesis\t:info\t:start\t[:isolated {",
+        "INFO  jepsen.util - :nemesis\t:info\t:stop",
+        "WARN  jepsen.core - Process 1 :crashed",
+        " :stats {:count 1, :ok 1 :fail 0 :info 0},",
+        " :op {:process 1, :type :ok, :f :read, :value 2},",
+        "   :type :ok,",
+        "\tat jepsen.core$invoke_op.invoke(core.clj:1)",
+    ]
+    history = read("\n".join([as_log(STALE), *lines]))
+
+    assert (verdict(history), history.warnings) == ("not linearizable", ())
+
+
+def test_a_keyword_that_was_read_is_a_value_and_no_error() -> None:
+    log = "0 :invoke :write :a\n0 :ok :write :a\n0 :invoke :read nil\n0 :ok :read :a"
+
+    assert verdict(read(log)) == "linearizable"
+
+
+@pytest.mark.parametrize(
+    ("end", "expected"),
+    [
+        ({"type": "fail"}, "not linearizable"),
+        ({"type": "ok", "value": False}, "not linearizable"),
+        ({"type": "fail", "exception": "connection refused"}, "linearizable"),
+    ],
+)
+def test_the_end_of_a_cas_says_whether_it_has_compared(end, expected: str) -> None:
+    begun = as_json([*ordered((0, "write", 1, 1)), (0, "invoke", "cas", [1, 2])])
+    ended = json.dumps({"process": 0, "f": "cas", "value": [1, 2]} | end)
+
+    assert verdict(read(f"{begun}\n{ended}")) == expected
