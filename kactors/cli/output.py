@@ -71,7 +71,7 @@ def refuse_replaced_inputs(context: click.Context) -> None:
             continue
         if any(path.exists() and other.is_file() and other.samefile(path) for other in inputs):
             problem = f"{option} would replace {path}, which this command reads"
-        elif option != "--write-events" and _is_manifest(path):  # a scenario may read it
+        elif _is_manifest(path):  # a scenario may read it
             problem = f"{option} would replace {path}, which has manifests"
         elif (earlier := written.setdefault(path.resolve(), option)) != option:
             problem = f"{earlier} and {option} would both write {path}"
@@ -83,9 +83,11 @@ def refuse_replaced_inputs(context: click.Context) -> None:
 def _is_manifest(path: Path) -> bool:
     if path.suffix not in {".yaml", ".yml"} or not path.exists():
         return False
-    from kactors.api.manifest_folders import is_manifest  # slow, and results are rarely named so
+    # These are slow to import, and results are rarely named so.
+    from kactors.api.manifest_folders import is_manifest
+    from kactors.scenario.yaml_format.files import is_scenario_file
 
-    return is_manifest(path)
+    return is_manifest(path) and not is_scenario_file(path)  # such as that of --write-events
 
 
 def echo(text: object = "", *, err: bool = False) -> None:
@@ -141,8 +143,11 @@ def writable_directory(path: Path) -> Iterator[Path]:
 
 def _problem(path: Path) -> str:
     """Return why a file is not writable; empty if it seems to be."""
-    if path.is_dir():
-        return "it is a directory"
+    try:
+        if path.is_dir():
+            return "it is a directory"
+    except OSError as problem:  # its name is too long, or its folder is closed
+        return str(problem.strerror)
     if path.exists():
         return "" if os.access(path, os.W_OK) else "permission denied"
     if not path.parent.is_dir():

@@ -13,6 +13,7 @@ from kactors.checking.history import parse_history, write_history
 from kactors.checking.operation import Operation
 from kactors.cli.check import check
 from tests.checking.histories import hopeless, op
+from tests.checking.test_any_history import as_edn, ordered
 
 GOOD = [op(Put("x", 1), 0, 1), op(Get("x"), 2, 3, 1)]
 REFUSED = [attrs.evolve(op(Put("x", 1), 0, 1), error="too many requests")]
@@ -159,18 +160,20 @@ def test_wrong_usage_exits_2(tmp_path: Path) -> None:
     assert all("Error" in one.output for one in (missing, directory, budget))
 
 
-def test_a_path_that_cannot_be_written_costs_the_file_and_not_the_answer(tmp_path: Path) -> None:
-    nowhere = str(tmp_path / "no" / "file")
+@pytest.mark.parametrize("name", ["no/file", "n" * 300], ids=["no folder", "too long"])
+def test_a_path_that_cannot_be_written_costs_the_file_and_not_the_answer(tmp_path, name) -> None:
+    nowhere = str(tmp_path / name)
     for option in ("--report", "--json"):
         result = run(tmp_path, text(GOOD), option, nowhere)
         assert result.exit_code == 0
         assert nowhere in result.output
 
 
-@pytest.mark.parametrize("history", ["", text(REFUSED)])
-def test_a_history_without_operations_does_not_pass(tmp_path: Path, history: str) -> None:
+@pytest.mark.parametrize("history", ["", text(REFUSED), text([op(Put("x", 1), 0, None)])])
+@pytest.mark.parametrize("options", [(), ("--initial", "0")])
+def test_a_history_without_operations_does_not_pass(tmp_path: Path, history: str, options) -> None:
     """Nothing was checked, and nobody should take that for a good sign."""
-    result = run(tmp_path, history)
+    result = run(tmp_path, history, *options)
     assert result.exit_code == 3
     assert "there was nothing to check" in result.output
 
@@ -207,3 +210,112 @@ def test_a_model_of_ones_own_is_used(tmp_path: Path, monkeypatch: pytest.MonkeyP
     assert json.loads(results["queue"].stdout)["failure"]["blocked"]["op"] == "pop"
     assert "did you mean 'Stack'?" in results["my_models:Stak"].output
     assert "there is no module 'gone'" in results["gone:Stack"].output
+
+
+def calls(*operations: tuple) -> str:
+    """Return one client's history in EDN from names, arguments and answers."""
+    return as_edn(ordered(*((0, *operation) for operation in operations)))
+
+
+QUEUE = calls(("enqueue", 1, 1), ("dequeue", None, 1))
+TRANSACTIONS = calls(("txn", [["w", "x", 1]], None), ("txn", [["r", "x", None]], [["r", "x", 1]]))
+
+
+@pytest.mark.parametrize(
+    ("history", "initial"),
+    [
+        (text([op(Get("x"), 0, 1, 5)]), "5"),
+        (text([op(Get("x"), 0, 1, "5")]), '"5"'),
+        (text([op(Get("x"), 0, 1, "--5")]), "--5"),
+        (calls(("read", None, 5)), "5"),
+        (calls(("add", 1, 1), ("read", None, -4)), "-5"),
+        (calls(("append", "b", "b"), ("get", None, "ab")), "a"),
+    ],
+)
+def test_the_initial_value_decides_the_verdict(tmp_path: Path, history: str, initial: str) -> None:
+    options = ([], ["--initial=7"], [f"--initial={initial}"])
+    results = [run(tmp_path, history, *words) for words in options]
+
+    assert [(result.exit_code, result.stderr) for result in results] == [(1, ""), (1, ""), (0, "")]
+
+
+def test_an_initial_value_hides_no_violation_in_our_own_format(tmp_path: Path) -> None:
+    write = attrs.evolve(op(Put("x", 1), 5, 5), call_sequence=0, return_sequence=1)
+    read = attrs.evolve(op(Get("x"), 5, 5, 0, client="b"), call_sequence=2, return_sequence=3)
+
+    assert run(tmp_path, text([write, read]), "--initial=0").exit_code == 1
+    assert run(tmp_path, text(BAD), "--initial=0").exit_code == 1
+
+
+@pytest.mark.parametrize(
+    ("history", "option"),
+    [
+        (text(GOOD), "--isolation=serializable"),
+        (QUEUE, "--initial=0"),
+        (calls(("add", 1, 1), ("read", None, 1)), "--initial=zero"),
+        (TRANSACTIONS, "--initial=0"),
+        (TRANSACTIONS, "--model=queue"),
+        (TRANSACTIONS, "--max-steps=5"),
+        (calls(("read", None, None), ("write", 1, 1), ("read", None, 1)), "--initial=0"),
+    ],
+)
+def test_an_option_that_is_ignored_or_ignores_input_is_reported(tmp_path, history, option) -> None:
+    result = run(tmp_path, history, option, "--json", "-")
+
+    (warning,) = json.loads(result.stdout)["warnings"]
+    assert option.partition("=")[0] in warning
+    assert (result.exit_code, result.stderr) == (0, f"warning: {warning}\n")
+    assert run(tmp_path, history).stderr == ""
+
+
+def test_a_report_that_the_time_limit_prevents_is_reported(tmp_path: Path) -> None:
+    page = tmp_path / "report.html"
+
+    result = run(tmp_path, text(GOOD) * 50_000, "--max-time=1ms", f"--report={page}")
+
+    assert f"{page} was not written" in result.stderr
+
+
+@pytest.mark.parametrize(
+    "history",
+    [
+        text([GOOD[0], attrs.evolve(GOOD[1], error="down")]),
+        text([GOOD[0], op(Get("x"), 2, None)]),
+        calls(("enqueue", 1, 1)),
+        calls(("increment", 1, 1)),
+        calls(("txn", [["w", "x", 1]], None)),
+    ],
+)
+def test_a_pass_without_an_answered_read_has_a_warning(tmp_path: Path, history: str) -> None:
+    result = run(tmp_path, history)
+
+    assert result.exit_code == 0
+    assert result.stderr.startswith("warning: no read was answered")
+
+
+@pytest.mark.parametrize(
+    ("fields", "status"),
+    [
+        ({"error": "refused"}, 1),
+        ({"error": {"code": 14}}, 1),
+        ({"error": None}, 0),
+        ({"error": "timeout", "return": None}, 0),
+    ],
+)
+def test_an_error_beside_the_result_means_that_a_write_was_refused(tmp_path, fields, status):
+    write = json.dumps(json.loads(text(GOOD[:1])) | fields)
+
+    assert run(tmp_path, f"{write}\n{text(GOOD[1:])}").exit_code == status
+
+
+@pytest.mark.parametrize(
+    ("history", "model"),
+    [
+        (QUEUE, "register"),
+        (calls(("txn", [["append", "x", 1]], [["append", "x", 1]])), "register"),
+        (calls(("add", "one", None)), "counter"),
+        (text(GOOD), "queue"),
+    ],
+)
+def test_a_model_that_does_not_fit_is_refused(tmp_path: Path, history: str, model: str) -> None:
+    assert run(tmp_path, history, "--model", model).exit_code == 2

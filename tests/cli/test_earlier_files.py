@@ -131,6 +131,10 @@ def test_a_full_disk_costs_no_earlier_file(name: str, arguments: str) -> None:
         now = datetime.now(UTC)  # noqa: TID251 - its certificates must be valid
         DataDirectory(Path("cluster")).prepare(masters=1, nodes=0, knobs={}, now=now)
     words = with_earlier_files(name, arguments)
+    assert_that_a_full_disk_is_reported(words)
+
+
+def assert_that_a_full_disk_is_reported(words: list[str]) -> None:
     before, folder = contents(), Path("out").resolve()
 
     def create_nothing(event: str, details: tuple) -> None:
@@ -145,6 +149,20 @@ def test_a_full_disk_costs_no_earlier_file(name: str, arguments: str) -> None:
 
     assert "No space left on device" in in_copy(invoke)
     assert contents() == before
+
+
+def test_a_full_disk_costs_no_certificate() -> None:
+    CliRunner().invoke(main, ["certs", "out", "m1"], catch_exceptions=False)
+
+    assert_that_a_full_disk_is_reported(["certs", "out", "m1"])
+
+
+def test_a_full_disk_costs_no_saved_session(monkeypatch) -> None:
+    monkeypatch.setattr("kactors.cli.play_commands.ask", lambda *_, **__: "the session")
+    Path("out").mkdir()
+    Path("out/session.py").write_text("earlier")
+
+    assert_that_a_full_disk_is_reported(["play", "save", "out/session.py"])
 
 
 def test_an_interrupted_check_keeps_the_files_that_later_commands_read(monkeypatch) -> None:

@@ -75,7 +75,7 @@ def control(processes: Processes, *arguments: str, exit_code: int = 0) -> Result
 
 def as_json(processes: Processes, *arguments: str) -> Any:
     """Run etcdctl and read its one line of JSON."""
-    return json.loads(control(processes, "--json", *arguments).output)
+    return json.loads(control(processes, "--json", *arguments).stdout)
 
 
 @pytest.mark.live
@@ -102,7 +102,11 @@ def test_a_story_from_the_shell(processes: Processes, tmp_path: Path) -> None:
     assert control(processes, "move-leader", "m2").output == "m2 is the leader\n"
     assert control(processes, "del", "fruit", "--prev-kv").output == "1\nfruit\npear\n"
     file = tmp_path / "backup"
-    assert as_json(processes, "snapshot", "save", str(file))["revision"] == 6
+    saved = control(processes, "--json", "snapshot", "save", str(file))
+    assert json.loads(saved.stdout)["revision"] == 6
+    assert "may contain Secrets" in saved.stderr
+    nowhere = control(processes, "snapshot", "save", str(file / "below"), exit_code=2)
+    assert "cannot write" in nowhere.stderr
     restore = ("snapshot", "restore", str(file), "--name", "n1", "--data-dir", str(tmp_path / "n1"))
     cluster = ("--initial-cluster", "n1=127.0.0.1:1")
     assert as_json(processes, *restore, *cluster) == {"revision": 6}

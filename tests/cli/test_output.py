@@ -190,10 +190,12 @@ def test_a_result_replaces_neither_manifests_nor_another_result(tmp_path: Path) 
     manifest.write_text("{apiVersion: v1, kind: Service, metadata: {name: web}}")
 
     over_manifest = CliRunner().invoke(main, ["run", "master-loss", "--json", str(manifest)])
+    events = CliRunner().invoke(main, ["run", str(tmp_path), "--write-events", str(manifest)])
     twice = CliRunner().invoke(main, ["run", "master-loss", "--json", same, "--junit", same])
 
     assert (over_manifest.exit_code, twice.exit_code) == (2, 2)
     assert "which has manifests" in over_manifest.stderr
+    assert "which has manifests" in events.stderr
     assert "--json and --junit would both write" in twice.stderr
 
 

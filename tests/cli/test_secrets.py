@@ -226,15 +226,17 @@ def test_the_files_that_need_the_values_have_them_and_are_private() -> None:
 
 
 @pytest.mark.skipif(not shutil.which("helm"), reason="helm is not installed")
-@pytest.mark.parametrize("password", [MARK, f"a,{MARK}", f"*{MARK}"])
-def test_an_error_of_helm_shows_no_value(password: str) -> None:
+@pytest.mark.parametrize(
+    "setting", [f"password={MARK}", f"password=a,{MARK}", f"password=*{MARK}", f"password:{MARK}"]
+)
+def test_an_error_of_helm_shows_no_value(setting: str) -> None:
     Path("chart/templates").mkdir(parents=True)
     Path("chart/Chart.yaml").write_text("{apiVersion: v2, name: chart, version: 1.0.0}")
     Path("chart/templates/secret.yaml").write_text("stringData:\n  a: {{ .Values.password }}")
     schema = {"properties": {"password": {"pattern": "^[^h]"}}}
     Path("chart/values.schema.json").write_text(json.dumps(schema))
 
-    assert leaks(f"run chart --event rollout --set 'password={password}'") == (2, [])
+    assert leaks(f"run chart --event rollout --set '{setting}'") == (2, [])
 
 
 @pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not installed")

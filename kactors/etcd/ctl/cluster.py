@@ -7,7 +7,7 @@ import trio  # noqa: TID251 - live only
 
 from kactors.actors.errors import RequestError
 from kactors.etcd.client import EtcdClient
-from kactors.etcd.ctl.output import EndpointsSilent, Refused, Session
+from kactors.etcd.ctl.output import BadArgument, EndpointsSilent, Refused, Session
 from kactors.etcd.driver.driver import MemberStorage
 from kactors.etcd.errors import EtcdError, LearnerNotReady
 from kactors.etcd.member_url import MemberUrl, urls_of
@@ -16,7 +16,7 @@ from kactors.etcd.server.config import MemberConfig
 from kactors.etcd.server.snapshot import load
 from kactors.etcd.server.startup import begin_cluster
 from kactors.runtime import sleep
-from kactors.safe_output import PRIVATE, replace_file
+from kactors.safe_output import PRIVATE, note_private, replace_file
 from kactors.storage.live_disk import LiveDisk
 
 
@@ -114,7 +114,11 @@ async def snapshot_save(session: Session, *, file: Path) -> None:
     """Save a snapshot of the first endpoint to ``file``."""
     data = b"".join([piece async for piece in session.client.snapshot(session.addresses[0])])
     revision = load([data]).mvcc.revision  # it is whole, or this raises
-    await trio.to_thread.run_sync(replace_file, file, data, PRIVATE)
+    try:
+        await trio.to_thread.run_sync(replace_file, file, data, PRIVATE)
+    except OSError as problem:
+        raise BadArgument(f"cannot write {file}: {problem.strerror}") from problem
+    note_private(file)
     saved = {"file": str(file), "bytes": len(data), "revision": revision}
     session.show(saved, f"{file}: {len(data)} bytes, revision {revision}")
 
