@@ -52,7 +52,6 @@ TESTED: Final = (
 #: These files test the framework's programs as clients of a cluster. Single tests that need the
 #: model have the marker ``kubernetes`` instead.
 IN_CLUSTERS: Final = (
-    "checking/test_order_within_an_instant.py",
     "programs/native/test_guide.py",
     "programs/native/test_in_cluster.py",
     "programs/native/test_kubectl.py",

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 import attrs
 
-from kactors.api.go_text import quoted
+from kactors.api.go_text import json_text, quoted
 
 
 class FieldErrorType(Enum):
@@ -98,17 +98,13 @@ class FieldError:
         return f"{self.field}: {self.body()}"
 
 
-_ESCAPED = {ord(letter): f"\\u{ord(letter):04x}" for letter in "<>&"}
-
-
 def _shown(value: Any) -> str:
     """Return ``value`` as upstream prints it: text in quotes, lists and maps as JSON."""
     if value is NULL:
         return "null"
     if value.__class__ is str:
         return quoted(value)
-    text = json.dumps(value, separators=(",", ":"), ensure_ascii=False)
-    return text.translate(_ESCAPED) if "<" in text or ">" in text or "&" in text else text
+    return json_text(value)
 
 
 def aggregate(errors: Iterable[FieldError]) -> str:

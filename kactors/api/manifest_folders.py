@@ -92,13 +92,12 @@ def folder_contents(
     waiting = sorted(folder.iterdir(), reverse=True)
     while waiting:
         entry = waiting.pop()
-        # Unlike those of Path, these functions do not raise if a link's target is forbidden.
-        if not os.path.isdir(entry):  # noqa: PTH112
+        if not os.path.isdir(entry):  # noqa: PTH112 - Path's raises for a forbidden link
             if not _has_suffix(entry.name):
                 continue
             if is_hidden(entry):
                 contents.hidden.append(entry)
-            elif not os.path.isfile(entry):  # noqa: PTH113
+            elif not os.path.isfile(entry):  # noqa: PTH113 - as above
                 contents.unreadable.append(entry)
             else:
                 (contents.manifests if is_manifest(entry) else contents.others).append(entry)

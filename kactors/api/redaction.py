@@ -22,6 +22,8 @@ from string import ascii_lowercase, digits
 from typing import Any, Final
 from urllib.parse import quote
 
+from kactors.api.go_text import json_text
+
 REDACTED: Final = "<redacted>"
 
 #: Paths such as ``Pod.spec.containers[web].env[].value``. They also match misspelled and wrongly
@@ -51,7 +53,6 @@ _JOINED: Final = re.compile(r"([^:=]*+)([:=])(.+)")
 _URL_PASSWORD: Final = re.compile(r"://[^:/@]*:([^/@]+)@")
 _IN_NAMES: Final = f"{ascii_lowercase}{digits}-"
 _NAME_MAX: Final = 253
-_ESCAPED_BY_GO: Final = {ord(letter): f"\\u{ord(letter):04x}" for letter in "<>&"}
 
 Replacement = Callable[[str, str, Any], Any]
 """Takes the path, the name and a sensitive value; returns what is shown instead."""
@@ -205,10 +206,9 @@ def _spellings(value: str, *, is_encoded: bool) -> Iterator[str]:
             parts += filterfalse(_WORD.fullmatch, re.findall(r"\w+", text))
             parts += _URL_PASSWORD.findall(text)
         for part in dict.fromkeys(part for part in parts if len(part) >= _LENGTH_MIN):
-            data, in_json = part.encode(errors="replace"), json.dumps(part, ensure_ascii=False)
+            data = part.encode(errors="replace")
             yield from (part, repr(part)[1:-1], json.dumps(part)[1:-1], quote(data, safe=""))
-            yield repr(data)[2:-1]
-            yield from (in_json[1:-1].translate(_ESCAPED_BY_GO), b64encode(data).decode())
+            yield from (repr(data)[2:-1], json_text(part)[1:-1], b64encode(data).decode())
             # Inside of a longer text in base64, such as USER:PASSWORD, only whole groups recur.
             for offset in range(3):
                 groups = data[offset : len(data) - (len(data) - offset) % 3]

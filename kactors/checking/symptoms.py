@@ -38,10 +38,41 @@ def symptom_of(
     if isinstance(blocked.action, Cas):
         # With only two answers, a comparison would fit almost any explanation by chance.
         return f"a cas that wrongly {'succeeded' if blocked.result else 'failed'}"
-    # Any error only means that this explanation does not fit: it is not what the model expects.
-    with suppress(Exception):
-        if reason := _explanation(model, linearization, states, blocked, history):
-            return f"{name} shows {reason}"
+
+    def fits(state: Hashable, operations: Sequence[Operation]) -> bool:
+        # Any error only means that this explanation does not fit: the model does not expect it.
+        with suppress(Exception):
+            for operation in operations:
+                state = model.step(state, as_known(operation, known=False))
+                if state is REFUSED:
+                    return False
+            return model.step(state, blocked) is not REFUSED
+        return False
+
+    # Look for a change to the recent writes that makes the answer right.
+    places = [n for n in range(len(linearization)) if states[n] != states[n + 1]][-_RECENT_WRITES:]
+    if blocked.result not in (None, True, False) and any(
+        (linearization[n].action, linearization[n].result) == (blocked.action, blocked.result)
+        for n in places
+    ):
+        return f"{name} shows a duplicate effect"  # such as an element that is dequeued twice
+    if any(fits(states[n], ()) or fits(states[n], linearization[n + 1 :]) for n in places):
+        return f"{name} shows that a write was missed"
+    if any(fits(states[n + 1], linearization[n:]) for n in places):
+        return f"{name} shows a duplicate effect"
+    key = getattr(blocked.action, "key", None)
+    refused = [
+        op
+        for op in history
+        if op.error is not None and getattr(op.action, "key", None) == key
+        if not _begins_after(op, blocked)
+    ]
+    if any(
+        fits(states[n], (op, *linearization[n:]))
+        for op in refused[-_RECENT_WRITES:]
+        for n in (*places[-3:], len(linearization))
+    ):
+        return f"{name} shows the effect of a refused write"
     return f"{name} has an impossible answer"
 
 
@@ -87,48 +118,6 @@ def _begins_after(later: Operation, earlier: Operation) -> bool:
         (later.call_ns, later.call_sequence or 0)
         > (earlier.return_ns, earlier.return_sequence or 0)
     )
-
-
-def _explanation(
-    model: Model[Any],
-    linearization: Sequence[Operation],
-    states: Sequence[Hashable],
-    blocked: Operation,
-    history: Sequence[Operation],
-) -> str:
-    """Return a change to the writes before an answer that makes it right; empty if none does."""
-
-    def fits(state: Hashable, operations: Sequence[Operation]) -> bool:
-        for operation in operations:
-            state = model.step(state, as_known(operation, known=False))
-            if state is REFUSED:
-                return False
-        return model.step(state, blocked) is not REFUSED
-
-    places = [n for n in range(len(linearization)) if states[n] != states[n + 1]][-_RECENT_WRITES:]
-    if blocked.result not in (None, True, False) and any(
-        (linearization[n].action, linearization[n].result) == (blocked.action, blocked.result)
-        for n in places
-    ):
-        return "a duplicate effect"  # such as an element that is taken from a queue twice
-    if any(fits(states[n], ()) or fits(states[n], linearization[n + 1 :]) for n in places):
-        return "that a write was missed"
-    if any(fits(states[n + 1], linearization[n:]) for n in places):
-        return "a duplicate effect"
-    key = getattr(blocked.action, "key", None)
-    refused = [
-        op
-        for op in history
-        if op.error is not None and getattr(op.action, "key", None) == key
-        if not _begins_after(op, blocked)
-    ]
-    if any(
-        fits(states[n], (op, *linearization[n:]))
-        for op in refused[-_RECENT_WRITES:]
-        for n in (*places[-3:], len(linearization))
-    ):
-        return "the effect of a refused write"
-    return ""
 
 
 def _name_of(action: object) -> str:

@@ -185,7 +185,7 @@ def validated(obj: Object, resource: Resource, minor: int) -> tuple[Object, Sequ
         raise InvalidScenario(f"{obj['kind']} {name_of(obj)} is invalid: {text}")
     if obj["kind"] == "Service":
         _forget_addresses(conformed.obj.setdefault("spec", {}))
-    return conformed.obj, [Redactor(obj).mask(path) for path in conformed.unknown]
+    return conformed.obj, [*map(Redactor(obj).mask, conformed.unknown)] if conformed.unknown else []
 
 
 def _forget_addresses(spec: Object) -> None:

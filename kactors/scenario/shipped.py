@@ -5,7 +5,6 @@ files inside the package (``setup.py``). Those that are meant to fail are in its
 so that a hunt through ``scenarios`` does not meet them.
 """
 
-import shlex
 from collections.abc import Iterable
 from difflib import get_close_matches
 from functools import cache
@@ -13,6 +12,7 @@ from pathlib import Path
 from typing import Final
 
 import kactors
+from kactors.safe_output import shell_command
 from kactors.scenario.errors import BrokenFile
 from kactors.search.job_files import split_selector
 
@@ -66,10 +66,9 @@ def replay_command(token: str, name: str, file: Path | None, images: Iterable[st
         file: the scenario file; None if it is unknown.
         images: the paths of the run's images.
     """
-    option = ""
+    options = [f"--images={path}" for path in images]
     if file is not None:
         known = named_in(Path("scenarios"), name)
         if known is None or known.resolve() != file.resolve():
-            option = f" --scenarios={shlex.quote(str(file))}"
-    option += "".join(f" --images={shlex.quote(path)}" for path in images)
-    return f"kactors replay {shlex.quote(token)}{option}"
+            options.insert(0, f"--scenarios={file}")
+    return shell_command("kactors", "replay", token, *options)

@@ -14,7 +14,6 @@ from kactors.checking.ground_truth import Applied, Breach, check_ground_truth
 from kactors.checking.isolation import check_isolation
 from kactors.checking.layout import lay_out
 from kactors.runtime.random import Random
-from kactors.scenario.application_clients import History, RunPhase
 from tests.checking.histories import explains, load, op
 
 
@@ -127,7 +126,11 @@ def test_two_clients_cannot_both_miss_the_write_of_the_other():
     assert not is_linearizable([*history, op(Get("x"), 5, 9, client="b")])
 
 
-def stale_read_of_another_client(writer_phase, reader_phase):
+def stale_read_of_another_client(*, is_one_run):
+    from kactors.scenario.application_clients import History, RunPhase
+
+    writer_phase = RunPhase()
+    reader_phase = writer_phase if is_one_run else RunPhase()
     writer, reader = History("a", writer_phase, lambda: 7), History("b", reader_phase, lambda: 7)
     with writer.operation(Put("x", 1)):
         pass
@@ -136,17 +139,19 @@ def stale_read_of_another_client(writer_phase, reader_phase):
     return reader.operations + writer.operations
 
 
+@pytest.mark.kubernetes
 def test_the_order_of_recorded_clients_survives_in_a_file():
-    phase, file = RunPhase(), io.StringIO()
-    recorded = stale_read_of_another_client(phase, phase)
+    file = io.StringIO()
+    recorded = stale_read_of_another_client(is_one_run=True)
     write_history(recorded, file)
     history = read_any_history(file.getvalue().encode().splitlines()).operations
     assert history == recorded
     assert "b: get 'x' -> absent (at 7 ns)" in str(check(history).failure)
 
 
+@pytest.mark.kubernetes
 def test_the_numbers_of_separate_recorders_give_no_order():
-    assert is_linearizable(stale_read_of_another_client(RunPhase(), RunPhase()))
+    assert is_linearizable(stale_read_of_another_client(is_one_run=False))
 
 
 @pytest.mark.parametrize(
