@@ -93,10 +93,12 @@ class Failure:
 
 @attrs.frozen(kw_only=True)
 class Check:
-    """The result of `check`.
+    """The result of `check`; it is true if some operation has succeeded, and all are linearizable.
 
     Attributes:
         operations: the number of operations in the history.
+        succeeded: the number of those that were answered and not refused. A history without any is
+            linearizable, but shows nothing.
         steps: the number of model steps in the search.
         parts: the number of parts that were checked separately.
         undecided: the number of parts that the budget did not suffice for.
@@ -114,6 +116,10 @@ class Check:
     failure: Failure | None = None
     failures: tuple[Failure, ...] = ()
     only_by_parts: bool = False
+    succeeded: int = 0
+
+    def __bool__(self) -> bool:
+        return self.verdict is Verdict.LINEARIZABLE and self.succeeded > 0
 
 
 def check(
@@ -189,6 +195,7 @@ def check(
         failure=next(iter(by_symptom.values()), None),
         failures=tuple(by_symptom.values()),
         only_by_parts=only_by_parts,
+        succeeded=sum(op.return_ns is not None for op in happened),
     )
 
 

@@ -13,7 +13,8 @@ them; then the other faults last until the end of the run. No fault begins or en
 """
 
 from collections import Counter
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager
 from functools import partial
 from math import inf
 from typing import Any
@@ -21,7 +22,7 @@ from typing import Any
 import attrs
 
 from kactors.evidence.trace import Level, Recorder
-from kactors.faults.errors import UnsupportedFaultError
+from kactors.faults.errors import InvalidFaultError, UnsupportedFaultError
 from kactors.faults.fault import SYMBOL, Effect, Fault, FaultTarget, Overlaps
 from kactors.faults.plan import FaultPlan, sort_key
 from kactors.faults.untested import InjectionReport, users_place
@@ -31,6 +32,18 @@ from kactors.faults.worlds import WorldTarget
 
 _ENDS_FIRST = 0
 _THEN_STARTS = 1
+
+_collections: list[list["Injector"]] = []
+
+
+@contextmanager
+def started_injectors() -> Iterator[list["Injector"]]:
+    """Collect the injectors that are started within a block, in any world."""
+    _collections.append([])
+    try:
+        yield _collections[-1]
+    finally:
+        _collections.pop()
 
 
 @attrs.frozen
@@ -190,7 +203,10 @@ class Injector:
         if isinstance(self._target, WorldTarget) and (place := users_place()):
             for fault in self.plan:
                 self._target.check_roles(fault)
-            InjectionReport(self, self._target, place)
+            if not place.in_search:
+                InjectionReport(self, self._target, place)
+        for injectors in _collections:
+            injectors.append(self)
         self._started_ns = self._target.now_ns()
         self.arm(until_s)
 
@@ -370,7 +386,10 @@ class Injector:
         }
         if None in by_name.values():
             return None
-        return fault.resolved(lambda name: by_name.get(name) or name) if by_name else fault
+        try:
+            return fault.resolved(lambda name: by_name.get(name) or name) if by_name else fault
+        except InvalidFaultError:  # such as a link from a role to the host that has the role
+            return None
 
     def _record_event(self, event: str, course: _Course) -> None:
         if self._recorder is not None:

@@ -81,8 +81,13 @@ def why_not_started(fault: Fault, hosts: Mapping[str, WorldHost]) -> str:
     symbols = [name for name in fault.hosts() if name.startswith(SYMBOL)]
     opening = "its time came" if isinstance(fault.start, At) else "its trigger occurred"
     match fault:
+        case Restart(host=role) if symbols:
+            return (
+                f"{opening} when no host that was down was {role}; Bounce restarts one that is up"
+            )
         case _ if symbols:
-            return f"{opening} when no host was {' or '.join(symbols)}"
+            other = "other " * (len(symbols) < len(fault.hosts()))
+            return f"{opening} when no {other}host was {' or '.join(symbols)}"
         case KillActor(address=address):
             host, _, name = address.partition("/")
             # The hosts of a live cluster have their actors in other processes.

@@ -37,11 +37,16 @@ _MISSES_MIN: Final = 3
 
 
 class Place(NamedTuple):
-    """The line of code that has injected faults."""
+    """The line of code that has injected faults.
+
+    Attributes:
+        in_search: whether it is part of a `Subject`, whose hunt reports on all its runs together.
+    """
 
     file: str
     line: int
     module: str
+    in_search: bool = False
 
     def warn(self, text: str) -> None:
         """Issue a warning as if this line had done so."""
@@ -53,8 +58,8 @@ def users_place() -> Place | None:
     frame, place = inspect.currentframe(), None
     while frame is not None:
         module = frame.f_globals.get("__name__", "")
-        if module.startswith("kactors.search."):  # it has drawn the faults for a user's `Subject`
-            return None
+        if module.startswith("kactors.search."):
+            return place and place._replace(in_search=True)
         if place is None and not module.startswith(_BETWEEN):
             if module.startswith("kactors.") and not module.startswith("kactors.testkit."):
                 return None

@@ -2,7 +2,8 @@
 
 import os
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import reduce
 from pathlib import Path
 from time import perf_counter, process_time  # noqa: TID251 - how long a run takes, which it cannot see
 from typing import Any, Final
@@ -11,7 +12,8 @@ import attrs
 
 from kactors.checking.availability import Availability, merge
 from kactors.evidence.verdict import Coverage, Judgement, judge
-from kactors.faults.injector import Counts
+from kactors.faults.fault import SYMBOL, Fault
+from kactors.faults.injector import Counts, Injector, started_injectors
 from kactors.runtime.probes import is_rare
 from kactors.safe_output import shell_command
 from kactors.search.cpu_limit import endless_loops_end
@@ -102,8 +104,13 @@ def run_schedules(
     subject = make(*arguments)
     for number in numbers:
         began_s, cpu_s = perf_counter(), _cpu_s()
-        with endless_loops_end(subject.limit_s):
-            run = run_of(subject, number, subject.run(subject.draw(seed, number)))
+        try:
+            with endless_loops_end(subject.limit_s), started_injectors() as injectors:
+                outcome = subject.run(subject.draw(seed, number))
+        except Exception as problem:
+            problem.add_note(f"This happened in schedule {number} of --seed {seed}.")
+            raise
+        run = run_of(subject, number, outcome, injectors)
         sums = {**run.sums, "cpu_s": _cpu_s() - cpu_s}
         yield attrs.evolve(run, wall_s=perf_counter() - began_s, sums=sums)
 
@@ -113,14 +120,28 @@ def _cpu_s() -> float:
     return process_time() + sum(os.times()[2:4])
 
 
-def run_of(subject: Subject[Any, Any], number: int, outcome: Any) -> Run:
-    """Return the summary of a schedule's run for a campaign."""
+def run_of(
+    subject: Subject[Any, Any],
+    number: int,
+    outcome: Any,
+    injectors: Sequence[Injector] | None = None,
+) -> Run:
+    """Return the summary of a schedule's run for a campaign.
+
+    Args:
+        injectors: those of the run. They say what was tested if the outcome does not.
+    """
     failed = outcome.violation is not None
     faults: dict[str, Counts] = getattr(outcome, "faults", {})
+    untested: dict[str, str] = {}
+    if injectors is not None and not hasattr(outcome, "faults"):
+        planned = [item for parts in subject.parts for item in parts(outcome.schedule)[0]]
+        faults, untested = _effects(injectors, planned)
     coverage = Coverage(
         faults_listed=sum(counts.armed for counts in faults.values()),
         faults_started=sum(counts.fired for counts in faults.values()),
         random_faults=True,
+        untested=untested,
         limits=tuple(getattr(outcome, "limits", ())),
         ended_early=failed,
     )
@@ -139,6 +160,25 @@ def run_of(subject: Subject[Any, Any], number: int, outcome: Any) -> Run:
         sums={name: getattr(outcome, name) for name in subject.sums},
         outcome=outcome if failed or subject.returns_outcomes else None,
     )
+
+
+def _effects(
+    injectors: Sequence[Injector], planned: Sequence[object]
+) -> tuple[dict[str, Counts], dict[str, str]]:
+    """Return the counts of a run's faults, and a warning for each role that none has struck."""
+    if not injectors:
+        kinds = Counter(item.kind for item in planned if isinstance(item, Fault))
+        return {kind: Counts(count, 0, 0) for kind, count in kinds.items()}, {}
+    counts: dict[str, Counts] = reduce(plus, (injector.counts() for injector in injectors))
+    missed = [entry for injector in injectors for entry in injector.without_effect()]
+    named = Counter(name for injector in injectors for f in injector.plan for name in f.hosts())
+    named -= Counter(name for entry in missed if not entry.began for name in entry.fault.hosts())
+    return counts, {
+        role: f"no fault of {role!r} ever started"
+        for entry in missed
+        for role in entry.fault.hosts()
+        if role.startswith(SYMBOL) and role not in named
+    }
 
 
 @attrs.frozen

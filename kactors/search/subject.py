@@ -18,9 +18,10 @@ class SubjectOutcome(Protocol):
     """The outcome of a run.
 
     Besides the numbers that a subject's sums name, it may have ``virtual_s``, the duration of the
-    run; ``faults``, a `kactors.faults.injector.Counts` for each kind of fault; and ``limits``,
-    sentences that become warnings, such as those of `Simulation.limits_met`. An outcome that knows
-    more about what it has tested gives a whole `kactors.evidence.verdict.Coverage` as ``coverage``.
+    run; ``faults``, a `kactors.faults.injector.Counts` for each kind of fault, by default those of
+    the plans that the run has injected; and ``limits``, sentences that become warnings, such as
+    those of `Simulation.limits_met`. An outcome that knows more about what it has tested gives a
+    whole `kactors.evidence.verdict.Coverage` as ``coverage``.
     Its ``probes`` count the states that it has reached, by name.
     """
 

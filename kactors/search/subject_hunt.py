@@ -8,6 +8,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.evidence.verdict import Judgement
+from kactors.faults.injector import started_injectors
 from kactors.safe_output import shell_command
 from kactors.search.campaign import Campaign, Failure, Run, run_of, run_schedules
 from kactors.search.cpu_limit import endless_loops_end
@@ -189,10 +190,10 @@ def run_alone(subject: Subject[Any, Any], schedule: Any, number: int = 0) -> tup
     Raises:
         EndlessLoop: the schedule never ends.
     """
-    with endless_loops_end(subject.limit_s):
+    with endless_loops_end(subject.limit_s), started_injectors() as injectors:
         outcome = subject.run(schedule)
     campaign = Campaign(unit="schedule")
-    campaign.add(attrs.evolve(run_of(subject, number, outcome), further=()))
+    campaign.add(attrs.evolve(run_of(subject, number, outcome, injectors), further=()))
     return campaign, outcome
 
 

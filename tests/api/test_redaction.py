@@ -135,3 +135,10 @@ def test_ordinary_words_short_values_and_names_stay_readable() -> None:
     assert mask(text) == text
     assert mask(mask("wrong password")) == "wrong <redacted PASSWORD>"
     assert mask('{"Name":"PORT","Value":"8080"}') == '{"Name":"PORT","Value":"<redacted>"}'
+
+
+def test_the_end_of_a_value_that_yaml_has_taken_for_a_key_is_a_value():
+    split = pod(env=[{"name": "PASSWORD", "value": "Zq7", MARK: None}])
+
+    assert MARK not in json.dumps(redacted(split))
+    assert MARK not in Redactor(split).mask(f"unknown field spec.containers[0].env[0].{MARK}")

@@ -321,3 +321,13 @@ def test_of_two_violations_the_one_that_shows_first_is_told() -> None:
 
     assert outcome.failure is not None
     assert outcome.failure.until_ns == 21
+
+
+def test_a_result_is_true_only_for_a_linearizable_history_in_which_something_succeeded() -> None:
+    def read(result: object, return_ns: int | None) -> Operation:
+        return Operation(client="a", action=Get("x"), call_ns=0, return_ns=return_ns, result=result)
+
+    assert check([read(None, 1)])
+    assert not check([read("never written", 1)])
+    assert not check([read(None, None)])
+    assert not check([])

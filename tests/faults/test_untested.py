@@ -1,14 +1,18 @@
 """In a plain world, roles name replicas, and a fault without an effect is never silent."""
 
 import asyncio
+from types import SimpleNamespace
 
+import attrs
 import pytest
 
 from kactors.actors import LiveWorld, World
+from kactors.evidence.verdict import Judgement
 from kactors.faults import (
     At,
     Bounce,
     Crash,
+    Cut,
     Drop,
     FaultPlan,
     For,
@@ -23,6 +27,8 @@ from kactors.faults import (
 )
 from kactors.faults.untested import report_pending
 from kactors.replication import Replica
+from kactors.search import Subject, items_of
+from kactors.search.campaign import Campaign, run_schedules
 from tests.replication.group import HOSTS, Journal
 
 pytestmark = pytest.mark.filterwarnings("error::kactors.faults.UntestedWarning")
@@ -173,3 +179,59 @@ def test_of_random_faults_only_what_never_had_an_effect_is_reported():
     target, constant = str(caught[0].message).splitlines()
     assert target.startswith("no fault of 'idle' ever had an effect")
     assert constant.startswith("in all 3 runs, the fault Crash('c', start=At(50))")
+
+
+def test_a_link_from_a_role_to_its_own_host_is_a_fault_that_never_starts():
+    def cut_the_leader_from_itself():
+        with world_with("journal") as world:
+            world.inject(Cut("@leader", *leaders(world), start=NOW, end=For(1)))
+            world.run_for(2)
+
+    with pytest.warns(UntestedWarning, match="no other host was @leader"):
+        cut_the_leader_from_itself()
+
+
+@attrs.frozen
+class Schedule:
+    """The faults of a run."""
+
+    plan: FaultPlan
+
+
+class Journals(Subject):
+    """A subject whose outcomes say nothing about their faults."""
+
+    parts = (items_of("plan"),)
+
+    def __init__(self, faults, injects):
+        self.plan, self.injects = FaultPlan(faults), injects
+
+    def draw(self, seed, number):
+        return Schedule(self.plan)
+
+    def run(self, schedule):
+        with world_with("journal") as world:
+            if self.injects:
+                world.inject(schedule.plan)
+            world.run_for(1)
+        return SimpleNamespace(schedule=schedule, violation=None)
+
+
+def hunted(*faults, injects=True):
+    campaign = Campaign()
+    for run in run_schedules(Journals, (faults, injects), 0, range(2)):
+        campaign.add(run)
+    return campaign.judgement
+
+
+def test_a_hunt_in_a_subject_reports_the_faults_that_never_started():
+    struck = Crash("@leader", start=NOW)
+
+    assert hunted(struck) == Judgement("held")
+    assert hunted(struck, injects=False).reason == "none of the faults started"
+    assert hunted(Crash("a", start=At(100))).reason == "none of the faults started"
+    assert hunted(struck, Crash("@follower:3", start=NOW)).warnings == (
+        "no fault of '@follower:3' ever started",
+    )
+    with pytest.raises(UnknownHostError, match=r"did you mean '@leader'(?s:.*)schedule 0"):
+        hunted(Crash("@leeder", start=NOW))
