@@ -2,6 +2,7 @@
 
 import gc
 import inspect
+import json
 import os
 import re
 from collections.abc import Generator
@@ -168,6 +169,19 @@ def jobs_here(monkeypatch: pytest.MonkeyPatch) -> None:
             yield JobResult(number, result)
 
     monkeypatch.setattr(runner, "run_series", run_here)
+
+
+@pytest.fixture
+def verified_here(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let ``kactors verify`` compare one run in this process with itself."""
+    from kactors.scenario.campaigns import verify
+
+    def run_here(path: Path, seed: int, ways: Any, *_: Any, **__: Any) -> list[Any]:
+        request = {"path": path, "seed": seed, "keep": None, "program": "", "paranoid": False}
+        report = verify._fingerprint_report(request | {"times": 1})
+        return [verify._parse_fingerprint(json.dumps(report), path)] * len(ways)
+
+    monkeypatch.setattr(verify, "fingerprints", run_here)
 
 
 @pytest.fixture(params=WORLD_KINDS)

@@ -17,6 +17,7 @@ import re
 from base64 import b64decode, b64encode
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
+from functools import lru_cache
 from itertools import filterfalse
 from string import ascii_lowercase, digits
 from typing import Any, Final
@@ -58,6 +59,7 @@ Replacement = Callable[[str, str, Any], Any]
 """Takes the path, the name and a sensitive value; returns what is shown instead."""
 
 
+@lru_cache(maxsize=4096)  # a run asks for each field of each pod, and these have the same paths
 def is_sensitive(path: str) -> bool:
     """Return whether the value at a path, which may begin with the kind, must not be shown."""
     return bool(_SENSITIVE.search(path) or _SENSITIVE.search(f".{path}"))

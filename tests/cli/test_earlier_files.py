@@ -50,13 +50,13 @@ FILES = {
     "store.py": STORE.format(seconds=0),
 }
 IDS = ROOT / "docs/guides/maelstrom/ids.py"
-MANAGER = f"'python3 {ROOT}/tests/programs/control_plane.py manager'"
+SCHEDULER = f"'python3 {ROOT}/tests/programs/control_plane.py scheduler'"
 #: For each command, arguments with which it has a result, and arguments that it refuses later
 #: than click does.
 ARGUMENTS = [
     ("bench scheduler", "--trace jobs.csv --nodes 1", "--trace broken.yaml --nodes 1"),
     ("check", "history.edn", "broken.yaml"),
-    ("compare", f"holds.yaml --controllers {MANAGER}", "broken.yaml --scheduler x"),
+    ("compare", f"holds.yaml --scheduler {SCHEDULER}", "broken.yaml --scheduler x"),
     (
         "corpus",
         "--corpus tests.cli.fragile --runs 1 --no-shrink --detail fast -j1",
@@ -88,6 +88,12 @@ def _inputs(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     for name, text in FILES.items():
         Path(name).write_text(text)
+
+
+@pytest.fixture
+def _without_patches(monkeypatch):
+    """Spare the runs that verify patches."""
+    monkeypatch.setattr("kactors.resilience.check.Repair.search", lambda _repair: None)
 
 
 def with_earlier_files(name: str, arguments: str) -> list[str]:
@@ -123,7 +129,7 @@ def test_a_command_that_fails_leaves_its_files_alone(name: str, arguments: str) 
     assert contents() == before
 
 
-@pytest.mark.usefixtures("jobs_here")
+@pytest.mark.usefixtures("jobs_here", "verified_here")
 @pytest.mark.parametrize(("name", "arguments"), [(name, good) for name, good, _ in ARGUMENTS])
 def test_a_full_disk_costs_no_earlier_file(name: str, arguments: str) -> None:
     """No file can be created. One that is opened for writing would not survive a kill, either."""
@@ -185,6 +191,7 @@ def test_an_interrupted_check_keeps_the_files_that_later_commands_read(monkeypat
     assert Path("out/patches/kustomization.yaml") in before
 
 
+@pytest.mark.usefixtures("_without_patches")
 def test_a_baseline_is_renewed_only_by_a_check_that_ran_and_a_failure_says_so() -> None:
     words = ["--event", "node-loss", "--json", "baseline.json"]
     Path("baseline.json").write_text(earlier := '{"findings": [], "workloads": []}')

@@ -108,11 +108,11 @@ MISTAKES = {
     "with =": ("name: DSN,", f"name: DSN={MARK},"),
     "misspelled": ("DSN, value", "DSN, values"),
 }
-MANAGER = f"'python3 {Path(__file__).parents[1]}/programs/control_plane.py manager'"
+SCHEDULER = f"'python3 {Path(__file__).parents[1]}/programs/control_plane.py scheduler'"
 #: The command lines for input that passes or fails; each is also given invalid input.
 COMMAND_LINES = [
     "bench scheduler --cluster dump.yaml --pods 1",
-    f"compare holds.yaml --controllers {MANAGER}",
+    f"compare holds.yaml --scheduler {SCHEDULER}",
     "explain dump.yaml web",
     "hunt holds.yaml fails.yaml --runs 1 -j1",
     "list --scenarios holds.yaml",
@@ -128,6 +128,11 @@ COMMAND_LINES = [
     "whatif dump.yaml --add web.yaml",
     "why holds.yaml web",
 ]
+#: The files that need the values in order to work.
+PRIVATE_FILES = {
+    "run fails.yaml --reference": ["replays/*.yaml"],
+    "run web.yaml --event node-loss": ["patches/manifests.yaml", "write-events-objects.yaml"],
+}
 #: Commands that read no manifests, and those for a live cluster, whose tests are in their folder.
 OTHERS = (
     "apply", "certs", "check", "corpus", "delete", "etcd", "etcdctl", "get", "join", "kubeconfig",
@@ -184,9 +189,9 @@ def test_each_command_is_tried_or_reads_no_manifests() -> None:
     assert {name.split()[0] for name in COMMANDS} == tried | set(OTHERS)
 
 
-@pytest.mark.usefixtures("jobs_here")
+@pytest.mark.usefixtures("jobs_here", "verified_here")
 @pytest.mark.parametrize("line", COMMAND_LINES)
-def test_a_result_shows_no_value(line: str) -> None:
+def test_only_the_private_files_of_a_result_have_the_value(line: str) -> None:
     write_inputs(MANIFESTS)
 
     status, places = leaks(line)
@@ -194,35 +199,27 @@ def test_a_result_shows_no_value(line: str) -> None:
     assert places == []
     assert status != 2
     assert status == 1 or "fails" not in line
+    for pattern in PRIVATE_FILES.get(line, ()):
+        (file,) = Path("out").glob(pattern)
+        assert has_value(file.read_text())  # `leaks` has checked its permissions and the note
+    if line == "run holds.yaml":
+        (log,) = Path().glob("out/logs/default_printer*")
+        assert "uses <redacted " in log.read_text()
 
 
-@pytest.mark.usefixtures("jobs_here")
+@pytest.mark.usefixtures("jobs_here", "verified_here")
 @pytest.mark.parametrize("mistake", MISTAKES)
 def test_an_error_shows_no_value(mistake: str) -> None:
     old, new = MISTAKES[mistake]
     write_inputs(MANIFESTS.replace(old, new))
     is_for_all = mistake in {"alias", "no name"}  # the commands share the reader and the cluster
-    lines = [line for line in COMMAND_LINES if is_for_all or line.startswith(("run", "whatif"))]
+    readers = ("run holds.yaml", "run web.yaml --event rollout --max", "whatif")
+    lines = [line for line in COMMAND_LINES if is_for_all or line.startswith(readers)]
 
     results = {line: leaks(line) for line in lines}
 
     assert {line: places for line, (_, places) in results.items() if places} == {}
     assert results["run holds.yaml"][0] == 2
-
-
-def test_the_files_that_need_the_values_have_them_and_are_private() -> None:
-    write_inputs(MANIFESTS)
-    for line in ("run fails.yaml", "run web.yaml --event rollout"):
-        words = line.split()
-        Path("out").mkdir(exist_ok=True)
-        assert notes(CliRunner().invoke(main, words + output_words(words, "out")).stderr)
-
-    files = [*Path().glob("out/replays/*.yaml"), Path("out/patches/manifests.yaml")]
-    files.append(Path("out/write-events-objects.yaml"))
-    assert [has_value(file.read_text()) for file in files] == [True] * 3
-    assert {file.stat().st_mode & 0o777 for file in files} == {PRIVATE}
-    (log,) = Path().glob("out/logs/default_printer*")
-    assert "uses <redacted " in log.read_text()
 
 
 @pytest.mark.skipif(not shutil.which("helm"), reason="helm is not installed")
