@@ -93,7 +93,7 @@ def _copied(value: Any, path: str, name: str, replace: Replacement) -> Any:
         return {**value, "value": _copied(value["value"], inner, inner.rpartition(".")[2], replace)}
     if isinstance(kind := value.get("kind"), str) and (not path or "metadata" in value):
         path = kind
-    copy = {}
+    copy: dict[Any, Any] = {}
     for key, member in value.items():
         inner, name = f"{path}.{key}", str(value.get("name", key) if key == "value" else key)
         if key == "name" and isinstance(member, str) and "=" in member:  # as in Docker's syntax
