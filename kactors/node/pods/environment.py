@@ -22,7 +22,8 @@ ReadFile = Callable[[str, str], bytes]
 _FROM = (("configMapRef", "configmaps"), ("secretRef", "secrets"))
 _KEY = (("configMapKeyRef", "configmaps"), ("secretKeyRef", "secrets"))
 _KINDS: Final = {"configmaps": "ConfigMap", "secrets": "Secret"}
-_REFERENCE: Final = re.compile(r"\$(?:\$|\(([^)]*)\))")
+#: An unclosed reference takes the rest of the text, which would otherwise be searched for each.
+_REFERENCE: Final = re.compile(r"\$(?:\$|\(([^)]*+)\)|\([^)]*+)")
 
 
 def _source(source: Object, names: tuple[tuple[str, str], ...]) -> tuple[Reference, Object] | None:
@@ -166,10 +167,13 @@ def expand(text: str, variables: Mapping[str, str]) -> str:
     Example:
         >>> expand("$(HOST):$(PORT) $$(HOST)", {"HOST": "a"})
         'a:$(PORT) $(HOST)'
+        >>> expand("$(HOST) $(HOST $$", {"HOST": "a"})
+        'a $(HOST $'
     """
 
     def variable_value(match: re.Match[str]) -> str:
-        return "$" if match[1] is None else variables.get(match[1], match[0])
+        name = match[1]
+        return match[0].replace("$$", "$") if name is None else variables.get(name, match[0])
 
     return _REFERENCE.sub(variable_value, text)
 
