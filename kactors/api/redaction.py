@@ -17,10 +17,13 @@ import re
 from base64 import b64decode, b64encode
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
+from functools import lru_cache
 from itertools import filterfalse
 from string import ascii_lowercase, digits
 from typing import Any, Final
 from urllib.parse import quote
+
+from kactors.api.go_text import json_text
 
 REDACTED: Final = "<redacted>"
 
@@ -51,12 +54,12 @@ _JOINED: Final = re.compile(r"([^:=]*+)([:=])(.+)")
 _URL_PASSWORD: Final = re.compile(r"://[^:/@]*:([^/@]+)@")
 _IN_NAMES: Final = f"{ascii_lowercase}{digits}-"
 _NAME_MAX: Final = 253
-_ESCAPED_BY_GO: Final = {ord(letter): f"\\u{ord(letter):04x}" for letter in "<>&"}
 
 Replacement = Callable[[str, str, Any], Any]
 """Takes the path, the name and a sensitive value; returns what is shown instead."""
 
 
+@lru_cache(maxsize=4096)  # a run asks for each field of each pod, and these have the same paths
 def is_sensitive(path: str) -> bool:
     """Return whether the value at a path, which may begin with the kind, must not be shown."""
     return bool(_SENSITIVE.search(path) or _SENSITIVE.search(f".{path}"))
@@ -90,11 +93,14 @@ def _copied(value: Any, path: str, name: str, replace: Replacement) -> Any:
         return {**value, "value": _copied(value["value"], inner, inner.rpartition(".")[2], replace)}
     if isinstance(kind := value.get("kind"), str) and (not path or "metadata" in value):
         path = kind
-    copy = {}
+    copy: dict[Any, Any] = {}
     for key, member in value.items():
         inner, name = f"{path}.{key}", str(value.get("name", key) if key == "value" else key)
         if key == "name" and isinstance(member, str) and "=" in member:  # as in Docker's syntax
             copy[key] = _with_replaced_end(member, path, replace)
+        elif member is None and "value" in value and key not in {"value", "valueFrom"}:
+            # In {name: A, value: one,two}, YAML takes the end of the value for a key.
+            copy[replace(f"{path}.value", str(value.get("name", "value")), key)] = None
         else:
             shown = _with_replaced_end(key, path, replace) if isinstance(key, str) else key
             copy[shown] = _copied(member, inner, name, replace)
@@ -205,10 +211,9 @@ def _spellings(value: str, *, is_encoded: bool) -> Iterator[str]:
             parts += filterfalse(_WORD.fullmatch, re.findall(r"\w+", text))
             parts += _URL_PASSWORD.findall(text)
         for part in dict.fromkeys(part for part in parts if len(part) >= _LENGTH_MIN):
-            data, in_json = part.encode(errors="replace"), json.dumps(part, ensure_ascii=False)
+            data = part.encode(errors="replace")
             yield from (part, repr(part)[1:-1], json.dumps(part)[1:-1], quote(data, safe=""))
-            yield repr(data)[2:-1]
-            yield from (in_json[1:-1].translate(_ESCAPED_BY_GO), b64encode(data).decode())
+            yield from (repr(data)[2:-1], json_text(part)[1:-1], b64encode(data).decode())
             # Inside of a longer text in base64, such as USER:PASSWORD, only whole groups recur.
             for offset in range(3):
                 groups = data[offset : len(data) - (len(data) - offset) % 3]
