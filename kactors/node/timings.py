@@ -1,7 +1,7 @@
 """The times that a node takes to start and to stop things, and the ticks of its periodic loops.
 
 The distributions are fitted to the timelines in ``tools/real_cluster``: Kubernetes 1.34 with
-containerd 1.6 and the bridge plugin, on an idle machine, with images that are present.
+containerd 1.6 and the plugin ptp, on an idle machine, with images that are present.
 """
 
 from math import floor, inf
