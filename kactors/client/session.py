@@ -32,6 +32,7 @@ whose fate is unknown is an error of its own is ours.
 """
 
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from functools import partial
 from math import inf
 from typing import Final, TypeAlias
@@ -51,6 +52,7 @@ from kactors.actors.errors import (
     UnreadableError,
 )
 from kactors.actors.requester import Requester
+from kactors.actors.system_messages import SYSTEM, WatchActor
 from kactors.api.codec import decode
 from kactors.api.errors import ApiError, from_status
 from kactors.api.requests import CALLS_WEBHOOKS, WRITE_SECONDS_MAX, ApiRequest, ApiResponse
@@ -59,7 +61,8 @@ from kactors.client.config import ClientConfig
 from kactors.client.errors import OutcomeUnknown, Unavailable
 from kactors.client.rate_limiter import Backoff, BucketRateLimiter
 from kactors.errors import KactorsError
-from kactors.runtime import cancelled_class, current_time, open_nursery, sleep
+from kactors.runtime import cancelled_class, current_time, move_on_after, open_nursery, sleep
+from kactors.transport.envelope import Address
 from kactors.wire import evolve
 
 Guard = Callable[[], float]
@@ -173,6 +176,8 @@ class Session:
                 pause, wanted = again.pause, _retry_after(again.problem)
                 if isinstance(again.problem, ApiError) or not isinstance(problem, ApiError):
                     problem = again.problem  # an apiserver's error is more useful than a timeout
+                if again.has_waited:
+                    continue
                 retries += wanted > 0
                 refusals += not (wanted or isinstance(again.problem, DeadlineExceededError))
             if config.client_go and (retries > _RETRIES_MAX or refusals >= len(config.replicas)):
@@ -198,16 +203,41 @@ class Session:
         """Return the time that an attempt has on client-go's connection.
 
         Raises:
-            _Again: there is no connection, and the replica's host is off.
+            _Again: there is no connection, and the replica's host is off or does not answer.
         """
         if attempt.connection.lost_at > attempt.sent_at + MOMENT:
             return min(patience, self.balancer.stuck_seconds() or patience)
         if not self.config.is_down(attempt.address.host):
-            return patience
+            return (
+                await self._dial(attempt, patience) if self.balancer.all_suspected() else patience
+            )
         attempt.failed()
         if all(self.config.is_down(replica.host) for replica in self.config.replicas):
             await sleep(min(patience, _NO_ROUTE_SECONDS / len(self.config.replicas)))
         raise _Again(Unavailable(f"no route to host {attempt.address.host}"))
+
+    async def _dial(self, attempt: Attempt, patience: float) -> float:
+        """Wait until the replica's host can be reached; return what is left of the time.
+
+        The opening of a stream is repeated like a SYN, and costs the apiserver nothing. So a call
+        gets through within a second after a partition, not only after its own timeout.
+
+        Raises:
+            _Again: the host has not answered.
+        """
+        host = Address(attempt.address.host, SYSTEM)
+        try:
+            with move_on_after(patience) as scope, suppress(RequestError):
+                async with self.requester.open_stream(host, WatchActor("")) as answers:
+                    await answers.receive()
+        except cancelled_class():
+            attempt.abandoned()
+            raise
+        if scope.cancelled_caught:
+            attempt.failed(silently=True)
+            raise _Again(DeadlineExceededError(host.host, "connect", patience), has_waited=True)
+        attempt.connection.answered(current_time())
+        return max(MOMENT, attempt.sent_at + patience - current_time())
 
     async def _send(
         self, attempt: Attempt, request: ApiRequest, patience: float, *, reads: bool
@@ -314,8 +344,9 @@ class Session:
 class _Again(Exception):  # control flow within this module; never seen outside
     """The request had no effect, so it may be sent again."""
 
-    def __init__(self, problem: Exception, *, pause: float = 0.0) -> None:
+    def __init__(self, problem: Exception, *, pause: float = 0.0, has_waited: bool = False) -> None:
         super().__init__(problem)
+        self.has_waited = has_waited
         self.problem = problem
         self.pause = pause
 

@@ -30,6 +30,7 @@ from kactors.controllers.object_controller import MAX_RETRIES, ObjectController,
 from kactors.controllers.pods import is_ready, node_of
 from kactors.controllers.service_endpoints import (
     HEADLESS,
+    PodChanges,
     PodMemo,
     PortKey,
     TriggerTimes,
@@ -39,7 +40,6 @@ from kactors.controllers.service_endpoints import (
     is_headless,
     pod_reference,
     service_ports,
-    services_of_pod,
     uses_pod,
     with_trigger_time,
 )
@@ -136,17 +136,12 @@ class EndpointsController(ObjectController):
         self.triggers = TriggerTimes()
         self._memos: dict[str, PodMemo[ServicePod | None]] = {}
         self.services = self.reconciles("services").lister
-        self.pods = self.observes(
-            "pods", self._selecting_service_keys, batch_seconds=self.batch_seconds
-        ).lister
+        changes = PodChanges(self.queue, self.services, self.batch_seconds)
+        self.pods = self.follows("pods", changes).lister
         endpoints = self.observes("endpoints", lambda _: ())
-        self.listen(endpoints, _Missing(self.queue))
         self.endpoints = endpoints.lister
         self.own_writes = OwnWrites(endpoints)
-
-    def _selecting_service_keys(self, pod: Object) -> list[str]:
-        services = self.services.list(namespace_of(pod))
-        return [key_of(service) for service in services_of_pod(pod, services)]
+        self.listen(endpoints, _Missing(self.queue, self.own_writes))
 
     async def reconcile(self, key: str) -> float | None:
         """Reconcile the Endpoints of a Service; source: ``syncService``."""
@@ -198,6 +193,7 @@ class _Missing:
     """Queues deleted Endpoints, and at the start all: their Services may have been deleted."""
 
     queue: WorkQueue[str]
+    own_writes: OwnWrites
 
     def on_add(self, obj: Object, *, is_in_initial_list: bool) -> None:
         """Queue Endpoints of the first list; source: ``checkLeftoverEndpoints``."""
@@ -205,7 +201,10 @@ class _Missing:
             self.queue.add(key_of(obj))
 
     def on_update(self, old: Object, new: Object) -> None:
-        """Do nothing."""
+        """Queue Endpoints whose next write has waited for the cache to show the last one."""
+        del old
+        if self.own_writes.is_waiting(key_of(new)):
+            self.queue.add(key_of(new))
 
     def on_delete(self, obj: Object, *, final_state_unknown: bool) -> None:
         """Queue deleted Endpoints; source: ``onEndpointsDelete``."""

@@ -43,6 +43,7 @@ class OwnWrites:
     def __init__(self, informer: SharedInformer) -> None:
         self._informer = informer
         self._revisions: dict[str, int] = {}
+        self._waiting: set[str] = set()
 
     def note(self, key: str, written: Object) -> None:
         """Record an object that was returned by a write."""
@@ -54,9 +55,19 @@ class OwnWrites:
         if wanted is None:
             return False
         if self._informer.revision < wanted:
+            self._waiting.add(key)
             return True
         del self._revisions[key]
+        self._waiting.discard(key)
         return False
+
+    def is_waiting(self, key: str) -> bool:
+        """Return whether the last call of `behind` has put off the work on this key."""
+        return key in self._waiting
+
+    def is_echo(self, key: str, obj: Object) -> bool:
+        """Return whether an object is the latest write of this key, for which no work waits."""
+        return self._revisions.get(key) == revision_of(obj) and key not in self._waiting
 
 
 def _selector_of(owner: Object) -> LabelSelector | None:

@@ -14,6 +14,7 @@ from kactors.api.meta import (
     annotations_of,
     creation_time_of,
     is_being_deleted,
+    key_of,
     labels_of,
     name_of,
     namespace_of,
@@ -22,6 +23,8 @@ from kactors.api.meta import (
 from kactors.api.objects import Object, field, replaced
 from kactors.api.service_addresses import canonical_ip
 from kactors.api.times import format_time
+from kactors.client.indexer import Lister
+from kactors.client.workqueue import WorkQueue
 from kactors.controllers.pods import is_ready, is_terminal, node_of, ready_changed
 
 HEADLESS: Final = "service.kubernetes.io/headless"
@@ -99,6 +102,46 @@ def services_of_pod(pod: Object, services: Iterable[Object]) -> list[Object]:
 def uses_pod(pod: Object) -> bool:
     """Return whether a pod can be an endpoint; it may be terminating, but not ended."""
     return not is_terminal(pod) and bool(field(pod, "status", "podIP"))
+
+
+def _endpoint_facts(pod: Object) -> tuple[object, ...]:
+    """Return the mutable parts of a pod on which its endpoints depend."""
+    if not uses_pod(pod):
+        return ()
+    return labels_of(pod), addresses_of(pod), is_ready(pod), is_being_deleted(pod), node_of(pod)
+
+
+@attrs.frozen
+class PodChanges:
+    """An event handler that queues the Services whose endpoints a change of a pod affects.
+
+    Source: ``podEndpointsChanged`` in kubernetes staging/src/k8s.io/endpointslice/util.
+    """
+
+    queue: WorkQueue[str]
+    services: Lister
+    batch_seconds: float
+
+    def on_add(self, obj: Object, *, is_in_initial_list: bool) -> None:
+        """Queue the Services of a new pod."""
+        del is_in_initial_list
+        if uses_pod(obj):
+            self._queue_services_of(obj)
+
+    def on_update(self, old: Object, new: Object) -> None:
+        """Queue the Services of both states, if they make different endpoints."""
+        if _endpoint_facts(old) != _endpoint_facts(new):
+            self._queue_services_of(old)
+            self._queue_services_of(new)
+
+    def on_delete(self, obj: Object, *, final_state_unknown: bool) -> None:
+        """Queue the Services of a deleted pod."""
+        del final_state_unknown
+        self._queue_services_of(obj)
+
+    def _queue_services_of(self, pod: Object) -> None:
+        for service in services_of_pod(pod, self.services.list(namespace_of(pod))):
+            self.queue.add_after(key_of(service), self.batch_seconds)
 
 
 def addresses_of(pod: Object) -> list[str]:

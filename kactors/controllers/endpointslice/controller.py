@@ -7,7 +7,6 @@ from kactors.api.errors import NotFound
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import (
     is_being_deleted,
-    key_of,
     labels_of,
     name_of,
     namespace_of,
@@ -16,6 +15,7 @@ from kactors.api.meta import (
 )
 from kactors.api.objects import Object, field
 from kactors.client.events import NORMAL, WARNING
+from kactors.client.informer import ResourceEventHandlerFuncs
 from kactors.client.rate_limiter import RateLimiter, default_controller_rate_limiter
 from kactors.controllers.endpointslice.slices import (
     CONTROLLER,
@@ -35,8 +35,8 @@ from kactors.controllers.errors import NodeNotFound
 from kactors.controllers.object_controller import MAX_RETRIES, ObjectController, OwnWrites
 from kactors.controllers.pods import node_of
 from kactors.controllers.service_endpoints import (
+    PodChanges,
     TriggerTimes,
-    services_of_pod,
     uses_pod,
     with_trigger_time,
 )
@@ -62,9 +62,23 @@ class SliceWriter(ObjectController):
 
     def look_at_slices(self) -> None:
         """Watch EndpointSlices, which name their Service in a label."""
-        slices = self.observes("endpointslices", _service_of, indexes={SERVICE_NAME: _service_of})
+        slices = self.observes("endpointslices", lambda _: (), indexes={SERVICE_NAME: _service_of})
         self.slices = slices.indexer
         self.own_writes = OwnWrites(slices)
+        queue = self._queue_service_of
+        self.listen(
+            slices, ResourceEventHandlerFuncs(add=queue, update=self._changed, delete=queue)
+        )
+
+    def _queue_service_of(self, endpoint_slice: Object) -> None:
+        for key in _service_of(endpoint_slice):
+            self.queue.add(key)
+
+    def _changed(self, old: Object, new: Object) -> None:
+        """Queue the Service of a slice, unless the change is our own; source: ``ShouldSync``."""
+        if not any(self.own_writes.is_echo(key, new) for key in _service_of(new)):
+            self._queue_service_of(old)
+            self._queue_service_of(new)
 
     def slices_of(self, key: str) -> list[Object]:
         """Return the slices of a Service that this controller manages."""
@@ -115,9 +129,8 @@ class EndpointSliceController(SliceWriter):
     def setup(self) -> None:
         """Watch Services, the pods that they select, and EndpointSlices."""
         self.services = self.reconciles("services").lister
-        self.pods = self.observes(
-            "pods", self._selecting_service_keys, batch_seconds=self.batch_seconds
-        ).lister
+        changes = PodChanges(self.queue, self.services, self.batch_seconds)
+        self.pods = self.follows("pods", changes).lister
         self.triggers = TriggerTimes()
         self.look_at_slices()
         #: Services whose endpoints are hinted by zone, each with why its families have no hints.
@@ -125,10 +138,6 @@ class EndpointSliceController(SliceWriter):
         self._ratios: dict[str, float] = {}
         self._memos: dict[str, EndpointMemo] = {}
         self.nodes = self.observes("nodes", self._zones_changed).lister
-
-    def _selecting_service_keys(self, pod: Object) -> list[str]:
-        services = self.services.list(namespace_of(pod))
-        return [key_of(service) for service in services_of_pod(pod, services)]
 
     def _zones_changed(self, _: Object) -> tuple[str, ...]:
         """Return the Services with zone hints, if CPUs are distributed differently over zones."""

@@ -31,13 +31,13 @@ def test_what_did_not_work_waits_again() -> None:
 
 
 def test_a_rate_of_nothing_stops_all() -> None:
-    """At rate 0 nothing comes; afterwards it goes on at the new rate."""
+    """At rate 0 nothing comes; one interval after it has a rate again, it goes on."""
     queue = RateLimitedQueue(1.0)
     queue.add("a")
     queue.set_rate(0.0, 0.0)
     assert (queue.take(100.0), queue.next_at(), len(queue)) == (None, inf, 1)
     queue.set_rate(0.5, 100.0)
-    assert (queue.rate, queue.take(100.0)) == (0.5, "a")
+    assert (queue.rate, queue.take(100.0), queue.take(102.0)) == (0.5, None, "a")
 
 
 @given(st.lists(st.floats(0, 30), max_size=30), st.sampled_from([0.1, 0.5, 2.0]))
