@@ -186,7 +186,8 @@ def test_a_subject_gets_every_option(tmp_path):
     only_pauses = call("hunt", "toy_options.py", "--runs=7", "--fault=pause", *files)
     open_ended = call("hunt", "toy_options.py:Toy", "--max-time=0.2", "--fault=pause", "--json=-")
 
-    assert (only_pauses.exit_code, json.loads(only_pauses.stdout)["runs"]) == (0, 7)
+    # The toy only looks at its faults and injects none, so the hunt is inconclusive.
+    assert (only_pauses.exit_code, json.loads(only_pauses.stdout)["runs"]) == (3, 7)
     assert len((tmp_path / "runs.jsonl").read_text().splitlines()) == 7
     assert "<testsuite" in (tmp_path / "junit.xml").read_text()
     assert json.loads(open_ended.stdout)["wall_s"] >= 0.2

@@ -205,7 +205,7 @@ def test_a_file_of_commands_gives_images_without_a_root(tmp_path):
     [
         (b"", "not a complete tar archive.*docker save"),
         (b"FROM debian\n" * 100, "not a complete tar archive"),
-        (gzip.compress(LAYER)[:-20], "compressed data is damaged"),
+        (gzip.compress(LAYER, mtime=0)[:-20], "compressed data is damaged"),
         (LAYER, "neither manifest.json nor index.json"),
         ({"manifest.json": b"[]"}, "has no images"),
         ({"manifest.json": b"["}, "manifest.json is not JSON"),

@@ -10,8 +10,9 @@ import functools
 import os
 import socket
 import struct
+import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
-from contextlib import asynccontextmanager, closing, suppress
+from contextlib import ExitStack, asynccontextmanager, closing, suppress
 from pathlib import Path
 from typing import ParamSpec
 
@@ -136,10 +137,22 @@ class Place:
     directory: Path
     nursery: Nursery
     stations: list[Station] = attrs.field(factory=list)
+    reservations: ExitStack = attrs.field(factory=ExitStack)
 
     def listen_at(self, host: str) -> str:
         """Return an endpoint for ``host``, fresh where ports are."""
         return f"unix:{self.directory}/{host}" if self.kind == "unix" else "127.0.0.1:0"
+
+    def vacant(self) -> str:
+        """Return an endpoint at which nobody listens, and whose port no other test can get."""
+        if self.kind == "unix":
+            return self.listen_at("vacant")
+        reserved = self.reservations.enter_context(socket.socket())
+        reserved.bind(("127.0.0.1", 0))
+        endpoint = f"127.0.0.1:{reserved.getsockname()[1]}"
+        if sys.platform != "linux":  # elsewhere a bound port drops connections instead of refusing
+            reserved.close()
+        return endpoint
 
     def make(
         self,
@@ -205,7 +218,8 @@ async def place(kind: str, directory: Path) -> AsyncIterator[Place]:
     before, tasks_before = descriptors(), tasks()
     async with open_nursery() as nursery:
         here = Place(kind, directory, nursery)
-        yield here
+        with here.reservations:
+            yield here
         for station in here.stations:
             await station.transport.aclose()
         assert tasks() == tasks_before, "tasks left after all transports closed"

@@ -194,9 +194,7 @@ async def test_an_unreachable_peer_costs_what_waits_in_the_end(kind: str, tmp_pa
     """After the time of patience, envelopes are given up, so that new ones find room."""
     options = attrs.evolve(QUICK, patience_seconds=0.02)
     async with place(kind, tmp_path) as here:
-        b = await here.open("b")
-        await b.transport.aclose()
-        a = await here.open("a", options=options, peers={"b": b.endpoint})
+        a = await here.open("a", options=options, peers={"b": here.vacant()})
 
         for number in range(10):
             a.transport.send(envelope("a", "b", number))
@@ -264,9 +262,7 @@ async def test_a_peer_can_be_moved_while_it_is_out_of_reach(kind: str, tmp_path:
     """A new endpoint is dialled at once, whatever pause the old one had earned."""
     options = attrs.evolve(QUICK, backoff_seconds=1000.0, backoff_seconds_max=1000.0)
     async with place(kind, tmp_path) as here:
-        gone = await here.open("b")
-        await gone.transport.aclose()
-        a = await here.open("a", options=options, peers={"b": gone.endpoint})
+        a = await here.open("a", options=options, peers={"b": here.vacant()})
         a.transport.send(envelope("a", "b"))
         await a.wait_counted("failed: unreachable")
 
@@ -420,9 +416,7 @@ async def test_both_sides_may_drain_at_once(kind: str, tmp_path: Path) -> None:
 async def test_draining_ends_when_its_time_is_up(kind: str, tmp_path: Path) -> None:
     """A peer that is not there keeps a transport from closing no longer than it was told."""
     async with place(kind, tmp_path) as here:
-        b = await here.open("b")
-        await b.transport.aclose()
-        a = await here.open("a", peers={"b": b.endpoint})
+        a = await here.open("a", peers={"b": here.vacant()})
         a.transport.send(envelope("a", "b"))
 
         with fail_after(10):
@@ -436,9 +430,7 @@ async def test_draining_does_not_wait_for_what_was_given_up(kind: str, tmp_path:
     """Draining has nothing to wait for once a peer was given up."""
     options = attrs.evolve(QUICK, patience_seconds=0.02)
     async with place(kind, tmp_path) as here:
-        b = await here.open("b")
-        await b.transport.aclose()
-        a = await here.open("a", peers={"b": b.endpoint}, options=options)
+        a = await here.open("a", peers={"b": here.vacant()}, options=options)
         a.transport.send(envelope("a", "b"))
 
         with fail_after(10):

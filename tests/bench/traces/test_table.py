@@ -122,7 +122,7 @@ def test_a_bad_row_is_an_error_with_its_line(tmp_path, row, message):
         ("arrival,priority\n1,high\n", "--priority high=NUMBER"),
         ("arrival,event\n1,explode\n", "'explode' is unknown"),
         ("apiVersion: v1\n", "this is YAML"),
-        (gzip.compress(PLAIN.encode())[:-9], "damaged or cut off"),
+        (gzip.compress(PLAIN.encode(), mtime=0)[:-9], "damaged or cut off"),
     ],
 )
 def test_a_bad_file_is_an_error(tmp_path, content, message):
