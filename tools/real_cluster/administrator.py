@@ -21,7 +21,8 @@ def kubectl_commands(step: object) -> Iterator[tuple[tuple[str, ...], str]]:
         case Apply(manifests):
             # Without these flags kubectl would first spend seconds on the OpenAPI documents.
             arguments = ("apply", "--server-side", "--validate=false", "--filename=-")
-            yield arguments, "".join(map(json.dumps, manifests))
+            if manifests:
+                yield arguments, "".join(map(json.dumps, manifests))
         case Delete(name, kind=kind):
             yield ("delete", kind, name, "--wait=false", "--ignore-not-found"), ""
         case Patch(name, kind=kind, patch=patch):
