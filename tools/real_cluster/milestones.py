@@ -6,6 +6,7 @@ of an object: it is, for example, the second time that a pod of ``web`` becomes 
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
+from math import inf
 from typing import Final
 
 import attrs
@@ -18,6 +19,8 @@ from tools.real_cluster.timeline import Row
 OUTAGE_CALLS: Final = 3
 #: From this many restarts on, the state of a pod depends on the moment at which one looks.
 _LOOPING_RESTARTS: Final = 3
+#: A pod that is ready for less than this has only shown a race between two writers of its status.
+_FLICKER_S: Final = 1.0
 _RENEWAL: Final = "its last lease renewal"
 _FINAL_FIELDS: Final = {
     "node": ("ready", "taints"),
@@ -144,6 +147,14 @@ class Run:
         self._states[key] = state = {**before, **row}
         if row.get("renewed"):
             self._renewals[row["name"]] = row.get("at", row["t"])
+        ready_at = self._earlier[key].get("it is ready", -inf)
+        if row.get("ready") == "False" and row["t"] - ready_at < _FLICKER_S:
+            series = self.milestones[change := f"{_subject(state)} is ready"]
+            series.remove(next(milestone for milestone in series if milestone.at == ready_at))
+            if not series:
+                del self.milestones[change]
+            del self._earlier[key]["it is ready"]
+            before = {**before, "ready": "False"}
         if row["t"] >= 0:
             milestone = Milestone(row["t"], dict(self._earlier[key]))
             if row.get("ready") == "Unknown":  # the fault meets the renewals in a random phase
