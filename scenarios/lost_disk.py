@@ -50,8 +50,8 @@ SCENARIO = Scenario(
         Eventually("writes go on without m2", ApiAnswers(5, writes=True), after=16, within=15),
         Always("who forgot makes no majority", NoWriteAcknowledged(1.0), after=48, until=64),
         Eventually("writes go on with m1", ApiAnswers(5, writes=True), after=66, within=30),
-        Eventually("there are more", Ready("web", replicas=42), after=66, within=60),
+        Eventually("there are more", Ready("web", replicas=42), after=66, within=130),
     ),
     chaos_s=80,
-    converge_s=120,
+    converge_s=180,
 )

@@ -64,5 +64,5 @@ SCENARIO = Scenario(
         Eventually("all are reached again", Served("web"), after=140),
     ),
     chaos_s=132,
-    converge_s=120,
+    converge_s=180,
 )

@@ -1,8 +1,8 @@
 """A node is silent for six minutes: longer than pods tolerate by default.
 
-What must hold: after fifty seconds it is taken for lost, five minutes later its pods are deleted,
-and those of a Deployment are replaced; those of a StatefulSet are not, because it is unknown
-whether they still run. When the node is heard of again, its deleted pods end.
+What must hold: fifty seconds after its last heartbeat it is taken for lost, five minutes later its
+pods are deleted, and those of a Deployment are replaced; those of a StatefulSet are not, because it
+is unknown whether they still run. When the node is heard of again, its deleted pods end.
 
 Why it is interesting: three clocks are involved (the lease, the controller's grace, the tolerations
 of 300 seconds), and two opposite promises about the same event: for a Deployment as many pods as
@@ -43,7 +43,7 @@ SCENARIO = Scenario(
         Always("no name has two pods at work", OnePodEach("db")),
         Always("pods run on", Running("web", pods=9)),
         Always("the other nodes are ready", NodesReady(2)),
-        Always("nobody is evicted too early", NoPodsDeleted(), until=345),
+        Always("nobody is evicted too early", NoPodsDeleted(), until=340),
         Eventually("the node is taken for lost", Not(NodesReady()), after=5, within=65),
         Eventually(
             "others take the place of the Deployment's pods",

@@ -56,5 +56,5 @@ SCENARIO = Scenario(
         ),
     ),
     chaos_s=102,
-    converge_s=120,
+    converge_s=180,
 )

@@ -10,6 +10,7 @@ way.
 """
 
 from kactors.scenario import (
+    Apply,
     At,
     Bounce,
     Completed,
@@ -40,11 +41,7 @@ SCENARIO = Scenario(
     name="takeover-behind",
     # With quick timings a controller manager uses any API server, not only that of its own host.
     topology=Topology.of(masters=3, nodes=6, knobs={"timing.quick": True}),
-    workload=(
-        deployment("web", replicas=10),
-        service("web"),
-        job("count", completions=60, parallelism=4, seconds=6),
-    ),
+    workload=(deployment("web", replicas=10), service("web")),
     faults=FaultPlan(
         (
             # The leader reads from m1 from now on, and sees what is new there.
@@ -72,6 +69,8 @@ SCENARIO = Scenario(
         )
     ),
     script=(
+        # In the workload, the Job would complete before the first fault.
+        Apply((job("count", completions=60, parallelism=4, seconds=6),), at_s=0),
         SetImage("web", image="web:2", at_s=20),
         Patch("count", kind="jobs", patch={"spec": {"parallelism": 5}}, at_s=26),
     ),

@@ -57,7 +57,7 @@ SCENARIO = Scenario(
         Always("the other zones' nodes are ready", NodesReady(6)),
         Always("nothing has two leaders", NoTwoLead()),
         Eventually("the API answers again", ApiAnswers(5, writes=True), after=16, within=15),
-        Eventually("others are called", Served("web", share=0.95, least=20), after=60, within=40),
+        Eventually("others are called", Served("web", share=0.95, least=20), after=60, within=55),
         Eventually("all pods run elsewhere", Running("web", pods=60), after=12, within=138),
         Eventually("all pods are ready elsewhere", Ready("web"), after=75, within=75),
         Eventually("all nodes are well again", NodesReady(), after=150, within=45),

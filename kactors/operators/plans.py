@@ -14,6 +14,7 @@ from typing import Final
 import attrs
 
 from kactors.cluster.addresses import APISERVER
+from kactors.cluster.components import CONTROLLER_MANAGER
 from kactors.faults.fault import Fault
 from kactors.faults.host import KillActor, Pause
 from kactors.faults.message import Hold
@@ -47,6 +48,8 @@ _AWAY_S: Final = 4.0
 #: Long enough that the apiservers can no longer resume a broken watch.
 _LONG_AWAY_S: Final = 16.0
 _LATE_S: Final = 20.0
+#: The most time from the end of a controller manager until its successor lists the objects.
+_TAKEOVER_S: Final = 25.0
 #: Writes with less time between them, and no step, are taken for one attempt to reconcile.
 _ATTEMPT_S: Final = 5.0
 #: The time for a program to get going, after it has waited for the lease of its earlier life.
@@ -373,6 +376,8 @@ class Planner:
         lists = Messages("api.request", self.component.readers, "*", fields)
         text = f"restarts, and gets its list of {resource} later than others"
         late_s = _LATE_S + (self.seen.lease_s if self.component.sort == "program" else 0)
+        if self.component.actor == CONTROLLER_MANAGER:
+            late_s += _TAKEOVER_S
         late = Hold(lists, start=At(1.0), end=For(late_s))
         restart = self.component.restarted(At(1.1))
         return self._plan("reordered", text, Rank.UNLIKELY, (1.1, 1 + _LATE_S), late, restart)

@@ -46,6 +46,10 @@ from kactors.scenario.why.unready import not_created, reason_of
 
 #: A run goes on for this long after its end, for the calls that are still under way.
 _AFTERMATH_S: Final = 4
+#: After the return of the control plane, a new leader needs 20 s, and then gives nodes 50 s.
+_RESUMED_S: Final = 75
+#: Kubelets that have backed off see the changes of their pods within this time after that return.
+_CAUGHT_UP_S: Final = 180
 #: Calls that fail this close to an outage belong to it.
 _MARGIN_S: Final = 3
 _FAILURES: Final = {
@@ -106,7 +110,7 @@ class Observation:
         environment.injectors.append(injector)
         injector.start()
         environment.admin.start(scenario.script)
-        limit_s = scenario.chaos_s + (60 if self._event.kind == "control-plane" else -1)
+        limit_s = scenario.chaos_s + (_CAUGHT_UP_S if self._event.kind == "control-plane" else -1)
         over_for_s = 0
         while over_for_s < _AFTERMATH_S and environment.clock.now_s < limit_s:
             environment.second()
@@ -192,11 +196,11 @@ class Observation:
 
     def _is_over(self) -> bool:
         now_s, kind = self._environment.clock.now_s, self._event.kind
+        down = [w for w in self._workloads if self._serving[w.label][-1] < self._needed(w)]
         if kind == "control-plane":
-            return now_s > BEGIN_S + CONTROL_PLANE_LOSS_S + 50
+            return now_s > BEGIN_S + CONTROL_PLANE_LOSS_S + _RESUMED_S and not down
         quiet = now_s - self._progress_s > self._patience_s
         if kind in LOSSES:
-            down = [w for w in self._workloads if self._serving[w.label][-1] < self._needed(w)]
             is_hopeless = quiet and not any(map(self._may_recover, down))
             return now_s > BEGIN_S + NOTICED_S + 10 and (not down or is_hopeless)
         if now_s <= BEGIN_S or kind == "bad-rollout":

@@ -65,10 +65,13 @@ class Oracle:
         name: the name in findings.
         needs_exact: whether it reads what only the level of detail ``exact`` has, such as the logs
             of etcd's members; a run with it is then exact.
+        awaits_clients: whether `waits` is true while a client of the API has outdated data. Such a
+            client may be backing off, so a settled cluster then runs beyond ``converge_s``.
     """
 
     name: ClassVar[str]
     needs_exact: ClassVar[bool] = False
+    awaits_clients: ClassVar[bool] = False
 
     def __init__(self, scene: Scene) -> None:
         self.scene = scene

@@ -87,9 +87,11 @@ class Noting(Blueprint):
 
     noted: ClassVar[dict[str, tuple[float, int]]] = {}
 
-    def client_of(self, user: User, limit: RequestLimit | None = None) -> ClientConfig:
+    def client_of(
+        self, user: User, limit: RequestLimit | None = None, master: str = ""
+    ) -> ClientConfig:
         """Return the configuration, and note the limits in it."""
-        config = super().client_of(user, limit)
+        config = super().client_of(user, limit, master)
         self.noted[user.name] = (config.qps, config.burst)
         return config
 

@@ -9,7 +9,7 @@ import attrs
 import pytest
 
 from kactors.forks.forked_process import Death
-from kactors.scenario import Always, Running, Scenario, Storm, Topology, deployment
+from kactors.scenario import Always, Running, Scale, Scenario, Storm, Topology, deployment
 from kactors.scenario.campaigns.branches import Branches
 from kactors.scenario.campaigns.futures import COPIES_MAX, run_with_futures
 from kactors.scenario.campaigns.seed_runs import run_file
@@ -109,7 +109,8 @@ def test_a_failure_along_three_copies_is_repeated_by_its_token_in_a_new_process(
 
 def test_the_same_seed_has_the_same_futures() -> None:
     """Whether or not other seeds were run before; and each is what it is alone."""
-    scenario = attrs.evolve(restless(), goals=())
+    # A mild storm may lead to no new state, and so to no future; more pods always do.
+    scenario = attrs.evolve(restless(), goals=(), script=(Scale("web", replicas=4, at_s=1),))
 
     def futures(*seeds: int) -> list[Outcome]:
         found = []

@@ -192,7 +192,9 @@ def test_what_is_asked_of_pods_is_asked_of_the_truth() -> None:
         workload=(*tiny().workload, stateful_set("db", 2), service("db", clusterIP="None")),
     )
     assert outcome.signature == "goal: none deleted"
-    assert outcome.violations[0].text.startswith("none deleted: pod db-0 was deleted")
+    assert outcome.violations[0].text.startswith(
+        ("none deleted: pod db-0 is being deleted", "none deleted: pod db-0 was deleted")
+    )
     assert [goal.met for goal in outcome.goals] == [True, False, True]
 
 

@@ -159,7 +159,7 @@ def test_a_misspelt_field_is_refused(tmp_path: Path) -> None:
 
 
 def test_a_lost_zone_is_replaced_when_its_pods_are_given_up(tmp_path: Path) -> None:
-    """After 50 s of silence and 300 s of tolerance; the other zone has room for all."""
+    """That is 350 s after the last heartbeat, which is up to 10 s older than the loss."""
     pods = [pod(f"web-{number}", f"n{number % 2 + 1}", "web") for number in range(2)]
     path = write_yaml(tmp_path / "a.yaml", node("n1", "a"), node("n2", "b"), *pods)
 
@@ -168,7 +168,7 @@ def test_a_lost_zone_is_replaced_when_its_pods_are_given_up(tmp_path: Path) -> N
     assert (found.nodes, found.pods) == (("n1",), 1)
     (outage,) = found.workloads
     assert (outage.workload, outage.pods, outage.fewest) == ("shop/web", 2, 1)
-    assert 350 <= outage.seconds <= 400
+    assert 340 <= outage.seconds <= 365
     assert found.recovered_s is not None
     with pytest.raises(UnknownObject, match="its values are a, b"):
         load(path).lose("zone=c", 600)

@@ -27,6 +27,7 @@ class EndpointsMatch(Oracle):
     """
 
     name: ClassVar[str] = "endpoints"
+    awaits_clients: ClassVar[bool] = True
 
     def waits(self) -> bool:
         """Return whether a core node's proxy is outdated, as after a disconnection."""

@@ -30,6 +30,7 @@ class Informers(Oracle):
     """
 
     name: ClassVar[str] = "informers"
+    awaits_clients: ClassVar[bool] = True
 
     def __init__(self, scene: Scene) -> None:
         super().__init__(scene)

@@ -19,7 +19,7 @@ from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.runner.view import View
 from kactors.search.signatures import place_of, refined, without_details
 
-#: Time for which the cluster must be settled, so that all proxies know the ready pods.
+#: Time for which the cluster must be settled, and all proxies must know the ready pods.
 _SETTLED_S: Final = 3
 #: A client without a new operation for this time is not waiting for an answer.
 _PAUSE_S: Final = 15.0
@@ -89,7 +89,10 @@ class ClientRunner:
         phase = self._phase
         phase.in_chaos = view.now_s < self._environment.scenario.chaos_s
         if not phase.in_chaos and not phase.settled:
-            self._settled_s = 0 if any(unsettled(view)) else self._settled_s + 1
+            is_unsettled = any(unsettled(view)) or any(
+                oracle.awaits_clients and oracle.waits() for oracle in self._environment.oracles
+            )
+            self._settled_s = 0 if is_unsettled else self._settled_s + 1
             phase.settled = self._settled_s >= _SETTLED_S
         while self._raised:
             self._environment.object_to(self._raised.pop(0))

@@ -57,6 +57,9 @@ _ALIKE: Final = ("script", "calls", "clients", "api_clients", "load", "budget", 
 _HELD_S = 10
 #: The multiple of ``converge_s`` after which a run ends even if it still makes progress.
 _OVERTIME: Final = 3
+#: The time after the healing in which every informer catches up: it may need 45 s to give up a dead
+#: connection, and then backs off twice for up to 60 s.
+_CATCH_UP_S: Final = 180
 #: Maximum pods that an outcome explains.
 _PODS_MAX = 50
 #: A step with a longer text is named by its summary.
@@ -363,7 +366,7 @@ class Course:
         environment.timeline.phases["converge"] = self.clock.now_s
         self.injector.heal(None if self.scenario.core == "everything" else core)
         held, waiting = 0, list[Awaited]()
-        while self._has_time():
+        while self._has_time() or (held >= self.held_s and self._may_catch_up()):
             view = environment.second(healed=core)
             self.goal_checker.look(view)
             self.clients.look(view)
@@ -389,6 +392,13 @@ class Course:
         oracles = self.environment.oracles
         return spent < 1 or (
             spent < _OVERTIME and any(oracle.needs_more_time() for oracle in oracles)
+        )
+
+    def _may_catch_up(self) -> bool:
+        """Return whether it is too early to say that outdated clients will stay so."""
+        spent_s = self.clock.now_s - self.scenario.chaos_s
+        return spent_s < _CATCH_UP_S and any(
+            oracle.awaits_clients and oracle.waits() for oracle in self.environment.oracles
         )
 
     def _finish_run(self, *, converged: bool) -> None:

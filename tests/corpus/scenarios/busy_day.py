@@ -56,5 +56,5 @@ SCENARIO = Scenario(
         Eventually("the short job has completed", Completed("short", 3)),
     ),
     chaos_s=30,
-    converge_s=120,
+    converge_s=180,
 )

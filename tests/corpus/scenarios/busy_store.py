@@ -34,5 +34,5 @@ SCENARIO = Scenario(
     ),
     goals=(Always("nothing has two leaders", NoTwoLead()),),
     chaos_s=28,
-    converge_s=120,
+    converge_s=180,
 )

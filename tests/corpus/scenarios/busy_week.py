@@ -92,5 +92,5 @@ SCENARIO = Scenario(
         Eventually("so is its Deployment", Gone("deployments", namespace="shop"), after=6),
     ),
     chaos_s=32,
-    converge_s=150,
+    converge_s=180,
 )

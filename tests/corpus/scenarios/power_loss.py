@@ -31,5 +31,5 @@ SCENARIO = Scenario(
         )
     ),
     chaos_s=32,
-    converge_s=120,
+    converge_s=180,
 )

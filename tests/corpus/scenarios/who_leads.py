@@ -19,5 +19,5 @@ SCENARIO = Scenario(
     faults=Storm(("clock-jump", "isolate", "kill-actor"), most=6, knobs=False),
     goals=(Always("nothing has two leaders", NoTwoLead()),),
     chaos_s=54,
-    converge_s=150,
+    converge_s=180,
 )

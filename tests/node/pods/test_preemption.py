@@ -64,5 +64,6 @@ def test_a_critical_pod_takes_the_place_of_another() -> None:
         cluster.run_pod("plain", containers=more, behaviour=QUICK)
         cluster.run_pod("critical", containers=more, behaviour=QUICK, priority=CRITICAL)
         cluster.until(lambda: cluster.ready("critical"), 10)
+        cluster.until(lambda: cluster.status("old")["phase"] == "Failed", 5)
         assert cluster.status("plain")["reason"] == "OutOfcpu"
         assert cluster.status("old")["reason"] == "Preempting"

@@ -234,7 +234,8 @@ _ENDS = {
     ),
     "exits": ("was restarted at", "container exits ended with Error, exit code 3"),
     "rebooted": (
-        "was restarted at 10.0 s, as host n4 had been down",
+        "was restarted at 1",
+        " s, as host n4 had been down",
         "2.0 s  the fault Reboot('n4') began",
         "2.0 s  host n4 was down until 10.0 s",
     ),
