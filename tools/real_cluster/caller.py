@@ -14,8 +14,9 @@ import time
 from typing import Any
 
 # An unanswered packet leaves an entry in conntrack, which would send a later call from the same
-# port to the same pod, even minutes after that pod is gone. So no port is used twice.
-_PORTS = itertools.cycle(range(2000, 32000))
+# port to the same pod, even minutes after that pod is gone. So no port is used twice. The range
+# begins above the ports of the kubelet and kube-proxy, which could not be bound.
+_PORTS = itertools.cycle(range(11000, 32000))
 
 
 async def _connect(address: str, port: int, kind: int = socket.SOCK_STREAM) -> socket.socket:

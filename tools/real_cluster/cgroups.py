@@ -41,8 +41,20 @@ class Cgroups:
             for _, name, path in lines
             for controller in filter(None, name.split(","))
         }
-        if os.geteuid() or "cpuacct" not in parents:
-            raise SystemExit("recording needs root, and a machine with cgroup v1")
+        if os.geteuid():
+            raise SystemExit("recording needs root")
+        for controller in ("cpu", "cpuacct", "cpuset", "pids"):
+            if controller not in parents:
+                raise SystemExit(
+                    f"recording needs cgroup v1 with the controller {controller}: use a machine "
+                    "that was booted with systemd.unified_cgroup_hierarchy=0"
+                )
+        for group in parents.values():
+            if not os.access(group, os.W_OK):
+                raise SystemExit(
+                    f"recording creates cgroups in {group}, which is missing or read-only: "
+                    "run it outside of a container"
+                )
         return cls(parents, prefix)
 
     def of(self, host: str, controller: str) -> Path:

@@ -2,11 +2,13 @@
 
 The recorder is the first process of new network, mount, PID, UTS and IPC namespaces. The bridge and
 all hosts are inside, nothing has a route out, and everything ends with that process. Only cgroups
-and a temporary folder are outside.
+and a temporary folder are outside. Modules that the kernel loads on demand, such as ``bridge``,
+stay loaded.
 """
 
 import os
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -69,6 +71,24 @@ def _sandbox(
                 shutil.copy(log, logs)
 
 
+@contextmanager
+def _deferred_signals() -> Iterator[list[int]]:
+    """Collect the signals that ask for the end, and raise `KeyboardInterrupt` after the block.
+
+    An exception at any other moment could interrupt the removal of a cluster. tox, for example,
+    follows Ctrl-C with two signals of its own.
+    """
+    received: list[int] = []
+    with ExitStack() as stack:
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+            if signal.getsignal(number) is not signal.SIG_IGN:  # as it is under nohup
+                earlier = signal.signal(number, lambda number, _: received.append(number))
+                stack.callback(signal.signal, number, earlier)
+        yield received
+    if received:
+        raise KeyboardInterrupt
+
+
 def record(runs: Sequence[tuple[Scenario, Path]], programs: Programs, hosts_max: int) -> bool:
     """Record scenarios into files, each on a new cluster; return whether all have succeeded.
 
@@ -77,7 +97,7 @@ def record(runs: Sequence[tuple[Scenario, Path]], programs: Programs, hosts_max:
     """
     waiting, succeeded = list(runs), True
     running: dict[Path, tuple[int, subprocess.Popen[bytes], ExitStack]] = {}
-    with ExitStack() as all_runs:
+    with _deferred_signals() as signals, ExitStack() as all_runs:
         while waiting or running:
             room = hosts_max - sum(size for size, _, _ in running.values())
             fitting = (run for run in waiting if len(_hosts_of(run[0])) <= room or not running)
@@ -87,6 +107,8 @@ def record(runs: Sequence[tuple[Scenario, Path]], programs: Programs, hosts_max:
                 process = stack.enter_context(_sandbox(scenario, programs, file))
                 running[file] = len(_hosts_of(scenario)), process, stack
             time.sleep(1)
+            if signals:
+                break
             for file, (_, process, stack) in list(running.items()):
                 if process.poll() is not None:
                     stack.close()

@@ -164,4 +164,6 @@ def text_of(rows: Iterable[Row]) -> str:
 
 def read(path: Path) -> list[Row]:
     """Return the lines of a timeline's file."""
+    if not path.exists():
+        raise SystemExit(f"{path} does not exist: record that run with tox -e record")
     return [json.loads(line) for line in path.read_text().splitlines()]
