@@ -98,7 +98,7 @@ def _copied(value: Any, path: str, name: str, replace: Replacement) -> Any:
         inner, name = f"{path}.{key}", str(value.get("name", key) if key == "value" else key)
         if key == "name" and isinstance(member, str) and "=" in member:  # as in Docker's syntax
             copy[key] = _with_replaced_end(member, path, replace)
-        elif member is None and "value" in value and key not in {"value", "valueFrom"}:
+        elif member is None and "value" in value and key not in {"name", "value", "valueFrom"}:
             # In {name: A, value: one,two}, YAML takes the end of the value for a key.
             copy[replace(f"{path}.value", str(value.get("name", "value")), key)] = None
         else:

@@ -48,6 +48,7 @@ class Run:
         source: the source of the replay file; empty without a failure.
         virtual_s, wall_s: the virtual duration, and the real one.
         faults, probes: the results of the faults, and the hits of probes, by name.
+        roles: the number of faults that started, for each role that a fault has named.
         availability: the availability of Services and of the API.
         sums: further numbers, by name, of which a campaign has the sum.
         coverage: what the run has tested.
@@ -70,6 +71,7 @@ class Run:
     wall_s: float = 0.0
     faults: dict[str, Counts] = attrs.field(factory=dict)
     probes: dict[str, int] = attrs.field(factory=dict)
+    roles: dict[str, int] = attrs.field(factory=dict)
     availability: tuple[Availability, ...] = ()
     sums: dict[str, float] = attrs.field(factory=dict)
     why: str = ""
@@ -133,15 +135,14 @@ def run_of(
     """
     failed = outcome.violation is not None
     faults: dict[str, Counts] = getattr(outcome, "faults", {})
-    untested: dict[str, str] = {}
+    roles: dict[str, int] = {}
     if injectors is not None and not hasattr(outcome, "faults"):
         planned = [item for parts in subject.parts for item in parts(outcome.schedule)[0]]
-        faults, untested = _effects(injectors, planned)
+        faults, roles = _effects(injectors, planned)
     coverage = Coverage(
         faults_listed=sum(counts.armed for counts in faults.values()),
         faults_started=sum(counts.fired for counts in faults.values()),
         random_faults=True,
-        untested=untested,
         limits=tuple(getattr(outcome, "limits", ())),
         ended_early=failed,
     )
@@ -155,6 +156,7 @@ def run_of(
         ),
         virtual_s=getattr(outcome, "virtual_s", 0.0),
         faults=faults,
+        roles=roles,
         probes=getattr(outcome, "probes", {}),
         coverage=getattr(outcome, "coverage", coverage),
         sums={name: getattr(outcome, name) for name in subject.sums},
@@ -164,21 +166,16 @@ def run_of(
 
 def _effects(
     injectors: Sequence[Injector], planned: Sequence[object]
-) -> tuple[dict[str, Counts], dict[str, str]]:
-    """Return the counts of a run's faults, and a warning for each role that none has struck."""
+) -> tuple[dict[str, Counts], dict[str, int]]:
+    """Return the counts of a run's faults by kind, and the number of started ones by role."""
     if not injectors:
         kinds = Counter(item.kind for item in planned if isinstance(item, Fault))
         return {kind: Counts(count, 0, 0) for kind, count in kinds.items()}, {}
     counts: dict[str, Counts] = reduce(plus, (injector.counts() for injector in injectors))
     missed = [entry for injector in injectors for entry in injector.without_effect()]
     named = Counter(name for injector in injectors for f in injector.plan for name in f.hosts())
-    named -= Counter(name for entry in missed if not entry.began for name in entry.fault.hosts())
-    return counts, {
-        role: f"no fault of {role!r} ever started"
-        for entry in missed
-        for role in entry.fault.hosts()
-        if role.startswith(SYMBOL) and role not in named
-    }
+    named.subtract(name for entry in missed if not entry.began for name in entry.fault.hosts())
+    return counts, {name: started for name, started in named.items() if name.startswith(SYMBOL)}
 
 
 @attrs.frozen
@@ -282,7 +279,7 @@ class Campaign:
         results: a line for each run.
         failures: the failures by scenario and signature.
         faults: the faults of all runs together, by kind.
-        probes, sums: the probes and sums of all runs together.
+        probes, roles, sums: the probes, roles and sums of all runs together.
         complete: whether it was not interrupted, and no run was lost.
         availability: the availability over all runs, by scenario and service.
         coverage: what all runs together have tested, by scenario.
@@ -298,6 +295,7 @@ class Campaign:
     complete: bool = True
     availability: dict[tuple[str, str], Availability] = attrs.field(factory=dict)
     coverage: dict[str, Coverage] = attrs.field(factory=dict)
+    roles: dict[str, int] = attrs.field(factory=dict)
 
     def add(self, run: Run) -> Failure | None:
         """Add a run; return its first failure with a new signature."""
@@ -317,7 +315,9 @@ class Campaign:
         self.probes = plus(self.probes, run.probes)
         self.sums = plus(self.sums, run.sums)
         earlier = self.coverage.get(run.scenario)
-        self.coverage[run.scenario] = earlier.combined(run.coverage) if earlier else run.coverage
+        coverage = earlier.combined(run.coverage) if earlier else run.coverage
+        self.roles = plus(self.roles, run.roles)
+        self.coverage[run.scenario] = self._with_missed_roles(coverage) if self.roles else coverage
         for row in run.availability:
             seeded = attrs.evolve(row, gap_from=row.gap_from and f"{row.gap_from}, seed {run.seed}")
             key = run.scenario, row.service
@@ -334,6 +334,17 @@ class Campaign:
             failure.starts.add(run.seed // self.alike)
             failure.seeds.append(run.seed)
         return new[0] if new else None
+
+    def _with_missed_roles(self, coverage: Coverage) -> Coverage:
+        """Return a coverage with a warning for each role that no fault has struck so far.
+
+        `Coverage.combined` would take a run whose faults do not name a role for a test of it.
+        """
+        untested = {key: text for key, text in coverage.untested.items() if key not in self.roles}
+        for role, started in sorted(self.roles.items()):
+            if not started:
+                untested[role] = f"no fault of {role!r} ever started"
+        return attrs.evolve(coverage, untested=untested)
 
     def failures_of(self, run: Run) -> list[Failure]:
         """Return the failures of a run that was added."""

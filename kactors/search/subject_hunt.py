@@ -92,7 +92,9 @@ class SubjectHunt:
             if not self.keep_going:
                 run = attrs.evolve(run, further=())
             elif run.signature and run.outcome is None:  # a journal has no schedules
-                run = run_of(subject, run.seed, subject.run(subject.draw(self.seed, run.seed)))
+                with started_injectors() as injectors:
+                    outcome = subject.run(subject.draw(self.seed, run.seed))
+                run = run_of(subject, run.seed, outcome, injectors)
             campaign.add(run)
             self.on_run(run)
             if self.keep_going and run.signature:

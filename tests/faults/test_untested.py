@@ -235,3 +235,16 @@ def test_a_hunt_in_a_subject_reports_the_faults_that_never_started():
     )
     with pytest.raises(UnknownHostError, match=r"did you mean '@leader'(?s:.*)schedule 0"):
         hunted(Crash("@leeder", start=NOW))
+
+
+def test_a_hunt_reports_a_missed_role_that_only_some_schedules_name():
+    def warnings(*plans):
+        campaign = Campaign()
+        for faults in plans:
+            campaign.add(*run_schedules(Journals, (faults, True), 0, [0]))
+        return campaign.judgement.warnings
+
+    other, late = [Crash("a", start=NOW)], [Crash("@leader", start=At(100))]
+
+    assert warnings(other, late, other) == ("no fault of '@leader' ever started",)
+    assert warnings(late, [Crash("@leader", start=NOW)], late) == ()
