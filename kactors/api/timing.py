@@ -36,6 +36,8 @@ class Timing:
     def _check_quick(self, _: object, value: object) -> None:
         if not isinstance(value, bool):
             raise TypeError("give true or false")
+        if value and self.scale != 1:
+            raise ValueError("timing.scale has no effect with timing.quick: set that to false")
 
 
 @attrs.frozen

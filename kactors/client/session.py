@@ -166,8 +166,7 @@ class Session:
                 patience = min(patience, guard())
             attempt = self.balancer.begin()
             try:
-                if config.client_go:
-                    patience = await self._connect(attempt, patience)
+                patience = await self._connect(attempt, patience) if config.client_go else patience
                 response = await self._send(attempt, request, patience, reads=reads)
                 if response.code == CALLS_WEBHOOKS:
                     response = await self._send_patiently(request, guard)

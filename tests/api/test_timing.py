@@ -19,5 +19,10 @@ def test_draws_lie_around_the_scaled_median_and_have_no_freak_values(scale):
 
 def test_quick_timings_take_no_time_and_leave_the_generator_alone():
     random = Random(1)
-    assert Duration(2.0).draw(random, Timing(scale=3, quick=True)) == 0
+    assert Duration(2.0).draw(random, Timing(quick=True)) == 0
     assert random.random() == Random(1).random()
+
+
+def test_a_scale_that_quick_timings_would_ignore_is_refused():
+    with pytest.raises(ValueError, match="no effect"):
+        Timing(scale=3, quick=True)

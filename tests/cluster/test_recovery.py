@@ -102,11 +102,12 @@ def test_containers_and_rules_outlast_a_stopped_process_of_their_node(name):
         cluster.apply(deployment("web", replicas=1), service("web"))
         run_until(cluster, lambda: bool(ready_pods(cluster)), 30)
         containers = cluster.observer.running()
-        cluster.world.inject(StopActor(f"n1/{name}", start=At(0), end=For(10)))
+        injector = cluster.world.inject(StopActor(f"n1/{name}", start=At(0), end=For(10)))
         for _ in range(2):
             cluster.world.run_for(8)
             assert cluster.observer.running() == containers
             assert "default/web" in cluster.observer.proxy_tables()["n1"].services
+        assert not injector.without_effect()
 
 
 def test_a_node_is_unknown_50_to_55_seconds_after_its_last_lease():

@@ -5,6 +5,7 @@ from collections import Counter
 import pytest
 
 from kactors.cluster.traffic import CallOutcome, Target, Traffic, TrafficClient
+from kactors.faults import At, Bounce, For, Pause
 from kactors.scenario import Calls
 from kactors.scenario.errors import InvalidScenario
 from tests.node.objects import container, pod
@@ -55,6 +56,13 @@ def test_a_pod_that_exits_closes_the_connection_and_no_call_is_lost(cluster):
     assert (last_pod(cluster), lost(cluster)) == ("web-2", {})
 
 
+def test_a_reboot_between_two_calls_closes_the_connection(cluster):
+    cluster.world.inject(Pause("n1", start=At(0), end=For(10)))
+    cluster.world.inject(Bounce("n2", start=At(0), end=For(1)))
+    cluster.world.run_for(13)
+    assert last_pod(cluster) == "web-2"
+
+
 def test_a_node_that_vanishes_costs_one_call(cluster):
     cluster.world.crash("n2")
     cluster.world.run_for(5)
@@ -71,5 +79,5 @@ def test_a_container_that_hangs_lets_kept_and_new_connections_time_out(cluster):
 
 def test_only_tcp_connections_can_be_kept():
     assert Calls("web", keep_alive=True).target.keep_alive
-    with pytest.raises(InvalidScenario, match="UDP has no connections"):
+    with pytest.raises(InvalidScenario, match="only TCP"):
         Calls("web", protocol="UDP", keep_alive=True)

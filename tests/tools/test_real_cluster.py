@@ -13,16 +13,15 @@ from tools.real_cluster.scenarios import SCENARIOS
 from tools.real_cluster.simulation import simulate
 from tools.real_cluster.timeline import read
 
-RECORDED = sorted({file.name.partition(".")[0] for file in RECORDINGS.iterdir()})
 #: The changes for which the model is known to be wrong; docs/fidelity.md lists them.
 KNOWN: dict[str, set[str]] = {}
 
 
-def mistakes(scenario, detail, seeds=SEEDS):
+def mistakes(scenario, detail):
     """Return what no seed does as a real run does. Further seeds run only while there is any."""
     real, simulated = recorded_runs(scenario.name), []
     assert len(real) >= 3
-    for seed in seeds:
+    for seed in SEEDS:
         simulated.append(Run(simulate(scenario, seed, detail)))
         comparison = Comparison(scenario, real, simulated)
         found = [
@@ -36,9 +35,11 @@ def mistakes(scenario, detail, seeds=SEEDS):
     return found
 
 
-@pytest.mark.parametrize("detail", ["exact", "fast"])
-@pytest.mark.parametrize("name", RECORDED)
-def test_the_simulation_does_what_a_real_cluster_did(name, detail):
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_the_simulation_does_what_a_real_cluster_did(name):
+    # The levels of detail differ in etcd's replication, which matters only with several members.
+    detail = "exact" if SCENARIOS[name].topology.masters > 1 else "fast"
+
     assert mistakes(SCENARIOS[name], detail) == []
 
 
@@ -54,7 +55,7 @@ def test_the_comparison_objects_to_a_changed_timer(name, knob, value, change):
     scenario = SCENARIOS[name]
     changed = attrs.evolve(scenario, topology=attrs.evolve(scenario.topology, knobs={knob: value}))
 
-    assert any(change in mistake for mistake in mistakes(changed, "fast", SEEDS[:2]))
+    assert any(change in mistake for mistake in mistakes(changed, "fast"))
 
 
 @pytest.mark.parametrize(
@@ -68,6 +69,7 @@ def test_the_comparison_objects_to_a_changed_timer(name, knob, value, change):
         ((5, 5, 5), (None, None), False, True),
         ((None, None, None), (5, 5), False, True),
         ((5, 5, None), (None, None), False, False),
+        ((5, 5, None), (500, None), False, True),
     ],
 )
 def test_an_interval_agrees_within_two_seconds_or_a_tenth(real, simulated, agrees, is_apart):
@@ -87,10 +89,29 @@ def test_outages_and_final_states_that_only_one_side_has_are_named():
     )
     assert "restarts 1" in next(Comparison(scenario, real, uneventful).wrong_final_states())
     assert not [*Comparison(scenario, real, real).wrong_final_states()]
+    assert [*Comparison(scenario, real, real + 2 * uneventful).wrong_final_states()]
+
+
+def test_an_extra_pod_and_a_smaller_outage_do_not_agree():
+    rows = read(RECORDINGS / "c2-reboot.1.jsonl")
+    extra = {"t": 80, "kind": "pod", "name": "extra", "app": "batch", "new": True}
+    thinned = [
+        row | {"lost": {key: times[:1] + times[-1:] for key, times in row["lost"].items()}}
+        if row.get("service") == "solo" and row["kind"] == "calls"
+        else row
+        for row in rows
+    ]
+
+    comparison = Comparison(SCENARIOS["c2-reboot"], [Run(rows)], [Run([*thinned, extra])])
+
+    assert [interval.event for interval in comparison.intervals if interval.is_apart] == [
+        "a pod of batch is created (number 3)",
+        "the size of the outage of solo",
+    ]
 
 
 def test_every_recording_belongs_to_a_scenario_of_its_length():
-    for file in RECORDINGS.iterdir():
+    for file in RECORDINGS.glob("*.jsonl"):
         header = read(file)[0]
         assert header["seconds"] == SCENARIOS[header["scenario"]].chaos_s, file
 

@@ -1,6 +1,5 @@
 """The commands of the comparison with a real cluster."""
 
-import signal
 import sys
 from collections import defaultdict
 from collections.abc import Callable
@@ -12,6 +11,7 @@ import click
 
 from kactors.cluster.topology import DETAILS, EXACT
 from tools.real_cluster import sandbox
+from tools.real_cluster.cgroups import Cgroups
 from tools.real_cluster.comparison import RECORDINGS, SEEDS, Comparison, recorded_runs
 from tools.real_cluster.milestones import Run
 from tools.real_cluster.picture import picture
@@ -25,7 +25,7 @@ _AGREEMENT: Final = 0.9
 _TOTALS: Final = """
 Intervals that agree: {agreeing} of {intervals}
   of those that last more than 2 s on either side: {long_agreeing} of {long}
-Real runs that end as no simulated one does: {wrong_ends} of {runs}
+Final states that differ: {wrong_ends}, with {runs} real runs
 Outages that are missing or invented: {wrong_outages}, with {outages} real ones
 One run of each scenario: {real_s:.0f} s on real clusters, {simulated_s:.0f} CPU s simulated"""
 _FOLDER: Final = click.Path(file_okay=False, resolve_path=True, path_type=Path)
@@ -52,7 +52,7 @@ def main() -> None:
 @click.option("--hosts", default=4, show_default=True, help="How many hosts may run at once.")
 def record(names: tuple[str, ...], recordings: Path, programs: Path, runs: int, hosts: int) -> None:
     """Record the runs that have no file yet. This needs root and an otherwise idle machine."""
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    Cgroups.below_own("")  # refuses an unsuitable machine before the download
     wanted = [
         (SCENARIOS[name], file)
         for number in range(1, runs + 1)
@@ -76,6 +76,7 @@ def compare(names: tuple[str, ...], recordings: Path, detail: str, *, shows_all:
     for name in names or SCENARIOS:
         if not (real := recorded_runs(name, recordings)):
             print(f"{name}: not compared, because it has no recording")
+            totals["missing"] += 1
             continue
         simulated = [Run(simulate(SCENARIOS[name], seed, detail)) for seed in SEEDS]
         counts = _report(Comparison(SCENARIOS[name], real, simulated), shows_all=shows_all)
@@ -83,7 +84,7 @@ def compare(names: tuple[str, ...], recordings: Path, detail: str, *, shows_all:
             totals[key] += count
     print(_TOTALS.format_map(totals))
     is_close = totals["agreeing"] >= _AGREEMENT * totals["intervals"] > 0
-    sys.exit(not is_close or bool(totals["wrong_ends"] or totals["wrong_outages"]))
+    sys.exit(not is_close or any(totals[key] for key in ("wrong_ends", "wrong_outages", "missing")))
 
 
 def _report(comparison: Comparison, *, shows_all: bool) -> dict[str, float]:
@@ -98,9 +99,6 @@ def _report(comparison: Comparison, *, shows_all: bool) -> dict[str, float]:
             print(f"  {word:7} {interval}")
     for sentence in (*ends, *outages):
         print(f"  differs {sentence}")
-    for service in dict.fromkeys(name for side in comparison.outages for name in side):
-        real, simulated = comparison.lost_shares(service)
-        print(f"  lost calls of {service} in %: real {real}, simulated {simulated}")
     if comparison.missing_events:
         print(f"  Events of the real cluster alone: {', '.join(comparison.missing_events)}")
     sys.stdout.flush()

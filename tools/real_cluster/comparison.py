@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import chain
 from pathlib import Path
 from statistics import median
 from typing import Final
@@ -48,10 +49,10 @@ class Interval:
 
         Medians of a few runs often differ by chance, whereas this points to a mistake of the model.
         """
-        if None in self.real and None in self.simulated:
-            return False
         real = _known(self.real)
-        return not real or not any(
+        if not real or not _known(self.simulated):
+            return not (None in self.real and None in self.simulated)
+        return not any(
             min(real) - _tolerance(min(real)) <= value <= max(real) + _tolerance(max(real))
             for value in _known(self.simulated)
         )
@@ -67,7 +68,8 @@ class Interval:
             " ".join("never" if value is None else f"{value:.1f}" for value in values)
             for values in (self.real, self.simulated)
         )
-        return f"{self.event}, after {self.since}: real {real}; simulated {simulated}"
+        since = self.since and f", after {self.since}"
+        return f"{self.event}{since}: real {real}; simulated {simulated}"
 
 
 def _tolerance(seconds: float) -> float:
@@ -99,16 +101,31 @@ class Comparison:
         Its first occurrence is measured from the latest earlier change of the same object or the
         latest action of the scenario, whichever is later in most runs. If it happens repeatedly,
         the last occurrence that all those runs have is measured from the latest action, so that
-        errors which add up are noticed.
+        errors which add up are noticed; of the side that has more. An outage also has a size.
         """
-        sides = [(runs, _in_most([run.milestones for run in runs])) for runs in self._sides]
-        deciding = {change: runs for runs, changes in reversed(sides) for change in changes}
-        intervals = []
-        for change, runs in deciding.items():
-            series = [run.milestones[change] for run in runs if change in run.milestones]
-            last = min(map(len, series)) - 1
-            intervals += [self._interval(change, index, series) for index in sorted({0, last})]
-        return intervals
+        deciding: dict[str, list[list[Milestone]]] = {}
+        for runs in self._sides:
+            for change in _in_most([run.milestones for run in runs]):
+                series = [run.milestones[change] for run in runs if change in run.milestones]
+                if min(map(len, series)) > min(map(len, deciding.get(change, [])), default=0):
+                    deciding[change] = series
+        intervals = [
+            self._interval(change, index, series)
+            for change, series in deciding.items()
+            for index in sorted({0, min(map(len, series)) - 1})
+        ]
+        return intervals + [self._size(name) for name in dict.fromkeys(chain(*self.outages))]
+
+    def _size(self, service: str) -> Interval:
+        """Return the seconds of a total outage that would lose as many calls as each run has."""
+        real, simulated = (
+            tuple(
+                self.scenario.chaos_s * len(run.lost[service]) / (run.sent[service] or 1)
+                for run in runs
+            )
+            for runs in self._sides
+        )
+        return Interval(f"the size of the outage of {service}", "", real, simulated)
 
     @property
     def _sides(self) -> tuple[Sequence[Run], Sequence[Run]]:
@@ -148,23 +165,18 @@ class Comparison:
         yield from (f"the outage of {name} is invented" for name in simulated if name not in real)
 
     def wrong_final_states(self) -> Iterator[str]:
-        """Yield a sentence for each real run that ends as no simulated one does."""
-        states = [run.final_state for run in self.simulated]
-        for state in (run.final_state for run in self.real):
-            if state not in states:
-                only_real, only_simulated = dict(state - states[0]), dict(states[0] - state)
-                yield f"a real run ends with {only_real}, a simulated one with {only_simulated}"
+        """Yield a sentence for each real end that no seed has, and if most seeds have none."""
+        real, simulated = ([run.final_state for run in runs] for runs in self._sides)
+        pairs = [(state, simulated[0]) for state in real if state not in simulated]
+        unreal = [state for state in simulated if state not in real]
+        if not pairs and 2 * len(unreal) > len(simulated):
+            pairs.append((real[0], unreal[0]))
+        for one, other in pairs:
+            only_real, only_simulated = dict(one - other), dict(other - one)
+            yield f"a real run ends with {only_real}, a simulated one with {only_simulated}"
 
     @property
     def missing_events(self) -> list[str]:
         """The reasons of Events that most real runs have, and no simulated one."""
         simulated = {reason for run in self.simulated for reason in run.reasons}
         return sorted({*_in_most([run.reasons for run in self.real])} - simulated)
-
-    def lost_shares(self, service: str) -> tuple[list[float], list[float]]:
-        """Return the percentage of a Service's calls that each real and each simulated run lost."""
-        real, simulated = (
-            [round(100 * len(run.lost[service]) / (run.sent[service] or 1), 1) for run in runs]
-            for runs in self._sides
-        )
-        return real, simulated

@@ -106,6 +106,7 @@ class Connected:
         node: the node of the endpoint.
         namespace, pod, pod_uid, container: the container that has answered; empty unless connected.
         program: address of the actor that runs in that container, if one does.
+        started_ns, port: the start of that container, and the port at which it listens.
     """
 
     outcome: Outcome
@@ -115,6 +116,8 @@ class Connected:
     pod_uid: str = ""
     container: str = ""
     program: Address | None = None
+    started_ns: int = 0
+    port: int = 0
 
 
 @message("node.connect")
@@ -125,7 +128,7 @@ class Connect(Request[Connected]):
         source_ip: the client's address.
         ip, port, protocol: whereto: a pod of the node, or one of the node's own addresses.
         seconds: the timeout of the client.
-        pod_uid: the pod at the other end, if the connection is established already.
+        pod_uid, started_ns: the other end, if the connection is established already.
     """
 
     source_ip: str
@@ -134,6 +137,7 @@ class Connect(Request[Connected]):
     protocol: str
     seconds: float
     pod_uid: str = ""
+    started_ns: int = 0
 
 
 @message("node.health")
@@ -331,14 +335,18 @@ class DataPlane:
             ConnectionTimedOut: no answer came.
         """
         ip, port, until = connection.ip, connection.port, current_time() + seconds
-        sent = Connect(source_ip, ip, port, "TCP", seconds, connection.end.pod_uid)
+        server = connection.end
+        sent = Connect(
+            source_ip, ip, server.port, "TCP", seconds, server.pod_uid, server.started_ns
+        )
         attempt.addresses = (ip,)
         attempt.destination = Destination(Verdict.DIRECT, ip, port, connection.service)
-        end = await self._deliver(sent, attempt)
+        end = await self._send_to(server.node, sent, attempt)
         links = self._life.runtime.networks.faulty_links
-        if end is not None and end.outcome == "refused":
+        if end.outcome == "refused":
+            attempt.addresses, attempt.destination, attempt.host = (), None, ""
             return False
-        if end is None or end.outcome == "timed out":
+        if end.outcome == "timed out":
             attempt.problem = f"{join_endpoint(ip, port)} does not answer on an open connection"
         elif links is None or await self._passes(links, sent, end, until):
             return True
@@ -403,8 +411,9 @@ class DataPlane:
             host: str | None = self.node
         else:
             host = self.underlay.host_of(sent.ip)
-        if host is None:
-            return None
+        return None if host is None else await self._send_to(host, sent, attempt)
+
+    async def _send_to(self, host: str, sent: Connect, attempt: Attempt) -> Connected:
         attempt.host = host
         # Through the node's own network, too: it has the programs in its containers.
         target = Address(host, NETWORK_ACTOR)
