@@ -59,7 +59,7 @@ SCENARIO = Scenario(
         Eventually("the API answers again", ApiAnswers(5, writes=True), after=16, within=15),
         Eventually("others are called", Served("web", share=0.95, least=20), after=60, within=55),
         Eventually("all pods run elsewhere", Running("web", pods=60), after=12, within=138),
-        Eventually("all pods are ready elsewhere", Ready("web"), after=75, within=75),
+        Eventually("all pods are ready elsewhere", Ready("web"), after=90, within=60),
         Eventually("all nodes are well again", NodesReady(), after=150, within=45),
     ),
     chaos_s=152,

@@ -36,6 +36,6 @@ SCENARIO = Scenario(
         Eventually("the agents watch again", LoadServed("agent"), after=22, within=22),
         Always("a scheduler leads again", Leads("scheduler"), after=45),
     ),
-    chaos_s=30,
+    chaos_s=46,
     converge_s=60,
 )

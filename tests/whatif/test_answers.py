@@ -71,7 +71,7 @@ def test_a_workload_that_is_there_is_replaced() -> None:
 
 
 def test_the_answer_is_what_a_cluster_then_does() -> None:
-    """Pods of a Deployment, on nodes of two sizes."""
+    """Nodes with the same load are equally good, so their names are not compared."""
     with SimulatedCluster(Topology.of(1, 4, dns_replicas=0), seed=1) as cluster:
         cluster.wait_until_ready()
         cluster.apply(asking("2", deployment("old", 3)))
@@ -80,17 +80,21 @@ def test_the_answer_is_what_a_cluster_then_does() -> None:
         kinds = ["Node"] * 4 + ["Pod"] * 3
         dump = cluster_of(*({"kind": kind, **obj} for kind, obj in zip(kinds, there, strict=True)))
         new = asking("1", deployment("new", 5))
-        foretold = sorted(row["node"] for row in dump.add(new))
+        foretold = [row["node"] for row in dump.add(new)]
         cluster.apply(new)
         cluster.world.run_for(10)
         pods = cluster.observer.objects("pods")
 
-    places = sorted(
-        pod["spec"]["nodeName"] for pod in pods if pod["metadata"]["name"].startswith("new")
+    old, places = (
+        [pod["spec"]["nodeName"] for pod in pods if pod["metadata"]["name"].startswith(name)]
+        for name in ("old", "new")
     )
-    assert [places.count(name) for name in sorted(set(places))] == [
-        foretold.count(name) for name in sorted(set(foretold))
-    ]
+
+    def loads(nodes: list[str]) -> list[tuple[int, int]]:
+        return sorted((old.count(name), nodes.count(name)) for name in {*old, *nodes})
+
+    assert len(places) == 5
+    assert loads(places) == loads(foretold)
 
 
 def test_every_node_is_explained() -> None:
