@@ -87,6 +87,9 @@ class Observation:
         self._patience_s = max(map(installation.patience_s, self._workloads))
         self._ports = {workload.label: self._main_port(workload) for workload in self._workloads}
         self._serving: dict[str, list[int]] = {label: [] for label in self._ports}
+        #: The uids of the pods that served last, and the seconds in which all of them had changed.
+        self._last_serving: dict[str, set[str]] = {}
+        self._handovers: dict[str, set[int]] = {label: set() for label in self._ports}
         self._calls: dict[str, list[tuple[float, Call]]] = {label: [] for label in self._ports}
         self._traffic: list[tuple[Traffic, list[str]]] = []
         #: The latest state of every pod so far by its uid and by its address, and when it was told
@@ -168,6 +171,9 @@ class Observation:
                 for pod in self._pods.get(label, ())
                 if _serves(pod, lives.get(node_of(pod)), self._ports[label])
             ]
+            if counts and counts[-1] and self._last_serving[label].isdisjoint(serving):
+                self._handovers[label].add(len(counts))
+            self._last_serving[label] = set(serving)
             counts.append(len(serving))
             for uid in serving:
                 self._has_served.setdefault(uid, environment.clock.now_s)
@@ -263,7 +269,20 @@ class Observation:
     # -- the result ------------------------------------------------------------------------
 
     def _own_outage(self, workload: Workload) -> list[bool]:
-        return [count < self._needed(workload) for count in self._serving[workload.label]]
+        """Return whether a workload was down in each second.
+
+        Between the last old pod and the first new one there may be a gap that no sample shows,
+        but calls that found no pod do.
+        """
+        gaps = self._handovers[workload.label].intersection(
+            int(at_s)
+            for at_s, call in self._calls[workload.label]
+            if call.outcome is CallOutcome.REFUSED and self._pod_of(call) is None
+        )
+        return [
+            count < self._needed(workload) or second in gaps
+            for second, count in enumerate(self._serving[workload.label])
+        ]
 
     def _dependencies(self, workload: Workload) -> list[Workload]:
         """Return the workloads that one needs, directly or through others."""
