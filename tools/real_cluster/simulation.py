@@ -2,6 +2,7 @@
 
 import time
 from contextlib import suppress
+from typing import Final
 
 from kactors.api.errors import ApiError
 from kactors.client.errors import ClientError
@@ -23,6 +24,9 @@ from tools.real_cluster.timeline import (
     Timeline,
 )
 
+#: The real cluster is at rest when a scenario begins, with all images in the status of its nodes.
+_SETTLING_S: Final = 12
+
 
 def simulate(scenario: Scenario, seed: int, detail: str) -> list[Row]:
     """Return the timeline of a run. Seeds of different tens start different clusters."""
@@ -40,9 +44,10 @@ def simulate(scenario: Scenario, seed: int, detail: str) -> list[Row]:
         run.truth.on_change.append(record)
         run.come_up()
         assert run.is_up, run.violations
+        run.world.run_for(_SETTLING_S)
         if follows_wall_clock(scenario):
             run.world.run_for(-run.world.time % 60)
-            run.clock.begin()
+        run.clock.begin()
         zero, calls = run.world.time, _keep_reading(run)
         outcome = resume(run, scenario, seed)
         assert not outcome.violations, outcome.violations
