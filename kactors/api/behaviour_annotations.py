@@ -23,7 +23,7 @@ POD_KEYS: Final[Mapping[str, tuple[str, str]]] = {
     "exit-code": ("0", "exit code when it exits by itself"),
     "stop-seconds": ("uniform(0.05,0.3)", "time from SIGTERM until it exits; never: it is killed"),
     "term-exit-code": ("0", "exit code after SIGTERM"),
-    "hang-seconds": ("never", "time from its start until it hangs: no answer to probes or signals"),
+    "hang-seconds": ("never", "time from its start until it hangs; then only TCP probes succeed"),
     "liveness-failure": ("0", "probability that one liveness or startup probe fails"),
     "readiness-failure": ("0", "probability that one readiness probe fails"),
     "cpu-milli": ("50", "CPU usage in millicores"),

@@ -91,6 +91,9 @@ _PAUSE_LONGEST: Final = 1.0
 _RETRIES_MAX: Final = 10
 #: Linux reports "no route to host" after three unanswered ARP requests.
 _NO_ROUTE_SECONDS: Final = 3.0
+#: A component of a real cluster needs so much longer for a write than the simulated messages take.
+#: The writes of a rollout follow each other, so this decides how long a proxy's rules are stale.
+_WRITE_SECONDS: Final = 0.02
 #: The query of a read that is served from the cache.
 _BY_HEART: Final = {"resourceVersion": "0"}
 
@@ -151,10 +154,10 @@ class Session:
             OutcomeUnknown: the request is a write that may have been executed.
             Unavailable: no replica has responded in time; the request was not executed.
         """
-        if self._limiter is not None and (wait := self._limiter.when(request)) > 0:
+        config, reads = self.config, request.verb in READS
+        wait = 0.0 if self._limiter is None else max(0.0, self._limiter.when(request))
+        if wait := wait + (_WRITE_SECONDS if config.client_go and not reads else 0.0):
             await sleep(wait)
-        config = self.config
-        reads = request.verb in READS
         end = current_time() + config.timeout
         backoff: Backoff | None = None
         problem: Exception | None = None
@@ -212,7 +215,9 @@ class Session:
             )
         attempt.failed()
         if all(self.config.is_down(replica.host) for replica in self.config.replicas):
-            await sleep(min(patience, _NO_ROUTE_SECONDS / len(self.config.replicas)))
+            # All connections of a host wait for the same ARP requests, and fail together.
+            seconds = self._jitter.uniform(0, _NO_ROUTE_SECONDS) / len(self.config.replicas)
+            await sleep(min(patience, seconds))
         raise _Again(Unavailable(f"no route to host {attempt.address.host}"))
 
     async def _dial(self, attempt: Attempt, patience: float) -> float:

@@ -6,13 +6,13 @@ from contextlib import suppress
 import attrs
 
 from kactors.actors import RequestError, System, World
-from kactors.api.meta import is_true, name_of
+from kactors.api.meta import name_of
 from kactors.api.objects import field
 from kactors.apiserver.messages import Health
 from kactors.client.rest import Client
-from kactors.cloud.node_controllers import is_uninitialised
 from kactors.cluster.addresses import apiservers
 from kactors.cluster.dns import COREDNS_NAME
+from kactors.cluster.manifests import takes_pods
 from kactors.cluster.topology import Topology
 
 
@@ -42,17 +42,9 @@ class Readiness:
         return await self._unready_parts(client, 0) or await self._unready_parts(client, None)
 
     async def _unready_parts(self, client: Client, revision: int | None) -> list[str]:
-        """Return the nodes and DNS servers that are not ready, as of ``revision``.
-
-        A node is ready after its cloud has initialised it, too: before that, no pods are scheduled
-        to it.
-        """
+        """Return the nodes that take no pods yet, or the unready DNS servers, at ``revision``."""
         nodes = await client.resource("nodes").list_shared(revision=revision)
-        ready = {
-            name_of(node)
-            for node in nodes.items
-            if is_true(node, "Ready") and not is_uninitialised(node)
-        }
+        ready = {name_of(node) for node in nodes.items if takes_pods(node)}
         waiting = [f"node {name}" for name in self.topology.node_names if name not in ready]
         return waiting or await self._unready_dns(client, revision)
 

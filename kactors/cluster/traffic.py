@@ -111,7 +111,7 @@ class Target:
             client. If it is empty, the nodes themselves call.
         host: the host of an HTTP request, if the name or address is that of an Ingress controller.
         page: the path of an HTTP GET that the pod has to answer; without it a call only connects.
-        keep_alive: whether the connection of a served call is used again; not with ``host``.
+        keep_alive: whether the connection of a served call is used again, if it only connects.
     """
 
     name: str
@@ -127,8 +127,8 @@ class Target:
     keep_alive: bool = False
 
     def __attrs_post_init__(self) -> None:
-        if self.keep_alive and self.host:
-            raise ValueError("calls through an Ingress cannot be kept alive: leave out keep_alive")
+        if self.keep_alive and (self.host or self.page):
+            raise ValueError("HTTP requests cannot be kept alive: leave out keep_alive")
 
 
 @attrs.frozen

@@ -73,9 +73,7 @@ def check_groups(instance: object, field: Field, value: object) -> None:
 def check_address(instance: object, field: Field, value: object) -> None:
     """Accept the address of an actor, ``host/name``."""
     if not is_text(value) or not all(str(value).partition("/")[::2]):
-        raise refuse(
-            instance, field, value, "give the address of an actor, such as 'etcd-1/member'"
-        )
+        raise refuse(instance, field, value, "give a host and an actor on it, such as 'n1/kubelet'")
 
 
 def check_text(instance: object, field: Field, value: object) -> None:

@@ -92,7 +92,8 @@ def why_not_started(fault: Fault, hosts: Mapping[str, WorldHost]) -> str:
             host, _, name = address.partition("/")
             # The hosts of a live cluster have their actors in other processes.
             names = list(getattr(getattr(hosts.get(host), "system", None), "cells", ()))
-            near = get_close_matches(name, names, n=3, cutoff=0.4) or sorted(names)[:10]
+            topmost = sorted(names, key=lambda actor: (actor.count("/"), actor))
+            near = get_close_matches(name, names, n=3) or topmost[:10]
             others = f"; there are {', '.join(near)}" if near else ""
             return f"{opening} when no actor {name} ran on {host}{others}"
         case Restart(host=host):

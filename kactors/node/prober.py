@@ -16,6 +16,7 @@ from kactors.api.meta import is_true
 from kactors.api.objects import Object, field
 from kactors.api.pods import all_containers
 from kactors.node.errors import ProbeErrored
+from kactors.node.pods.backoff import RESYNC_SECONDS, seconds_to_retry, seconds_to_sync
 from kactors.node.pods.containers import PodRuntime
 from kactors.node.pods.probes import PROBE_FIELDS, ProbeResult, ProbeTracker, is_started, probe_of
 from kactors.node.runtime.cri import ContainerRuntime, ContainerStatus, ProbeKind
@@ -200,7 +201,8 @@ class Prober:
         due = self._since
         if self._since - self._began < period:
             # Many are probed for the first time when a kubelet starts: not all at once.
-            due += period * self._host.random("probe", status.id).random()
+            # Upstream has no limit, but a simulated kubelet is new even in a cluster that is not.
+            due += min(period, RESYNC_SECONDS) * self._host.random("probe", status.id).random()
         seen = now + max(0.0, RELIST_SECONDS - age) if self._quick else now
         earliest = max(seen, now + tracker.initial_delay - age)
         if tracker.kind is ProbeKind.READINESS:
@@ -211,7 +213,17 @@ class Prober:
                 due += RELIST_SECONDS
         if due < earliest:
             due += ceil((earliest - due) / period - _ROUNDING) * period
+        if self._is_triggered_by_syncs(tracker):
+            random = self._host.random("syncs", status.id)
+            due = min(due, now + seconds_to_sync(earliest - now, random, RESYNC_SECONDS))
         return max(0.0, due - now), period
+
+    def _is_triggered_by_syncs(self, tracker: ProbeTracker) -> bool:
+        """Return whether the periodic syncs of an unready pod come sooner than its probe."""
+        is_unready = (
+            tracker.kind is ProbeKind.READINESS and tracker.result is not ProbeResult.SUCCESS
+        )
+        return is_unready and tracker.period > RESYNC_SECONDS
 
     def _age(self, status: ContainerStatus) -> float:
         """Return for how many seconds a container has run."""
@@ -257,6 +269,9 @@ class Prober:
                     return
             interval = tracker.period if tracker.result is ProbeResult.SUCCESS else second_wait
             second_wait = tracker.period
+            if self._is_triggered_by_syncs(tracker):
+                random = self._host.random("syncs", status.id, int(asked))
+                interval = min(interval, seconds_to_retry(RESYNC_SECONDS, random))
             # The interval includes the time that the probe has taken.
             await sleep(max(0.0, interval - (current_time() - asked)))
 

@@ -81,3 +81,5 @@ def test_only_tcp_connections_can_be_kept():
     assert Calls("web", keep_alive=True).target.keep_alive
     with pytest.raises(InvalidScenario, match="only TCP"):
         Calls("web", protocol="UDP", keep_alive=True)
+    with pytest.raises(InvalidScenario, match="without a path"):
+        Calls("web", path="/", keep_alive=True)

@@ -118,6 +118,24 @@ def test_readiness_is_probed_at_once_a_second_later_and_then_once_a_period(up, s
         assert cluster.until(cluster.ready, 20) == pytest.approx(seconds, abs=0.1)
 
 
+@pytest.mark.parametrize(("delay", "up"), [(15, "0"), (0, "15")])
+def test_a_long_period_does_not_keep_a_pod_unready_beyond_its_next_sync(delay, up):
+    with settled() as cluster:
+        probe = {"httpGet": {"port": 80}, "initialDelaySeconds": delay, "periodSeconds": 300}
+        probed = container(readinessProbe=probe)
+        cluster.run_pod(behaviour=INSTANT | {"up-seconds": up}, containers=[probed])
+        assert 15 < cluster.until(cluster.ready, 400) < 95
+
+
+def test_a_tcp_probe_does_not_notice_that_a_container_hangs():
+    with settled() as cluster:
+        probe = {"tcpSocket": {"port": 80}, "periodSeconds": 2}
+        probed = container(readinessProbe=probe, livenessProbe=probe)
+        cluster.run_pod(behaviour=INSTANT | {"hang-seconds": "5"}, containers=[probed])
+        cluster.world.run_for(60)
+        assert (cluster.ready(), main_status(cluster)["restartCount"]) == (True, 0)
+
+
 def test_a_probe_that_times_out_keeps_its_period():
     with settled() as cluster:
         probed = container(readinessProbe={**PROBE, "failureThreshold": 10})

@@ -102,7 +102,8 @@ def _template(
             {"key": f"node.kubernetes.io/{key}", **toleration}
             for key in ("not-ready", "unreachable")
         ]
-    return pod_template(name, behaviour=does, container=container, **spec)
+    # With one image for all, no new one appears on a simulated node; the real nodes have all.
+    return pod_template(name, image="server:1", behaviour=does, container=container, **spec)
 
 
 def _workload(

@@ -44,7 +44,7 @@ def simulate(scenario: Scenario, seed: int, detail: str) -> list[Row]:
         run.truth.on_change.append(record)
         run.come_up()
         assert run.is_up, run.violations
-        run.world.run_for(_SETTLING_S)
+        run.world.run_for(_SETTLING_S + seed / 9)  # so that faults meet periodic loops in any phase
         if follows_wall_clock(scenario):
             run.world.run_for(-run.world.time % 60)
         run.clock.begin()

@@ -14,7 +14,7 @@ from kactors.runtime import Random
 
 FIRST_SECONDS: Final = 10.0
 MAX_SECONDS: Final = 300.0
-_RESYNC_SECONDS: Final = 60.0
+RESYNC_SECONDS: Final = 60.0
 _JITTER: Final = 0.5
 
 
@@ -97,7 +97,7 @@ def seconds_to_retry(seconds: float, random: Random) -> float:
 
     Source: kubernetes pkg/kubelet/pod_workers.go (completeWork), kubelet.go (syncLoop).
     """
-    return min(seconds, _RESYNC_SECONDS) * (1 + _JITTER * random.random()) + random.random()
+    return min(seconds, RESYNC_SECONDS) * (1 + _JITTER * random.random()) + random.random()
 
 
 def seconds_to_sync(left: float, random: Random, interval: float = inf) -> float:
@@ -114,6 +114,6 @@ def seconds_to_sync(left: float, random: Random, interval: float = inf) -> float
     """
     total = 0.0
     while total < left:
-        pause = interval if interval < inf else min(left - total, _RESYNC_SECONDS)
+        pause = interval if interval < inf else min(left - total, RESYNC_SECONDS)
         total += pause * (1 + _JITTER * random.random())
     return total

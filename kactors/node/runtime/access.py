@@ -123,6 +123,8 @@ class _Runtime(Protocol):
 
     def listener(self, pod_uid: str, port: int, protocol: str) -> ContainerStatus | None: ...
 
+    def hangs_at(self, pod_uid: str, port: int, protocol: str) -> bool: ...
+
 
 @attrs.frozen
 class SimulatedAccess:

@@ -85,7 +85,8 @@ class SimulatedContainer:
         """Execute a probe, with its timeout; return whether it succeeds."""
         if now < time_after(self.started, self.fate.up) or now >= self.ends:
             return False
-        if not self.answers(now):  # it hangs
+        # The kernel completes a handshake for a process that hangs, so a TCP probe succeeds.
+        if self.hangs(now) and not ("tcpSocket" in probe and self.fate.up <= self.fate.hangs):
             await sleep(float(probe.get("timeoutSeconds") or 1))
             return False
         wanted = port_of_probe(probe, self.ports)
