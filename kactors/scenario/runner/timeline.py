@@ -181,8 +181,11 @@ class FaultSpan:
 
     @property
     def targets(self) -> tuple[str, ...]:
-        """The hosts; for a fault of pods or of a volume, its query or its claim."""
-        return self.hosts or tuple(re.findall(r"^\w+\('([^']*)'", self.fault))
+        """The hosts; for a fault of pods, a volume or an actor, its query, claim or address."""
+        named = tuple(re.findall(r"^\w+\('([^']*)'", self.fault))
+        if self.kind in {"KillActor", "StopActor"} and named:  # the address may have a role
+            return tuple(f"{host}/{named[0].partition('/')[2]}" for host in self.hosts)
+        return self.hosts or named
 
 
 @attrs.define
