@@ -67,7 +67,7 @@ PLANTED: Final = (
             Edit(
                 "kactors.node.status_manager",
                 "StatusManager._sync",
-                "entry.retry_at = current_time() + RETRY_SECONDS\n        return",
+                "entry.retry_at = self._next_pass\n        return",
                 "pass",
             ),
         ),

@@ -208,7 +208,7 @@ REFUSED: list[tuple[Callable[..., object], tuple[Any, ...], dict[str, Any], str]
     (Throttle, ("a", "b", 0), LASTS, "bytes_per_second is 0: give bytes per second"),
     (Hold, ("x",), LASTS, "Hold.messages is 'x': select the messages with Messages(tag"),
     (Drop, (Messages("x"),), LASTS | {"count": 0}, "Drop.count is 0: give a whole number"),
-    (KillActor, ("a",), ONCE, "KillActor.address is 'a': give the address of an actor"),
+    (KillActor, ("a",), ONCE, "KillActor.address is 'a': give a host and an actor on it"),
     (ClockJump, ("a", 0), ONCE, "ClockJump.seconds is 0: give seconds, below 0"),
     (ClockDrift, ("a", -1_000_000), LASTS, "ClockDrift.ppm is -1000000: give parts"),
     (SlowDisk, ("a", 0), LASTS, "SlowDisk.factor is 0: give a whole number, 1 or more"),

@@ -18,12 +18,12 @@ pytestmark = [pytest.mark.live, pytest.mark.slow]
 
 
 def test_every_incident_is_felt_and_mended_by_its_remedy(tmp_path: Path) -> None:
+    door = Door(tmp_path, variables(tmp_path), "")
     log = tmp_path / "log"
     with log.open("w") as output:
         process = subprocess.Popen(
             [*COMMAND, "--incident", "1"], cwd=tmp_path, stdout=output, stderr=output
         )
-    door = Door(tmp_path, variables(tmp_path), "")
     place = PlayDirectory(tmp_path / "kactors-play")
     found = {}
     try:

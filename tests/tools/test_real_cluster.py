@@ -13,22 +13,15 @@ from tools.real_cluster.scenarios import SCENARIOS
 from tools.real_cluster.simulation import simulate
 from tools.real_cluster.timeline import read
 
-#: The changes for which the model is known to be wrong; docs/fidelity.md lists them.
-KNOWN: dict[str, set[str]] = {}
 
-
-def mistakes(scenario, detail):
+def mistakes(scenario, detail, seeds=range(0, 150, 10)):
     """Return what no seed does as a real run does. Further seeds run only while there is any."""
     real, simulated = recorded_runs(scenario.name), []
     assert len(real) >= 3
-    for seed in SEEDS:
+    for seed in seeds:
         simulated.append(Run(simulate(scenario, seed, detail)))
         comparison = Comparison(scenario, real, simulated)
-        found = [
-            str(interval)
-            for interval in comparison.intervals
-            if interval.is_apart and interval.event not in KNOWN.get(scenario.name, ())
-        ]
+        found = [str(interval) for interval in comparison.intervals if interval.is_apart]
         found += comparison.wrong_final_states()
         if not found:
             break
@@ -55,7 +48,7 @@ def test_the_comparison_objects_to_a_changed_timer(name, knob, value, change):
     scenario = SCENARIOS[name]
     changed = attrs.evolve(scenario, topology=attrs.evolve(scenario.topology, knobs={knob: value}))
 
-    assert any(change in mistake for mistake in mistakes(changed, "fast"))
+    assert any(change in mistake for mistake in mistakes(changed, "fast", SEEDS))
 
 
 @pytest.mark.parametrize(

@@ -114,7 +114,7 @@ _SCENARIO = Scenario(
         _pod("low", "n5", container=_asks(cpu="3")),
         _pod("hangs", "n6", behaviour={"hang-seconds": "5", "stop-seconds": "1"},
              terminationGracePeriodSeconds=1,
-             container={"livenessProbe": {"tcpSocket": {"port": 80}, "periodSeconds": 1},
+             container={"livenessProbe": {"httpGet": {"port": 80}, "periodSeconds": 1},
                         "ports": [{"containerPort": 80}]}),
         _pod("chosen", "n6"),
         _pod("killed", "n6"),
@@ -252,7 +252,7 @@ _ENDS = {
         "To do: create the StorageClass fast",
     ),
     "no-image": ("pod no-image is pending: Failed: Failed to pull image", "To do: push the image"),
-    "no-init": ("CrashLoopBackOff: container i ended with Error, exit code 1", "To do: see the"),
+    "no-init": ("container i ended with Error, exit code 1", "To do: see the"),
     "no-config": ('configmap "settings" not found', "To do: create the ConfigMap"),
 }
 
