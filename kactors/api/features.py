@@ -28,6 +28,7 @@ SINCE: Final = {
     "PodCertificateRequest": 37,
     "PodLevelResourcesFixDefaulting": 37,
     "SELinuxMount": 37,
+    "StaleControllerConsistencyReplicaSet": 36,
     "StorageCapacityScoring": 37,
     "StorageVersionMigrator": 37,
     "VolumeLimitScaling": 37,

@@ -18,7 +18,7 @@ from kactors.actors import Actor, serves
 from kactors.actors.request import Request
 from kactors.api import costs
 from kactors.api.errors import ApiError
-from kactors.api.features import MINOR
+from kactors.api.features import MINOR, enabled
 from kactors.api.fields import FieldSelector
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import key_of, namespace_of, owner_of_controller
@@ -309,8 +309,12 @@ class Controller(Actor):
             self._failing[key] = str(problem)
             queue.forget(key)
         except StaleCache:
-            # It counts as a failure; the event of that write has the key looked at again.
-            queue.add_rate_limited(key, at_least=STALE_SECONDS)
+            # The event of that write has the key looked at again. Since upstream has this check,
+            # it counts as a failure, and so doubles the next pause.
+            if enabled("StaleControllerConsistencyReplicaSet", self._context.minor):
+                queue.add_rate_limited(key, at_least=STALE_SECONDS)
+            else:
+                queue.add_after(key, STALE_SECONDS)
         except (ApiError, ClientError) as problem:
             self._failing[key] = str(problem)
             if self.max_retries is None or queue.num_requeues(key) < self.max_retries:

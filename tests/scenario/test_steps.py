@@ -16,6 +16,7 @@ from kactors.scenario import (
     Drain,
     Eventually,
     FaultPlan,
+    Gone,
     Isolate,
     NodesReady,
     NoPodsDeleted,
@@ -123,6 +124,16 @@ def test_nodes_are_cordoned_and_uncordoned() -> None:
             Eventually("six", Ready("web", 6), within=10, after=3),
             Eventually("ten", Ready("web", 10), after=17),
         ),
+    )
+
+
+def test_a_cluster_scoped_object_is_changed_without_its_namespace_being_cleared() -> None:
+    urgent = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "value": 5}
+    held(
+        Patch("urgent", kind="priorityclasses", patch={"description": "first"}, at_s=1),
+        Delete("urgent", kind="priorityclasses", at_s=2),
+        goals=(Eventually("it is gone", Gone("priorityclasses", "urgent"), after=2, within=3),),
+        workload=({**urgent, "metadata": {"name": "urgent"}},),
     )
 
 

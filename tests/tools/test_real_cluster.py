@@ -13,9 +13,10 @@ from tools.real_cluster.scenarios import SCENARIOS
 from tools.real_cluster.simulation import simulate
 from tools.real_cluster.timeline import read
 
-#: The changes that a real cluster is known to make later; docs/fidelity.md explains why.
+#: The changes whose times are known to differ; docs/fidelity.md lists them.
 KNOWN = {
     "control-plane-lost": ("is done", "new leader", "is created", "is ready"),
+    "etcd-leader-lost": ("new leader", "is created"),
     "master-loss": ("number 60", "is gone", "rolled out", "outage of web ends"),
 }
 

@@ -27,6 +27,7 @@ from kactors.api.meta import (
 )
 from kactors.api.objects import Object, field, without
 from kactors.api.redaction import Redactor, redacted
+from kactors.api.registry import REGISTRY
 from kactors.client.errors import OutcomeUnknown, Unavailable
 from kactors.client.resource_client import ResourceClient
 from kactors.client.resources import MERGE_PATCH, STRATEGIC_MERGE_PATCH
@@ -134,7 +135,7 @@ class _OfObject(Step):
         name: the name of the object.
         kind: plural name of its kind; that of a custom one with its group, as in
             ``crontabs.stable.example.com``.
-        namespace: the namespace of the object.
+        namespace: the namespace of the object; ignored for cluster-scoped kinds.
     """
 
     name: str
@@ -148,7 +149,8 @@ class _OfObject(Step):
     async def _client_and_namespace(self, client: Client) -> tuple[ResourceClient, str]:
         """Return the client of the object's kind, and the object's namespace, if it has one."""
         try:
-            return client.resource(self.kind), self.namespace
+            is_namespaced = REGISTRY.by_name(self.kind).namespaced
+            return client.resource(self.kind), self.namespace if is_namespaced else ""
         except UnknownKind as problem:
             custom = await custom_resource(client, self.kind)
             if custom is None:
