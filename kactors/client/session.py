@@ -215,9 +215,7 @@ class Session:
             )
         attempt.failed()
         if all(self.config.is_down(replica.host) for replica in self.config.replicas):
-            # All connections of a host wait for the same ARP requests, and fail together.
-            seconds = self._jitter.uniform(0, _NO_ROUTE_SECONDS) / len(self.config.replicas)
-            await sleep(min(patience, seconds))
+            await sleep(min(patience, _NO_ROUTE_SECONDS / len(self.config.replicas)))
         raise _Again(Unavailable(f"no route to host {attempt.address.host}"))
 
     async def _dial(self, attempt: Attempt, patience: float) -> float:

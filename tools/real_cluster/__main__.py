@@ -140,10 +140,11 @@ def show(name: str, recordings: Path, detail: str, run: int, seed: int | None) -
 @click.argument("name", type=_NAME, metavar="SCENARIO")
 @_recordings
 @_detail
-def draw(name: str, recordings: Path, detail: str) -> None:
-    """Print an SVG picture of the first real run above the first simulated one."""
-    real, simulated = read(recordings / f"{name}.1.jsonl"), simulate(SCENARIOS[name], 0, detail)
-    timelines = {f"Kubernetes {real[0]['kubernetes']}": real, "kactors, seed 0": simulated}
+@click.option("--seed", default=0, show_default=True)
+def draw(name: str, recordings: Path, detail: str, seed: int) -> None:
+    """Print an SVG picture of the first real run above a simulated one."""
+    real, simulated = read(recordings / f"{name}.1.jsonl"), simulate(SCENARIOS[name], seed, detail)
+    timelines = {f"Kubernetes {real[0]['kubernetes']}": real, f"kactors, seed {seed}": simulated}
     print(picture(SCENARIOS[name], timelines), end="")
 
 
