@@ -127,8 +127,8 @@ class Target:
     keep_alive: bool = False
 
     def __attrs_post_init__(self) -> None:
-        if self.keep_alive and (self.host or self.page):
-            raise ValueError("HTTP requests cannot be kept alive: leave out keep_alive")
+        if self.keep_alive and (self.protocol != "TCP" or self.host or self.page):
+            raise ValueError("only TCP calls without a path or an HTTP host can be kept alive")
 
 
 @attrs.frozen

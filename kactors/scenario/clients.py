@@ -69,12 +69,14 @@ class Calls:
     def __attrs_post_init__(self) -> None:
         if self.protocol not in {"TCP", "UDP", "SCTP"}:
             raise InvalidScenario(f"protocol is {self.protocol!r}: give TCP, UDP or SCTP")
-        if self.keep_alive and (self.protocol != "TCP" or self.path):
-            raise InvalidScenario("only TCP calls without a path can be kept alive")
         if self.path and not re.fullmatch("/[!-~]*", str(self.path)):
             raise InvalidScenario(
                 f"path is {self.path!r}: give the path of a URL, such as '/health'"
             )
+        try:
+            _ = self.target
+        except ValueError as problem:
+            raise InvalidScenario(str(problem)) from None
 
     def __repr__(self) -> str:
         return as_call(self)

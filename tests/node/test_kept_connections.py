@@ -83,3 +83,5 @@ def test_only_tcp_connections_can_be_kept():
         Calls("web", protocol="UDP", keep_alive=True)
     with pytest.raises(InvalidScenario, match="without a path"):
         Calls("web", path="/", keep_alive=True)
+    with pytest.raises(ValueError, match="only TCP"):
+        Target(name="web", protocol="UDP", keep_alive=True)
