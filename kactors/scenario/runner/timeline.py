@@ -170,6 +170,7 @@ class FaultSpan:
         begin_s: scenario time.
         end_s: the end; None if it is permanent, and ``begin_s`` if it has no duration.
         felt: whether it had an effect.
+        address: the affected actor, as ``host/name``; empty for other faults.
     """
 
     kind: str
@@ -178,14 +179,14 @@ class FaultSpan:
     begin_s: float
     end_s: float | None
     felt: bool
+    address: str = ""
 
     @property
     def targets(self) -> tuple[str, ...]:
         """The hosts; for a fault of pods, a volume or an actor, its query, claim or address."""
-        named = tuple(re.findall(r"^\w+\('([^']*)'", self.fault))
-        if self.kind in {"KillActor", "StopActor"} and named:  # the address may have a role
-            return tuple(f"{host}/{named[0].partition('/')[2]}" for host in self.hosts)
-        return self.hosts or named
+        if self.address:
+            return (self.address,)
+        return self.hosts or tuple(re.findall(r"^\w+\('([^']*)'", self.fault))
 
 
 @attrs.define
@@ -370,6 +371,7 @@ def fault_spans(injector: Injector, clock: ScenarioClock) -> list[FaultSpan]:
             begin_s=seconds(span.began_ns),
             end_s=None if span.ended_ns is None else seconds(span.ended_ns),
             felt=span.felt,
+            address=getattr(span.fault, "address", ""),
         )
         for span in sorted(injector.spans(), key=lambda span: span.began_ns)
     ]

@@ -11,6 +11,7 @@ from kactors.scenario import (
     Eventually,
     FaultPlan,
     For,
+    KillActor,
     Leads,
     NodesReady,
     Predicate,
@@ -101,3 +102,9 @@ def test_the_page_and_the_terminal_have_the_same_order(violated, capsys):
     assert lines[2].split()[:3] == ["no", "one", "runs"]
     assert lines[2].index("broken at") == lines[3].index("broken at")
     assert "2.0 s  one runs: " in lines[4]
+
+
+def test_a_fault_of_an_actor_is_named_with_the_process_that_it_struck():
+    faults = FaultPlan((KillActor("@scheduler/kube-scheduler", start=At(2)),))
+    (killed,) = disturbances_of(tiny(faults=faults).run().timeline)
+    assert killed.text == "KillActor m1/kube-scheduler"
