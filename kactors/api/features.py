@@ -28,7 +28,7 @@ SINCE: Final = {
     "PodCertificateRequest": 37,
     "PodLevelResourcesFixDefaulting": 37,
     "SELinuxMount": 37,
-    "StaleControllerConsistencyReplicaSet": 36,
+    "StaleControllerConsistency": 36,  # a gate each for Job, ReplicaSet and StatefulSet
     "StorageCapacityScoring": 37,
     "StorageVersionMigrator": 37,
     "VolumeLimitScaling": 37,

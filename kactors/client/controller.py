@@ -309,9 +309,9 @@ class Controller(Actor):
             self._failing[key] = str(problem)
             queue.forget(key)
         except StaleCache:
-            # The event of that write has the key looked at again. Since upstream has this check,
+            # The event of that write has the key looked at again. In releases that have this check,
             # it counts as a failure, and so doubles the next pause.
-            if enabled("StaleControllerConsistencyReplicaSet", self._context.minor):
+            if enabled("StaleControllerConsistency", self._context.minor):
                 queue.add_rate_limited(key, at_least=STALE_SECONDS)
             else:
                 queue.add_after(key, STALE_SECONDS)
