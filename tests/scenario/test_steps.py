@@ -132,7 +132,10 @@ def test_a_cluster_scoped_object_is_changed_without_its_namespace_being_cleared(
     held(
         Patch("urgent", kind="priorityclasses", patch={"description": "first"}, at_s=1),
         Delete("urgent", kind="priorityclasses", at_s=2),
-        goals=(Eventually("it is gone", Gone("priorityclasses", "urgent"), after=2, within=3),),
+        goals=(
+            Always("it is there", Not(Gone("priorityclasses", "urgent", "default")), until=1),
+            Eventually("it is gone", Gone("priorityclasses", "urgent"), after=2, within=3),
+        ),
         workload=({**urgent, "metadata": {"name": "urgent"}},),
     )
 

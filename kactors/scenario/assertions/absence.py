@@ -20,7 +20,7 @@ class Gone(Predicate):
     Attributes:
         kind: plural name of its kind.
         name: the name of the object; any by default.
-        namespace: the namespace of the object; empty for cluster-scoped kinds.
+        namespace: the namespace of the object; ignored for cluster-scoped kinds.
         may_never_exist: whether it is expected that the object is never created. Otherwise kactors
             assumes that its name is misspelled, and warns.
     """
@@ -40,7 +40,7 @@ class Gone(Predicate):
                 f"there is no resource {self.kind!r}: give the plural in lower case{hint}"
             ) from None
         for (namespace, name), obj in objects.items():
-            if namespace == self.namespace and self.name in ("", name):
+            if namespace in ("", self.namespace) and self.name in ("", name):
                 going = ", though it is being deleted" if is_being_deleted(obj) else ""
                 return f"{thing(self.kind, namespace, name, obj)} still exists{going}"
         return ""
