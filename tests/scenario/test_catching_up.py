@@ -1,5 +1,7 @@
 """Clients of the API that are still backing off when a cluster has settled raise no false alarm."""
 
+import pytest
+
 from kactors.checking import Get
 from kactors.scenario import Apply, At, Clients, FaultPlan, For, StopActor, Topology, service
 from kactors.scenario.oracle import Oracle
@@ -62,3 +64,30 @@ def test_the_users_clients_wait_for_outdated_proxies_before_their_final_reads():
 
     assert has_read()
     assert not has_read(NeverCaughtUp)
+
+
+class CatchesUpLate(NeverCaughtUp):
+    """Acts as if a client stayed outdated until 90 s after the cluster's start."""
+
+    def __init__(self, scene):
+        super().__init__(scene)
+        self._until_ns = scene.now_ns + 90 * 10**9
+
+    def waits(self):
+        return self.scene.now_ns < self._until_ns
+
+    def finish(self, *, converged):
+        pass
+
+
+@pytest.mark.parametrize(
+    ("oracle", "texts"), [(CatchesUpLate, []), (NeverCaughtUp, ["converged: True"])]
+)
+def test_a_client_that_has_waited_for_outdated_proxies_is_not_blamed(oracle, texts):
+    scenario = tiny(clients=(Clients(patient_client),), converge_s=30)
+    outcome, _ = run(scenario, 0, Options(oracles=(oracle,)))
+    assert [violation.text for violation in outcome.violations] == texts
+
+
+def patient_client(history):
+    history.wait_until_settled()

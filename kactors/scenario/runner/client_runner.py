@@ -89,9 +89,7 @@ class ClientRunner:
         phase = self._phase
         phase.in_chaos = view.now_s < self._environment.scenario.chaos_s
         if not phase.in_chaos and not phase.settled:
-            is_unsettled = any(unsettled(view)) or any(
-                oracle.awaits_clients and oracle.waits() for oracle in self._environment.oracles
-            )
+            is_unsettled = any(unsettled(view)) or self._environment.has_outdated_clients()
             self._settled_s = 0 if is_unsettled else self._settled_s + 1
             phase.settled = self._settled_s >= _SETTLED_S
         while self._raised:
@@ -108,7 +106,8 @@ class ClientRunner:
             return
         if not self._checked:
             self._check_histories()
-        if converged:
+        # Clients may be waiting for outdated proxies; an oracle reports those.
+        if converged and not self._environment.has_outdated_clients():
             text = (
                 f"{', '.join(self._running)} had not returned at the end of the run: end loops "
                 "with history.in_chaos, give calls a timeout, or give the scenario more converge_s"

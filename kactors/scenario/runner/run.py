@@ -271,6 +271,7 @@ class Course:
     ) -> None:
         self.environment = environment
         self._at_second = at_second
+        self._was_outdated = False
         self.held_s = _HELD_S
         self.scenario = scenario = environment.scenario
         self.clock = environment.clock
@@ -395,11 +396,15 @@ class Course:
         )
 
     def _may_catch_up(self) -> bool:
-        """Return whether it is too early to say that outdated clients will stay so."""
-        spent_s = self.clock.now_s - self.scenario.chaos_s
-        return spent_s < _CATCH_UP_S and any(
-            oracle.awaits_clients and oracle.waits() for oracle in self.environment.oracles
-        )
+        """Return whether it is too early to say that outdated clients of the API will stay so.
+
+        The application's clients wait for those, so they get the time to finish afterwards.
+        """
+        if self.clock.now_s - self.scenario.chaos_s >= _CATCH_UP_S:
+            return False
+        is_outdated = self.environment.has_outdated_clients()
+        self._was_outdated |= is_outdated
+        return is_outdated or (self._was_outdated and self.clients.waits)
 
     def _finish_run(self, *, converged: bool) -> None:
         environment = self.environment

@@ -273,6 +273,10 @@ class RunEnvironment:
         """The limits of the simulation and of the oracles that the run has met."""
         return (*self.world.simulation.limits_met, *self.scene.limits_met)
 
+    def has_outdated_clients(self) -> bool:
+        """Return whether an oracle waits for a client of the API, such as a proxy, to catch up."""
+        return any(oracle.awaits_clients and oracle.waits() for oracle in self.oracles)
+
     def target(self) -> FaultTarget:
         """Return the world as the target of faults."""
         return SimTarget(self.world)
