@@ -12,9 +12,12 @@ from kactors.scenario.why.nodes import node_trouble
 from kactors.scenario.why.records import RecordedEvent, Records
 
 _DELETED: Final = "it is being deleted"
+#: The reasons of Events about problems that keep all containers of a pod from starting.
+_PREPARING: Final = ("FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox")
 #: The reasons of Events that explain why a scheduled pod does not start.
-_STARTING: Final = ("FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox", "Failed",
-                    "ErrImageNeverPull", "InspectFailed", "FailedSync", "Unhealthy")  # fmt: skip
+_STARTING: Final = (
+    *_PREPARING, "Failed", "ErrImageNeverPull", "InspectFailed", "FailedSync", "Unhealthy",
+)  # fmt: skip
 _REPEATED: Final = ("ErrImagePull", "ImagePullBackOff")
 #: Fragments of the scheduler's and the kubelet's messages, each with its remedy.
 _REMEDIES: Final = (
@@ -135,7 +138,8 @@ def reason_of(records: Records, pod: Object) -> tuple[str, str]:
 def _current_events(records: Records, pod: Object) -> list[RecordedEvent]:
     """Return the Events of a pod, without those about problems that it has overcome.
 
-    Those are the Events from before it last became ready, and those of earlier pods of its name.
+    Those are the Events from before it last became ready, those of earlier pods of its name, and
+    those about volumes and the sandbox from before the kubelet went on to a container.
     """
     namespace, name, since_s = namespace_of(pod), name_of(pod), -inf
     for change in records.history("pods", namespace, name):
@@ -146,7 +150,13 @@ def _current_events(records: Records, pod: Object) -> list[RecordedEvent]:
             since_s = records.seconds(change.at_ns)
         if change.after is pod:
             break
-    return [event for event in records.events("Pod", namespace, name) if event.at_s >= since_s]
+    events: list[RecordedEvent] = []
+    for event in records.events("Pod", namespace, name):
+        if event.reason in {"Pulling", "Pulled", "Started"}:
+            events = [earlier for earlier in events if earlier.reason not in _PREPARING]
+        if event.at_s >= since_s:
+            events.append(event)
+    return events
 
 
 def _backs_off(status: Object, events: list[RecordedEvent]) -> bool:

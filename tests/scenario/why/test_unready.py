@@ -61,6 +61,13 @@ def test_a_mount_that_failed_at_the_start_does_not_explain_a_later_outage(story)
     assert story.reason(rebooted) == "FailedMount: no token"
 
 
+def test_a_mount_that_has_succeeded_since_does_not_explain_a_slow_start(story):
+    starting = story.status()
+    story.event("FailedMount", MISSING)
+    story.event("Started", "Container started")
+    assert story.reason(starting) == UNREADY
+
+
 def test_the_events_of_an_earlier_pod_of_the_same_name_explain_nothing(story):
     story.status()
     story.event("FailedMount", MISSING)
