@@ -113,6 +113,17 @@ def test_a_misspelled_field_of_a_patch_and_a_misspelled_reason_get_warnings():
     assert "did you mean `CrashLoopBackOff`?" in warnings
 
 
+def test_a_probe_of_a_port_that_the_container_does_not_declare_gets_a_warning():
+    def probed(name, port):
+        probe = {"httpGet": {"port": port}}
+        container = {"ports": [{"containerPort": 8080}], "readinessProbe": probe}
+        return deployment(name, 1, container=container)
+
+    (warning,) = tiny(workload=(probed("web", 8008), probed("right", 8080))).run().warnings
+
+    assert "of deployments/web is probed on port 8008, which it does not declare" in warning
+
+
 def test_an_object_for_a_namespace_that_does_not_exist_fails_its_step():
     lost = deployment("web", 1)
     lost["metadata"]["namespace"] = NOWHERE

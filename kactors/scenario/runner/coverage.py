@@ -6,7 +6,9 @@ from ipaddress import ip_address
 from typing import Final
 
 from kactors.api.gated_fields import gated_input
+from kactors.api.meta import owner_of_controller
 from kactors.api.objects import field
+from kactors.api.pods import all_containers
 from kactors.api.releases import FIELDS_SINCE, later_fields
 from kactors.cluster.pod_query import PodQuery
 from kactors.evidence.verdict import Coverage
@@ -15,6 +17,7 @@ from kactors.faults.injector import Injector, WithoutEffect
 from kactors.faults.reasons import why_no_effect, why_not_started, worth_a_warning
 from kactors.faults.services import VolumeFault
 from kactors.faults.when import At
+from kactors.node.runtime.addresses import ports_of
 from kactors.scenario.manifest_files import texts_in
 from kactors.scenario.runner.early_goals import early_goals
 from kactors.scenario.runner.goal_checker import GoalChecker
@@ -237,7 +240,23 @@ def _limits_of_objects(environment: RunEnvironment) -> Iterator[str]:
     if tcp is not None:
         yield from _blind_autoscalers(environment)
         yield from lenient_volumes(environment)
+        yield from _undeclared_probed_ports(environment)
         yield from _fields_of_later_releases(environment)
+
+
+def _undeclared_probed_ports(environment: RunEnvironment) -> Iterator[str]:
+    """Yield a warning for each port that a simulated container opens only for its probes."""
+    return (
+        f"container {container['name']} of {resource}/{name} is probed on port "
+        f"{port['containerPort']}, which it does not declare; a simulated container answers there, "
+        "but the real one may not. Correct the probe, or declare the port"
+        for resource in (*WORKLOADS, "pods")
+        for (namespace, name), obj in environment.truth.objects(resource).items()
+        if namespace != "kube-system" and owner_of_controller(obj) is None
+        for container in all_containers(field(obj, "spec", "template", default=obj))
+        for port in ports_of(container)
+        if port not in container["ports"] and container.get("image") not in environment.images.real
+    )
 
 
 def _input_of_closed_gates(environment: RunEnvironment) -> Iterator[str]:
