@@ -13,6 +13,7 @@ Why it is interesting: its combinations of faults are in no hand-written scenari
 from kactors.scenario import (
     Always,
     ApiClients,
+    Apply,
     Calls,
     Completed,
     Eventually,
@@ -37,9 +38,14 @@ SCENARIO = Scenario(
         service("web"),
         stateful_set("db", replicas=3),
         service("db", clusterIP="None"),
-        job("count", completions=12, parallelism=3, seconds=8),
     ),
     script=(
+        # In the workload, the Job would complete before the storm. Faults make its pods fail.
+        Apply(
+            job("count", completions=24, parallelism=3, seconds=8, backoffLimit=30),
+            at_s=0,
+            patience_s=300,
+        ),
         SetImage("web", image="web:2", at_s=30, patience_s=300),
         Scale("web", replicas=24, at_s=70, patience_s=300),
     ),
