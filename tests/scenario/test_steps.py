@@ -12,10 +12,12 @@ from kactors.scenario import (
     At,
     Completed,
     Cordon,
+    Cut,
     Delete,
     Drain,
     Eventually,
     FaultPlan,
+    For,
     Gone,
     Isolate,
     NodesReady,
@@ -138,6 +140,15 @@ def test_a_cluster_scoped_object_is_changed_without_its_namespace_being_cleared(
         ),
         workload=({**urgent, "metadata": {"name": "urgent"}},),
     )
+
+
+def test_the_administrator_reaches_a_healed_core() -> None:
+    scenario = tiny(
+        faults=FaultPlan((Cut("*", "m1", start=At(1), end=For(100)),)),
+        script=(Scale("web", replicas=3, at_s=2, patience_s=40),),
+        core="random",
+    )
+    assert scenario.run().violations == ()
 
 
 def test_objects_are_patched_and_deleted() -> None:

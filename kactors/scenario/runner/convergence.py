@@ -223,8 +223,8 @@ def _awaited_endpoints(view: View) -> Iterator[Awaited]:
 def core_of(scenario: Scenario, seed: int) -> tuple[str, ...]:
     """Return the core hosts: all, or a quorum of masters and at least half of the nodes.
 
-    A master that has lost its disk has no vote until it has received the data of the others. So the
-    core has a quorum without such masters; if that is impossible, it contains all of them.
+    A master that has lost its disk has no vote until it is added to etcd again. So the core has a
+    quorum without such masters; if that is impossible, it contains all of them.
 
     Source: TigerBeetle's VOPR, which heals a random view-change quorum and no more.
     """

@@ -365,7 +365,9 @@ class Course:
         """Heal the core, and run until it has settled, or for ``converge_s``."""
         environment, core = self.environment, self.environment.scene.core
         environment.timeline.phases["converge"] = self.clock.now_s
-        self.injector.heal(None if self.scenario.core == "everything" else core)
+        # The administrator and the clients have to reach the core, too.
+        outside = [name for name in environment.world.hosts if name not in self.scenario.hosts]
+        self.injector.heal(None if self.scenario.core == "everything" else (*core, *outside))
         held, waiting = 0, list[Awaited]()
         while self._has_time() or (held >= self.held_s and self._may_catch_up()):
             view = environment.second(healed=core)
