@@ -3,9 +3,9 @@
 What must hold: whatever is done to masters, nodes, links, disks and clocks for two minutes, as
 long as no more than a minority of masters is down at a time: once a random core of the hosts is
 healed, and the rest left as it is, the cluster comes round, its Deployment is complete with the
-image that it was given meanwhile, its Job has completed, and its StatefulSet never had two pods of
-one name at work; it is whole again unless a pod of it is on a node that is never healed, where none
-may take its place.
+image that it was given meanwhile, and its StatefulSet never had two pods of one name at work. The
+StatefulSet is whole again and the Job is over, unless they have a pod on a node that is never
+healed: both must wait for its end.
 
 Why it is interesting: its combinations of faults are in no hand-written scenario.
 """
@@ -15,7 +15,6 @@ from kactors.scenario import (
     ApiClients,
     Apply,
     Calls,
-    Completed,
     Eventually,
     OnePodEach,
     Ready,
@@ -55,7 +54,6 @@ SCENARIO = Scenario(
     goals=(
         Always("no name has two pods at work", OnePodEach("db")),
         Eventually("the rollout is done", Ready("web", replicas=24, image="web:2"), after=70),
-        Eventually("the job has completed", Completed("count"), after=70),
     ),
     chaos_s=120,
     converge_s=600,

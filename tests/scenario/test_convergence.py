@@ -27,3 +27,9 @@ def test_a_stateful_set_waits_for_its_pod_on_a_node_that_is_never_healed(
 ) -> None:
     """Nobody may take its place, and no other set waits."""
     assert held_up(SET, pods, ("m1", "n1")) == expected
+
+
+@pytest.mark.parametrize(("phase", "expected"), [("Running", True), ("Succeeded", False)])
+def test_a_job_waits_only_for_a_pod_that_has_not_ended(phase: str, expected: bool) -> None:
+    pods = [pod("1", "n2") | {"status": {"phase": phase}}]
+    assert held_up(SET | {"kind": "Job"}, pods, ("m1", "n1")) == expected

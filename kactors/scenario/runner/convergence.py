@@ -118,24 +118,24 @@ def _awaited_workloads(view: View, core: Collection[str]) -> Iterator[Awaited]:
     lost = sum(name not in core for name in view.cluster.topology.node_names)
     for resource in ("deployments", "statefulsets", "replicasets", "daemonsets", "jobs"):
         for obj in view.truth.objects(resource).values():
-            # Nobody may replace a StatefulSet's pod on a node that is never healed.
-            if resource == "statefulsets" and held_up(
-                obj, view.truth.objects("pods").values(), core
-            ):
-                continue
             problem = _status_lag(resource, obj, lost)
-            if problem:
+            if problem and not (
+                resource in {"statefulsets", "jobs"}
+                and held_up(obj, view.truth.objects("pods").values(), core)
+            ):
                 yield Awaited(resource, f"{resource}/{name_of(obj)}: {problem}", obj)
 
 
-def held_up(stateful_set: Object, pods: Iterable[Object], core: Collection[str]) -> bool:
-    """Return whether a StatefulSet cannot converge because of a pod outside of the core.
+def held_up(owner: Object, pods: Iterable[Object], core: Collection[str]) -> bool:
+    """Return whether a StatefulSet or a Job cannot converge because of a pod outside of the core.
 
-    Such a pod must not be replaced until an administrator confirms that its node is gone, because
-    there could be two pods with one name; pods with higher ordinals wait.
+    Such a pod stays until an administrator confirms that its node is gone. A StatefulSet must not
+    replace it, because there could be two pods with one name; pods with higher ordinals wait. A Job
+    is not over until all its pods have ended.
     """
     return any(
-        (owner_of_controller(pod) or {}).get("uid") == uid_of(stateful_set)
+        (owner_of_controller(pod) or {}).get("uid") == uid_of(owner)
+        and (owner.get("kind") != "Job" or field(pod, "status", "phase") not in _FINAL)
         and field(pod, "spec", "nodeName", default="") not in ("", *core)
         for pod in pods
     )
