@@ -23,6 +23,7 @@ from string import ascii_lowercase, digits
 from typing import Any, Final
 from urllib.parse import quote
 
+from kactors.api.codec import Memo
 from kactors.api.go_text import json_text
 
 REDACTED: Final = "<redacted>"
@@ -130,6 +131,7 @@ class Redactor:
         self._names: dict[str, dict[str, str]] = {}
         self._values: set[str] = set()
         self._public: set[str] = set()
+        self._pod_specs = Memo[bool]()
         self.add(objects)
 
     def add(self, value: Any, path: str = "") -> None:
@@ -137,8 +139,14 @@ class Redactor:
         if isinstance(value, list | tuple):
             for item in value:
                 self.add(item, path)
-        elif not isinstance(value, Mapping) or value.get("kind") != "CustomResourceDefinition":
-            _copied(value, path, "", self._learn)  # a CRD is very large, and only describes values
+            return
+        kind = value.get("kind") if isinstance(value, Mapping) else None
+        if kind == "Pod" and not path:  # those of a workload have the same spec
+            key = Memo.key_of_pod_spec(value.get("spec"))
+            value = {**value, "spec": None} if self._pod_specs.get(key) else value
+            self._pod_specs.put(key, True)
+        if kind != "CustomResourceDefinition":  # it is very large, and only describes values
+            _copied(value, path, "", self._learn)
 
     def add_settings(self, value: Any) -> None:
         """Learn the values for a chart: those of variables, and those named like credentials."""

@@ -212,7 +212,9 @@ class Api:
             or resource.strategy.deprecation
             or (resource.namespaced and not first.namespace)
         )
-        if more or self.audit or not self.authorizer.allows_all(user, first):
+        # Without a subresource a request has no name, so the decision for the first holds for all.
+        is_allowed = not first.subresource or self.authorizer.allows_all(user, first)
+        if more or not is_allowed:
             return [None] * len(requests)
         await self.meter.receive(user, resource, first, len(requests))
         planned: list[Planned | None] = []

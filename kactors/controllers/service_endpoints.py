@@ -74,7 +74,7 @@ class PodMemo(Generic[T]):
         self._service, self._known = service, {}
         results = []
         for pod, node in pods:
-            name = name_of(pod)
+            name = pod["metadata"]["name"]
             known = before.get(name)
             if known is None or known[0] is not pod or known[1] is not node:
                 known = (pod, node, compute(service, pod, node))

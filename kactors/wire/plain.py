@@ -1,5 +1,6 @@
 """Plain values: JSON values and bytes."""
 
+import gc
 from collections.abc import Callable, Mapping
 from types import NoneType
 from typing import Any, Final, NoReturn
@@ -55,8 +56,8 @@ def _check_plain(fail: Fail, field_path: str, value: Any, depth: int) -> None:
         fail(value)
 
 
-def surely_plain(data: bytes, depth: int) -> bool:
-    """Return True if ``data`` certainly encode a plain value within the depth limit.
+def surely_plain(value: Any, data: bytes, depth: int) -> bool:
+    """Return True if a value, whose encoding is ``data``, is certainly plain and not too deep.
 
     Data that msgpack has decoded is plain except for extension types and keys of type ``bytes``.
     Its nesting is limited by the number of bytes that can begin an array or a map. Counting such
@@ -64,7 +65,13 @@ def surely_plain(data: bytes, depth: int) -> bool:
     contain them too; then the value is traversed.
     """
     telling = data.translate(_TO_UNUSUAL, _ORDINARY)
-    return len(telling) <= depth and b"!" not in telling
+    if b"!" in telling:
+        return False
+    if len(telling) <= depth:
+        return True
+    # A wide value, such as an EndpointSlice. The collector lists a whole level of it in one call.
+    level = [value]
+    return any(not (level := gc.get_referents(*level)) for _ in range(depth))
 
 
 def described(value: object) -> str:

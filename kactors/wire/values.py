@@ -47,7 +47,7 @@ def encode_decoded(value: Any, limits: Limits = DEFAULT_LIMITS) -> bytes:
         data = _pack_strictly(value)
     except (TypeError, *FAILURES):
         return encode_value(value, limits)  # which raises the exact error
-    if not surely_plain(data, limits.depth):
+    if not surely_plain(value, data, limits.depth):
         return encode_value(value, limits)
     if len(data) > limits.size_bytes:
         raise FrameTooLarge(len(data), limit_bytes=limits.size_bytes)
@@ -62,7 +62,7 @@ def decode_value(data: Buffer, limits: Limits = DEFAULT_LIMITS) -> Any:
         TooDeep, FrameTooLarge: the object exceeds ``limits``.
     """
     value = unpack(data, limits)
-    if surely_plain(bytes(data), limits.depth):
+    if surely_plain(value, bytes(data), limits.depth):
         return value
     try:
         return _decoded(value, limits.depth)

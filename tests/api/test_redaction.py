@@ -142,3 +142,11 @@ def test_the_end_of_a_value_that_yaml_has_taken_for_a_key_is_a_value():
 
     assert MARK not in json.dumps(redacted(split))
     assert MARK not in Redactor(split).mask(f"unknown field spec.containers[0].env[0].{MARK}")
+
+
+def test_a_pod_with_a_known_spec_adds_its_name_and_one_with_another_spec_its_values():
+    first = pod(env=[{"name": "PASSWORD", "value": "db-twin"}])
+    twin = {**first, "metadata": {"name": "db-twin"}}
+    other = pod(env=[{"name": "PASSWORD", "value": MARK}])
+
+    assert Redactor(first, twin, other).mask(f"db-twin {MARK}") == "db-twin <redacted PASSWORD>"

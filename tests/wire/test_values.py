@@ -136,19 +136,23 @@ def _is_plain(value: Any, depth: int) -> bool:
     depth=st.integers(0, 4),
 )
 @example(value=[], depth=0)
+@example(value=[{"a": {}}, []], depth=2)
 @example(value={b"": 1}, depth=4)
 def test_the_short_cut_never_lets_anything_through_that_the_walk_would_stop(
     value: Any, depth: int
 ) -> None:
     data = msgpack.packb(value)
-    if surely_plain(data, depth):
+    if surely_plain(msgpack.unpackb(data), data, depth):
         assert _is_plain(msgpack.unpackb(data), depth)
 
 
 def test_the_short_cut_is_taken_by_ordinary_objects() -> None:
-    assert surely_plain(encode_value(POD), Limits().depth)
-    assert surely_plain(encode_value({"text": "Čeština"}), 100) is False
-    assert decode_value(encode_value({"text": "Čeština"})) == {"text": "Čeština"}
+    pods, czech = [POD] * 100, {"text": "Čeština"}
+
+    assert surely_plain(POD, encode_value(POD), Limits().depth)
+    assert surely_plain(pods, encode_value(pods), Limits().depth)
+    assert surely_plain(czech, encode_value(czech), 100) is False
+    assert decode_value(encode_value(czech)) == czech
 
 
 @given(plain_values())

@@ -66,10 +66,13 @@ async def _create_together(api: Api, requests: Sequence[ApiRequest]) -> list[Api
     new = [plan for plan in planned if plan is not None]
     if not new:
         return done
+    user = await api.user_of(requests[0])
     revisions = await api.backend.storage.write_all(new)
     for position, stored, revision in zip(places, new, revisions, strict=True):
         if revision:
-            done[position] = _response(201, stored.body, revision, (), "", None, (), ())
+            done[position] = response = _response(201, stored.body, revision, (), "", None, (), ())
+            for listener in api.audit:
+                listener(user, requests[position], response)
     return done
 
 

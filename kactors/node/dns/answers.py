@@ -226,10 +226,9 @@ class DnsIndex:
             self._service_of[key] = service
             names = self._services.setdefault(service, ServiceNames())
             names.slices[key] = endpoint_slice
-            ready = ready_addresses(endpoint_slice)
-            names.named[key] = {
-                ip: endpoint["hostname"] for ip, endpoint in ready if endpoint.get("hostname")
-            }
+            named = [item for item in endpoint_slice.get("endpoints") or () if item.get("hostname")]
+            ready = ready_addresses({**endpoint_slice, "endpoints": named})
+            names.named[key] = {ip: endpoint["hostname"] for ip, endpoint in ready}
             self._invalidate(service, names)
 
     def remove_slice(self, endpoint_slice: Object) -> None:

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
-_ALLOCATIONS: Final = 250_000
+_ALLOCATIONS: Final = 400_000
 """New containers between two collections.
 
 A simulated world holds millions of containers for long, and hardly any of its garbage is cyclic.

@@ -9,14 +9,15 @@ from kactors.api.errors import AlreadyExists, ApiError, Conflict, NotFound, Serv
 from kactors.api.meta import name_of
 from kactors.api.objects import Object, field
 from kactors.api.requests import ApiRequest, ApiResponse
+from kactors.apiserver.authentication.user import node_user
 from kactors.client.config import ClientConfig
 from kactors.client.errors import OutcomeUnknown
 from kactors.client.events import NORMAL, TOGETHER_MAX, EventRecorder
 from kactors.client.rest import Client
 from kactors.client.session import Guard
-from kactors.runtime import open_nursery, sleep
+from kactors.runtime import current_time, open_nursery, sleep
 from kactors.transport.link import LinkRule
-from tests.apiserver.cluster import ADMIN, Api, Cluster, config_map, pod, service_account
+from tests.apiserver.cluster import ADMIN, AUTHORITY, Api, Cluster, config_map, pod, service_account
 
 pytestmark = pytest.mark.usefixtures("without_default_roles")
 
@@ -130,6 +131,31 @@ def test_events_that_wait_together_go_in_few_requests() -> None:
         assert [event["involvedObject"]["name"] for event in found] == names
         assert recorder.dropped == 0
         assert len(requests) == 3
+
+    with Cluster() as cluster:
+        cluster.run(story)
+
+
+def test_the_events_of_a_kubelet_take_one_write_to_etcd_and_are_all_audited() -> None:
+    async def story(api: Api) -> None:
+        token = AUTHORITY.for_user(node_user("n1"))
+        config = ClientConfig(replicas=[Address("a1", "apiserver")], token=token)
+        events = Client.connect(HostRequester(api.system), config).resource("events")
+        await api.list("events", "default")
+        audited = []
+        cluster.servers["a1"].audit.append(
+            lambda user, _, response: audited.append((user.name, response.code, current_time()))
+        )
+        about = {"kind": "Pod", "namespace": "default", "name": "web"}
+
+        await events.create_all(
+            [
+                {"metadata": {"name": name, "namespace": "default"}, "involvedObject": about}
+                for name in "abc"
+            ]
+        )
+
+        assert audited == 3 * [("system:node:n1", 201, audited[0][2])]
 
     with Cluster() as cluster:
         cluster.run(story)
