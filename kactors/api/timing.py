@@ -37,7 +37,10 @@ class Timing:
         if not isinstance(value, bool):
             raise TypeError("give true or false")
         if value and self.scale != 1:
-            raise ValueError("timing.scale has no effect with timing.quick: set that to false")
+            raise ValueError(
+                "timing.scale has no effect with timing.quick, which is the default of a live "
+                "cluster: leave out the scale, or set timing.quick to false"
+            )
 
 
 @attrs.frozen
