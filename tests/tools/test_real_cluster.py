@@ -137,6 +137,8 @@ def test_a_behaviour_that_the_real_image_cannot_follow_is_refused():
 
     with pytest.raises(SystemExit, match="cannot follow"):
         pass_behaviour({"metadata": {"annotations": annotations}, "spec": {"containers": []}})
+    with pytest.raises(SystemExit, match="init container"):
+        pass_behaviour({"metadata": {}, "spec": {"initContainers": [{"name": "setup"}]}})
 
 
 def test_the_picture_has_a_lane_for_each_pod():

@@ -60,6 +60,8 @@ def record(names: tuple[str, ...], recordings: Path, programs: Path, runs: int, 
         if not (file := recordings / f"{name}.{number}.jsonl").exists()
     ]
     print(f"{len(wanted)} runs are missing in {recordings}", flush=True)
+    if not wanted:
+        return
     recordings.mkdir(parents=True, exist_ok=True)
     Programs(programs).fetch()
     sys.exit(not sandbox.record(wanted, Programs(programs), hosts))

@@ -17,7 +17,10 @@ def wait_for(what: str, condition: Callable[[], object], seconds: float = 300) -
             if condition():
                 return
         time.sleep(0.3)
-    raise SystemExit(f"timed out after {seconds:g} s while waiting for {what}")
+    raise SystemExit(
+        f"timed out after {seconds:g} s while waiting for {what}. A cluster starts with the lowest "
+        f"priority, so stop all other work; the load average is {os.getloadavg()[0]:.1f}"
+    )
 
 
 @attrs.frozen

@@ -55,6 +55,8 @@ def pass_behaviour(template: Object) -> None:
                 f"a real container cannot follow {name}: {value}. Use only plain numbers, and only "
                 f"these keys: {', '.join(_KEYS)}"
             )
+    if template["spec"].get("initContainers"):
+        raise SystemExit("the real image cannot be an init container or a sidecar: leave them out")
     for container in template["spec"]["containers"]:
         container.setdefault("env", []).extend(
             {

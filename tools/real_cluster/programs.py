@@ -9,11 +9,10 @@ from typing import Final
 import attrs
 
 KUBERNETES: Final = "1.34.3"
-_CONDA: Final = (
-    *(f"kubernetes-{part}={KUBERNETES}" for part in ("server", "client")),
-    *("etcd", "coredns"),
-)
+_CONDA: Final = (*(f"kubernetes-{part}={KUBERNETES}" for part in ("server", "client")), "coredns")
 _DEBIAN: Final = (
+    # conda-forge's etcd 3.4.16 does not repeat a lost ReadIndex request, as later releases do.
+    "etcd-server",
     *("containerd", "runc", "containernetworking-plugins"),
     *("iptables", "conntrack", "haproxy", "busybox-static"),
 )
@@ -28,7 +27,7 @@ class Programs:
 
     @property
     def conda(self) -> Path:
-        """The folder with the executables of Kubernetes, etcd and CoreDNS."""
+        """The folder with the executables of Kubernetes and CoreDNS."""
         return self.folder / "conda/bin"
 
     @property

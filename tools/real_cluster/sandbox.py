@@ -60,7 +60,8 @@ def _sandbox(
             work,
             file,
         ]
-        process = subprocess.Popen([*cgroups.joining(SWITCH), *_UNSHARE, *inside])
+        command = [*cgroups.joining(SWITCH), *_UNSHARE, *inside]
+        process = subprocess.Popen(command, start_new_session=True)  # Ctrl-C is for the caller
         stack.callback(process.wait)
         stack.callback(process.kill)
         yield process
@@ -106,6 +107,7 @@ def record(runs: Sequence[tuple[Scenario, Path]], programs: Programs, hosts_max:
                 (scenario, file), stack = run, all_runs.enter_context(ExitStack())
                 process = stack.enter_context(_sandbox(scenario, programs, file))
                 running[file] = len(_hosts_of(scenario)), process, stack
+                print(f"{file}: started, for {scenario.chaos_s:g} s and a boot", flush=True)
             time.sleep(1)
             if signals:
                 break
