@@ -5,8 +5,7 @@ clusters need CoreDNS.
 """
 
 import copy
-import zlib
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, Final
 
@@ -28,14 +27,25 @@ from kactors.scenario import (
     Scenario,
 )
 from kactors.scenario.loader import load
-from kactors.scenario.workload import behaviour_annotations, pod_template, service
+from kactors.scenario.workload import behaviour_annotations
 from tools.real_cluster.containers import ECHO_PORT, HTTP_PORT, NATURAL_BEHAVIOUR, pod_templates
+from tools.real_cluster.objects import (
+    PAGE,
+    PROBE,
+    address_of_service,
+    budget_of,
+    job_of,
+    job_spec,
+    manifest,
+    served,
+    service_of,
+    template_of,
+    workload_of,
+)
 from tools.real_cluster.programs import KUBERNETES
 
 _REPOSITORY: Final = Path(__file__).parents[2]
 _RELEASE: Final = KUBERNETES.rpartition(".")[0]
-_PAGE: Final = {"httpGet": {"port": HTTP_PORT, "path": "/"}}
-_PROBE: Final = {**_PAGE, "periodSeconds": 2}
 _ALL: Final = ("n1", "n2", "n3")
 
 
@@ -50,99 +60,6 @@ def follows_wall_clock(scenario: Scenario) -> bool:
     """Return whether a scenario has a CronJob, so that its time 0 has to be a full minute."""
     applied = (step.manifests for step in scenario.script if isinstance(step, Apply))
     return any(obj["kind"] == "CronJob" for objects in applied for obj in objects)
-
-
-# -- objects -------------------------------------------------------------------------------------
-
-
-def _object(api_version: str, kind: str, name: str, **fields: Any) -> Object:
-    return {"apiVersion": api_version, "kind": kind, "metadata": {"name": name}, **fields}
-
-
-def _template(
-    name: str,
-    *,
-    does: Mapping[str, object] | None = None,
-    container: Object | None = None,
-    prefer: Sequence[str] = (),
-    apart: bool = False,
-    tolerate_s: int = 0,
-    pre_stop_s: int = 0,
-    **spec: Any,
-) -> Object:
-    """Return a pod template.
-
-    Args:
-        does: its behaviour annotations.
-        container: fields of the container; by default a readiness probe.
-        prefer: the nodes to which the pods go if they can.
-        apart: whether each pod needs a node of its own.
-        tolerate_s: how long the pods stay on a lost node, instead of five minutes.
-    """
-    ports = [{"containerPort": port} for port in (HTTP_PORT, ECHO_PORT)]
-    container = {"ports": ports, **({"readinessProbe": _PROBE} if container is None else container)}
-    if pre_stop_s:
-        container["lifecycle"] = {"preStop": {"sleep": {"seconds": pre_stop_s}}}
-    hostname = "kubernetes.io/hostname"
-    if prefer:
-        nodes = {"matchExpressions": [{"key": hostname, "operator": "In", "values": [*prefer]}]}
-        spec.setdefault("affinity", {})["nodeAffinity"] = {
-            "preferredDuringSchedulingIgnoredDuringExecution": [
-                {"weight": 100, "preference": nodes}
-            ]
-        }
-    if apart:
-        term = {"labelSelector": {"matchLabels": {"app": name}}, "topologyKey": hostname}
-        spec.setdefault("affinity", {})["podAntiAffinity"] = {
-            "requiredDuringSchedulingIgnoredDuringExecution": [term]
-        }
-    if tolerate_s:
-        toleration = {"operator": "Exists", "effect": "NoExecute", "tolerationSeconds": tolerate_s}
-        spec["tolerations"] = [
-            {"key": f"node.kubernetes.io/{key}", **toleration}
-            for key in ("not-ready", "unreachable")
-        ]
-    # With one image for all, no new one appears on a simulated node; the real nodes have all.
-    return pod_template(name, image="server:1", behaviour=does, container=container, **spec)
-
-
-def _workload(
-    name: str, replicas: int, kind: str = "Deployment", spec: Object | None = None, **pods: Any
-) -> Object:
-    own = {"DaemonSet": {}, "StatefulSet": {"replicas": replicas, "serviceName": name}}
-    common = {"selector": {"matchLabels": {"app": name}}, "template": _template(name, **pods)}
-    fields = {**own.get(kind, {"replicas": replicas}), **common, **(spec or {})}
-    return _object("apps/v1", kind, name, spec=fields)
-
-
-def _address(name: str) -> str:
-    return f"10.96.1.{zlib.crc32(name.encode()) % 250 + 1}"
-
-
-def _service(name: str) -> Object:
-    ports = [
-        {"name": "http", "port": 80, "targetPort": HTTP_PORT},
-        {"name": "echo", "port": ECHO_PORT},
-    ]
-    return service(name, clusterIP=_address(name), ports=ports)
-
-
-def _served(name: str, replicas: int, **options: Any) -> tuple[Object, Object]:
-    return _workload(name, replicas, **options), _service(name)
-
-
-def _job_spec(name: str, seconds: int, exit_code: int, policy: str, **pods: Any) -> Object:
-    does = {"run-seconds": seconds, "exit-code": exit_code, "term-exit-code": 143}
-    return {"template": _template(name, does=does, container={}, restartPolicy=policy, **pods)}
-
-
-def _job(name: str, spec: Object, **fields: Any) -> Object:
-    return _object("batch/v1", "Job", name, spec={**spec, **fields})
-
-
-def _budget(name: str, **rule: int) -> Object:
-    spec = {"selector": {"matchLabels": {"app": name}}, **rule}
-    return _object("policy/v1", "PodDisruptionBudget", name, spec=spec)
 
 
 # -- steps, faults and clients ---------------------------------------------------------------------
@@ -160,7 +77,7 @@ def _during(at_s: int, for_s: int) -> dict[str, Any]:
 def _calls(
     *names: str, hosts: Sequence[str] = ("n3",), period_s: float = 0.5, **options: Any
 ) -> list[Calls]:
-    return [Calls(_address(name), hosts, period_s=period_s, **options) for name in names]
+    return [Calls(address_of_service(name), hosts, period_s=period_s, **options) for name in names]
 
 
 def _scenario(
@@ -197,7 +114,7 @@ def _rollouts() -> Iterator[Scenario]:
         yield _scenario(
             name,
             every_s * times,
-            _served("web", 2, pre_stop_s=pre_stop_s),
+            served("web", 2, pre_stop_s=pre_stop_s),
             script=[_restart("web", 2 + every_s * number) for number in range(times)],
             calls=_calls("web", hosts=_ALL, period_s=0.2),
         )
@@ -206,7 +123,7 @@ def _rollouts() -> Iterator[Scenario]:
         yield _scenario(
             f"{kind.lower()}-rollout",
             40,
-            [*_served("web", 3, kind=kind, pre_stop_s=3), *_served("solo", 1, kind=kind)],
+            [*served("web", 3, kind=kind, pre_stop_s=3), *served("solo", 1, kind=kind)],
             script=[_restart(name, 2, f"{kind.lower()}s") for name in ("web", "solo")],
             calls=_calls("web", "solo", **quickly),
         )
@@ -215,9 +132,9 @@ def _rollouts() -> Iterator[Scenario]:
         "rollout-strategies",
         45,
         [
-            *_served("recreate", 2, spec={"strategy": {"type": "Recreate"}}, **slow),
-            *_served("careful", 3, spec={"minReadySeconds": 3}, pre_stop_s=2, **slow),
-            *_served("unprobed", 2, container={}, **slow),
+            *served("recreate", 2, spec={"strategy": {"type": "Recreate"}}, **slow),
+            *served("careful", 3, spec={"minReadySeconds": 3}, pre_stop_s=2, **slow),
+            *served("unprobed", 2, container={}, **slow),
         ],
         script=[_restart(name, 2) for name in ("recreate", "careful", "unprobed")],
         calls=_calls("recreate", "careful", "unprobed", period_s=0.2),
@@ -227,8 +144,8 @@ def _rollouts() -> Iterator[Scenario]:
         "bad-rollout",
         45,
         [
-            *_served("web", 4, spec={"progressDeadlineSeconds": 30}, pre_stop_s=3),
-            *_served("db", 1, kind="StatefulSet"),
+            *served("web", 4, spec={"progressDeadlineSeconds": 30}, pre_stop_s=3),
+            *served("db", 1, kind="StatefulSet"),
         ],
         script=[_restart("web", 2, **never), _restart("db", 2, "statefulsets", **never)],
         calls=_calls("web", "db"),
@@ -236,7 +153,7 @@ def _rollouts() -> Iterator[Scenario]:
     yield _scenario(
         "keep-alive-rollout",
         40,
-        [*_served("web", 2), *_served("solo", 1, kind="StatefulSet", pre_stop_s=5)],
+        [*served("web", 2), *served("solo", 1, kind="StatefulSet", pre_stop_s=5)],
         script=[_restart("web", 2), _restart("web", 20), _restart("solo", 2, "statefulsets")],
         calls=_calls("web", "solo", **quickly, port=ECHO_PORT, keep_alive=True),
     )
@@ -247,32 +164,32 @@ def _drains() -> Iterator[Scenario]:
         "b-drain",
         45,
         [
-            *(*_served("two", 2, prefer=["n1"], pre_stop_s=5), _budget("two", minAvailable=1)),
-            *(*_served("solo", 1, prefer=["n1"]), _budget("solo", maxUnavailable=1)),
-            *(*_served("one", 1, prefer=["n2"]), _budget("one", minAvailable=1)),
+            *(*served("two", 2, prefer=["n1"], pre_stop_s=5), budget_of("two", minAvailable=1)),
+            *(*served("solo", 1, prefer=["n1"]), budget_of("solo", maxUnavailable=1)),
+            *(*served("one", 1, prefer=["n2"]), budget_of("one", minAvailable=1)),
         ],
         script=[Drain("n2", at_s=2, patience_s=35, may_fail=True), Drain("n1", at_s=5)],
         calls=_calls("two", "solo", "one", period_s=0.2),
     )
-    database = _served("db", 2, kind="StatefulSet", prefer=["n1"], pre_stop_s=4)
+    database = served("db", 2, kind="StatefulSet", prefer=["n1"], pre_stop_s=4)
     yield _scenario(
         "drain",
         35,
-        [*database, _budget("db", maxUnavailable=1), *_served("web", 2, prefer=["n1"])],
+        [*database, budget_of("db", maxUnavailable=1), *served("web", 2, prefer=["n1"])],
         script=[Drain("n1", at_s=2)],
         calls=_calls("db", "web", period_s=0.2),
     )
     yield _scenario(
         "upgrade",
         45,
-        [*_served("web", 3, apart=True, pre_stop_s=3), _budget("web", maxUnavailable=1)],
+        [*served("web", 3, apart=True, pre_stop_s=3), budget_of("web", maxUnavailable=1)],
         script=[DrainInTurn(_ALL, at_s=2)],
         calls=_calls("web", hosts=_ALL),
     )
     yield _scenario(
         "dns-drain",
         30,
-        _served("web", 1, prefer=["n3"]),
+        served("web", 1, prefer=["n3"]),
         topology=_topology(dns_replicas=3),
         script=[Drain("n1", at_s=2)],
         calls=[Calls("web", _ALL, period_s=0.2)],
@@ -281,10 +198,10 @@ def _drains() -> Iterator[Scenario]:
 
 def _lost_nodes() -> Iterator[Scenario]:
     on_n1: dict[str, Any] = {"prefer": ["n1"], "tolerate_s": 20}
-    web = _served("web", 2, prefer=["n1", "n2"], apart=True, tolerate_s=20)
-    solo, keep = _served("solo", 1, **on_n1), _served("keep", 1, prefer=["n1"])
-    workload = (*web, *solo, *keep, *_served("db", 1, kind="StatefulSet", **on_n1))
-    batch = [Apply(_job("batch", _job_spec("batch", 40, 0, "Never", prefer=["n1"])), at_s=0)]
+    web = served("web", 2, prefer=["n1", "n2"], apart=True, tolerate_s=20)
+    solo, keep = served("solo", 1, **on_n1), served("keep", 1, prefer=["n1"])
+    workload = (*web, *solo, *keep, *served("db", 1, kind="StatefulSet", **on_n1))
+    batch = [Apply(job_of("batch", job_spec("batch", 40, 0, "Never", prefer=["n1"])), at_s=0)]
     for name, chaos_s, fault, hosts in (
         ("c1-power-loss", 130, Bounce("n1", **_during(10, 100)), ["n3"]),
         ("c2-reboot", 90, Bounce("n1", **_during(10, 15)), ["n3"]),
@@ -305,7 +222,7 @@ def _lost_nodes() -> Iterator[Scenario]:
     yield _scenario(
         "dns-node-loss",
         75,
-        _served("web", 1, prefer=["n3"]),
+        served("web", 1, prefer=["n3"]),
         lost,
         topology=_topology(dns_replicas=3),
         calls=[Calls("web", ("n2", "n3"), period_s=0.3)],
@@ -320,7 +237,7 @@ def _lost_nodes() -> Iterator[Scenario]:
     yield _scenario(
         "zone-loss",
         135,
-        [*_served("web", 6, apart=True, tolerate_s=20), *_served("solo", 1, **on_n1)],
+        [*served("web", 6, apart=True, tolerate_s=20), *served("solo", 1, **on_n1)],
         *(Bounce(node, **_during(2, 110)) for node in ("n1", "n4")),
         topology=_topology(nodes=6),
         calls=_calls("web", "solo", period_s=0.3),
@@ -335,7 +252,7 @@ def _lost_nodes() -> Iterator[Scenario]:
 
 
 def _control_planes() -> Iterator[Scenario]:
-    web, calls = _served("web", 2, tolerate_s=20), _calls("web", hosts=_ALL)
+    web, calls = served("web", 2, tolerate_s=20), _calls("web", hosts=_ALL)
     grow = [Scale("web", replicas=5, at_s=60)]
     power = Bounce("m1", **_during(5, 60))
     storage = [StopActor(f"m1/{name}", **_during(5, 60)) for name in ("etcd", "kube-apiserver")]
@@ -356,7 +273,7 @@ def _control_planes() -> Iterator[Scenario]:
         yield _scenario(
             name,
             chaos_s,
-            [*_served("web", 2, pre_stop_s=5), *_served("shrink", 6, pre_stop_s=5)],
+            [*served("web", 2, pre_stop_s=5), *served("shrink", 6, pre_stop_s=5)],
             *faults,
             script=[Scale("shrink", replicas=1, at_s=60), _restart("web", 60)],
             calls=_calls("web", "shrink", hosts=_ALL),
@@ -381,26 +298,26 @@ def _control_planes() -> Iterator[Scenario]:
 def _controllers() -> Iterator[Scenario]:
     hangs: dict[str, Any] = {"does": {"hang-seconds": 15}, "terminationGracePeriodSeconds": 5}
     objects = [
-        _workload("crash", 1, does={"run-seconds": 2, "exit-code": 1}, container={}),
-        _workload(
-            "live", 1, container={"readinessProbe": _PROBE, "livenessProbe": _PROBE}, **hangs
+        workload_of("crash", 1, does={"run-seconds": 2, "exit-code": 1}, container={}),
+        workload_of(
+            "live", 1, container={"readinessProbe": PROBE, "livenessProbe": PROBE}, **hangs
         ),
-        _workload("unready", 1, **hangs),
-        _workload("slow", 1, container={"readinessProbe": {**_PAGE, "initialDelaySeconds": 5}}),
-        _workload("late", 1, does={"up-seconds": 3}, container={"readinessProbe": _PAGE}),
-        _job("never", _job_spec("never", 2, 1, "Never"), backoffLimit=3),
-        _job("onfail", _job_spec("onfail", 2, 1, "OnFailure"), backoffLimit=3),
-        _job("good", _job_spec("good", 2, 0, "Never"), completions=3),
+        workload_of("unready", 1, **hangs),
+        workload_of("slow", 1, container={"readinessProbe": {**PAGE, "initialDelaySeconds": 5}}),
+        workload_of("late", 1, does={"up-seconds": 3}, container={"readinessProbe": PAGE}),
+        job_of("never", job_spec("never", 2, 1, "Never"), backoffLimit=3),
+        job_of("onfail", job_spec("onfail", 2, 1, "OnFailure"), backoffLimit=3),
+        job_of("good", job_spec("good", 2, 0, "Never"), completions=3),
     ]
     yield _scenario(
         "f-crashes",
         220,
-        [_service("live"), _service("unready")],
+        [service_of("live"), service_of("unready")],
         script=[Apply(objects, at_s=0)],
         calls=_calls("live", "unready"),
     )
-    job = {"metadata": {"labels": {"app": "tick"}}, "spec": _job_spec("tick", 3, 0, "Never")}
-    cron_job = _object(
+    job = {"metadata": {"labels": {"app": "tick"}}, "spec": job_spec("tick", 3, 0, "Never")}
+    cron_job = manifest(
         "batch/v1", "CronJob", "tick", spec={"schedule": "* * * * *", "jobTemplate": job}
     )
     yield _scenario(
@@ -424,10 +341,10 @@ def _controllers() -> Iterator[Scenario]:
     yield _scenario(
         "webhook-unreachable",
         70,
-        [*_served("web", 2, prefer=["n1"]), _service("hook")],
+        [*served("web", 2, prefer=["n1"]), service_of("hook")],
         script=[
             Apply(
-                _object("admissionregistration.k8s.io/v1", kind, "hook", webhooks=[hook]), at_s=1
+                manifest("admissionregistration.k8s.io/v1", kind, "hook", webhooks=[hook]), at_s=1
             ),
             Drain("n1", at_s=5),
             Delete("hook", kind=f"{kind.lower()}s", at_s=32),
@@ -436,19 +353,183 @@ def _controllers() -> Iterator[Scenario]:
     )
     # A real node has the processors of the machine, so the pods claim a host port instead.
     whole_node = {
-        "readinessProbe": _PROBE,
+        "readinessProbe": PROBE,
         "ports": [{"containerPort": HTTP_PORT, "hostPort": HTTP_PORT}],
     }
-    urgent = _workload("urgent", 2, container=whole_node, priorityClassName="urgent")
+    urgent = workload_of("urgent", 2, container=whole_node, priorityClassName="urgent")
     yield _scenario(
         "preemption",
         35,
         [
-            _object("scheduling.k8s.io/v1", "PriorityClass", "urgent", value=1000),
-            *_served("web", 3, container=whole_node, pre_stop_s=5),
+            manifest("scheduling.k8s.io/v1", "PriorityClass", "urgent", value=1000),
+            *served("web", 3, container=whole_node, pre_stop_s=5),
         ],
         script=[Apply(urgent, at_s=2), Scale("urgent", replicas=1, at_s=22)],
         calls=_calls("web", hosts=_ALL),
+    )
+
+
+def _reports() -> Iterator[Scenario]:
+    """Yield scenarios from public bug reports and from the documentation of Kubernetes."""
+    # kubernetes/kubernetes#67250, and other rollouts of StatefulSets and DaemonSets.
+    never, again = (behaviour_annotations({"up-seconds": value}) for value in ("never", 0))
+    parallel = {"podManagementPolicy": "Parallel"}
+    surge = {"updateStrategy": {"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}}
+    yield _scenario(
+        "forced-rollback",
+        60,
+        [
+            *served("ordered", 2, kind="StatefulSet"),
+            *served("parallel", 2, kind="StatefulSet", spec=parallel),
+            *served("patient", 3, kind="StatefulSet", spec={**parallel, "minReadySeconds": 10}),
+            *served("agent", 3, kind="DaemonSet", spec=surge, pre_stop_s=3),
+        ],
+        script=[
+            *(_restart(name, 2, "statefulsets", **never) for name in ("ordered", "parallel")),
+            _restart("patient", 12, "statefulsets"),
+            *(_restart(name, 20, "statefulsets", **again) for name in ("ordered", "parallel")),
+            _restart("agent", 25, "daemonsets"),
+            Delete("ordered-1", kind="pods", at_s=45),
+        ],
+        calls=_calls("patient", "agent"),
+    )
+
+    # kubernetes/kubernetes#115844, and the documentation of Jobs.
+    def work(name: str, code: int = 143, node: str = "n1", **pods: Any) -> Object:
+        does = {"run-seconds": 25, "stop-seconds": 6, "term-exit-code": code}
+        pods = {"container": {}, "restartPolicy": "Never", "prefer": [node], **pods}
+        return {"template": template_of(name, does=does, **pods)}
+
+    ignore = {"rules": [{"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]}]}
+    jobs = [
+        job_of("plain", work("plain")),
+        job_of("clean", work("clean", 0)),
+        job_of("fragile", work("fragile"), backoffLimit=0),
+        job_of("waits", work("waits"), podReplacementPolicy="Failed"),
+        job_of("ignores", work("ignores"), backoffLimit=0, podFailurePolicy=ignore),
+        job_of("deadline", work("deadline", node="n2"), activeDeadlineSeconds=12),
+        job_of("paused", work("paused", node="n2"), backoffLimit=0),
+        job_of("podlimit", work("podlimit", node="n2", activeDeadlineSeconds=10), backoffLimit=1),
+    ]
+    yield _scenario(
+        "jobs-drain",
+        70,
+        (),
+        script=[
+            Apply(jobs, at_s=0),
+            Drain("n1", at_s=10),
+            Patch("paused", kind="jobs", patch={"spec": {"suspend": True}}, at_s=10),
+            Patch("paused", kind="jobs", patch={"spec": {"suspend": False}}, at_s=25),
+        ],
+    )
+
+    # The documentation of probes: kills by liveness and startup probes, and their grace periods.
+    def probed(name: str, does: Object, probes: Object, **pods: Any) -> Object:
+        return workload_of(name, 1, does=does, container=probes, **pods)
+
+    stuck = {"hang-seconds": 15, "stop-seconds": "never"}
+    own_grace = {**PROBE, "terminationGracePeriodSeconds": 3}
+    objects = [
+        probed("tooslow", {"up-seconds": 20}, {"startupProbe": {**PROBE, "failureThreshold": 3}}),
+        probed(
+            "starts",
+            {"up-seconds": 7},
+            {
+                "startupProbe": {**PAGE, "periodSeconds": 5, "failureThreshold": 9},
+                "readinessProbe": {**PAGE, "periodSeconds": 30},
+            },
+        ),
+        probed("thrice", {}, {"readinessProbe": {**PAGE, "successThreshold": 3}}),
+        probed("owngrace", stuck, {"livenessProbe": own_grace}),
+        probed(
+            "hooked",
+            {"hang-seconds": 15},
+            {"livenessProbe": PROBE, "readinessProbe": PROBE},
+            pre_stop_s=12,
+            terminationGracePeriodSeconds=15,
+        ),
+        probed(
+            "deaf",
+            stuck,
+            {"livenessProbe": PROBE, "readinessProbe": {**PROBE, "failureThreshold": 6}},
+            terminationGracePeriodSeconds=25,
+        ),
+    ]
+    yield _scenario(
+        "probe-kills",
+        75,
+        [service_of("hooked"), service_of("deaf")],
+        script=[Apply(objects, at_s=0)],
+        calls=_calls("hooked", "deaf"),
+    )
+
+    # kubernetes/kubernetes#100277 and #125397, and a restart in the middle of a grace period.
+    on_n1: dict[str, Any] = {"prefer": ["n1"]}
+    yield _scenario(
+        "kubelet-restart",
+        65,
+        [
+            *served("quick", 1, **on_n1),
+            *served("startup", 1, container={"startupProbe": PAGE}, **on_n1),
+            workload_of("deaf", 1, "StatefulSet", does={"stop-seconds": "never"}, **on_n1),
+            workload_of("hooked", 1, "StatefulSet", pre_stop_s=25, **on_n1),
+        ],
+        StopActor("n1/kubelet", **_during(20, 2)),
+        script=[Delete(f"{name}-0", kind="pods", at_s=2) for name in ("deaf", "hooked")],
+        calls=_calls("quick", "startup"),
+    )
+
+    # The documentation of non-graceful node shutdown, and the deletion of a dead Node.
+    taint = {"key": "node.kubernetes.io/out-of-service", "value": "x", "effect": "NoExecute"}
+    yield _scenario(
+        "out-of-service",
+        100,
+        [
+            *served("tainted", 1, kind="StatefulSet", **on_n1),
+            *served("deleted", 1, kind="StatefulSet", prefer=["n2"]),
+            *served("web", 3, apart=True),
+        ],
+        *(Bounce(node, **_during(2, 900)) for node in ("n1", "n2")),
+        script=[
+            Patch("n1", kind="nodes", patch={"spec": {"taints": [taint]}}, at_s=8),
+            Delete("n2", kind="nodes", at_s=8),
+        ],
+        calls=_calls("tainted", "deleted", "web"),
+    )
+
+    # Graceful shutdown: terminating endpoints, a short grace period, and budgets of unready pods.
+    sick: dict[str, Any] = {"does": {"up-seconds": "never"}, "prefer": ["n2"]}
+    always = budget_of("allowed", minAvailable=1)
+    always["spec"]["unhealthyPodEvictionPolicy"] = "AlwaysAllow"
+    recreate = {"strategy": {"type": "Recreate"}}
+    hangs = workload_of(
+        "hangs", 1, spec=recreate, does={"hang-seconds": 12}, pre_stop_s=28, **on_n1
+    )
+    yield _scenario(
+        "shutdowns",
+        55,
+        [
+            *served("lingers", 1, spec=recreate, does={"stop-seconds": 15}, **on_n1),
+            *served(
+                "overrun",
+                1,
+                spec=recreate,
+                does={"stop-seconds": "never"},
+                pre_stop_s=8,
+                terminationGracePeriodSeconds=8,
+                **on_n1,
+            ),
+            service_of("hangs"),
+        ],
+        script=[
+            Apply([workload_of("blocks", 1, **sick), workload_of("allowed", 1, **sick)], at_s=0),
+            Apply([budget_of("blocks", minAvailable=1), always], at_s=0),
+            Apply(hangs, at_s=0),
+            *(_restart(name, 6) for name in ("lingers", "overrun", "hangs")),
+            Drain("n2", at_s=10, patience_s=40, may_fail=True),
+            Delete("blocks", kind="poddisruptionbudgets", at_s=32),
+        ],
+        calls=_calls("lingers", "overrun", "hangs"),
     )
 
 
@@ -468,8 +549,15 @@ def _comparable(scenario: Scenario) -> Scenario:
     return attrs.evolve(scenario, topology=attrs.evolve(scenario.topology, kubernetes=_RELEASE))
 
 
+_GROUPS: Final = (
+    _rollouts,
+    _drains,
+    _lost_nodes,
+    _control_planes,
+    _controllers,
+    _reports,
+    _of_readme,
+)
 SCENARIOS: Final = {
-    scenario.name: _comparable(scenario)
-    for group in (_rollouts, _drains, _lost_nodes, _control_planes, _controllers, _of_readme)
-    for scenario in group()
+    scenario.name: _comparable(scenario) for group in _GROUPS for scenario in group()
 }
