@@ -46,6 +46,7 @@ SINCE: Final = {
     "ImageVolumesInTemplates": 37,
     "InternalStructs": 37,
     "JobLabelUpdates": 37,
+    "KeepProbeResults": 35,  # the opposite of the gate ChangeContainerStatusOnKubeletRestart
     "ListEquality": 37,
     "ObjectMetricMessage": 37,
     "OnDeleteCompletesUpdates": 37,
@@ -56,6 +57,7 @@ SINCE: Final = {
     "PullSecretEventOnFailure": 37,
     "SandboxConditionReason": 37,
     "SchedulerDeviceMessages": 37,
+    "TimelyStatefulSetAvailability": 35,
 }
 """The release from which a feature gate of upstream is on by default."""
 

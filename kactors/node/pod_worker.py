@@ -111,6 +111,7 @@ class PodWorker:
             node.began,
             self._record_probe_error,
             quick=node.config.timing.quick,
+            keeps_results=enabled("KeepProbeResults", node.config.minor),
         )
         self._mounts = PodMounts(node)
         self._news = False

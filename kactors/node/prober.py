@@ -31,6 +31,9 @@ Key = tuple[str, ProbeKind]
 #: Source: ``kubeletRestartGracePeriod``.
 _ADOPTED_SECONDS: Final = 10.0
 
+#: The time for which a readiness probe has its initial result again, after a kubelet's restart.
+_FORGOTTEN_SECONDS: Final = 0.03
+
 _ROUNDING: Final = 1e-9
 
 
@@ -85,6 +88,8 @@ class Prober:
         errored: called with the kind of a probe that could not be executed, and the reason.
         quick: whether containers are followed from their start, and not from a relist. They are
             then left alone for their first second.
+        keeps_results: whether the results of an earlier kubelet last. Otherwise each probe falls
+            back to its initial result when it is first due, which makes the pod unready.
 
     Attributes:
         counts: the results so far, by the name of the container and the kind of the probe.
@@ -101,8 +106,10 @@ class Prober:
         errored: Callable[[ProbeKind, str], None] = lambda _kind, _reason: None,
         *,
         quick: bool = False,
+        keeps_results: bool = True,
     ) -> None:
         self._quick = quick
+        self._keeps_results = keeps_results
         self._runtime = runtime
         self._host = host
         self._start_soon = start_soon
@@ -177,13 +184,16 @@ class Prober:
         if (before := self._latest.get(named)) is not None:
             tracker.go_on_from(before)
         self._latest[named] = tracker
+        is_kept = self._keeps_results or self._only_readiness or key[1] is ProbeKind.LIVENESS
+        forgets = known and not is_kept
         if known:
             tracker.result = ProbeResult.SUCCESS
-            if key[1] is ProbeKind.STARTUP:
+            if key[1] is ProbeKind.STARTUP and not forgets:
                 return  # a container starts once
         waits = self._first_waits(tracker, status)
         name = f"{key[1].value} probe of {status.name}"
-        self._start_soon(self._ask, key, tracker, container, status, *waits, name=name)
+        ask = self._forget_and_ask if forgets else self._ask
+        self._start_soon(ask, key, tracker, container, status, *waits, name=name)
 
     def _first_waits(self, tracker: ProbeTracker, status: ContainerStatus) -> tuple[float, float]:
         """Return the seconds until the first probe of a container, and from there to the second.
@@ -232,6 +242,27 @@ class Prober:
     def _is_adopted(self, status: ContainerStatus) -> bool:
         """Return whether a container was started before this kubelet."""
         return self._age(status) > current_time() - self._began + _ADOPTED_SECONDS
+
+    async def _forget_and_ask(
+        self,
+        key: Key,
+        tracker: ProbeTracker,
+        container: Object,
+        status: ContainerStatus,
+        wait: float,
+        second_wait: float,
+    ) -> None:
+        """Drop the result of an earlier kubelet, and run the probe.
+
+        A startup probe skips its first turn, at which the status still says that it has succeeded.
+        """
+        await sleep(wait)
+        is_startup = key[1] is ProbeKind.STARTUP
+        if not (is_startup and self._only_readiness):  # a terminating container stays started
+            tracker.forget()
+            self._changed()
+            wait = tracker.period if is_startup else _FORGOTTEN_SECONDS
+            await self._ask(key, tracker, container, status, wait, second_wait)
 
     async def _ask(
         self,

@@ -237,7 +237,15 @@ class _Step:
         return status
 
     def check_in(self) -> float | None:
-        """Return the seconds until a pod becomes available, if it stays ready."""
+        """Return the seconds until a pod becomes available, if it stays ready.
+
+        Earlier releases look again a whole ``minReadySeconds`` after a pod was deleted, which is
+        too soon for its successor, so that each pod takes twice as long
+        (https://github.com/kubernetes/kubernetes/issues/119352).
+        """
+        if self.min_ready and not enabled("TimelyStatefulSetAvailability", self.minor):
+            available = sum(is_available(pod, self.min_ready, self.now_ns) for pod in self.pods)
+            return None if available == self.end - self.start else self.min_ready
         times = (available_at(pod, self.min_ready) for pod in self.pods)
         waits = [at - self.now_ns for at in times if at is not None and at > self.now_ns]
         return min(waits) / 1e9 if waits else None

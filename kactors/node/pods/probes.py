@@ -73,6 +73,10 @@ class ProbeTracker:
     _run: int = attrs.field(init=False, default=0)
 
     def __attrs_post_init__(self) -> None:
+        self.forget()
+
+    def forget(self) -> None:
+        """Go back to the initial result."""
         self.result = _INITIAL[self.kind]
 
     def go_on_from(self, before: "ProbeTracker") -> None:
