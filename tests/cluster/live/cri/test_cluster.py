@@ -8,6 +8,8 @@ from typing import Any
 
 import pytest
 
+from tests.cluster.live.cri.whole import has_figures
+
 pytestmark = [pytest.mark.containers, pytest.mark.live, pytest.mark.slow]
 
 Facts = dict[str, Any]
@@ -64,14 +66,7 @@ def test_a_node_serves_its_kubelets_pages_to_whom_an_apiserver_lets(whole: Facts
     assert 'probe_type="Readiness"' in probes[1]
     assert "kubelet_running_pods" in metrics[1]
     assert "default_web-" in logs[1]
-    pods = {pod["podRef"]["name"]: pod for pod in json.loads(summary[1])["pods"]}
-    assert any(
-        name.startswith("web-")
-        and "network" in pod  # a pod that is starting or ending has none
-        and pod["memory"]["workingSetBytes"]
-        and pod["network"]["rxBytes"]
-        for name, pod in pods.items()
-    )
+    assert has_figures(summary[1])
     assert json.loads(summary[1])["node"]["network"]["name"] == "eth0"
 
 

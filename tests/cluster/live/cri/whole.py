@@ -242,6 +242,23 @@ async def ask_kubelet(ip: str, request: str, token: str) -> tuple[int, str]:
     return int(head.split()[1]), body
 
 
+async def until_measured(ip: str, token: str) -> None:
+    """Wait until a kubelet has the figures of a web pod: it reads them only every ten seconds."""
+    with trio.fail_after(90):
+        while not has_figures((await ask_kubelet(ip, "GET /stats/summary", token))[1]):
+            await trio.sleep(0.2)
+
+
+def has_figures(summary: str) -> bool:
+    """Return whether a kubelet's summary shows the memory and the traffic of a web pod."""
+    return any(
+        pod["podRef"]["name"].startswith("web-")
+        and pod["memory"]["workingSetBytes"]
+        and field(pod, "network", "rxBytes")
+        for pod in json.loads(summary)["pods"]
+    )
+
+
 async def look(cluster: Cluster, hosts: Hosts, data: DataDirectory, facts: Facts) -> None:
     """Run everything in turn."""
     began = trio.current_time()
@@ -273,6 +290,7 @@ async def look(cluster: Cluster, hosts: Hosts, data: DataDirectory, facts: Facts
     node = (await cluster.client.resource("nodes").list()).items[0]
     ip, admin = field(node, "status", "addresses")[0]["address"], identities.admin_token(data.pki)
     place = f"default/{name_of(next(pod for pod in pods if is_true(pod, 'Ready')))}/main"
+    await until_measured(ip, admin)
     facts["kubelet"] = [
         await ask_kubelet(ip, request, token)
         for request, token in (
