@@ -135,6 +135,7 @@ class Machines:
                 # The first process of a machine is the last to go: it waits for all others.
                 while Path(f"/proc/{machine.pid}").exists():
                     await trio.sleep(_LOOK_SECONDS)
+        with trio.move_on_after(_END_SECONDS, shield=True):  # also if a process was never reaped
             while not remove_groups(self._data.groups):
                 await trio.sleep(_LOOK_SECONDS)
         with trio.move_on_after(_GUEST_SECONDS, shield=True):  # somebody else's pods may be there

@@ -23,28 +23,27 @@ from tests.cluster.live.cri.images import write_busybox
 PATIENCE = 240.0
 #: Directories of container runtimes and their plugins.
 _PLACES: Final = ("/run/containerd", "/run/netns", "/var/lib/containerd", "/var/lib/cni")
+_GROUPS: Final = Path("/sys/fs/cgroup")
 
 
-def state_of_machine() -> dict[str, Any]:
-    """Return what containers could leave behind on the machine."""
+def state_of_machine(root: Path) -> dict[str, Any]:
+    """Return what the containers of the cluster in a directory could leave on the machine."""
     rules = subprocess.run(["nft", "list", "ruleset"], capture_output=True, text=True, check=True)
     links = subprocess.run(["ip", "-o", "link"], capture_output=True, text=True, check=True)
     return {
         "rules": rules.stdout,
         "links": [line.partition(" mtu")[0] for line in links.stdout.splitlines()],
         "mounts": Path("/proc/self/mountinfo").read_text().count("\n"),
-        "groups": sorted(
-            str(group)
-            for name in ("kactors-*", "k8s.io")
-            for group in Path("/sys/fs/cgroup").glob(f"*/{name}")
-            if not _in_use(group)
+        "groups": sorted(map(str, _GROUPS.glob(f"*{DataDirectory(root).groups}"))),
+        "shared groups": sorted(
+            str(group) for group in _GROUPS.glob("*/k8s.io") if not _in_use(group)
         ),
         "runtimes": sum(_is_left(process) for process in Path("/proc").glob("[0-9]*")),
         "places": [path for path in _PLACES if Path(path).exists()],
     }
 
 
-def state_after(before: dict[str, Any]) -> dict[str, Any]:
+def state_after(root: Path, before: dict[str, Any]) -> dict[str, Any]:
     """Return the state of the machine, as soon as it is what it was before.
 
     The kernel removes the networks and mounts of ended processes when it has time. After half a
@@ -53,9 +52,9 @@ def state_after(before: dict[str, Any]) -> dict[str, Any]:
 
     async def look() -> dict[str, Any]:
         with trio.move_on_after(30):
-            while state_of_machine() != before:
+            while state_of_machine(root) != before:
                 await trio.sleep(0.1)
-        return state_of_machine()
+        return state_of_machine(root)
 
     return trio.run(look)
 
@@ -119,9 +118,11 @@ def facts_of(name: str, factory: pytest.TempPathFactory) -> dict[str, Any]:
     shared = (root.parent if "PYTEST_XDIST_WORKER" in os.environ else root) / f"{name}.json"
     with containers_alone():
         if not shared.exists():
-            before = state_of_machine()
-            found = trio.run(_look, factory.mktemp(name), f"tests.cluster.live.cri.{name}")
-            shared.write_text(json.dumps({**found, "before": before, "after": state_after(before)}))
+            data = factory.mktemp(name)
+            before = state_of_machine(data)
+            found = trio.run(_look, data, f"tests.cluster.live.cri.{name}")
+            after = state_after(data, before)
+            shared.write_text(json.dumps({**found, "before": before, "after": after}))
     known: dict[str, Any] = json.loads(shared.read_text())
     return known
 

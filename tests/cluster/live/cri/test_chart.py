@@ -13,9 +13,9 @@ pytestmark = [pytest.mark.containers, pytest.mark.live, pytest.mark.slow]
 
 def test_a_chart_is_installed_upgraded_and_served_without_a_node(tmp_path: Path) -> None:
     with containers_alone():
-        before = state_of_machine()
+        before = state_of_machine(tmp_path)
         seen = trio.run(main, tmp_path)
         assert seen["ordered"] == "Good morning, 1 orders"
         assert seen["upgraded"] == "Good evening, 2 orders"
         assert seen["served again"] == "Good evening, 2 orders"  # the volume went along
-        assert state_after(before) == before
+        assert state_after(tmp_path, before) == before

@@ -132,7 +132,7 @@ def _state(pid: int) -> list[str]:
 @pytest.mark.live
 def test_a_runtime_that_is_there_runs_pods_and_is_left_as_it_was(tmp_path: Path) -> None:
     with containers_alone():
-        machine = state_of_machine()
+        machine = state_of_machine(tmp_path)
         with runtime_of_somebody() as socket:
             pid = runtime_process(str(socket))
             before = _state(pid)
@@ -140,7 +140,7 @@ def test_a_runtime_that_is_there_runs_pods_and_is_left_as_it_was(tmp_path: Path)
             assert found.pop("ip").startswith("10.88.")
             assert found == {"client": "served", "left": 0}
             assert set(_state(pid)) - set(before) == {"table ip nat"}  # of the bridge's plugin
-        assert state_after(machine) == machine
+        assert state_after(tmp_path, machine) == machine
 
 
 def test_groups_of_a_runtime_go_if_they_came_with_the_cluster(tmp_path: Path) -> None:

@@ -202,7 +202,7 @@ trio.run(main)
 
 
 def test_nothing_is_left_of_machines_whose_supervisor_was_killed(tmp_path: Path) -> None:
-    before = state_of_machine()
+    before = state_of_machine(tmp_path)
     program = subprocess.Popen(
         [sys.executable, "-c", PROGRAM, str(tmp_path)], stdout=subprocess.PIPE, text=True,
         start_new_session=True,
@@ -215,7 +215,7 @@ def test_nothing_is_left_of_machines_whose_supervisor_was_killed(tmp_path: Path)
     program.stdout.close()
     trio.run(_until_gone, pids)
     trio.run(_next_start, tmp_path)
-    assert state_after(before) == before
+    assert state_after(tmp_path, before) == before
 
 
 async def _until_gone(pids: list[str]) -> None:
