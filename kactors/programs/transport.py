@@ -245,7 +245,11 @@ class AsyncioTransport(asyncio.Transport):
 
     def abort(self) -> None:
         """Close immediately, and drop what has not been sent."""
+        self._force_close(None)
+
+    def _force_close(self, error: BaseException | None) -> None:
+        """Abort, and tell the protocol why; asyncio's TLS calls this method by its name."""
         if not self._lost:
             self._buffer.clear()
             self._endpoint.abort()
-            self._close_connection(None)
+            self._close_connection(error)
