@@ -1,5 +1,6 @@
 """The availability of Services and of the API, as measured by their clients."""
 
+from bisect import bisect_left
 from collections.abc import Iterator, Mapping, Sequence
 from math import inf
 from typing import Final
@@ -62,19 +63,32 @@ def row_of_operations(
 
 
 def _call_problems(records: Records, traffic: Traffic) -> dict[str, int]:
-    """Return the reasons for failed calls, each with its count.
-
-    Of several calls that failed in the same way, one is explained.
-    """
+    """Return the reasons for failed calls, each with its count."""
     alike: dict[tuple[object, ...], list[Call]] = {}
     for call in traffic.failures:
         attempt = call.attempt
         way = None if attempt is None else (attempt.destination, bool(attempt.addresses))
         alike.setdefault((call.outcome, call.source, call.pod, way), []).append(call)
     largest = sorted(alike.values(), key=len, reverse=True)[:_WAYS_MAX]
-    return most_frequent(
-        (call_problem(records, calls[len(calls) // 2]), len(calls)) for calls in largest
-    )
+    return most_frequent(phase for calls in largest for phase in _phases(records, calls))
+
+
+def _phases(records: Records, calls: Sequence[Call]) -> Iterator[tuple[str, int]]:
+    """Yield the successive reasons for calls that failed in the same way, each with its count.
+
+    Explaining a call is slow, so the end of each reason is found by bisection.
+    """
+    start = 0
+    while start < len(calls):
+        reason = call_problem(records, calls[start])
+        end = bisect_left(
+            calls,
+            True,
+            start + 1,
+            key=lambda call: call_problem(records, call) != reason,
+        )
+        yield reason, end - start
+        start = end
 
 
 def _api_problems(

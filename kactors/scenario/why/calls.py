@@ -8,7 +8,7 @@ how far it came, and the records show what was wrong there at that time.
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from kactors.api.meta import is_being_deleted, is_true, labels_of, name_of, uid_of
+from kactors.api.meta import is_being_deleted, is_true, labels_of, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.cluster.traffic import Call, CallOutcome
 from kactors.faults.pod_network import PodNetworkFault
@@ -148,13 +148,15 @@ class _CallRoute:
             target = f"{destination.ip}:{destination.port}" if destination.ip else self._node
             return trouble or attempt.problem or f"{target}: {outcome.value}"
         name, host = name_of(pod), field(pod, "spec", "nodeName", default=attempt.host)
-        gone = self._gone(pod)
-        if gone:
+        # Without a ready endpoint, a proxy uses the terminating ones on purpose.
+        is_fallback = destination.endpoint is not None and destination.endpoint.terminating
+        if not is_fallback and (gone := self._gone(pod)):
             return f"pod {name} {gone}, and {self.stale} still led to it"
         if trouble := self._path_problem(host):
             return f"pod {name} on {host} did not answer: {trouble}"
         if outcome is CallOutcome.REFUSED:
-            why = problem_of(self._records, pod)
+            then = self._pod_at_call_time(namespace_of(pod), name) or pod
+            why = problem_of(self._records, then, self._end_s)
             return f"pod {name} on {host} refused the connection" + (f": {why}" if why else "")
         if attempt.problem == POD_NETWORK_FAULT:
             periods = self._records.faults_between(self._begin_s, self._end_s)
@@ -179,7 +181,7 @@ class _CallRoute:
             return f"{problem} in {self.stale}; pod {ready[0]} was ready"
         if not pods:
             return f"{problem}: {self._last_selected(namespace, name) or 'it selects no pod'}"
-        states = [state_of(self._records, pod) for pod in pods[:_NAMED_MAX]]
+        states = [state_of(self._records, pod, self._end_s) for pod in pods[:_NAMED_MAX]]
         return f"{problem}: no pod was ready: {'; '.join(states)}"
 
     def _service_selector(self, namespace: str, service: str) -> Mapping[str, str]:
@@ -229,8 +231,7 @@ class _CallRoute:
 
     def _gone(self, pod: Object) -> str:
         """Return when a pod was deleted, if that was before the end of the call."""
-        namespace = field(pod, "metadata", "namespace", default="")
-        for change in self._records.history("pods", namespace, name_of(pod)):
+        for change in self._records.history("pods", namespace_of(pod), name_of(pod)):
             at_s = self._records.seconds(change.at_ns)
             same = uid_of(change.before or change.after or {}) == uid_of(pod)
             if same and marks(change) and at_s <= self._end_s:

@@ -15,6 +15,7 @@ from kactors.api.meta import (
 )
 from kactors.api.objects import Object, field
 from kactors.cluster.pod_query import PodQuery
+from kactors.controllers.pod_garbage_collector import OUT_OF_SERVICE
 from kactors.faults.services import KillContainers, KillProcess, OutOfMemory
 from kactors.scenario.errors import NoSuchPod
 from kactors.scenario.runner.ground_truth import Change
@@ -27,7 +28,7 @@ from kactors.scenario.why.unready import not_created, reason_of, remedy_for, ter
 _RESTARTS_TOLD: Final = 3
 _LOST: Final = (
     "start node {node} again; if it is permanently lost, delete its Node, or give it the taint "
-    "node.kubernetes.io/out-of-service:NoExecute"
+    f"{OUT_OF_SERVICE}:NoExecute"
 )
 
 
@@ -227,9 +228,21 @@ def _deleted(records: Records, life: _PodHistory, mark: Change) -> Explanation:
     root = f": {causes[0].text}" if len(causes) > 1 else ""
     remedy = ""
     if life.changes[-1].after is not None and node_trouble(records, node, records.now_s):
-        remedy = _LOST.format(node=node)
-        root += "; it stays until its kubelet has confirmed its termination"
+        if _is_given_up(records, node):
+            root += "; it stays until the pod garbage collector finds its node NotReady or gone"
+        else:
+            remedy = _LOST.format(node=node)
+            root += "; it stays until its kubelet has confirmed its termination"
     return Explanation(life.called, text + root, tuple(causes), remedy)
+
+
+def _is_given_up(records: Records, node: str) -> bool:
+    """Return whether a Node was deleted, or has the taint out-of-service."""
+    return any(
+        change.after is None
+        or OUT_OF_SERVICE in (t["key"] for t in field(change.after, "spec", "taints", default=()))
+        for change in records.history("nodes", "", node)[-1:]
+    )
 
 
 def _preemptor(records: Records, life: _PodHistory, at_s: float) -> list[Cause]:

@@ -89,33 +89,33 @@ def _claim_remedy(wanted: str | None) -> str:
     return "create a default StorageClass, or a PersistentVolume that fits"
 
 
-def state_of(records: Records, pod: Object) -> str:
-    """Return an unready pod's name and state, with the reason and a remedy."""
+def state_of(records: Records, pod: Object, at_s: float = inf) -> str:
+    """Return an unready pod's name and state at a time, with the reason and a remedy."""
     phase = field(pod, "status", "phase", default="Pending")
     state = "is running and not ready" if phase == "Running" else f"is {phase.lower()}"
-    why = problem_of(records, pod)
+    why = problem_of(records, pod, at_s)
     if is_being_deleted(pod):
         state, why = "is being deleted", "" if why == _DELETED else why
     return f"pod {name_of(pod)} {state}" + (f": {why}" if why else "")
 
 
-def problem_of(records: Records, pod: Object) -> str:
-    """Return why a pod is not ready, with a remedy; empty if it is unknown."""
-    reason, remedy = reason_of(records, pod)
+def problem_of(records: Records, pod: Object, at_s: float = inf) -> str:
+    """Return why a pod is not ready at a time, with a remedy; empty if it is unknown."""
+    reason, remedy = reason_of(records, pod, at_s)
     node = field(pod, "spec", "nodeName", default="")
-    trouble = node_trouble(records, node, records.now_s) if node else []
+    trouble = node_trouble(records, node, min(at_s, records.now_s)) if node else []
     if trouble:
         reason, remedy = trouble[-1].text, ""
     return f"{reason} ({remedy})" if reason and remedy else reason
 
 
-def reason_of(records: Records, pod: Object) -> tuple[str, str]:
-    """Return the reason why a pod is not ready, and a remedy; empty if they are unknown."""
+def reason_of(records: Records, pod: Object, at_s: float = inf) -> tuple[str, str]:
+    """Return why a pod is not ready at a time, by default now, and a remedy; empty if unknown."""
     if is_being_deleted(pod):
         return _DELETED, ""
     if not field(pod, "spec", "nodeName", default=""):
         return _without_node(records, pod)
-    events = _current_events(records, pod)
+    events = _current_events(records, pod, at_s)
     for part in ("initContainerStatuses", "containerStatuses"):
         for status in field(pod, "status", part, default=()):
             ended, again = termination(records, status), _backs_off(status, events)
@@ -129,14 +129,16 @@ def reason_of(records: Records, pod: Object) -> tuple[str, str]:
         # What the kubelet repeats after that says less: "Error: ImagePullBackOff".
         if event.reason in _STARTING and not event.message.endswith(_REPEATED):
             return f"{event.reason}: {event.message}", remedy_for(event.message)
+    if events and events[-1].reason == "Pulling":
+        return events[-1].message, ""
     ready = get_condition(pod, "Ready") or {}
     if ready.get("status") == "True":
         return "", ""
     return str(ready.get("message") or "its containers are being started"), ""
 
 
-def _current_events(records: Records, pod: Object) -> list[RecordedEvent]:
-    """Return the Events of a pod, without those about problems that it has overcome.
+def _current_events(records: Records, pod: Object, until_s: float) -> list[RecordedEvent]:
+    """Return the Events of a pod until a time, without those about problems that it has overcome.
 
     Those are the Events from before it last became ready, those of earlier pods of its name, and
     those about volumes and the sandbox from before the kubelet went on to a container.
@@ -152,6 +154,8 @@ def _current_events(records: Records, pod: Object) -> list[RecordedEvent]:
             break
     events: list[RecordedEvent] = []
     for event in records.events("Pod", namespace, name):
+        if event.at_s > until_s:
+            break
         if event.reason in {"Pulling", "Pulled", "Started"}:
             events = [earlier for earlier in events if earlier.reason not in _PREPARING]
         if event.at_s >= since_s:

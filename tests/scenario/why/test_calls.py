@@ -20,15 +20,19 @@ from kactors.scenario import (
     Delete,
     FaultPlan,
     For,
+    Patch,
     Scale,
     Scenario,
+    SetImage,
     Topology,
     deployment,
     service,
+    stateful_set,
 )
 from kactors.scenario.runner.run import Options, prepare, resume
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.why.calls import api_problem, call_problem
+from kactors.scenario.why.pods import explain
 
 _TAINT = ("for", "tests", "NoSchedule")
 
@@ -160,3 +164,55 @@ def test_requests_to_the_api_fail_for_the_trouble_of_masters(environment: RunEnv
     assert api_problem(records, 5.0, 6.0) == ""
     records.masters = ("m1", "n2")
     assert api_problem(records, 5.0, 6.0).startswith("host n2 was down")
+
+
+def _problems_of_db(*, faults=(), script=(), **fields):
+    """Return the reasons for lost calls to a StatefulSet of one pod on n1, and its fate."""
+    db = stateful_set("db", 1, **fields)
+    db["spec"]["template"]["spec"]["nodeSelector"] = {"kubernetes.io/hostname": "n1"}
+    scenario = Scenario(
+        name="db",
+        topology=Topology.of(1, 2, dns_replicas=0),
+        workload=(db, service("db", clusterIP="10.96.0.20")),
+        calls=(Calls("10.96.0.20", hosts=("n2",)),),
+        faults=FaultPlan(faults),
+        script=script,
+        budget="beyond",
+        chaos_s=40,
+        converge_s=1,
+    )
+    before_healing = Options(oracles=(), each_second=lambda run: run.is_up and run.clock.now_s > 38)
+    with prepare(scenario, 0, before_healing) as run:
+        run.come_up()
+        (row,) = resume(run, scenario, 0).timeline.availability
+        return row.problems, explain(run.records, "db-0", "default")[-1]
+
+
+def test_each_phase_of_an_outage_has_the_reason_of_its_own_time():
+    slow = {"pull-seconds": 20, "up-seconds": 8}
+    probe = {"readinessProbe": {"httpGet": {"port": 8080}, "periodSeconds": 1}}
+    update = SetImage("db", kind="statefulsets", image="db:2", behaviour=slow, at_s=2)
+
+    problems, _ = _problems_of_db(script=[update], container=probe)
+
+    (pulling, pulls), (probing, probes) = list(problems.items())[:2]
+    assert pulling.endswith('pod db-0 is pending: Pulling image "db:2"')
+    assert "Readiness probe failed" in probing
+    assert (pulls, probes) == (pytest.approx(20, abs=3), pytest.approx(7, abs=3))
+
+
+_OUT_OF_SERVICE = {"key": "node.kubernetes.io/out-of-service", "effect": "NoExecute"}
+
+
+@pytest.mark.parametrize(
+    ("step", "has_remedy"),
+    [
+        (Delete("db-0", kind="pods", at_s=4), True),
+        (Patch("n1", kind="nodes", patch={"spec": {"taints": [_OUT_OF_SERVICE]}}, at_s=4), False),
+    ],
+)
+def test_a_terminating_pod_on_a_dead_node_is_no_fault_of_the_proxy(step, has_remedy):
+    problems, explanation = _problems_of_db(faults=[Crash("n1", start=At(2))], script=[step])
+
+    assert next(iter(problems)).startswith("pod db-0 on n1 did not answer: host n1 was down")
+    assert ("out-of-service" in explanation.remedy) == has_remedy
