@@ -43,7 +43,7 @@ def pytest_collection() -> Generator[None, object, object]:
         return (yield)
     finally:
         gc.freeze()
-        gc.set_threshold(250_000)  # as in simulations; Python's 700 is slow with large heaps
+        gc.set_threshold(400_000)  # as in simulations; Python's 700 is slow with large heaps
         gc.enable()
 
 

@@ -42,8 +42,9 @@ COMMANDS: Final[Mapping[str, str]] = {
     for name in names
 }
 #: New containers between two searches for garbage. Loading a command's modules makes none, and at
-#: Python's own 700 a quarter of that time is spent searching.
-_ALLOCATIONS: Final = 50_000
+#: Python's own 700 a quarter of that time is spent searching. With fewer than in a simulation, the
+#: end of each one would cause a search.
+_ALLOCATIONS: Final = 400_000
 _SUMMARY_MAX: Final = 70
 
 

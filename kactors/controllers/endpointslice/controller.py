@@ -183,9 +183,9 @@ class EndpointSliceController(SliceWriter):
         return None
 
     def _check_nodes(self, key: str, service: Object, pods: Sequence[Object]) -> None:
-        for pod in pods:
-            node = node_of(pod)
-            if self.nodes.get(node) is None and uses_pod(pod):
+        missing = {node for node in {*map(node_of, pods)} if self.nodes.get(node) is None}
+        for pod in pods if missing else ():
+            if (node := node_of(pod)) in missing and uses_pod(pod):
                 why = f"skipping Pod {name_of(pod)} for Service {key}: Node {node} Not Found"
                 message = f"Error updating Endpoint Slices for Service {key}: {why}"
                 self.recorder.event(service, WARNING, "FailedToUpdateEndpointSlices", message)

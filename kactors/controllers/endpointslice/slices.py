@@ -185,7 +185,7 @@ def plan(
 
 def identity(endpoint: Object) -> str:
     """Return the identity of an endpoint: its pod's uid, or else its address."""
-    key: str = field(endpoint, "targetRef", "uid") or endpoint["addresses"][0]
+    key: str = (endpoint.get("targetRef") or {}).get("uid") or endpoint["addresses"][0]
     return key
 
 
