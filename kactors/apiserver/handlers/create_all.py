@@ -60,13 +60,13 @@ async def _create_together(api: Api, requests: Sequence[ApiRequest]) -> list[Api
     done: list[ApiResponse | None] = [None] * len(requests)
     try:
         planned = await api.plan(requests)
+        if not any(planned):
+            return done
+        user = await api.user_of(requests[0])
     except ApiError:
         return done  # nothing was written: each request alone meets the same error
     places = [index for index, plan in enumerate(planned) if plan is not None]
     new = [plan for plan in planned if plan is not None]
-    if not new:
-        return done
-    user = await api.user_of(requests[0])
     revisions = await api.backend.storage.write_all(new)
     for position, stored, revision in zip(places, new, revisions, strict=True):
         if revision:

@@ -5,10 +5,18 @@ import pytest
 from kactors.actors import Address
 from kactors.actors.requester import HostRequester
 from kactors.api.codec import decode
-from kactors.api.errors import AlreadyExists, ApiError, Conflict, NotFound, ServiceUnavailable
+from kactors.api.errors import (
+    AlreadyExists,
+    ApiError,
+    Conflict,
+    NotFound,
+    ServiceUnavailable,
+    Unauthorized,
+)
 from kactors.api.meta import name_of
 from kactors.api.objects import Object, field
 from kactors.api.requests import ApiRequest, ApiResponse
+from kactors.apiserver.api import Api as Handlers
 from kactors.apiserver.authentication.user import node_user
 from kactors.client.config import ClientConfig
 from kactors.client.errors import OutcomeUnknown
@@ -156,6 +164,29 @@ def test_the_events_of_a_kubelet_take_one_write_to_etcd_and_are_all_audited() ->
         )
 
         assert audited == 3 * [("system:node:n1", 201, audited[0][2])]
+
+    with Cluster() as cluster:
+        cluster.run(story)
+
+
+def test_a_token_that_ends_before_the_write_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    plan = Handlers.plan
+
+    async def refuse(*_: object) -> None:
+        raise Unauthorized("Unauthorized")
+
+    async def plan_and_end_the_token(self: Handlers, requests: list[ApiRequest]) -> object:
+        planned = await plan(self, requests)
+        monkeypatch.setattr(Handlers, "user_of", refuse)
+        return planned
+
+    async def story(api: Api) -> None:
+        client, _ = connect(api)
+        monkeypatch.setattr(Handlers, "plan", plan_and_end_the_token)
+
+        refusals = await client.resource("configmaps").create_all([*map(config_map, "ab")])
+
+        assert [type(refusal) for refusal in refusals] == [Unauthorized, Unauthorized]
 
     with Cluster() as cluster:
         cluster.run(story)
