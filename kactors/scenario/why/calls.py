@@ -148,15 +148,16 @@ class _CallRoute:
             target = f"{destination.ip}:{destination.port}" if destination.ip else self._node
             return trouble or attempt.problem or f"{target}: {outcome.value}"
         name, host = name_of(pod), field(pod, "spec", "nodeName", default=attempt.host)
+        then = self._pod_at_call_time(namespace_of(pod), name) or {}
+        exists = uid_of(then) == uid_of(pod)
         # Without a ready endpoint, a proxy uses the terminating ones on purpose.
-        is_fallback = destination.endpoint is not None and destination.endpoint.terminating
-        if not is_fallback and (gone := self._gone(pod)):
+        is_terminating = destination.endpoint is not None and destination.endpoint.terminating
+        if not (is_terminating and exists) and (gone := self._gone(pod)):
             return f"pod {name} {gone}, and {self.stale} still led to it"
         if trouble := self._path_problem(host):
             return f"pod {name} on {host} did not answer: {trouble}"
         if outcome is CallOutcome.REFUSED:
-            then = self._pod_at_call_time(namespace_of(pod), name) or pod
-            why = problem_of(self._records, then, self._end_s)
+            why = problem_of(self._records, then if exists else pod, self._end_s)
             return f"pod {name} on {host} refused the connection" + (f": {why}" if why else "")
         if attempt.problem == POD_NETWORK_FAULT:
             periods = self._records.faults_between(self._begin_s, self._end_s)

@@ -216,3 +216,13 @@ def test_a_terminating_pod_on_a_dead_node_is_no_fault_of_the_proxy(step, has_rem
 
     assert next(iter(problems)).startswith("pod db-0 on n1 did not answer: host n1 was down")
     assert ("out-of-service" in explanation.remedy) == has_remedy
+
+
+def test_the_rule_for_a_terminating_pod_is_stale_once_the_pod_is_gone():
+    problems, _ = _problems_of_db(
+        faults=[Cut("n2", "m1", start=At(6), forever=True)],
+        script=[Delete("db-0", kind="pods", at_s=4)],
+        behaviour={"stop-seconds": 8},
+    )
+
+    assert "a stale rule of the proxy of n2 (cut off by" in next(iter(problems))
