@@ -16,6 +16,8 @@ from kactors.scenario.why.records import Records
 API: Final = "API"
 #: Maximum distinct routes of failed calls that are analysed.
 _WAYS_MAX: Final = 50
+#: Maximum reasons whose end is searched for, in the failed calls to one Service.
+_PHASES_MAX: Final = 30
 
 
 def availability_of(
@@ -70,25 +72,27 @@ def _call_problems(records: Records, traffic: Traffic) -> dict[str, int]:
         way = None if attempt is None else (attempt.destination, bool(attempt.addresses))
         alike.setdefault((call.outcome, call.source, call.pod, way), []).append(call)
     largest = sorted(alike.values(), key=len, reverse=True)[:_WAYS_MAX]
-    return most_frequent(phase for calls in largest for phase in _phases(records, calls))
+    return most_frequent(_phases(records, largest))
 
 
-def _phases(records: Records, calls: Sequence[Call]) -> Iterator[tuple[str, int]]:
-    """Yield the successive reasons for calls that failed in the same way, each with its count.
+def _phases(records: Records, groups: Sequence[Sequence[Call]]) -> Iterator[tuple[str, int]]:
+    """Yield the successive reasons for each group of similar calls, each with its count.
 
-    Explaining a call is slow, so the end of each reason is found by bisection.
+    Explaining a call is slow, so the end of a reason is found by bisection, which can miss another
+    reason in between. After `_PHASES_MAX` reasons, one call stands for the rest of its group.
     """
-    start = 0
-    while start < len(calls):
-        reason = call_problem(records, calls[start])
-        end = bisect_left(
-            calls,
-            True,
-            start + 1,
-            key=lambda call: call_problem(records, call) != reason,
-        )
-        yield reason, end - start
-        start = end
+    searches = _PHASES_MAX
+    for calls in groups:
+        start = 0
+        while start < len(calls) and searches:
+            reason = call_problem(records, calls[start])
+            end = bisect_left(
+                calls, True, start + 1, key=lambda call: call_problem(records, call) != reason
+            )
+            yield reason, end - start
+            start, searches = end, searches - 1
+        if start < len(calls):
+            yield call_problem(records, calls[(start + len(calls)) // 2]), len(calls) - start
 
 
 def _api_problems(

@@ -29,6 +29,7 @@ from kactors.scenario import (
     service,
     stateful_set,
 )
+from kactors.scenario.runner import availability
 from kactors.scenario.runner.run import Options, prepare, resume
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.why.calls import api_problem, call_problem
@@ -226,3 +227,15 @@ def test_the_rule_for_a_terminating_pod_is_stale_once_the_pod_is_gone():
     )
 
     assert "a stale rule of the proxy of n2 (cut off by" in next(iter(problems))
+
+
+def test_few_calls_are_explained_even_if_each_has_another_reason(monkeypatch):
+    explained = []
+    monkeypatch.setattr(
+        availability, "call_problem", lambda _, call: explained.append(call) or str(call)
+    )
+
+    phases = list(availability._phases(None, [range(5000), range(5000)]))
+
+    assert sum(count for _, count in phases) == 10_000
+    assert len(explained) < 500
