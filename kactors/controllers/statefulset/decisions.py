@@ -239,7 +239,7 @@ class _Step:
     def check_in(self) -> float | None:
         """Return the seconds until a pod becomes available, if it stays ready.
 
-        Earlier releases look again a whole ``minReadySeconds`` after a pod was deleted, which is
+        Releases up to 1.34 look again a whole ``minReadySeconds`` after a pod was deleted, which is
         too soon for its successor, so that each pod takes twice as long
         (https://github.com/kubernetes/kubernetes/issues/119352).
         """
