@@ -22,6 +22,7 @@ SINCE: Final = {
     "HPAScaleToZero": 37,
     "HugepageAwareEviction": 37,
     "MaxUnavailableStatefulSet": 37,
+    "MutableSchedulingDirectivesForSuspendedJobs": 36,
     "NodeControllerLeaseCircuitBreaker": 37,
     "PLEGOnDemandRelist": 36,
     "PersistentVolumeClaimUnusedSinceTime": 37,

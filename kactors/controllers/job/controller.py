@@ -1,6 +1,7 @@
 """Job controller: starts pods, counts how they end, and sets the conditions of the Job."""
 
 from contextlib import suppress
+from functools import partial
 from typing import ClassVar
 
 from kactors.api.errors import ApiError, Conflict, NotFound
@@ -117,7 +118,8 @@ class JobController(ObjectController):
         complete = self.pods_informer.revision >= int(resource_version_of(job))
         failures = self._failures.get(uid_of(job), NO_FAILURES)
         satisfied = self.expectations.satisfied_expectations(key)
-        step = plan(job, pods, self.now_ns(), complete=complete, failures=failures, acts=satisfied)
+        decide = partial(plan, complete=complete, failures=failures, minor=self._context.minor)
+        step = decide(job, pods, self.now_ns(), acts=satisfied)
         if is_finished(job):
             self._failures.pop(uid_of(job), None)
         else:
@@ -126,7 +128,7 @@ class JobController(ObjectController):
         if problem is not None:
             # The status is written in spite of the error, but must not count actions that have
             # failed.
-            step = plan(job, pods, self.now_ns(), complete=complete, failures=failures, acts=False)
+            step = decide(job, pods, self.now_ns(), acts=False)
         await self._account(key, job, step, pods, acts=satisfied and problem is None)
         if problem is not None:
             raise problem
@@ -213,7 +215,13 @@ class JobController(ObjectController):
         released = {uid_of(pod) for pod in step.release}
         left = [_untracked(pod) if uid_of(pod) in released else pod for pod in pods]
         counted = plan(
-            written, left, self.now_ns(), complete=False, failures=step.failures, acts=acts
+            written,
+            left,
+            self.now_ns(),
+            complete=False,
+            failures=step.failures,
+            acts=acts,
+            minor=self._context.minor,
         )
         await self._write_status_and_events(key, written, counted)
 

@@ -8,6 +8,7 @@ from typing import Final
 
 import attrs
 
+from kactors.api.features import MINOR, enabled
 from kactors.api.meta import get_condition, is_being_deleted, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.times import format_time, parse_time
@@ -90,6 +91,7 @@ def plan(
     complete: bool = True,
     failures: Failures = NO_FAILURES,
     acts: bool = True,
+    minor: int = MINOR,
 ) -> Plan:
     """Return the next actions.
 
@@ -100,9 +102,10 @@ def plan(
         complete: see `account`.
         failures: the failures in the last plan.
         acts: whether pods can be created and deleted now; the status assumes that they are.
+        minor: the second number of the release.
     """
     known = failures.with_pods(job, pods)
-    step = _Step(job, pods, now_ns, complete=complete, failures=known, acts=acts)
+    step = _Step(job, pods, now_ns, complete=complete, failures=known, acts=acts, minor=minor)
     return attrs.evolve(step.plan(), failures=known)
 
 
@@ -116,8 +119,10 @@ class _Step:
         complete: bool,
         failures: Failures,
         acts: bool,
+        minor: int,
     ) -> None:
         self.job = job
+        self.minor = minor
         self.spec: Object = job["spec"]
         self.pods = pods
         self.now_ns = now_ns
@@ -369,7 +374,9 @@ class _Step:
         is_marked = current is not None and current.get("status") == "True"
         if self.suspended and not is_marked:
             self._add_condition("Suspended", "JobSuspended", "Job suspended")
-            self.start = None
+            # Up to 1.35 it stays, so a Job that is resumed after its deadline fails at once.
+            if enabled("MutableSchedulingDirectivesForSuspendedJobs", self.minor):
+                self.start = None
             self.notes.append((NORMAL, "Suspended", "Job suspended"))
         elif is_marked and not self.suspended:
             self._add_condition("Suspended", "JobResumed", "Job resumed", "False")

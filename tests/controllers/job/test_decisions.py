@@ -2,6 +2,7 @@
 
 from typing import Any
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -220,6 +221,16 @@ def test_a_suspended_job_rests() -> None:
     assert cluster.status["startTime"]
     cluster.settle()
     assert cluster.status["succeeded"] == 2
+
+
+@pytest.mark.parametrize(("minor", "fails"), [(35, True), (36, False)])
+def test_the_deadline_of_a_suspended_job_runs_on_up_to_1_35(minor: int, fails: bool) -> None:
+    current = job(activeDeadlineSeconds=20)
+    for second, suspend in ((0, False), (12, True), (25, False)):
+        current = replaced(current, suspend, "spec", "suspend")
+        current = replaced(current, plan(current, [], second * 10**9, minor=minor).status, "status")
+
+    assert (get_condition(current, "FailureTarget") is not None) == fails
 
 
 def test_restarts_in_place_count_as_failures() -> None:
