@@ -148,11 +148,17 @@ class _CallRoute:
             target = f"{destination.ip}:{destination.port}" if destination.ip else self._node
             return trouble or attempt.problem or f"{target}: {outcome.value}"
         name, host = name_of(pod), field(pod, "spec", "nodeName", default=attempt.host)
-        then = self._pod_at_call_time(namespace_of(pod), name) or {}
+        then = self._at_call_time("pods", namespace_of(pod), name) or {}
         exists = uid_of(then) == uid_of(pod)
         # Without a ready endpoint, a proxy uses the terminating ones on purpose.
         is_terminating = destination.endpoint is not None and destination.endpoint.terminating
         if not (is_terminating and exists) and (gone := self._gone(pod)):
+            namespace, _, service = destination.service.rpartition("/")
+            called = self._at_call_time("services", namespace, service)
+            if called and not field(called, "spec", "selector"):
+                return (
+                    f"pod {name} {gone}, but Service {service} has no selector and still lists it"
+                )
             return f"pod {name} {gone}, and {self.stale} still led to it"
         if trouble := self._path_problem(host):
             return f"pod {name} on {host} did not answer: {trouble}"
@@ -186,18 +192,16 @@ class _CallRoute:
         return f"{problem}: no pod was ready: {'; '.join(states)}"
 
     def _service_selector(self, namespace: str, service: str) -> Mapping[str, str]:
-        history = self._records.history("services", namespace, service)
-        selector: Mapping[str, str] | None = None
-        if history:
-            selector = field(history[-1].after or {}, "spec", "selector")
-        return selector or {}
+        then = self._at_call_time("services", namespace, service) or {}
+        selector: Mapping[str, str] = field(then, "spec", "selector", default={})
+        return selector
 
     def _selected(self, namespace: str, service: str) -> Iterator[Object]:
         """Yield the pods of a Service at the time of the call."""
         selector = self._service_selector(namespace, service)
         for pod_namespace, name in self._records.names("pods"):
             if pod_namespace == namespace and selector:
-                pod = self._pod_at_call_time(pod_namespace, name)
+                pod = self._at_call_time("pods", pod_namespace, name)
                 if pod is not None and selector.items() <= labels_of(pod).items():
                     yield pod
 
@@ -213,12 +217,12 @@ class _CallRoute:
         ]
         return explain(self._records, max(ends)[1], namespace)[-1].text if ends else ""
 
-    def _pod_at_call_time(self, namespace: str, name: str) -> Object | None:
-        pod = None
-        for change in self._records.history("pods", namespace, name):
+    def _at_call_time(self, resource: str, namespace: str, name: str) -> Object | None:
+        obj = None
+        for change in self._records.history(resource, namespace, name):
             if self._records.seconds(change.at_ns) <= self._end_s:
-                pod = change.after
-        return pod
+                obj = change.after
+        return obj
 
     def _pod_at(self, destination: Destination) -> Object | None:
         """Return the last known state of the pod at the destination."""

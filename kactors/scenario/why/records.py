@@ -155,7 +155,7 @@ def _state(resource: str, obj: Object) -> object:
         ready, spec = get_condition(obj, "Ready") or {}, obj.get("spec") or {}
         states = [ready.get("status"), ready.get("reason")]
         return spec.get("taints"), spec.get("unschedulable"), is_being_deleted(obj), states
-    return generation_of(obj), is_being_deleted(obj)
+    return generation_of(obj) or obj.get("spec"), is_being_deleted(obj)  # Services have none
 
 
 def _waiting_reason(status: Object) -> str:

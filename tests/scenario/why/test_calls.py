@@ -239,3 +239,14 @@ def test_few_calls_are_explained_even_if_each_has_another_reason(monkeypatch):
 
     assert sum(count for _, count in phases) == 10_000
     assert len(explained) < 500
+
+
+def test_a_service_without_a_selector_is_no_fault_of_the_proxy():
+    problems, _ = _problems_of_db(
+        script=[
+            Patch("db", kind="services", patch={"spec": {"selector": None}}, at_s=2),
+            Delete("db-0", kind="pods", at_s=4),
+        ]
+    )
+
+    assert next(iter(problems)).endswith("but Service db has no selector and still lists it")
