@@ -5,6 +5,8 @@ import xml.etree.ElementTree as ET
 import attrs
 import pytest
 
+from kactors.scenario import Delete, Patch
+from tools.real_cluster.administrator import kubectl_commands
 from tools.real_cluster.comparison import RECORDINGS, SEEDS, Comparison, Interval, recorded_runs
 from tools.real_cluster.containers import pass_behaviour
 from tools.real_cluster.milestones import Run
@@ -139,6 +141,18 @@ def test_a_behaviour_that_the_real_image_cannot_follow_is_refused():
         pass_behaviour({"metadata": {"annotations": annotations}, "spec": {"containers": []}})
     with pytest.raises(SystemExit, match="init container"):
         pass_behaviour({"metadata": {}, "spec": {"initContainers": [{"name": "setup"}]}})
+
+
+def test_no_option_of_a_step_is_dropped_on_a_real_cluster():
+    ((arguments, _),) = kubectl_commands(Delete("web", propagation="Orphan", at_s=0))
+
+    assert "--cascade=orphan" in arguments
+    for step in (
+        Delete("web", namespace="shop", at_s=0),
+        Patch("web", patch={}, subresource="status", at_s=0),
+    ):
+        with pytest.raises(ValueError, match="no form on a real cluster"):
+            list(kubectl_commands(step))
 
 
 def test_the_picture_has_a_lane_for_each_pod():

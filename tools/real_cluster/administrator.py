@@ -3,6 +3,7 @@
 import json
 from collections.abc import Iterator
 
+from kactors.client.resources import STRATEGIC_MERGE_PATCH
 from kactors.scenario import (
     Apply,
     Delete,
@@ -17,15 +18,19 @@ from kactors.scenario import (
 
 def kubectl_commands(step: object) -> Iterator[tuple[tuple[str, ...], str]]:
     """Yield the arguments and the input of each command that a step stands for."""
-    match step:
+    is_plain = getattr(step, "namespace", "") in {"", "default"}
+    match step if is_plain else None:
         case Apply(manifests):
             # Without these flags kubectl would first spend seconds on the OpenAPI documents.
             arguments = ("apply", "--server-side", "--validate=false", "--filename=-")
             if manifests:
                 yield arguments, "".join(map(json.dumps, manifests))
-        case Delete(name, kind=kind):
-            yield ("delete", kind, name, "--wait=false", "--ignore-not-found"), ""
-        case Patch(name, kind=kind, patch=patch):
+        case Delete(name, kind=kind, propagation=propagation):
+            cascade = f"--cascade={propagation.lower() or 'background'}"
+            yield ("delete", kind, name, cascade, "--wait=false", "--ignore-not-found"), ""
+        case Patch(name, kind=kind, patch=patch, subresource="") if (
+            step.content_type == STRATEGIC_MERGE_PATCH
+        ):
             yield ("patch", kind, name, "--patch", json.dumps(patch)), ""
         case Scale(name, kind=kind, replicas=replicas):
             yield ("scale", kind, name, f"--replicas={replicas}"), ""

@@ -89,6 +89,8 @@ def _changes(row: Row, before: Row) -> Iterator[str]:
             yield "gets a new leader"
         case "job" if row.get("end"):
             yield f"is {row['end']}"
+        case "deployment" if row.get("gone"):
+            yield "is gone"
         case "deployment" if row.get("progress") == "NewReplicaSetAvailable":
             yield "has rolled out"
         case "deployment" if row.get("progress") == "ProgressDeadlineExceeded":

@@ -87,6 +87,8 @@ class Recorder:
         self._zero = 0.0
 
         applied = [step.manifests for step in scenario.script if isinstance(step, Apply)]
+        if any(calls.path or calls.protocol != "TCP" for calls in scenario.calls):
+            raise SystemExit("real clients only connect by TCP: leave out path and protocol")
         for template in pod_templates([scenario.workload, applied]):
             pass_behaviour(template)
         self._dns = dns_manifests(topology.dns_servers) if topology.dns_servers else ()
