@@ -17,10 +17,11 @@ from tools.real_cluster.timeline import read
 
 #: The changes whose times are known to differ; docs/fidelity.md lists them.
 KNOWN = {
-    "control-plane-lost": ("is done", "new leader", "is created", "is ready", "final state"),
-    "etcd-leader-lost": ("new leader", "is created"),
-    "master-loss": ("number 60", "is gone", "rolled out", "outage of web ends"),
+    "control-plane-lost": ("is done", "new leader", "is ready"),
+    "master-loss": ("number 60", "outage of web ends"),
 }
+#: The scenarios that end in the middle of such a change, or of a restart.
+KNOWN_ENDS = ("control-plane-lost", "probe-kills")
 
 
 def mistakes(scenario, detail, seeds=range(0, 150, 10)):
@@ -36,7 +37,7 @@ def mistakes(scenario, detail, seeds=range(0, 150, 10)):
             if interval.is_apart
             and not any(change in interval.event for change in KNOWN.get(scenario.name, ()))
         ]
-        if "final state" not in KNOWN.get(scenario.name, ()):
+        if scenario.name not in KNOWN_ENDS:
             found += comparison.wrong_final_states()
         if not found:
             break
