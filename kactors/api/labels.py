@@ -251,6 +251,11 @@ class Requirement:
     operator: str
     values: tuple[str, ...] = ()
 
+    @property
+    def is_exact(self) -> bool:
+        """True if the label must have one certain value."""
+        return self.operator in {"in", "=", "=="} and len(self.values) == 1
+
     def matches(self, labels: Mapping[str, str]) -> bool:
         """Return whether the labels match; ``notin`` and ``!=`` also match a missing label."""
         value = labels.get(self.key)
@@ -394,12 +399,18 @@ class LabelSelector:
         """Return whether the selector matches all labels."""
         return not self.requirements and not self.nothing
 
+    @property
+    def pairs(self) -> frozenset[tuple[str, str]]:
+        """The required labels with their values, if the selector requires nothing else."""
+        pairs = [(need.key, need.values[0]) for need in self.requirements if need.is_exact]
+        is_all = len(pairs) == len(self.requirements) and not self.nothing
+        return frozenset(pairs if is_all else ())
+
     def required_value(self, key: str) -> str | None:
         """Return the only value that label ``key`` may have; ``None`` if that is not one value."""
         for requirement in self.requirements:
             if requirement.key == key:
-                exact = requirement.operator in {"in", "=", "=="} and len(requirement.values) == 1
-                return requirement.values[0] if exact else None
+                return requirement.values[0] if requirement.is_exact else None
         return None
 
     def __str__(self) -> str:

@@ -343,6 +343,9 @@ def _struct_checker(name: str, minor: int) -> Checker:
     texts = frozenset(
         key for key, field in structure.fields.items() if field.type == "s" and key not in disabled
     )
+    flags = frozenset(
+        key for key, field in structure.fields.items() if field.type == "b" and key not in disabled
+    )
     omitted = frozenset(key for key, field in structure.fields.items() if field.omitted)
     # Filled at the first use of each field: definitions may hold themselves.
     fields: dict[str, tuple[Checker, bool]] = {}
@@ -364,6 +367,9 @@ def _struct_checker(name: str, minor: int) -> Checker:
             if item.__class__ is str and key in texts:  # as most are
                 if item or key not in omitted:
                     conformed[key] = item
+                continue
+            if item is True and key in flags:  # such as the conditions of each endpoint
+                conformed[key] = item
                 continue
             if item is None:
                 if key not in structure.fields:
