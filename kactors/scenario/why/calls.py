@@ -156,9 +156,7 @@ class _CallRoute:
             namespace, _, service = destination.service.rpartition("/")
             called = self._at_call_time("services", namespace, service)
             if called and not field(called, "spec", "selector"):
-                return (
-                    f"pod {name} {gone}, but Service {service} has no selector and still lists it"
-                )
+                return f"pod {name} {gone}, but Service {service} has no selector to update it"
             return f"pod {name} {gone}, and {self.stale} still led to it"
         if trouble := self._path_problem(host):
             return f"pod {name} on {host} did not answer: {trouble}"

@@ -249,4 +249,4 @@ def test_a_service_without_a_selector_is_no_fault_of_the_proxy():
         ]
     )
 
-    assert next(iter(problems)).endswith("but Service db has no selector and still lists it")
+    assert next(iter(problems)).endswith("but Service db has no selector to update it")
