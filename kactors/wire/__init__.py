@@ -38,6 +38,8 @@ from kactors.wire.errors import FrameTooLarge as FrameTooLarge
 from kactors.wire.errors import Malformed as Malformed
 from kactors.wire.errors import TooDeep as TooDeep
 from kactors.wire.errors import UnexpectedMessage as UnexpectedMessage
+from kactors.wire.errors import UnknownClass as UnknownClass
+from kactors.wire.errors import UnknownField as UnknownField
 from kactors.wire.errors import UnknownTag as UnknownTag
 from kactors.wire.errors import UnresolvedName as UnresolvedName
 from kactors.wire.errors import UnsupportedField as UnsupportedField

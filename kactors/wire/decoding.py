@@ -26,6 +26,7 @@ from typing import Any, NoReturn
 
 from kactors.wire.construct import only_sets_fields, twin_of
 from kactors.wire.errors import Malformed, WireError
+from kactors.wire.exact import heeding_defaults, kept_or_malformed
 from kactors.wire.expressions import ExpressionWriter
 from kactors.wire.layout import Field, Layout
 from kactors.wire.plain import described, malformed
@@ -69,7 +70,7 @@ def compile_decoder(layout: Layout, tables: Tables) -> Decoder:
         return shorter[field_count](raw, depth)
 
     full = _DecoderWriter(layout, len(layout.fields), tables, other_length).compile()
-    return full
+    return heeding_defaults(layout, full, strict=tables.strict) if tables.exact else full
 
 
 class _DecoderWriter(ExpressionWriter):
@@ -81,7 +82,8 @@ class _DecoderWriter(ExpressionWriter):
         source = Source(
             f"decode {cls.__module__}.{cls.__qualname__}" + (f" without {missing}" * bool(missing))
         )
-        super().__init__(source, tables, tables.decoders, tables.record_decoders, malformed)
+        otherwise = kept_or_malformed if tables.exact else malformed
+        super().__init__(source, tables, tables.decoders, tables.record_decoders, otherwise)
         self._layout = layout
         self._fields = layout.fields[:count]
         self._other_length = source.name("other_length", other_length)

@@ -23,6 +23,7 @@ from typing import Any, Final
 from msgpack import Packer
 
 from kactors.wire.errors import EncodeError, TooDeep, WireError
+from kactors.wire.exact import keep_type, noting_defaults
 from kactors.wire.expressions import ExpressionWriter
 from kactors.wire.layout import Layout
 from kactors.wire.plain import COERCE, refuse
@@ -46,7 +47,8 @@ pack: Final[Callable[[object], bytes]] = Packer().pack
 
 def compile_encoder(layout: Layout, tables: Tables) -> Encoder:
     """Generate the encoder of one class."""
-    return _EncoderWriter(layout, tables).compile()
+    encoder = _EncoderWriter(layout, tables).compile()
+    return noting_defaults(layout, encoder) if tables.exact else encoder
 
 
 class _EncoderWriter(ExpressionWriter):
@@ -74,7 +76,10 @@ class _EncoderWriter(ExpressionWriter):
 
     def _scalar(self, shape: Scalar, x: str, field_path: str) -> str:
         """Return the source of an expression that encodes a scalar."""
-        coerce = self._source.name("as", partial(COERCE[shape.type], field_path))
+        convert = COERCE[shape.type]
+        if self._tables.exact:
+            convert = partial(keep_type, convert)
+        coerce = self._source.name("as", partial(convert, field_path))
         return f"({x} if type({x}) is {shape.type.__name__} else {coerce}({x}))"
 
     def _choice(self, shape: Choice, x: str, field_path: str) -> str:

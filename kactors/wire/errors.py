@@ -7,6 +7,7 @@ WireError
 ├── EncodeError           this value does not fit the fields that its class declares
 ├── Malformed             these bytes are not what was declared
 │   ├── UnknownTag        UnexpectedMessage
+│   │   ├── UnknownField      UnknownClass
 ├── FrameTooLarge         more bytes than `Limits.size_bytes`
 └── TooDeep               more nesting than `Limits.depth`
 ```
@@ -81,6 +82,30 @@ class UnknownTag(Malformed):
             f"declares it, or update this program to the sender's version"
         )
         self.tag = tag
+
+
+class UnknownField(UnknownTag):
+    """A strict reader does not know a field, and so not this version of its class."""
+
+    def __init__(self, cls: str) -> None:
+        Malformed.__init__(
+            self,
+            f"a {cls} has a field that this program does not know, with another value than its "
+            f"default: update this program to the sender's version",
+        )
+        self.tag = cls
+
+
+class UnknownClass(UnknownTag):
+    """This program has no record or enumeration with a name."""
+
+    def __init__(self, name: str) -> None:
+        Malformed.__init__(
+            self,
+            f"this program has no class {name[:200]!r}: import its module, keep the old name as "
+            f"an alias if it was moved, or update this program to the sender's version",
+        )
+        self.tag = name
 
 
 class UnexpectedMessage(Malformed):

@@ -29,8 +29,11 @@ from kactors.wire.shapes import (
 from kactors.wire.source import Source
 from kactors.wire.tables import Tables
 
-Refuse = Callable[[str, str, object], NoReturn]
-"""Raises an error, given the field's path, its declared type, and the actual value."""
+Refuse = Callable[[str, str, object], Any]
+"""Raises an error, given the field's path, its declared type, and the actual value.
+
+In the variant of `kactors.wire.exact` it may return the value that was meant instead.
+"""
 
 
 class ExpressionWriter(ABC):
@@ -203,10 +206,10 @@ class ExpressionWriter(ABC):
 
 def _refuse_container(
     refuse: Refuse, field_path: str, shape: Shape, value: object, too_deep: bool
-) -> NoReturn:
+) -> Any:
     if too_deep:
         raise TooDeep(field_path)
-    refuse(field_path, str(shape), value)
+    return refuse(field_path, str(shape), value)
 
 
 def _raise_too_deep(field_path: str) -> NoReturn:

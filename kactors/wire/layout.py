@@ -7,6 +7,7 @@ from typing import Any
 import attrs
 
 from kactors.wire.errors import DeclarationError, UnresolvedName, UnsupportedField
+from kactors.wire.records import Default, attrs_default
 from kactors.wire.shapes import Parser, Shape
 
 
@@ -19,6 +20,7 @@ class Field:
         argument: the name of the constructor's argument.
         keyword: whether the constructor takes it by name only.
         default: the default as text; ``None`` for a required field.
+        fallback: the default itself, if it is known without an object.
         shape: the shape of its value.
         path: ``Class.field``, for errors.
     """
@@ -27,6 +29,7 @@ class Field:
     argument: str
     keyword: bool
     default: str | None
+    fallback: Default | None
     shape: Shape
     path: str
 
@@ -89,6 +92,7 @@ def message_layout(cls: type, tag: str, is_message: Callable[[type], bool]) -> L
                 argument=attribute.alias or attribute.name,
                 keyword=bool(attribute.kw_only),
                 default=_describe_default(attribute.default),
+                fallback=attrs_default(attribute.default),
                 shape=Parser(field_path, is_message).parse(hints[attribute.name]),
                 path=field_path,
             )
@@ -116,6 +120,7 @@ def record_layout(cls: type, is_message: Callable[[type], bool]) -> Layout:
                 argument=name,
                 keyword=False,
                 default=repr(defaults[name]) if name in defaults else None,
+                fallback=Default(defaults[name]) if name in defaults else None,
                 shape=Parser(field_path, is_message).parse(hints[name]),
                 path=field_path,
             )

@@ -32,7 +32,7 @@ Buffer = bytes | bytearray | memoryview
 
 
 #: The errors that msgpack may raise for untrusted bytes.
-FAILURES: Final = (ValueError, UnpackException, MemoryError)
+FAILURES: Final = (ValueError, TypeError, UnpackException, MemoryError)
 
 
 def unpack(data: Buffer, limits: Limits) -> Any:

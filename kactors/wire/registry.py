@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Callable, Mapping
+from functools import partial
 from types import MappingProxyType
 from typing import Any, Final, TypeVar, overload
 
@@ -54,9 +55,32 @@ class Registry:
     """
 
     def __init__(self) -> None:
+        self._variants: list[Registry] = []
+        self._set_up({}, {}, exact=False, strict=False)
+
+    def exact(self, *, strict: bool) -> "Registry":
+        """Return a view of the same classes that uses the format of `kactors.wire.exact`.
+
+        Args:
+            strict: whether it refuses an unknown field that has not its default.
+        """
+        variant = Registry()
+        variant._set_up(self._tables.classes, self._tables.tags, exact=True, strict=strict)
+        self._variants.append(variant)
+        return variant
+
+    def _set_up(
+        self, classes: dict[str, type], tags: dict[type, str], *, exact: bool, strict: bool
+    ) -> None:
+        self.is_strict = strict
+        self.is_message: Callable[[type], bool] = tags.__contains__
+        # In the exact format, a key that is declared as str may be the member of an enumeration.
+        self._unpack = partial(unpackb, strict_map_key=False) if exact else unpackb
         self._tables = Tables(
-            classes={},
-            tags={},
+            classes=classes,
+            tags=tags,
+            exact=exact,
+            strict=strict,
             encoders=_Compiled(self._message_encoder),
             decoders=_Compiled(self._message_decoder),
             record_encoders=_Compiled(self._record_encoder),
@@ -86,7 +110,8 @@ class Registry:
             raise DuplicateTag(tag, first=_qualified_name(before), second=_qualified_name(cls))
         self._tables.classes[tag] = cls
         self._tables.tags[cls] = tag
-        self._decoders.pop(tag, None)
+        for registry in (self, *self._variants):
+            registry._decoders.pop(tag, None)
         try:
             self.layout(cls)
         except UnresolvedName:
@@ -120,7 +145,7 @@ class Registry:
             EncodeError: the class is not registered.
             DeclarationError: an annotation is no good.
         """
-        return message_layout(cls, self.tag_of(cls), self._tables.tags.__contains__)
+        return message_layout(cls, self.tag_of(cls), self.is_message)
 
     def schema(self, cls: type) -> str:
         """Return a description of a message class: ``tag(field: type, ...)``."""
@@ -167,7 +192,7 @@ class Registry:
         if len(data) > limits.size_bytes:
             raise FrameTooLarge(len(data), limit_bytes=limits.size_bytes)
         try:
-            raw = unpackb(data)
+            raw = self._unpack(data)
         except UNPACK_FAILURES as error:
             raise explained(data, error) from error
         if type(raw) is not list or not raw or type(tag := raw[0]) is not str:
@@ -216,10 +241,10 @@ class Registry:
         return compile_decoder(self.layout(cls), self._tables)
 
     def _record_encoder(self, cls: type) -> Encoder:
-        return compile_encoder(record_layout(cls, self._tables.tags.__contains__), self._tables)
+        return compile_encoder(record_layout(cls, self.is_message), self._tables)
 
     def _record_decoder(self, cls: type) -> Decoder:
-        return compile_decoder(record_layout(cls, self._tables.tags.__contains__), self._tables)
+        return compile_decoder(record_layout(cls, self.is_message), self._tables)
 
     def _blamed(self, message: object, limits: Limits, error: Exception) -> WireError:
         """Return the error for the field that msgpack could not encode."""

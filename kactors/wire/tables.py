@@ -28,6 +28,8 @@ class Tables:
             tag.
         record_encoders: the record encoders by NamedTuple; compiles on a miss.
         record_decoders: the record decoders by NamedTuple; compiles on a miss.
+        exact: whether the functions are for the variant of `kactors.wire.exact`.
+        strict: whether the decoders of that variant refuse unknown fields.
     """
 
     classes: dict[str, type]
@@ -36,6 +38,8 @@ class Tables:
     decoders: dict[str, Decoder]
     record_encoders: dict[type, Encoder]
     record_decoders: dict[type, Decoder]
+    exact: bool
+    strict: bool
 
     def only_tag(self, bases: tuple[type, ...]) -> str | None:
         """Return the tag if ``bases`` allow only one registered class; otherwise ``None``."""

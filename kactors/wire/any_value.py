@@ -1,0 +1,163 @@
+"""The encoding of values that no annotation describes: plain answers, and the data of replicas.
+
+Every part of a value comes back with its own type, and what would not is refused: a tuple stays a
+tuple, and a ``defaultdict`` is an error. A container for which msgpack has no type is an array that
+begins with an extension.
+"""
+
+from collections import deque
+from collections.abc import Callable, Collection, Mapping
+from enum import Enum
+from functools import partial
+from types import NoneType
+from typing import Any, Final
+
+from msgpack import ExtType, UnpackException, packb, unpackb
+
+from kactors.wire import extensions
+from kactors.wire.class_names import class_named, decode_member, encode_member, name_of
+from kactors.wire.errors import EncodeError, FrameTooLarge, Malformed, WireError
+from kactors.wire.limits import Limits
+from kactors.wire.records import record_of
+from kactors.wire.registry import Registry
+
+_LEAVES: Final = frozenset({NoneType, bool, int, float, str, bytes})
+_SCALARS: Final = {scalar.code: scalar for scalar in extensions.SCALARS.values()}
+_HEADS: Final = {
+    tuple: ExtType(extensions.TUPLE, b""),
+    set: ExtType(extensions.SET, b""),
+    frozenset: ExtType(extensions.FROZENSET, b""),
+    deque: ExtType(extensions.DEQUE, b""),
+}
+_CONTAINERS: Final[Mapping[int, Callable[[list[Any]], object]]] = {
+    extensions.TUPLE: tuple,
+    extensions.SET: set,
+    extensions.FROZENSET: frozenset,
+    extensions.DEQUE: lambda items: deque(items[1:], maxlen=items[0]),
+}
+
+
+def pack_value(value: object, registry: Registry, limits: Limits) -> bytes:
+    """Encode a value, with the messages in it as ``registry`` encodes them.
+
+    Raises:
+        WireError: the value has a part of another type, contains itself, or exceeds ``limits``.
+    """
+    try:
+        data = _packed(_Writer(registry, limits).form(value))
+    except WireError:
+        raise
+    except (ValueError, RecursionError) as problem:
+        raise EncodeError(f"the value cannot be encoded: {problem}") from problem
+    if len(data) > limits.size_bytes:
+        raise FrameTooLarge(len(data), limit_bytes=limits.size_bytes)
+    return data
+
+
+def _large_integer(value: int) -> ExtType:
+    return ExtType(extensions.INTEGER, value.to_bytes(value.bit_length() // 8 + 1, signed=True))
+
+
+_packed: Final[Callable[[object], bytes]] = partial(packb, default=_large_integer)
+
+
+class _Writer:
+    """Converts values for msgpack, which would itself take a ``bytearray`` for bytes, silently."""
+
+    def __init__(self, registry: Registry, limits: Limits) -> None:
+        self._registry = registry
+        self._limits = limits
+
+    def form(self, value: Any) -> Any:
+        """Return what msgpack packs for a value."""
+        kind = type(value)
+        if kind in _LEAVES:
+            return value
+        if kind is list:
+            return self._forms(value)
+        if kind is dict:
+            keys, items = value.keys(), value.values()
+            if _LEAVES.issuperset(map(type, items)) and _LEAVES.issuperset(map(type, keys)):
+                return value
+            return dict(zip(map(self._key, keys), map(self.form, items), strict=True))
+        if kind in _HEADS:
+            parts = self._forms(value)
+            if kind is deque:
+                parts = [value.maxlen, *parts]
+            elif kind is not tuple:  # the order of a set differs between processes
+                parts = sorted(parts, key=_packed)
+            return (_HEADS[kind], *parts)
+        return self._object_form(value)
+
+    def _forms(self, items: Collection[Any]) -> Collection[Any]:
+        return items if _LEAVES.issuperset(map(type, items)) else [*map(self.form, items)]
+
+    def _key(self, key: object) -> object:
+        form = self.form(key)
+        return _Key(form) if type(form) in (list, tuple) else form
+
+    def _object_form(self, value: Any) -> object:
+        kind = type(value)
+        if self._registry.is_message(kind):
+            return ExtType(extensions.MESSAGE, self._registry.encode(value, self._limits))
+        if kind in extensions.SCALARS:
+            return extensions.SCALARS[kind].encode(value)
+        if isinstance(value, Enum):
+            return encode_member(value)
+        if record := record_of(kind):
+            return record.encode(name_of(kind), value, lambda _, part: self.form(part))
+        raise EncodeError(
+            f"a {kind.__name__} cannot be encoded: use None, bool, int, float, str, bytes, "
+            "bytearray, list, tuple, dict, set, deque, the classes of datetime, UUID, Decimal, an "
+            "Enum, a NamedTuple, a dataclass, an attrs class, a pydantic model or a @message class"
+        )
+
+
+class _Key(list[Any]):
+    """An array as the key of a map."""
+
+    __hash__ = object.__hash__  # type: ignore[assignment] # a list has none
+
+
+def unpack_value(data: bytes, registry: Registry, limits: Limits) -> Any:
+    """Decode what `pack_value` has returned, as a new object.
+
+    Raises:
+        WireError: the data is malformed, or has a class that this program does not know.
+    """
+    try:
+        return unpackb(
+            data,
+            ext_hook=partial(_scalar, registry, limits),
+            list_hook=partial(_container, registry),
+            strict_map_key=False,
+        )
+    except WireError:
+        raise
+    except (
+        ValueError, TypeError, LookupError, OverflowError, RecursionError, UnpackException,
+    ) as problem:  # fmt: skip
+        raise Malformed(f"the value cannot be decoded: {problem!r}") from problem
+
+
+def _scalar(registry: Registry, limits: Limits, code: int, data: bytes) -> object:
+    if code == extensions.MESSAGE:
+        return registry.decode(data, None, limits)
+    if code == extensions.INTEGER:
+        return int.from_bytes(data, signed=True)
+    if code == extensions.MEMBER:
+        return decode_member(data)
+    if code in _CONTAINERS or code == extensions.RECORD:
+        return ExtType(code, data)
+    return _SCALARS[code].decode("the value", data)
+
+
+def _container(registry: Registry, items: list[Any]) -> object:
+    if not items or type(head := items[0]) is not ExtType:
+        return items
+    if head.code != extensions.RECORD:
+        return _CONTAINERS[head.code](items[1:])
+    record = record_of(class_named(head.data.decode()))
+    if record is None:
+        raise Malformed(f"{head.data!r} is an enumeration, and has no fields")
+    return record.decode(items, lambda _, part: part, strict=registry.is_strict)

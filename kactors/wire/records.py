@@ -1,0 +1,197 @@
+"""Records: dataclasses, attrs classes, pydantic models and NamedTuples, with fields by name.
+
+A record is the array ``[name, {field: value}, fields at their defaults, fields that are not set]``.
+The third item tells a strict reader which unknown fields it may skip; the last is pydantic's. As
+with `copy` and `pickle`, the constructor does not run again: it might change the values.
+"""
+
+import dataclasses
+import sys
+from collections.abc import Callable, Mapping
+from decimal import Decimal
+from functools import cache, cached_property
+from typing import Any, Final
+
+import attrs
+from msgpack import ExtType
+
+from kactors.wire.errors import EncodeError, Malformed, UnknownField
+from kactors.wire.extensions import RECORD
+
+_EMPTY: Final = (list, dict, set, frozenset, tuple)
+
+
+@attrs.frozen
+class Default:
+    """The default of a field: a value, or a function without arguments that makes one."""
+
+    value: object = None
+    factory: Callable[[], object] | None = None
+
+    def make(self) -> object:
+        """Return the value for a field that is missing."""
+        return self.value if self.factory is None else self.factory()
+
+    def matches(self, value: object) -> bool:
+        """Return whether a value is the default; factories that may have effects are not asked."""
+        if self.factory is not None:
+            return self.factory in _EMPTY and type(value) is self.factory and not value
+        if type(value) is not type(self.value):
+            return False
+        if isinstance(value, float | Decimal):  # -0.0 is equal to 0.0, and a signalling NaN raises
+            return str(value) == str(self.value)
+        return value is self.value or (type(value).__hash__ is not None and value == self.value)
+
+
+class Record:
+    """Takes the objects of a dataclass or an attrs class apart, and builds them.
+
+    Attributes:
+        defaults: for each field its default; None if it has none.
+    """
+
+    def __init__(self, cls: Any, defaults: Mapping[str, Default | None]) -> None:
+        self.cls = cls
+        self.defaults = defaults
+
+    def encode(self, name: str, value: Any, convert: Callable[[str, Any], Any]) -> list[Any]:
+        """Return the array of an object, with each field as ``convert(field, value)`` gives it.
+
+        Raises:
+            EncodeError: the object holds more or less than its fields.
+        """
+        if others := self._other_attributes(value):
+            raise EncodeError(
+                f"a {self.cls.__qualname__} has the attribute {others[0]}, which is not a field "
+                "and would be lost: declare it as a field, or make it a property"
+            )
+        fields, at_default = {}, []
+        for field, default in self.defaults.items():
+            try:
+                part = getattr(value, field)
+            except AttributeError:
+                raise EncodeError(f"{self.cls.__qualname__}.{field} has no value") from None
+            fields[field] = convert(field, part)
+            if default is not None and default.matches(part):
+                at_default.append(field)
+        return [ExtType(RECORD, name.encode()), fields, at_default, self._unset_fields(value)]
+
+    def decode(self, raw: list[Any], convert: Callable[[str, Any], Any], *, strict: bool) -> Any:
+        """Return the object of an array.
+
+        Raises:
+            Malformed: a field without a default is missing, or the array is damaged.
+            UnknownField: ``strict`` is set, and an unknown field has not its default.
+        """
+        name = self.cls.__qualname__
+        if [type(item) for item in raw[1:]] != [dict, list, list]:
+            raise Malformed(f"the fields of a {name} are damaged")
+        _, fields, at_default, unset = raw
+        if strict and any(key not in self.defaults and key not in at_default for key in fields):
+            raise UnknownField(name)
+        values = {}
+        for field, default in self.defaults.items():
+            if field in fields:
+                values[field] = convert(field, fields[field])
+            elif default is not None:
+                values[field] = default.make()
+            else:
+                raise Malformed(f"{name}.{field} is missing and has no default")
+        try:
+            return self._build(
+                values, {key for key in values if key in fields and key not in unset}
+            )
+        except Exception as error:
+            raise Malformed(f"{name} does not accept what was received: {error}") from error
+
+    def _other_attributes(self, value: Any) -> list[str]:
+        return [
+            key
+            for key in getattr(value, "__dict__", ())
+            if key not in self.defaults
+            and key != "__orig_class__"
+            and not isinstance(getattr(self.cls, key, None), cached_property)
+        ]
+
+    def _unset_fields(self, value: Any) -> list[str]:
+        del value
+        return []
+
+    def _build(self, values: dict[str, Any], given: set[str]) -> Any:
+        del given
+        if issubclass(self.cls, tuple):
+            return tuple.__new__(self.cls, values.values())
+        blank = object.__new__(self.cls)
+        if hasattr(self.cls, "_attrs_cached_hash"):
+            values["_attrs_cached_hash"] = None
+        for field, value in values.items():
+            object.__setattr__(blank, field, value)
+        return blank
+
+
+class _Model(Record):
+    """A pydantic model."""
+
+    def _other_attributes(self, value: Any) -> list[str]:
+        others = [*super()._other_attributes(value), *(value.model_extra or ())]
+        if private := value.__pydantic_private__:
+            fresh = self._build(dict(value), set()).__pydantic_private__
+            others += [key for key in private if key not in fresh or fresh[key] != private[key]]
+        return others
+
+    def _unset_fields(self, value: Any) -> list[str]:
+        return [field for field in self.defaults if field not in value.model_fields_set]
+
+    def _build(self, values: dict[str, Any], given: set[str]) -> Any:
+        model = self.cls.model_construct(_fields_set=given, **values)
+        vars(model).update(values)  # `model_post_init` has run, and may have changed them again
+        return model
+
+
+def is_model(cls: type) -> bool:
+    """Return whether a class is a model of pydantic 2, without importing that."""
+    base = getattr(sys.modules.get("pydantic.main"), "BaseModel", None)
+    return base is not None and issubclass(cls, base) and hasattr(base, "model_construct")
+
+
+@cache
+def record_of(cls: Any) -> Record | None:
+    """Return the `Record` of a class; None if it is of another kind."""
+    if issubclass(cls, tuple) and hasattr(cls, "_fields"):
+        known = getattr(cls, "_field_defaults", {})
+        return Record(
+            cls, {key: Default(known[key]) if key in known else None for key in cls._fields}
+        )
+    if is_model(cls):
+        return _Model(cls, {key: _model_default(field) for key, field in cls.model_fields.items()})
+    if cls.__new__ is not object.__new__:  # a list or an exception has more than its fields
+        return None
+    if attrs.has(cls):
+        return Record(
+            cls, {field.name: attrs_default(field.default) for field in attrs.fields(cls)}
+        )
+    if dataclasses.is_dataclass(cls):
+        return Record(cls, {field.name: _data_default(field) for field in dataclasses.fields(cls)})
+    return None
+
+
+def attrs_default(default: Any) -> Default | None:
+    """Return the default of a field of an attrs class, unless it depends on the other fields."""
+    if isinstance(default, attrs.Factory):  # type: ignore[arg-type] # typed as a function
+        return None if default.takes_self else Default(factory=default.factory)
+    return None if default is attrs.NOTHING else Default(default)
+
+
+def _data_default(field: "dataclasses.Field[Any]") -> Default | None:
+    if field.default_factory is not dataclasses.MISSING:
+        return Default(factory=field.default_factory)
+    return None if field.default is dataclasses.MISSING else Default(field.default)
+
+
+def _model_default(field: Any) -> Default | None:
+    if field.is_required() or getattr(field, "default_factory_takes_validated_data", False):
+        return None
+    if field.default_factory is None and type(field.default).__hash__ is None:
+        is_empty = type(field.default) in _EMPTY and not field.default
+        return Default(factory=type(field.default) if is_empty else field.get_default)  # a copy
+    return Default(field.default, field.default_factory)
