@@ -22,6 +22,7 @@ MEANINGS: Final[Mapping[str, str]] = {
     "pause": "A host freezes, with its network, as in the migration of a virtual machine.",
     "stop": "The processes of a host stop, while its kernel still accepts and buffers data.",
     "kill-actor": "One component fails, and its supervisor restarts it.",
+    "stop-actor": "One component stays down for a while, and its host refuses its callers.",
     "kill-process": "The process of a container is killed.",
     "out-of-memory": "A container runs out of memory.",
     "cut": "The link between two hosts is cut.",

@@ -238,14 +238,26 @@ def _draw_pause(draw: Draw) -> tuple[Fault, ...]:
     return (hosts.Pause(draw.pick((draw.host(), draw.master())), start=begin, end=end),)
 
 
+def _draw_component(draw: Draw) -> tuple[str, str]:
+    """Return a host and the name of one of its components."""
+    host = draw.host()
+    return host, draw.pick(_NODE_ACTORS if host in draw.topology.node_names else _MASTER_ACTORS)
+
+
 def _kill_actor(draw: Draw) -> tuple[Fault, ...]:
     """Return the failure of one component; for etcd, its whole process fails."""
-    host = draw.host()
-    names = _NODE_ACTORS if host in draw.topology.node_names else _MASTER_ACTORS
-    name, begin = draw.pick(names), draw.start()
+    (host, name), begin = _draw_component(draw), draw.start()
     if name == ETCD and not draw.budget.permits(host, begin, begin + 5.0):
         return ()
     return (hosts.KillActor(f"{host}/{name}", start=At(begin)),)
+
+
+def _stop_actor(draw: Draw) -> tuple[Fault, ...]:
+    """Return a time in which one component is down, while its host refuses the callers."""
+    (host, name), (begin, end) = _draw_component(draw), draw.span()
+    if name == ETCD and not draw.budget.permits(host, begin.seconds, end.seconds + 5.0):
+        return ()
+    return (hosts.StopActor(f"{host}/{name}", start=begin, end=end),)
 
 
 def _draw_clock_jump(draw: Draw) -> tuple[Fault, ...]:
@@ -318,6 +330,7 @@ FAULT_PATTERNS: Final[Mapping[str, FaultPattern]] = {
     "rolling-bounce": _draw_rolling_restart,
     "pause": _draw_pause,
     "kill-actor": _kill_actor,
+    "stop-actor": _stop_actor,
     "clock-jump": _draw_clock_jump,
     "clock-drift": _draw_clock_drift,
     "slow-disk": disk_fault_patterns.slow_disk,
