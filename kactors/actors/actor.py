@@ -36,11 +36,13 @@ class Actor(AsyncioUser):
 
     Attributes:
         mailbox: the capacity of the mailbox, and what happens when it is full.
+        restart_policy: how it is restarted, unless `deploy` or `spawn` names a policy.
         uses_asyncio: whether the actor needs an asyncio loop in the simulated world and in a guest
             run. By default kactors finds that out from the actor's code.
     """
 
     mailbox: ClassVar[MailboxPolicy] = MailboxPolicy()
+    restart_policy: ClassVar[RestartPolicy | None] = None
 
     #: Set before `on_start`; the life that this instance is.
     life: Life
@@ -87,7 +89,8 @@ class Actor(AsyncioUser):
     async def on_stop(self) -> None:
         """Called when stopped, for at most five seconds; not called after a failure or a crash.
 
-        If the actor ends together with its parent or its host, its tasks have already ended.
+        If the actor ends together with its parent, or its host is cancelled, its tasks have already
+        ended.
         """
 
     def admit(self, request: object, sender: Address) -> None:

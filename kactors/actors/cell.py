@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final
 
 from kactors.actors.dispatch import BoundHandler
 from kactors.actors.errors import GaveUpError, HandlerError, KilledError, leaves, text_of
+from kactors.actors.handlers import HandlerKind
 from kactors.actors.life import Life
 from kactors.actors.logs import LOGGER, ActorLogger
 from kactors.actors.supervision import RestartHistory, RestartPolicy
@@ -19,11 +20,13 @@ from kactors.actors.system_messages import SYSTEM
 from kactors.evidence.supervision_log import supervisors_are_quiet
 from kactors.runtime import (
     CancelScope,
+    Waiter,
     cancel_scope,
     checkpoint,
     current_time,
     sleep,
     sleep_forever,
+    waiter,
 )
 from kactors.transport.envelope import Address, Envelope
 
@@ -67,13 +70,13 @@ class Cell:
         system: System,
         address: Address,
         factory: Callable[[], Actor],
-        policy: RestartPolicy,
+        policy: RestartPolicy | None,
         lives: int,
     ) -> None:
         self.system = system
         self.host = system.host
         self.address = address
-        self.policy = policy
+        self.policy = policy or RestartPolicy()
         self.state = CellState.STARTING
         self.handlers: dict[type, BoundHandler] | None = None
         self.lives = lives
@@ -82,6 +85,7 @@ class Cell:
         self.error: BaseException | None = None
         self.log = SupervisorLog(self)
         self._factory = factory
+        self._has_policy = policy is not None
         self._early: list[tuple[int, Envelope]] = []
         self._watchers: dict[Callable[[str], object], None] = {}
         self._dismissed = False
@@ -105,8 +109,7 @@ class Cell:
             GaveUpError: the actor failed more often than its policy tolerates.
             AssertionError, HandlerError: a bug; no supervisor may hide it.
         """
-        policy = self.policy
-        history = RestartHistory(policy, self.system.host.random("supervise", *self.address))
+        history = RestartHistory(self.policy, self.system.host.random("supervise", *self.address))
         try:
             while not self._dismissed:
                 if not await self._start_up():
@@ -117,16 +120,18 @@ class Cell:
                 if self._was_put_down:  # not its own failure, so the policy has no say
                     self.state = CellState.STARTING
                     continue
+                for cause in leaves(error) if error else ():
+                    if isinstance(cause, GaveUpError) and not cause.is_escalated:
+                        raise self._give_up(f"cannot go on: {cause}") from error
                 if not self._should_restart(failed=error is not None):
                     return
+                policy = history.policy = self.policy
                 pause = history.note(current_time())
                 if pause is None:
-                    gave_up = GaveUpError(
-                        f"{self.address} ended more than {policy.intensity} times within "
-                        f"{policy.period:g} s, last with {self.last_failure or 'no failure'}"
-                    )
-                    self.log.gave_up(gave_up)
-                    raise gave_up from error
+                    raise self._give_up(
+                        f"ended more than {policy.intensity} times within {policy.period:g} s, "
+                        f"last with {self.last_failure or 'no failure'}"
+                    ) from error
                 self.log.restarts(pause)
                 await self._stay_down(CellState.WAITING, pause)
         finally:
@@ -134,6 +139,12 @@ class Cell:
             self.log.ended()
             self._refuse_early()
             self.system.forget(self)
+
+    def _give_up(self, reason: str) -> GaveUpError:
+        error = GaveUpError(f"{self.address} {reason}")
+        error.is_escalated = True
+        self.log.gave_up(error)
+        return error
 
     async def _start_up(self) -> bool:
         """Wait for as long as the next start is prevented or takes; return whether it may begin."""
@@ -164,6 +175,8 @@ class Cell:
         reason = "stopped"
         try:
             self.life = Life(self, self._factory(), self.lives)
+            if not self._has_policy:  # only the instance tells which class the factory makes
+                self.policy = self.life.actor.restart_policy or self.policy
             await self.life.run()
         except Exception as error:  # noqa: BLE001 - whatever it is, the policy decides
             reason = self._note_failure(error)
@@ -200,9 +213,20 @@ class Cell:
             return  # it stopped itself before it ran
         self.state = CellState.RUNNING
         self.handlers = life.bound
+        life.mailbox.idle = True  # or early requests would overtake the messages of plain handlers
         early, self._early = self._early, []
         for since_ns, envelope in early:
             self.system.receiver.deliver_early(envelope, since_ns)
+
+    def refuse_requests(self) -> None:
+        """Accept only one-way messages from now on."""
+        if self.handlers is not None:
+            self.state = CellState.ENDING
+            self.handlers = {
+                kind: bound
+                for kind, bound in self.handlers.items()
+                if bound.kind is HandlerKind.HANDLES
+            }
 
     def end_running(self) -> None:
         """Stop accepting messages."""
@@ -258,6 +282,16 @@ class Cell:
     def forget_watcher(self, watcher: Callable[[str], object]) -> None:
         """Remove a function that `on_end_of_life` has added."""
         self._watchers.pop(watcher, None)
+
+    async def end_of_life(self) -> str:
+        """Wait until the actor's present life has ended; return the reason."""
+        ended: Waiter[str] = waiter()
+        wake = ended.wake
+        self.on_end_of_life(wake)
+        try:
+            return await ended.wait()
+        finally:
+            self.forget_watcher(wake)
 
     def _notify_watchers(self, reason: str) -> None:
         watchers, self._watchers = self._watchers, {}

@@ -261,6 +261,7 @@ class Streams(BoundHandler):
         """Run the handler of a stream; fail the stream if the actor stops first."""
         life = self.life
         ended = False
+        life.streaming += 1
         try:
             with stream_writer.scope:
                 await self.method(message, stream_writer)
@@ -276,6 +277,7 @@ class Streams(BoundHandler):
                 raise
         finally:
             life.serving -= 1
+            life.streaming -= 1
             if not ended:
                 stream_writer.fail(encode_stopped(life.address))
 

@@ -39,7 +39,13 @@ class NotAliveError(ActorError):
 
 
 class GaveUpError(ActorError):
-    """An actor failed too often in too short a time; its supervisor escalates the failure."""
+    """An actor failed too often in too short a time; its supervisor escalates the failure.
+
+    An actor that can never work again may raise it itself, and is then not restarted.
+    """
+
+    #: Whether a supervisor has raised it; for the parent, that is a failure like any other.
+    is_escalated = False
 
 
 class KilledError(ActorError):

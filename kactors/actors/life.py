@@ -47,6 +47,7 @@ class Life:
         bound: the instance's handlers, by message type.
         mailbox: the waiting one-way messages.
         serving: requests and streams being served by handlers that wait.
+        streaming: the streams among them.
         owed: the requests among them that no task serves.
     """
 
@@ -59,7 +60,7 @@ class Life:
         self.number = number
         self.mailbox: Mailbox[tuple[Message, object, Address]] = Mailbox(actor.mailbox)
         self.bound: dict[type, BoundHandler] = bind(self, handlers_of(type(actor)))
-        self.serving = 0
+        self.serving = self.streaming = 0
         self.owed: dict[PendingReply[Any], None] = {}
         #: The world that this life runs in, also for code that acts on it from outside of a run.
         self.runtime: Runtime = current.resolve()
@@ -84,6 +85,11 @@ class Life:
                 f"life {self.number} of {self.address} has ended: it can start nothing any more"
             )
         return self._nursery
+
+    @property
+    def is_running(self) -> bool:
+        """True if `Actor.on_start` has returned, and messages are still handled."""
+        return self._started and self._nursery is not None and not self.mailbox.closed
 
     # -- from the beginning to the end --------------------------------------------------
 

@@ -2,19 +2,28 @@
 
 from __future__ import annotations
 
+import asyncio
+import signal
 from collections.abc import Awaitable, Callable
+from inspect import isawaitable
 from types import TracebackType
 from typing import TYPE_CHECKING, Final, Self, TypeVar, TypeVarTuple
 
+import trio  # noqa: TID251 - live-only module
+
 from kactors.actors.asyncio_use import with_loop_if_needed
 from kactors.actors.cell import LifecycleListeners
+from kactors.actors.errors import GaveUpError, PolicyError
+from kactors.actors.shutdown import shut_down
 from kactors.actors.stream_writer import StreamTiming
 from kactors.actors.system import System
+from kactors.actors.system_messages import SYSTEM
 from kactors.actors.world_host import Injectable, WorldHost
 from kactors.evidence.trace import Level, Recorder
 from kactors.runtime import current_time_ns, live
 from kactors.runtime import probes as running
 from kactors.runtime.interface import name_of
+from kactors.runtime.live.backend import trio_backend
 from kactors.runtime.probes import Probes
 from kactors.transport.envelope import Transport
 from kactors.transport.faulty import FaultyTransport, no_latency
@@ -30,6 +39,7 @@ ResultT = TypeVar("ResultT")
 ArgsT = TypeVarTuple("ArgsT")
 
 MILLISECOND: Final = 1_000_000
+_SIGNALS: Final = (signal.SIGTERM, signal.SIGINT)
 
 MakeTransport = Callable[[int], Transport]
 """Makes the transport for one life of a host, given its incarnation."""
@@ -40,8 +50,9 @@ class LiveWorld:
 
     It runs on the event loop on which it is entered: asyncio, uvloop or trio.
     Most programs have one host in a process and reach the others over TCP. When the body of the
-    ``async with`` block ends, all actors are stopped. If an actor fails by a bug, the body is
-    cancelled and the exception is raised.
+    ``async with`` block ends, requests from other processes are refused, those in flight are
+    finished, and the actors are stopped in the reverse order of their deployment. If an actor fails
+    by a bug, or the last host gives up, the body is cancelled and the exception is raised.
 
     Args:
         seed: the seed of the hosts' random numbers; random by default.
@@ -49,6 +60,10 @@ class LiveWorld:
         recorder: keeps a structured trace, if given.
         probes: the `buggify` sites and `sometimes` probes; disabled by default.
         random_faults: whether the injected faults were drawn at random; see `World`.
+        shutdown_seconds: the time for the orderly end, of which work in flight gets at most half.
+            The actors that are left then are cancelled together.
+        on_give_up: called with each host that has given up, and the reason; it may be async. It can
+            restart the host, or raise an exception to end the block.
 
     Attributes:
         hosts: the hosts by name, in the order in which they were added.
@@ -69,7 +84,13 @@ class LiveWorld:
         stream_timing: StreamTiming | None = None,
         probes: Probes | None = None,
         random_faults: bool = False,
+        shutdown_seconds: float = 20.0,
+        on_give_up: Callable[[WorldHost, str], object] | None = None,
     ) -> None:
+        if not shutdown_seconds >= 0:
+            raise PolicyError(f"shutdown_seconds is {shutdown_seconds!r}: give at least 0")
+        self._shutdown_seconds = shutdown_seconds
+        self._on_give_up = on_give_up
         self.live = live.LiveWorld(seed)
         self.rules = LinkRules(self.live.seed, no_latency()) if faults else None
         self.hooks = MessageHooks(current_time_ns)
@@ -100,9 +121,40 @@ class LiveWorld:
         try:
             for listener in self.on_end:
                 listener(exc_type is not None)
+            if self._shutdown_seconds and not self.live.nursery.cancel_scope.cancel_called:
+                await self._shut_down()
+        except BaseException as error:  # the failure of an actor cancels the shutdown, too
+            if not await self.live.__aexit__(type(error), error, error.__traceback__):
+                raise
+            return True
+        return await self.live.__aexit__(exc_type, exc, traceback)
+
+    async def _shut_down(self) -> None:
+        hosts = [host for host in self.hosts.values() if host.machine.up]
+        systems = [host.system for host in hosts if not host.machine.paused]
+        cells = [
+            cell
+            for system in systems
+            for name, cell in system.cells.items()
+            if name != SYSTEM and name.rpartition("/")[0] not in system.cells
+        ]
+        if cells:
+            await shut_down(systems, cells, self._shutdown_seconds)
+
+    async def wait_for_signal(self) -> signal.Signals:
+        """Wait for SIGTERM or SIGINT, and return it; a second signal has its usual effect."""
+        if self.live.backend is trio_backend():
+            with trio.open_signal_receiver(*_SIGNALS) as signals:
+                return signal.Signals(await anext(signals))
+        loop = asyncio.get_running_loop()
+        arrived: asyncio.Queue[signal.Signals] = asyncio.Queue()
+        for number in _SIGNALS:
+            loop.add_signal_handler(number, arrived.put_nowait, number)
+        try:
+            return await arrived.get()
         finally:
-            is_handled = await self.live.__aexit__(exc_type, exc, traceback)
-        return is_handled
+            for number in _SIGNALS:
+                loop.remove_signal_handler(number)
 
     def inject(self, faults: Injectable[InjectorT]) -> InjectorT:
         """Inject faults as `World.inject` does; the world must be made with ``faults=True``."""
@@ -190,3 +242,12 @@ class LiveWorld:
         if self.recorder is not None:
             self.recorder.record(host.machine, "", "gave-up", Level.EVENT, reason=reason)
         host.machine.crash()
+        self.live.nursery.start_soon(self._report_giving_up, host, reason)
+
+    async def _report_giving_up(self, host: WorldHost, reason: str) -> None:
+        """Call ``on_give_up``, and end the world if no host is left."""
+        if self._on_give_up is not None and isawaitable(result := self._on_give_up(host, reason)):
+            await result
+        reasons = dict(self.given_up)
+        if all(name in reasons and not other.machine.up for name, other in self.hosts.items()):
+            raise GaveUpError(f"no host is left: {'; '.join(reasons.values())}")

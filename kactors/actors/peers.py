@@ -1,6 +1,6 @@
 """Peers: the requests that other hosts, in their present lives, have sent to this one."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Final
 
 from kactors.runtime import CancelScope
@@ -38,6 +38,9 @@ class Peers:
 
     def __len__(self) -> int:
         return len(self._peers)
+
+    def __iter__(self) -> Iterator[Peer]:
+        return iter(self._peers.values())
 
     @property
     def under_way(self) -> int:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Container
 from typing import TYPE_CHECKING, Final
 
-from kactors.actors.cell import Cell
+from kactors.actors.cell import Cell, CellState
 from kactors.actors.errors import (
     NoSuchActorError,
     NotRunningError,
@@ -50,7 +50,7 @@ class Receiver:
         self._pending = system.outgoing.pending
         self._find_peer = self.peers.find
         self._dead_letters = system.dead_letters
-        self._ways: Mapping[int, Callable[[Envelope], None]] = {
+        self._ways: dict[int, Callable[[Envelope], None]] = {
             Kind.SEND: self._on_send,
             Kind.REQUEST: self._on_request,
             Kind.REPLY: self._on_answer,
@@ -73,6 +73,19 @@ class Receiver:
             self._dead_letters.add_envelope("of an unknown kind", envelope)
         else:
             way(envelope)
+
+    def close_to_all_but(self, hosts: Container[str]) -> None:
+        """Refuse further requests of other hosts than these."""
+
+        def on_request(envelope: Envelope) -> None:
+            peer = self._find_peer(envelope.source.host, envelope.source_incarnation)
+            if peer is None or envelope.source.host in hosts:
+                self._on_request(envelope)
+            elif not peer.seen.is_copy(envelope.id):  # the original may have been executed
+                error = NotRunningError(str(envelope.target), "shutting down")
+                self._refuse(envelope, error.state, error)
+
+        self._ways[Kind.REQUEST] = on_request
 
     # -- by kind ------------------------------------------------------------------------
 
@@ -147,8 +160,11 @@ class Receiver:
             return
         bound = cell.handlers.get(type(message))
         if bound is None or bound.kind is not kind:
-            tag = tag_of(type(message))
-            self._refuse(envelope, "unhandled", UnhandledError(str(address), tag))
+            if cell.state is CellState.ENDING:
+                self._postpone(envelope, cell, peer)
+            else:
+                tag = tag_of(type(message))
+                self._refuse(envelope, "unhandled", UnhandledError(str(address), tag))
             return
         bound.received += 1
         bound.take(message, envelope, peer)

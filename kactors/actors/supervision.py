@@ -100,7 +100,7 @@ class RestartHistory:
     """The recent restarts of one actor, which decide its next back-off."""
 
     def __init__(self, policy: RestartPolicy, random: Random) -> None:
-        self._policy = policy
+        self.policy = policy
         self._random = random
         self._times: list[float] = []  # at most as many as the policy allows
 
@@ -110,7 +110,7 @@ class RestartHistory:
         Args:
             now: seconds of the host's monotonic clock.
         """
-        policy = self._policy
+        policy = self.policy
         while self._times and self._times[0] <= now - policy.period:
             del self._times[0]
         if len(self._times) >= policy.intensity:

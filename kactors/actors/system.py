@@ -29,7 +29,7 @@ from kactors.actors.system_messages import (
     WatchActor,
 )
 from kactors.evidence.trace import Recorder
-from kactors.runtime import Host, Nursery, Waiter, cancel_scope, open_nursery, sleep_forever, waiter
+from kactors.runtime import Host, Nursery, cancel_scope, open_nursery, sleep_forever
 from kactors.runtime.clock import NANOSECONDS
 from kactors.transport.envelope import Address, Transport
 from kactors.wire import encode, tag_of
@@ -208,7 +208,7 @@ class System:
             raise NotAliveError(f"{self!r} is not running: it cannot start actors")
         address = Address(self.host.name, name)
         lives = self._lives.get(name, 0)
-        cell = self.cells[name] = Cell(self, address, factory, policy or RestartPolicy(), lives)
+        cell = self.cells[name] = Cell(self, address, factory, policy, lives)
         supervise = with_loop_if_needed(self.host, cell.supervise, factory)
         nursery.start_soon(supervise, name=f"actor {name}")
         return address
@@ -317,7 +317,7 @@ class SystemActor(Actor):
         elif cell.state in {CellState.WAITING, CellState.KEPT_DOWN}:
             await out.send(Down(cell.state.value))
         else:
-            await out.send(Down(await _end_of_life(cell)))
+            await out.send(Down(await cell.end_of_life()))
 
     @streams
     async def fetch_answer(self, request: FetchAnswer, out: StreamWriter[AnswerPart]) -> None:
@@ -332,16 +332,6 @@ class SystemActor(Actor):
         """Report on this host's actors; names in order."""
         del request
         return report(self._system)
-
-
-async def _end_of_life(cell: Cell) -> str:
-    ended: Waiter[str] = waiter()
-    wake = ended.wake
-    cell.on_end_of_life(wake)
-    try:
-        return await ended.wait()
-    finally:
-        cell.forget_watcher(wake)
 
 
 def report(system: System) -> SystemReport:

@@ -4,7 +4,6 @@ Live only. This module connects `EtcdMember` and `EtcdClient`, which are the sam
 the simulated world, to the operating system.
 """
 
-import signal
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from functools import partial
@@ -12,8 +11,8 @@ from pathlib import Path
 from typing import Final
 
 import attrs
-import trio  # noqa: TID251 - live-only module
 
+from kactors.actors.errors import GaveUpError
 from kactors.actors.live_world import LiveWorld
 from kactors.actors.requester import HostRequester
 from kactors.etcd.client.client import EtcdClient
@@ -28,7 +27,7 @@ from kactors.transport.envelope import Address, Transport
 from kactors.transport.tcp import TcpTransport
 from kactors.transport.tls import TlsConfig
 
-_LOOK_SECONDS: Final = 0.1
+_SHUTDOWN_SECONDS: Final = 6.0
 
 #: How far a log's file is made longer at a time: its zeros leave with the records before them, in
 #: one sync of several hundred, and the others have no metadata to write, which is half the work.
@@ -110,36 +109,20 @@ async def run_member(
     url = MemberUrl.parse(config.url)
     transports = Transports(url.host, listen or url.endpoint, peers_of(config), tls)
     with LiveDisk(data_directory, inline_sync=inline_sync or None) as disk:
-        async with LiveWorld() as world:
-            host = world.add_host(url.host, transports.make, disk=disk)
-            host.deploy(
-                lambda: EtcdMember(config, learn=transports.learn, log=log),
-                url.actor,
-                policy=MEMBER_POLICY,
-            )
-            if front is not None:
-                host.deploy(partial(EtcdFront, front, log=log), FRONT)
-            with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as signals:
-                async with trio.open_nursery() as nursery:
-                    nursery.start_soon(_await_signal, signals, nursery, log)
-                    while not world.given_up:
-                        await trio.sleep(_LOOK_SECONDS)
-                    nursery.cancel_scope.cancel()
-            if world.given_up:
-                return world.given_up[0][1]
-            # The system is notified first, so that the member may hand over and close its log.
-            host.system.stop(url.actor)
-            with trio.move_on_after(5.0):
-                while url.actor in host.system.cells:
-                    await trio.sleep(_LOOK_SECONDS / 2)
+        try:
+            async with LiveWorld(shutdown_seconds=_SHUTDOWN_SECONDS) as world:
+                host = world.add_host(url.host, transports.make, disk=disk)
+                host.deploy(
+                    lambda: EtcdMember(config, learn=transports.learn, log=log),
+                    url.actor,
+                    policy=MEMBER_POLICY,
+                )
+                if front is not None:
+                    host.deploy(partial(EtcdFront, front, log=log), FRONT)
+                log(f"{(await world.wait_for_signal()).name}: stopping")
+        except GaveUpError:
+            return world.given_up[0][1]
     return None
-
-
-async def _await_signal(signals: AsyncIterator[int], nursery: trio.Nursery, log: Log) -> None:
-    async for number in signals:
-        log(f"{signal.Signals(number).name}: stopping")
-        nursery.cancel_scope.cancel()
-        return
 
 
 @asynccontextmanager

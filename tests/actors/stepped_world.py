@@ -15,7 +15,7 @@ from kactors.evidence.trace import Recorder
 from kactors.faults import FaultPlan
 from kactors.faults.injector import Injector
 from kactors.faults.worlds import LiveTarget
-from kactors.runtime import current_time, current_time_ns, sleep
+from kactors.runtime import current_time, current_time_ns, sleep, sleep_forever
 from kactors.transport.link import LatencyOf, LinkRules
 from tests.loops import run_on_loop, settle
 
@@ -50,6 +50,8 @@ class SteppedWorld(LiveWorld):
         self, seed: int, *, latency_of: LatencyOf, trace: bool = False, **options: Any
     ) -> None:
         recorder = Recorder(current_time_ns) if trace else None
+        # As in a `World`, the test goes on when all hosts have given up, and ends at once.
+        options |= {"on_give_up": lambda *_: sleep_forever(), "shutdown_seconds": 0}
         super().__init__(seed, faults=True, recorder=recorder, **options)
         self.network: Any = self.hooks
         self.rules = self.network.rules = LinkRules(seed, latency_of)

@@ -3,6 +3,7 @@
 import logging
 import subprocess
 import sys
+from contextlib import suppress
 from typing import Any
 
 import click
@@ -35,7 +36,8 @@ def run_clumsy(kind: str, policy: RestartPolicy) -> None:
             await sleep(10)
 
     if kind != "sim":
-        run_on_loop(kind, live, jumping=True)
+        with suppress(GaveUpError):
+            run_on_loop(kind, live, jumping=True)
         return
     with World(seed=1) as world:
         world.add_host("a").deploy(Clumsy, "worker", policy=policy)

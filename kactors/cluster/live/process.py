@@ -44,6 +44,7 @@ from kactors.runtime import (
     open_channel,
     open_nursery,
     sleep,
+    sleep_forever,
 )
 from kactors.runtime.disk import Disk
 from kactors.runtime.garbage import collect_rarely
@@ -145,7 +146,12 @@ async def run_process(
     if settings.images and process == NODES_PROCESS:
         blueprint = attrs.evolve(blueprint, runtime_of=processes(data, Path(settings.images)))
     with ExitStack() as disks:
-        async with LiveWorld(faults=take_applier is not None) as world:
+        # `Hosts` decides what follows when a host has given up, and stops the actors itself.
+        async with LiveWorld(
+            faults=take_applier is not None,
+            shutdown_seconds=0,
+            on_give_up=lambda *_: sleep_forever(),
+        ) as world:
             reboot = _REBOOT_SECONDS if process == NODES_PROCESS else None
             hosts = Hosts(world, log, reboot)
             for plan in plans_of(settings, blueprint, process):

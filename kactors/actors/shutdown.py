@@ -1,0 +1,74 @@
+"""The orderly end of actors: stop accepting, finish what is in flight, stop in reverse order."""
+
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from functools import partial
+from operator import contains
+from typing import Final
+
+from kactors.actors.cell import Cell
+from kactors.actors.life import Life
+from kactors.actors.logs import LOGGER
+from kactors.actors.system import System
+from kactors.runtime import current_time, move_on_after, sleep
+
+# Polling keeps all bookkeeping for a shutdown out of the path of each request.
+_POLL_SECONDS: Final = 0.001
+
+
+async def shut_down(systems: Collection[System], cells: Sequence[Cell], seconds: float) -> None:
+    """Stop the actors of some hosts, and return within ``seconds``.
+
+    Work in flight gets at most half of the time, so that the rest is left for `Actor.on_stop`.
+    One-way messages are accepted until their actor stops, because work in flight may need them.
+
+    Args:
+        systems: those of the hosts, which continue to serve each other.
+        cells: the actors to stop, in the order of their deployment; children end with them.
+    """
+    names = {system.host.name for system in systems}
+    deadline = current_time() + seconds / 2
+    for system in systems:
+        system.receiver.close_to_all_but(names)
+    with move_on_after(seconds) as scope:
+        await sleep(_POLL_SECONDS)  # for what was sent last to arrive
+        await _wait_while([work for system in systems for work in _in_flight(system)], deadline)
+        for cell in reversed(cells):
+            await _stop(cell, deadline)
+    if scope.cancelled_caught:
+        left = ", ".join(str(cell.address) for cell in cells if cell.life is not None)
+        LOGGER.warning("the shutdown has taken %g s, so these are cancelled: %s", seconds, left)
+
+
+def _in_flight(system: System) -> Iterator[Callable[[], bool]]:
+    """Yield a function for each request and mailbox, which tells whether it is still unfinished."""
+    for peer in system.receiver.peers:
+        yield from (partial(contains, peer.serving, number) for number in peer.serving)
+    for cell in system.cells.values():
+        if (life := cell.life) is not None:
+            yield from (partial(contains, life.owed, reply) for reply in life.owed)
+            yield partial(_has_messages, life)
+
+
+def _has_messages(life: Life) -> bool:
+    return life.is_running and not life.mailbox.idle
+
+
+async def _stop(cell: Cell, deadline: float) -> None:
+    """Let an actor finish its work until the deadline, and stop it."""
+    if (life := cell.life) is not None:
+        cell.refuse_requests()
+        await _wait_while([lambda: life.serving > life.streaming], deadline)
+        if cell.life is life:
+            cell.end_running()
+        await _wait_while([partial(_has_messages, life)], deadline)
+        if requests := life.serving - life.streaming:
+            LOGGER.warning("%s is stopped with %d unanswered requests", cell.address, requests)
+    cell.dismiss()
+    if cell.life is not None:
+        await cell.end_of_life()
+
+
+async def _wait_while(conditions: Iterable[Callable[[], bool]], deadline: float) -> None:
+    """Wait until each condition has been false once, or until the deadline."""
+    while (conditions := [holds for holds in conditions if holds()]) and current_time() < deadline:
+        await sleep(_POLL_SECONDS)

@@ -1,0 +1,234 @@
+"""A live process ends in order, and never stays alive without a host."""
+
+import os
+import signal
+
+import pytest
+
+from kactors.actors import (
+    Actor,
+    ActorStoppedError,
+    GaveUpError,
+    LiveWorld,
+    NotRunningError,
+    RequestError,
+    RestartPolicy,
+    handles,
+)
+from kactors.runtime import open_nursery, sleep, sleep_forever
+from kactors.transport.memory import MemoryHub
+from tests.actors.cast import (
+    Answer,
+    Ask,
+    Count,
+    Fail,
+    Lives,
+    Note,
+    Server,
+    SlowAsk,
+    ask,
+    serve,
+    small_world,
+)
+from tests.loops import run_on_loop
+
+ONCE = RestartPolicy(intensity=0)
+
+
+@pytest.fixture(params=["asyncio", "trio"])
+def run(request):
+    return lambda main, jumping=True: run_on_loop(request.param, main, jumping=jumping)
+
+
+async def outcome(system, target, request):
+    try:
+        return await system.ref(target).request(request, timeout=100)
+    except RequestError as error:
+        return error
+
+
+async def break_server(host):
+    await sleep(0.1)
+    await outcome(host.system, f"{host.name}/server", Fail("undeclared"))
+
+
+def test_the_block_ends_when_the_last_host_has_given_up(run):
+    told = []
+
+    async def main():
+        async with LiveWorld(on_give_up=lambda host, _: told.append(host.name)) as world:
+            for name in "ab":
+                world.add_host(name).deploy(Server, "server", policy=ONCE)
+            for name in "ab":
+                await world.call(name, lambda _, name=name: break_server(world.hosts[name]))
+                told.append("goes on")
+                await sleep(1)
+            await sleep_forever()
+
+    with pytest.raises(GaveUpError, match=r"no host is left: a/server ended .*; b/server ended"):
+        run(main)
+    assert [name for name in told if name != "goes on"] == ["a", "b"]
+
+
+def test_a_program_may_restart_a_host_that_has_given_up(run):
+    async def restart(host, _reason):
+        await sleep(5)
+        host.machine.restart()
+
+    async def main():
+        async with LiveWorld(on_give_up=restart) as world:
+            host = world.add_host("a")
+            host.deploy(Server, "server", policy=ONCE)
+            await world.call("a", lambda _: break_server(host))
+            await sleep(6)
+            assert await outcome(host.system, "a/server", Ask(1)) == Answer(1)
+
+    run(main)
+
+
+def test_an_actor_that_raises_gave_up_error_is_not_restarted():
+    class Hopeless(Actor):
+        async def on_start(self):
+            raise GaveUpError("the data are damaged")
+
+    with small_world() as world:
+        lives = serve(world, Hopeless)
+        world.run_for(10)
+
+        assert len(lives) == 1
+        assert world.given_up == [("b", "b/server cannot go on: the data are damaged")]
+
+
+@pytest.mark.parametrize(("policy", "is_up"), [(None, False), (RestartPolicy(), True)])
+def test_the_policy_of_a_class_applies_unless_the_deployment_has_one(policy, is_up):
+    class Fragile(Server):
+        restart_policy = ONCE
+
+    with small_world() as world:
+        serve(world, Fragile, policy=policy)
+        ask(world, Fail("undeclared"))
+        world.run_for(1)
+
+        assert world.hosts["b"].machine.up == is_up
+
+
+class Buffer(Actor):
+    """Writes to a server when it stops."""
+
+    def __init__(self, target, events):
+        self.target, self.events = target, events
+
+    @handles
+    async def note(self, note: Note) -> None:
+        await sleep(0.1)
+        self.events.append(note.number)
+
+    async def on_stop(self):
+        self.events.append(await outcome(self, self.target, Ask(7)))
+        self.ref(self.target).send(Note(8))
+
+
+@pytest.mark.parametrize("hosts", ["aa", "ab"])
+@pytest.mark.parametrize("error", [None, KeyError])
+def test_an_actor_that_stops_can_use_those_that_were_deployed_before(run, hosts, error):
+    events, servers = [], Lives()
+
+    async def main():
+        async with LiveWorld() as world:
+            for name in "ab":
+                world.add_host(name)
+            world.hosts[hosts[0]].deploy(servers, "server")
+            world.hosts[hosts[1]].deploy(lambda: Buffer(f"{hosts[0]}/server", events), "buffer")
+            await sleep(0.1)
+            for number in range(3):
+                world.hosts["a"].system.ref(f"{hosts[1]}/buffer").send(Note(number))
+            if error:
+                raise error
+
+    if error:
+        with pytest.raises(error):
+            run(main)
+    else:
+        run(main)
+
+    assert events == [0, 1, 2, Answer(7)]
+    assert servers.last.notes == [8]
+
+
+def shut_down_under(run, requests, **options):
+    """End a world while another one sends it requests at given times; return their outcomes."""
+    hub, outcomes = MemoryHub(), {}
+
+    async def send(system, seconds, request):
+        await sleep(seconds)
+        outcomes[request] = await outcome(system, "b/server", request)
+
+    async def read(system):
+        with pytest.raises(ActorStoppedError):
+            async with system.ref("b/server").open_stream(Count(1, seconds=1e6)) as stream:
+                await anext(stream)
+
+    async def main():
+        async with LiveWorld() as clients, open_nursery() as nursery:
+            system = clients.add_host("a", lambda _: hub.transport("a")).system
+            async with LiveWorld(**options) as world:
+                world.add_host("b", lambda _: hub.transport("b")).deploy(Server, "server")
+                await sleep(0.1)
+                nursery.start_soon(read, system)
+                for seconds, request in requests:
+                    nursery.start_soon(send, system, seconds, request)
+                await sleep(1)
+                began = system.now()
+            outcomes["seconds"] = system.now() - began
+
+    run(main)
+    return outcomes
+
+
+def test_a_shutdown_finishes_requests_in_flight_and_refuses_new_ones(run):
+    outcomes = shut_down_under(run, [(0.9, SlowAsk(1, 0.3)), (1.1, Ask(2))])
+
+    assert outcomes[SlowAsk(1, 0.3)] == Answer(1)
+    assert isinstance(outcomes[Ask(2)], NotRunningError)
+    assert outcomes["seconds"] == pytest.approx(0.2, abs=0.05)  # the stream is not waited for
+
+
+def test_work_in_flight_gets_half_of_the_time(run, caplog):
+    outcomes = shut_down_under(run, [(0, SlowAsk(1, 50))], shutdown_seconds=0.4)
+
+    assert isinstance(outcomes[SlowAsk(1, 50)], ActorStoppedError)
+    assert outcomes["seconds"] == pytest.approx(0.2, abs=0.05)
+    assert "b/server is stopped with 1 unanswered requests" in caplog.text
+
+
+def test_actors_that_are_left_at_the_deadline_are_cancelled(run, caplog):
+    class Stuck(Actor):
+        @handles
+        async def note(self, _: Note) -> None:
+            await sleep_forever()
+
+    async def main():
+        async with LiveWorld(shutdown_seconds=0.2) as world:
+            host = world.add_host("a")
+            host.deploy(Stuck, "stuck")
+            await sleep(0.1)
+            host.system.ref("a/stuck").send(Note(1))
+
+    run(main)
+
+    assert "has taken 0.2 s, so these are cancelled: a/stuck" in caplog.text
+
+
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
+def test_a_signal_ends_the_wait_for_it(run, number):
+    async def send():
+        await sleep(0.01)
+        os.kill(os.getpid(), number)
+
+    async def main():
+        async with LiveWorld() as world, open_nursery() as nursery:
+            nursery.start_soon(send)
+            assert await world.wait_for_signal() == number
+
+    run(main, jumping=False)
+    assert signal.getsignal(signal.SIGTERM) == signal.SIG_DFL
