@@ -10,7 +10,7 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from kactors.actors import Actor, Restart, RestartPolicy, World
+from kactors.actors import Actor, GaveUpError, Restart, RestartPolicy, World
 from kactors.actors.live_world import LiveWorld
 from kactors.cli.main import LazyGroup
 from kactors.runtime import sleep
