@@ -15,8 +15,9 @@ on any particular actor. In the order of reading:
 * `stream_writer`, `stream_reader`, `stream_table`: streams;
 * `large_messages`: messages that are too large for one envelope;
 * `system_messages`: questions about a host's actors, and reports on those that have ended;
-* `logs`, `asyncio_use`: log records, and an event loop for actors that need one;
-* `world`, `live_world`: hosts with actors, simulated and real.
+* `logs`, `observation`: log records, and the hook for metrics and traces;
+* `asyncio_use`: an event loop for actors that need one;
+* `world`, `live_world`, `shutdown`: hosts with actors, simulated and real, and their orderly end.
 """
 
 from typing import TYPE_CHECKING
@@ -54,6 +55,7 @@ from kactors.actors.handlers import streams as streams
 from kactors.actors.life import Timer as Timer
 from kactors.actors.mailbox import MailboxPolicy as MailboxPolicy
 from kactors.actors.mailbox import WhenFull as WhenFull
+from kactors.actors.observation import Exchange as Exchange
 from kactors.actors.pending_reply import PendingReply as PendingReply
 from kactors.actors.reference import Ref as Ref
 from kactors.actors.request import Request as Request

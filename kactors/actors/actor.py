@@ -11,13 +11,13 @@ from kactors.actors.asyncio_use import AsyncioUser
 from kactors.actors.handlers import check_reply_types
 from kactors.actors.logs import ActorLogger
 from kactors.actors.mailbox import MailboxPolicy
+from kactors.actors.reference import Ref, Target, as_address
 from kactors.actors.supervision import RestartPolicy
 from kactors.runtime import Host, Random
 from kactors.transport.envelope import Address
 
 if TYPE_CHECKING:
     from kactors.actors.life import Life, Timer
-    from kactors.actors.reference import Ref
     from kactors.actors.request import Request, StreamRequest
     from kactors.actors.stream_reader import StreamReader
     from kactors.runtime.interface import AsyncFunction
@@ -104,25 +104,29 @@ class Actor(AsyncioUser):
 
     # -- messages -----------------------------------------------------------------------
 
-    def send(self, target: Address, message: object) -> None:
+    def send(self, target: Target, message: object) -> None:
         """Send a one-way message, which is delivered at most once."""
+        if type(target) is not Address:
+            target = as_address(target)
         self.life.system.outgoing.send(self.life.address, target, message)
 
     def request(
-        self, target: Address, message: Request[AnswerT], *, timeout: float | None = None
+        self, target: Target, message: Request[AnswerT], *, timeout: float | None = None
     ) -> Coroutine[Any, Any, AnswerT]:
         """Send a request and wait for the response; see `Outgoing.request`."""
+        if type(target) is not Address:
+            target = as_address(target)
         return self.life.system.outgoing.request(
             self.life.address, target, message, timeout=timeout
         )
 
     def request_later(
         self,
-        target: Address,
+        target: Target,
         message: Request[AnswerT],
         take: Callable[[AnswerT | Exception], None],
         *,
-        source: Address | None = None,
+        source: Target | None = None,
         directly: bool = False,
     ) -> int:
         """Send a request; a plain callback takes the response or the error, and no task waits.
@@ -139,20 +143,24 @@ class Actor(AsyncioUser):
             directly: hand the request and its response over as they are where that is possible: in
                 the live world, to an actor of the same host. Nothing bounds the response then.
         """
+        if type(target) is not Address:
+            target = as_address(target)
         life = self.life
+        if type(source) is not Address:
+            source = life.address if source is None else as_address(source)
         outgoing = life.system.outgoing
         ask = outgoing.request_directly if directly else outgoing.request_later
-        return ask(source or life.address, target, message, partial(life.take_answer, take))
+        return ask(source, target, message, partial(life.take_answer, take))
 
     def withdraw(self, request: int) -> None:
         """Stop waiting for the response to a `request_later`; harmless if it has arrived."""
         self.life.system.outgoing.withdraw(self.life.address, request)
 
-    def open_stream(self, target: Address, message: StreamRequest[EventT]) -> StreamReader[EventT]:
+    def open_stream(self, target: Target, message: StreamRequest[EventT]) -> StreamReader[EventT]:
         """Open a stream; use the result with ``async with`` and ``async for``."""
-        return self.life.system.outgoing.open_stream(self.life.address, target, message)
+        return self.life.system.outgoing.open_stream(self.life.address, as_address(target), message)
 
-    def ref(self, target: Address | str) -> Ref:
+    def ref(self, target: Target) -> Ref:
         """Return a reference to another actor, ``host/name``, for messages and requests."""
         return self.life.system.ref(target, source=self.life.address)
 
@@ -190,10 +198,10 @@ class Actor(AsyncioUser):
         """Stop a child gracefully and permanently; return whether it existed."""
         return self.life.system.stop(f"{self.name}/{name}")
 
-    def watch(self, target: Address) -> None:
+    def watch(self, target: Target) -> None:
         """Arrange one call of `on_down` when ``target`` ends or becomes unreachable."""
-        self.life.watch(target)
+        self.life.watch(as_address(target))
 
-    def unwatch(self, target: Address) -> None:
+    def unwatch(self, target: Target) -> None:
         """Stop calling `on_down` for ``target``."""
-        self.life.unwatch(target)
+        self.life.unwatch(as_address(target))

@@ -271,7 +271,7 @@ class Cell:
     def _refuse_early(self) -> None:
         early, self._early = self._early, []
         for _, envelope in early:
-            self.system.receiver.refuse_early(envelope, self)
+            self.system.receiver.refuse_early(envelope, self.state.value)
 
     # -- callbacks for the end of a life ------------------------------------------------
 

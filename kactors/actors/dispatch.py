@@ -19,6 +19,7 @@ from kactors.actors.handlers import Handler, HandlerKind
 from kactors.actors.peers import Peer
 from kactors.actors.pending_reply import DirectReply, PendingReply, encode_failure, encode_stopped
 from kactors.actors.stream_writer import StreamKey, StreamWriter
+from kactors.actors.system_messages import SYSTEM
 from kactors.runtime import CancelScope
 from kactors.runtime.clock import NANOSECONDS
 from kactors.transport.envelope import Address, Envelope
@@ -41,6 +42,7 @@ class BoundHandler(ABC):
     __slots__ = (
         "_admit",
         "_sender",
+        "is_async",
         "kind",
         "life",
         "method",
@@ -52,6 +54,7 @@ class BoundHandler(ABC):
 
     def __init__(self, life: Life, handler: Handler) -> None:
         self.kind = handler.kind.answers_with
+        self.is_async = handler.is_async
         self.received = 0
         self.shortcut: Any = None
         self.life = life
@@ -178,7 +181,8 @@ class LaterRequests(BoundHandler):
         refusal = life.overloaded()
         life.serving += 1
         if refusal is not None:
-            life.system.dead_letters.add("overloaded", life.address, tag_of(type(message)))
+            tag = tag_of(type(message))
+            life.system.dead_letters.add("overloaded", life.address, tag, one_way=False)
             reply.refuse(refusal)
             return
         try:
@@ -282,6 +286,47 @@ class Streams(BoundHandler):
                 stream_writer.fail(encode_stopped(life.address))
 
 
+class Wrapped(BoundHandler):
+    """A handler of any kind in an actor with an ordered mailbox, or on a host with an observer."""
+
+    __slots__ = ("_inner", "_is_ordered")
+
+    def __init__(self, life: Life, handler: Handler) -> None:
+        super().__init__(life, handler)
+        self._inner = _CLASSES[handler.kind, handler.is_async](life, handler)
+        self._is_ordered = life.actor.mailbox.ordered and self.kind is not HandlerKind.HANDLES
+
+    def take(self, message: object, envelope: Envelope, peer: Peer | None, /) -> None:
+        """Pass the message on, or let a request wait behind the messages in the mailbox."""
+        inner, life = self._inner, self.life
+        if life.system.observation is not None:
+            inner = life.system.observation.observed(inner, message, envelope)
+        if self._is_ordered and peer is not None and not life.mailbox.idle:
+            peer.early[envelope.id] = None
+            life.queue(QueuedRequest(inner, envelope), message, envelope)
+        else:
+            inner.take(message, envelope, peer)
+
+
+class QueuedRequest:
+    """A request in an ordered mailbox."""
+
+    def __init__(self, bound: BoundHandler, envelope: Envelope) -> None:
+        self._bound = bound
+        self._envelope = envelope
+        self._system = bound.life.system
+        self._since_ns = self._system.host.clock.monotonic_ns()
+
+    def handle(self, message: object, _sender: Address) -> None:
+        """Begin to serve the request, unless its sender has stopped waiting."""
+        if request := self._system.receiver.after_waiting(self._envelope, self._since_ns):
+            self._bound.take(message, *request)
+
+    def refuse(self, state: str) -> None:
+        """Tell the sender that the request is not executed."""
+        self._system.receiver.refuse_early(self._envelope, state)
+
+
 _CLASSES: Final[Mapping[tuple[HandlerKind, bool], type[BoundHandler]]] = {
     (HandlerKind.HANDLES, False): PlainMessages,
     (HandlerKind.HANDLES, True): AsyncMessages,
@@ -294,6 +339,9 @@ _CLASSES: Final[Mapping[tuple[HandlerKind, bool], type[BoundHandler]]] = {
 
 def bind(life: Life, handlers: Mapping[type, Handler]) -> dict[type, BoundHandler]:
     """Bind an actor class's handlers to the instance of one life."""
+    is_observed = life.system.observation is not None and life.address.name != SYSTEM
+    if is_observed or life.actor.mailbox.ordered:
+        return {message_type: Wrapped(life, handler) for message_type, handler in handlers.items()}
     return {
         message_type: _CLASSES[handler.kind, handler.is_async](life, handler)
         for message_type, handler in handlers.items()

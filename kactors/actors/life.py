@@ -6,7 +6,7 @@ import math
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final
 
-from kactors.actors.dispatch import AsyncMessages, BoundHandler, PlainMessages, bind
+from kactors.actors.dispatch import AsyncMessages, BoundHandler, PlainMessages, QueuedRequest, bind
 from kactors.actors.errors import NotAliveError, OverloadedError, RequestError, leaves
 from kactors.actors.handlers import handlers_of
 from kactors.actors.mailbox import Mailbox
@@ -36,7 +36,7 @@ STOP_GRACE: Final = 5.0
 """Seconds that `Actor.on_stop` may take."""
 
 
-Message = PlainMessages | AsyncMessages
+Message = PlainMessages | AsyncMessages | QueuedRequest
 
 
 class Life:
@@ -114,9 +114,8 @@ class Life:
             self._nursery = None
             for reply in tuple(self.owed):
                 reply.stop()
-            for _, message, _ in self.mailbox.drain():
-                tag = tag_of(type(message))
-                self.system.dead_letters.add("left in the mailbox", self.address, tag)
+            for bound, message, _ in self.mailbox.drain():
+                self._drop(bound, message, "left in the mailbox", "ending")
 
     async def _main(self) -> None:
         """Start the actor, handle its messages, and stop it."""
@@ -142,10 +141,10 @@ class Life:
     async def _handle_messages(self) -> None:
         while (item := await self.mailbox.take()) is not None:
             bound, message, sender = item
-            if isinstance(bound, PlainMessages):
-                bound.handle(message, sender)
-            else:
+            if isinstance(bound, AsyncMessages):
                 await bound.handle(message, sender)
+            else:
+                bound.handle(message, sender)
 
     async def _run_on_stop(self) -> None:
         with move_on_after(STOP_GRACE, shield=True) as scope:
@@ -193,8 +192,13 @@ class Life:
         """Append a one-way message to the mailbox."""
         dropped = self.mailbox.put((bound, message, envelope.source))
         if dropped is not None:
-            tag = tag_of(type(dropped[1]))
-            self.system.dead_letters.add("mailbox full", self.address, tag)
+            self._drop(dropped[0], dropped[1], "mailbox full", "overloaded")
+
+    def _drop(self, bound: Message, message: object, reason: str, state: str) -> None:
+        if isinstance(bound, QueuedRequest):
+            bound.refuse(state)
+        else:
+            self.system.dead_letters.add(reason, self.address, tag_of(type(message)))
 
     def begin_serving(self, envelope: Envelope) -> bool:
         """Count one more request or stream, or refuse it if there are too many."""

@@ -14,6 +14,7 @@ import trio  # noqa: TID251 - live-only module
 from kactors.actors.asyncio_use import with_loop_if_needed
 from kactors.actors.cell import LifecycleListeners
 from kactors.actors.errors import GaveUpError, PolicyError
+from kactors.actors.observation import Observer
 from kactors.actors.shutdown import shut_down
 from kactors.actors.stream_writer import StreamTiming
 from kactors.actors.system import System
@@ -64,6 +65,7 @@ class LiveWorld:
             The actors that are left then are cancelled together.
         on_give_up: called with each host that has given up, and the reason; it may be async. It can
             restart the host, or raise an exception to end the block.
+        observer: the hook for metrics and traces, around each request and each handler.
 
     Attributes:
         hosts: the hosts by name, in the order in which they were added.
@@ -86,11 +88,13 @@ class LiveWorld:
         random_faults: bool = False,
         shutdown_seconds: float = 20.0,
         on_give_up: Callable[[WorldHost, str], object] | None = None,
+        observer: Observer | None = None,
     ) -> None:
         if not shutdown_seconds >= 0:
             raise PolicyError(f"shutdown_seconds is {shutdown_seconds!r}: give at least 0")
         self._shutdown_seconds = shutdown_seconds
         self._on_give_up = on_give_up
+        self._observer = observer
         self.live = live.LiveWorld(seed)
         self.rules = LinkRules(self.live.seed, no_latency()) if faults else None
         self.hooks = MessageHooks(current_time_ns)
@@ -194,6 +198,7 @@ class LiveWorld:
                 timing=self.stream_timing,
                 recorder=self.recorder,
                 on_life=self.lives.tell,
+                observer=self._observer,
             )
 
         host = self.hosts[name] = WorldHost(

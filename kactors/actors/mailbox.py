@@ -35,6 +35,8 @@ class MailboxPolicy:
         when_full: the treatment of further messages.
         requests_max: the maximum number of requests and streams that are served at the same time;
             further ones are refused with `OverloadedError`.
+        ordered: whether a request or a stream waits in the mailbox until the one-way messages that
+            have arrived before it are handled.
 
     Raises:
         PolicyError: a number is less than 1.
@@ -43,6 +45,7 @@ class MailboxPolicy:
     capacity: int = attrs.field(default=10_000, validator=at_least(1))
     when_full: WhenFull = WhenFull.DROP_NEWEST
     requests_max: int = attrs.field(default=10_000, validator=at_least(1))
+    ordered: bool = False
 
 
 #: The items of a mailbox in which nothing had to wait yet; an empty queue takes 760 bytes.
@@ -56,18 +59,31 @@ class Mailbox(Generic[T]):
         idle: whether the reader only waits for the next item.
     """
 
-    __slots__ = ("_items", "_overflown", "_policy", "_reader", "closed", "idle")
+    __slots__ = ("_items", "_overflown", "_policy", "_reader", "_room", "closed", "idle")
 
     def __init__(self, policy: MailboxPolicy) -> None:
         self._policy = policy
         self._items: deque[T] = _NOTHING
         self._reader: Waiter[None] | None = None
+        self._room: deque[Waiter[None]] = _NOTHING
         self._overflown = False
         self.closed = False
         self.idle = False
 
     def __len__(self) -> int:
         return len(self._items)
+
+    @property
+    def is_full(self) -> bool:
+        """True if the policy applies to a further item."""
+        return len(self._items) >= self._policy.capacity
+
+    async def wait_for_room(self) -> None:
+        """Wait until an item was taken for this caller, or until all are discarded."""
+        if self._room is _NOTHING:
+            self._room = deque()
+        self._room.append(room := waiter())
+        await room.wait()
 
     def put(self, item: T) -> T | None:
         """Add an item; return the one that had to be dropped for it, if any."""
@@ -97,6 +113,8 @@ class Mailbox(Generic[T]):
         """Return the messages that were never taken."""
         left = list(self._items)
         self._items.clear()
+        while self._room:
+            self._room.popleft().wake(None)
         return left
 
     async def take(self) -> T | None:
@@ -114,6 +132,8 @@ class Mailbox(Generic[T]):
                     "messages instead"
                 )
             if self._items:
+                while self._room and not self._room.popleft().wake(None):
+                    pass  # that sender has given up
                 return self._items.popleft()
             reader = self._reader = waiter()
             self.idle = True

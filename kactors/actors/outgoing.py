@@ -15,7 +15,7 @@ from kactors.actors.errors import (
 )
 from kactors.actors.large_messages import LARGE_LIMITS, FetchAnswer, LargeAnswer
 from kactors.actors.pending_reply import DirectReply, ServingLife
-from kactors.actors.system_messages import SYSTEM
+from kactors.actors.system_messages import SYSTEM, Enqueue
 from kactors.errors import KactorsError
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.interface import current
@@ -111,6 +111,23 @@ class Outgoing:
             return
         self.sent[type(message)] += 1
         self._sender.send(source, target, payload)
+
+    @property
+    def next_number(self) -> int:
+        """The number that the next request will have."""
+        return self._numbers + 1
+
+    async def enqueue(
+        self, source: Address, target: Address, message: object, timeout: float | None
+    ) -> None:
+        """Send a one-way message, and wait until it has found room; raises as `request` does."""
+        try:
+            request = Enqueue(target.name, encode(message))
+            await self.request(source, Address(target.host, SYSTEM), request, timeout=timeout)
+        except FrameTooLarge as problem:
+            raise _too_large_error(target, type(message), problem) from problem
+        except DeadlineExceededError as late:
+            raise DeadlineExceededError(str(target), tag_of(type(message)), late.seconds) from None
 
     async def request(
         self,

@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from kactors.actors.system import System
 
 _HANDLER_KINDS: Final = {
-    Kind.SEND: HandlerKind.HANDLES,
     Kind.REQUEST: HandlerKind.SERVES,
     Kind.STREAM_OPEN: HandlerKind.STREAMS,
 }
@@ -143,60 +142,67 @@ class Receiver:
 
     # -- to the actor -------------------------------------------------------------------
 
-    def _dispatch(self, envelope: Envelope, kind: HandlerKind, peer: Peer | None) -> None:
-        """Decode a message and give it to the handler of its actor."""
+    def deliver_message(self, envelope: Envelope) -> RequestError | None:
+        """Dispatch a one-way message; return why no actor has taken it."""
+        return self._dispatch(envelope, _HANDLES, None)
+
+    def _dispatch(
+        self, envelope: Envelope, kind: HandlerKind, peer: Peer | None
+    ) -> RequestError | None:
+        """Decode a message and give it to the handler of its actor, or return its refusal."""
         address = envelope[3]
         cell = self._cells.get(address[1])
         if cell is None:
-            self._refuse(envelope, "no such actor", NoSuchActorError(str(address)))
-            return
+            return self._refuse(envelope, "no such actor", NoSuchActorError(str(address)))
         if cell.handlers is None:
-            self._postpone(envelope, cell, peer)
-            return
+            return self._postpone(envelope, cell, peer)
         try:
             message = decode_shared(envelope[8])
         except WireError as error:
-            self._refuse(envelope, "unreadable", UnreadableError(str(address), str(error)))
-            return
+            return self._refuse(envelope, "unreadable", UnreadableError(str(address), str(error)))
         bound = cell.handlers.get(type(message))
         if bound is None or bound.kind is not kind:
             if cell.state is CellState.ENDING:
-                self._postpone(envelope, cell, peer)
-            else:
-                tag = tag_of(type(message))
-                self._refuse(envelope, "unhandled", UnhandledError(str(address), tag))
-            return
+                return self._postpone(envelope, cell, peer)
+            tag = tag_of(type(message))
+            return self._refuse(envelope, "unhandled", UnhandledError(str(address), tag))
         bound.received += 1
         bound.take(message, envelope, peer)
+        return None
 
-    def _postpone(self, envelope: Envelope, cell: Cell, peer: Peer | None) -> None:
-        """Buffer an envelope for an actor that is starting, or refuse it."""
+    def _postpone(self, envelope: Envelope, cell: Cell, peer: Peer | None) -> RequestError | None:
+        """Buffer an envelope for an actor that is starting, or return its refusal."""
         problem = cell.postpone(envelope)
         if problem:
-            self._refuse(envelope, problem, NotRunningError(str(cell.address), problem))
-        elif peer is not None:
+            return self._refuse(envelope, problem, NotRunningError(str(cell.address), problem))
+        if peer is not None:
             peer.early[envelope.id] = None
+        return None
 
     def deliver_early(self, envelope: Envelope, since_ns: int) -> None:
         """Deliver a message that has waited for its actor to start."""
-        peer = None
-        if envelope.kind != Kind.SEND:
-            peer = self._still_wanted(envelope)
-            if peer is None:
-                return
-            if envelope.deadline_ns >= 0:
-                waited_ns = self._system.host.clock.monotonic_ns() - since_ns
-                if waited_ns >= envelope.deadline_ns:
-                    self._dead_letters.add_envelope("too late", envelope)
-                    return
-                envelope = envelope._replace(deadline_ns=envelope.deadline_ns - waited_ns)
-        self._dispatch(envelope, _HANDLER_KINDS[Kind(envelope.kind)], peer)
+        if envelope.kind == Kind.SEND:
+            self._on_send(envelope)
+        elif request := self.after_waiting(envelope, since_ns):
+            self._dispatch(request[0], _HANDLER_KINDS[Kind(envelope.kind)], request[1])
 
-    def refuse_early(self, envelope: Envelope, cell: Cell) -> None:
-        """Refuse a message that has waited for an actor that does not start."""
+    def after_waiting(self, envelope: Envelope, since_ns: int) -> tuple[Envelope, Peer] | None:
+        """Return a waiting request with the time that it has left, unless it is not wanted now."""
+        peer = self._still_wanted(envelope)
+        if peer is None:
+            return None
+        if envelope.deadline_ns >= 0:
+            waited_ns = self._system.host.clock.monotonic_ns() - since_ns
+            if waited_ns >= envelope.deadline_ns:
+                self._dead_letters.add_envelope("too late", envelope)
+                return None
+            envelope = envelope._replace(deadline_ns=envelope.deadline_ns - waited_ns)
+        return envelope, peer
+
+    def refuse_early(self, envelope: Envelope, problem: str) -> None:
+        """Refuse a message that has waited in vain for an actor in the state ``problem``."""
         if envelope.kind == Kind.SEND or self._still_wanted(envelope) is not None:
-            problem = cell.state.value
-            self._refuse(envelope, problem, NotRunningError(str(cell.address), problem))
+            self._refuse(envelope, problem, NotRunningError(str(envelope.target), problem))
 
     def _still_wanted(self, envelope: Envelope) -> Peer | None:
         """Return the requester's host; None if the request was cancelled or the host is gone."""
@@ -207,14 +213,15 @@ class Receiver:
         del peer.early[envelope.id]
         return peer
 
-    def _refuse(self, envelope: Envelope, reason: str, error: RequestError) -> None:
-        """Record an undeliverable envelope, and answer a request with ``error``."""
+    def _refuse(self, envelope: Envelope, reason: str, error: RequestError) -> RequestError:
+        """Record an undeliverable envelope, answer a request with ``error``, and return that."""
         self._dead_letters.add_envelope(reason, envelope)
         if envelope.kind == Kind.SEND:
-            return
+            return error
         if envelope.kind == Kind.STREAM_OPEN:
             # If the refusal is lost, the stream is asked for again, and refused again.
             peer = self._find_peer(envelope.source.host, envelope.source_incarnation)
             if peer is not None:
                 peer.seen.forget(envelope.id)
         self._system.sender.fail(envelope, encode(error))
+        return error

@@ -33,6 +33,22 @@ def parse_address(text: str) -> Address:
     return Address(host, name)
 
 
+def as_address(target: "Target") -> Address:
+    """Return the address of a target in any of its forms.
+
+    Raises:
+        AddressError: it has none of them.
+    """
+    match target:
+        case str():
+            return parse_address(target)
+        case Ref():
+            return target.target
+        case (str(host), str(name)):
+            return Address(host, name)
+    raise AddressError(f"{target!r} is not an address: pass 'host/name', an Address or a Ref")
+
+
 @attrs.frozen
 class Ref:
     """A reference to an actor, with the sender's address for messages and requests."""
@@ -45,6 +61,14 @@ class Ref:
         """Send a one-way message, which is delivered at most once."""
         self.system.outgoing.send(self.source, self.target, message)
 
+    async def enqueue(self, message: object, *, timeout: float | None = None) -> None:
+        """Send a one-way message, and wait until the actor's mailbox has taken it.
+
+        Unlike with `send`, a full mailbox makes the sender wait. Errors and the timeout are those
+        of `request`.
+        """
+        await self.system.outgoing.enqueue(self.source, self.target, message, timeout)
+
     def request(
         self, message: Request[AnswerT], *, timeout: float | None = None
     ) -> Coroutine[Any, Any, AnswerT]:
@@ -54,3 +78,7 @@ class Ref:
     def open_stream(self, message: StreamRequest[EventT]) -> StreamReader[EventT]:
         """Open a stream; use the result with ``async with`` and ``async for``."""
         return self.system.outgoing.open_stream(self.source, self.target, message)
+
+
+Target = Address | str | Ref
+"""An actor's address, the same as the text ``host/name``, or a reference to it."""

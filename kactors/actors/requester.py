@@ -3,6 +3,7 @@
 from collections.abc import Awaitable
 from typing import Any, Protocol, TypeVar
 
+from kactors.actors.reference import Target
 from kactors.actors.request import Request, StreamRequest
 from kactors.actors.stream_reader import StreamReader
 from kactors.actors.system import System
@@ -25,12 +26,12 @@ class HostRequester:
         self._name = name
 
     def request(
-        self, target: Address, message: Request[AnswerT], *, timeout: float | None = None
+        self, target: Target, message: Request[AnswerT], *, timeout: float | None = None
     ) -> Awaitable[AnswerT]:
         """Send a request and wait for the response."""
         return self._system.ref(target).request(message, timeout=timeout)
 
-    def open_stream(self, target: Address, message: StreamRequest[Any]) -> StreamReader[Any]:
+    def open_stream(self, target: Target, message: StreamRequest[Any]) -> StreamReader[Any]:
         """Open a stream."""
         return self._system.ref(target).open_stream(message)
 

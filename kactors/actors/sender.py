@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+import logging
 from collections import Counter, deque
 from collections.abc import Callable
 from typing import Final
 
+from kactors.actors.logs import LOGGER
 from kactors.actors.system_messages import DeadLetter
+from kactors.evidence.supervision_log import supervisors_are_quiet
 from kactors.evidence.trace import Level, Recorder
 from kactors.runtime import Host, Waiter, checkpoint, waiter
 from kactors.transport.envelope import Address, Deliver, Envelope, Kind, Transport
+from kactors.transport.losses import BURST_MAX
 from kactors.wire import WireError, decode, encode, tag_of
 
-LOCAL_MAX: Final = 10_000
+LOCAL_MAX: Final = BURST_MAX
 """The maximum number of a host's queued envelopes to itself, where no transport carries them."""
 
 
@@ -204,21 +208,31 @@ _DEAD_LETTERS_MAX: Final = 100
 
 
 class DeadLetters:
-    """Counts the undeliverable messages of one host.
+    """Counts the undeliverable messages of one host, and logs the first of each reason and class.
+
+    Args:
+        expected: whether faults cause the losses on purpose, so that they deserve no warning.
 
     Attributes:
         counts: the number of dead letters by reason.
         latest: the latest hundred dead letters.
     """
 
-    def __init__(self, host: Host, recorder: Recorder | None) -> None:
+    def __init__(self, host: Host, recorder: Recorder | None, *, expected: bool = False) -> None:
         self.counts: Counter[str] = Counter()
         self.latest: deque[DeadLetter] = deque(maxlen=_DEAD_LETTERS_MAX)
         self._host = host
         self._recorder = recorder
+        self._expected = expected
+        self._logged: set[tuple[str, str]] = set()
 
-    def add(self, reason: str, target: Address, tag: str) -> None:
+    def add(self, reason: str, target: Address, tag: str, *, one_way: bool = True) -> None:
         """Count a message of which only the tag is known."""
+        if (reason, tag) not in self._logged and self._host.up and not supervisors_are_quiet():
+            self._logged.add((reason, tag))
+            # The sender of a request gets an error, so only the other losses would be silent.
+            level = logging.WARNING if one_way and not self._expected else logging.INFO
+            LOGGER.log(level, "a message %r to %s was dropped (%s)", tag, target, reason)
         self.counts[reason] += 1
         self.latest.append(DeadLetter(reason, str(target), tag))
         if self._recorder is not None:
@@ -228,7 +242,7 @@ class DeadLetters:
 
     def add_envelope(self, reason: str, envelope: Envelope) -> None:
         """Record an undeliverable envelope."""
-        self.add(reason, envelope.target, _describe_message(envelope))
+        self.add(reason, envelope.target, _describe_message(envelope), one_way=envelope[0] == _SEND)
 
 
 def _describe_message(envelope: Envelope) -> str:

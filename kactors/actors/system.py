@@ -11,11 +11,12 @@ from kactors.actors.asyncio_use import with_loop_if_needed
 from kactors.actors.cell import Cell, CellState
 from kactors.actors.dispatch import LaterRequests
 from kactors.actors.errors import NameTakenError, NotAliveError
-from kactors.actors.handlers import serves, streams
+from kactors.actors.handlers import handles, serves, streams
 from kactors.actors.large_messages import AnswerPart, FetchAnswer, LargeAnswers, parts_of
+from kactors.actors.observation import Observation, Observer
 from kactors.actors.outgoing import Outgoing
 from kactors.actors.receiver import Receiver
-from kactors.actors.reference import Ref, parse_address
+from kactors.actors.reference import Ref, Target, as_address
 from kactors.actors.sender import DeadLetters, Sender
 from kactors.actors.stream_table import StreamTable
 from kactors.actors.stream_writer import StreamTiming, StreamWriter
@@ -24,14 +25,17 @@ from kactors.actors.system_messages import (
     SYSTEM,
     ActorReport,
     Down,
+    Enqueue,
+    Enqueued,
+    Headers,
     Inspect,
     SystemReport,
     WatchActor,
 )
 from kactors.evidence.trace import Recorder
-from kactors.runtime import Host, Nursery, cancel_scope, open_nursery, sleep_forever
+from kactors.runtime import Host, Nursery, cancel_scope, open_nursery, sleep, sleep_forever
 from kactors.runtime.clock import NANOSECONDS
-from kactors.transport.envelope import Address, Transport
+from kactors.transport.envelope import Address, Envelope, Kind, Transport
 from kactors.wire import encode, tag_of
 from kactors.wire.sharing import encode_shared
 
@@ -41,6 +45,8 @@ if TYPE_CHECKING:
 
 DRAIN_SECONDS: Final = 1.0
 """Seconds for sending queued messages when a system stops."""
+
+_START_POLL_SECONDS: Final = 0.01
 
 
 class System:
@@ -54,6 +60,7 @@ class System:
         on_life: called with ``start``, ``fail`` or ``stop``, and the actor's address; not when the
             host crashes.
         expect_crashes: log the crashes of kactors' own actors as information, not as errors.
+        observer: the hook around requests and handlers.
 
     Attributes:
         cells: the actors, by name.
@@ -74,6 +81,7 @@ class System:
         recorder: Recorder | None = None,
         on_life: Callable[[str, Address], None] | None = None,
         expect_crashes: bool = False,
+        observer: Observer | None = None,
     ) -> None:
         self.host = host
         self.expect_crashes = expect_crashes
@@ -82,7 +90,7 @@ class System:
         self.cells: dict[str, Cell] = {}
         self.kept_down: Set[str] = frozenset()
         self.failures = 0
-        self.dead_letters = DeadLetters(host, recorder)
+        self.dead_letters = DeadLetters(host, recorder, expected=expect_crashes)
         # Only in the simulated world are receivers in this process.
         codec = encode_shared if loopback else encode
         self.large_answers = LargeAnswers(self._start_soon, codec)
@@ -96,6 +104,10 @@ class System:
             self.sender, self.streams, self.now, self._start_soon, self._find_server
         )
         self.receiver = Receiver(self)
+        self.observation = None if observer is None else Observation(observer, self.outgoing)
+        if self.observation is not None:  # replaced, so that other hosts pay nothing for it
+            self.outgoing.request = self.observation.request  # type: ignore[method-assign]
+        self._address = Address(host.name, SYSTEM)
         self._loopback = loopback
         self._recorder = recorder
         self._on_life = on_life
@@ -253,14 +265,15 @@ class System:
             name = cell.address.name
             self._recorder.record(self.host, name, what, life=cell.lives, reason=reason)
 
-    def ref(self, target: Address | str, *, source: Address | None = None) -> Ref:
+    def ref(self, target: Target, *, source: Target | None = None) -> Ref:
         """Return a handle on an actor; ``host/name`` or an address.
 
         Raises:
             AddressError: the text is no address.
         """
-        address = parse_address(target) if isinstance(target, str) else target
-        return Ref(self, source or Address(self.host.name, SYSTEM), address)
+        if type(target) is not Address:
+            target = as_address(target)
+        return Ref(self, as_address(source) if source else self._address, target)
 
     # -- statistics ---------------------------------------------------------------------
 
@@ -326,6 +339,28 @@ class SystemActor(Actor):
         payload = self._system.large_answers.take(key.host, key.incarnation, request.number)
         for part in parts_of(payload):
             await out.send(AnswerPart(part))
+
+    @serves
+    async def enqueue(self, request: Enqueue, sender: Address) -> Enqueued:
+        """Wait until an actor has started and has room, and give it a message."""
+        target = Address(self.address.host, request.name)
+        while (cell := self._system.cells.get(request.name)) is not None:
+            if cell.state is CellState.STARTING:
+                await sleep(_START_POLL_SECONDS)
+            elif cell.life and cell.handlers is not None and cell.life.mailbox.is_full:
+                await cell.life.mailbox.wait_for_room()
+            else:
+                break
+        envelope = Envelope(Kind.SEND, sender, 0, target, 0, 0, 0, -1, request.payload)
+        if error := self._system.receiver.deliver_message(envelope):
+            raise error
+        return Enqueued()
+
+    @handles
+    def keep_headers(self, headers: Headers, sender: Address) -> None:
+        """Keep the headers of a request for this host's observer, if it has one."""
+        if self._system.observation is not None:
+            self._system.observation.keep(headers, sender)
 
     @serves
     def inspect(self, request: Inspect) -> SystemReport:

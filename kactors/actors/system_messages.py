@@ -88,5 +88,26 @@ class Inspect(Request[SystemReport]):
     """Ask a host's system for its `SystemReport`."""
 
 
+@message("kactors.enqueued")
+class Enqueued:
+    """The message of an `Enqueue` is in its actor's mailbox, or was handled."""
+
+
+@message("kactors.enqueue")
+class Enqueue(Request[Enqueued]):
+    """Give an encoded one-way message to an actor, as soon as its mailbox has room."""
+
+    name: str
+    payload: bytes
+
+
+@message("kactors.headers")
+class Headers:
+    """What an observer passes along with the sender's request of this number."""
+
+    request: int
+    values: dict[str, str]
+
+
 SYSTEM = "system"
 """The name of the actor that reports on its host."""

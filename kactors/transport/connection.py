@@ -22,6 +22,7 @@ from kactors.transport.errors import (
     TransportClosed,
 )
 from kactors.transport.framing import FRAME_BYTES_MAX, GOODBYE, PING, PONG, Control
+from kactors.transport.losses import log_first_loss
 
 BATCH_BYTES = 256 * 1024
 """The maximum size of one write, unless a single frame is longer."""
@@ -142,15 +143,19 @@ class Statistics:
         endings: the latest, the newest last.
     """
 
-    __slots__ = ("counts", "endings")
+    __slots__ = ("_host", "counts", "endings")
 
-    def __init__(self) -> None:
+    def __init__(self, host: str = "") -> None:
+        self._host = host
         self.counts: Counter[str] = Counter()
         self.endings: deque[Ending] = deque(maxlen=_ENDINGS_KEPT)
 
-    def dropped(self, reason: str, count: int = 1) -> None:
-        """Count dropped envelopes."""
-        self.counts[f"dropped: {reason}"] += count
+    def dropped(self, reason: str, target: str, count: int = 1) -> None:
+        """Count envelopes for a host that were dropped, and log the first for each reason."""
+        counter = f"dropped: {reason}"
+        if count and not self.counts[counter]:
+            log_first_loss(self._host, target, reason)
+        self.counts[counter] += count
 
     def closed(self, peer: str, why: ConnectionEnded) -> None:
         """Count the end of a connection whose handshake was done."""
@@ -241,7 +246,7 @@ class Connection:
         self._decoder = handshake.decoder
         self._host = host
         self._deliver = deliver
-        self._counts = statistics.counts
+        self._counts, self._dropped = statistics.counts, statistics.dropped
         self._options = options
         self._backend = current_backend()
         self._now = self._backend.clock()
@@ -269,7 +274,7 @@ class Connection:
                     await self._read_loop()
         finally:
             self.end(TransportClosed("this side closed the connection"))
-            self._counts["dropped: connection lost"] += self.send_queue.settle()
+            self._dropped("connection lost", self.peer, self.send_queue.settle())
         assert self.why is not None, "end was called above at the latest"
         return self.why
 

@@ -1,6 +1,5 @@
 """The base class for transports over a message broker, ZeroMQ or any other carrier of bytes."""
 
-import logging
 from abc import ABC, abstractmethod
 from collections import Counter, deque
 from typing import Final
@@ -18,8 +17,7 @@ from kactors.runtime import (
 from kactors.transport.envelope import Deliver, Envelope, LifeOver
 from kactors.transport.errors import ConnectionEnded
 from kactors.transport.framing import FrameDecoder, FrameEncoder
-
-_LOGGER: Final = logging.getLogger("kactors.transport")
+from kactors.transport.losses import LOGGER
 
 _CLOSE_SECONDS: Final = 5.0
 _FIRST_PAUSE_SECONDS: Final = 0.05
@@ -145,8 +143,8 @@ class BaseTransport(ABC):
             try:
                 with move_on_after(_CLOSE_SECONDS, shield=True):
                     await self.close()
-            except Exception:
-                _LOGGER.exception("the transport of %s has failed to close", self.host)
+            except Exception:  # noqa: BLE001 - the carrier's, whatever it is
+                LOGGER.exception("the transport of %s has failed to close", self.host)
             finally:
                 self.__ended.set()
 
@@ -203,7 +201,7 @@ class BaseTransport(ABC):
         """Count a problem, and log its first, second, fourth, eighth and so on occurrence."""
         count = self.__counts[counter] = self.__counts[counter] + 1
         if count.bit_count() == 1:
-            _LOGGER.warning(
+            LOGGER.warning(
                 "transport of %s: %s (%s, %d so far)",
                 *(self.host, problem, counter, count),
                 exc_info=error if count == 1 else None,

@@ -35,6 +35,7 @@ from kactors.transport.latency import (
     check_probability,
     check_seconds,
 )
+from kactors.transport.losses import log_first_loss
 
 Delays = tuple[int, ...]
 """Nanoseconds until each copy of a message arrives; empty if it is lost."""
@@ -358,7 +359,9 @@ class Link:
         return (delay_ns, *(delay_ns + echo_ns for echo_ns in fate.echoes))
 
     def lose(self, reason: str) -> None:
-        """Count a lost message."""
+        """Count a lost message, and log the first for each reason."""
+        if reason not in self.lost:
+            log_first_loss(self.source, self.target, reason)
         self.lost[reason] = self.lost.get(reason, 0) + 1
 
     def in_order(self, arrival_ns: int) -> int:

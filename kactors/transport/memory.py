@@ -1,7 +1,7 @@
 """The transport within one process: hosts that share a hub and no network.
 
 Each listening host has an inbox of limited size, and one task that handles its messages, so that
-nothing is handled within the sender's own call. If the inbox is full, messages are dropped.
+nothing is handled within the sender's own call. A sender that fills it loses further messages.
 """
 
 from collections import Counter
@@ -9,8 +9,9 @@ from collections import Counter
 from kactors.runtime import Event, Waiter, cancel_scope, checkpoint, waiter
 from kactors.runtime.interface import CancelScope, Nursery
 from kactors.transport.envelope import Deliver, Envelope, LifeOver
+from kactors.transport.losses import BURST_MAX, log_first_loss
 
-INBOX_MAX = 10_000
+INBOX_MAX = BURST_MAX
 
 
 class MemoryHub:
@@ -32,7 +33,7 @@ class MemoryTransport:
     Args:
         hub: the hub that connects the transports.
         host: the name under which this one is found.
-        inbox_max: the number of envelopes that may wait to be delivered here.
+        inbox_max: the number of envelopes of one host that may wait to be delivered here.
     """
 
     def __init__(self, hub: MemoryHub, host: str, *, inbox_max: int = INBOX_MAX) -> None:
@@ -40,6 +41,7 @@ class MemoryTransport:
         self._host = host
         self._inbox_max = inbox_max
         self._inbox: list[Envelope] = []
+        self._by_sender: Counter[str] = Counter()  # counted only in a long inbox, for speed
         self._idle: Waiter[None] | None = None
         self._scope: CancelScope | None = None
         self._ended = Event()
@@ -61,16 +63,25 @@ class MemoryTransport:
         host = envelope.target.host
         receiver = self._hub.listening.get(host) or self._hub.starting.get(host)
         if self._closed:
-            self._dropped["closed"] += 1
+            self._drop("closed", host)
         elif receiver is None:
-            self._dropped["no such host"] += 1
+            self._drop("no such host", host)
         elif not receiver.take(envelope):
-            self._dropped["inbox full"] += 1
+            self._drop("inbox full", host)
+
+    def _drop(self, reason: str, target: str) -> None:
+        if reason not in self._dropped:
+            log_first_loss(self._host, target, reason)
+        self._dropped[reason] += 1
 
     def take(self, envelope: Envelope) -> bool:
         """Add an envelope to the inbox; return whether there was room."""
         if len(self._inbox) >= self._inbox_max:
-            return False
+            if not self._by_sender:
+                self._by_sender.update(waiting.source.host for waiting in self._inbox)
+            if self._by_sender[envelope.source.host] >= self._inbox_max:
+                return False
+            self._by_sender[envelope.source.host] += 1
         self._inbox.append(envelope)
         if self._idle is not None:
             self._idle.wake(None)
@@ -111,6 +122,7 @@ class MemoryTransport:
                         await self._idle.wait()
                     arrived, self._inbox = self._inbox, []
                     self._received += len(arrived)
+                    self._by_sender.clear()
                     for envelope in arrived:
                         deliver(envelope)
                     await checkpoint()

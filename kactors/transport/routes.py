@@ -216,7 +216,7 @@ class Routes:
             peer.move(endpoint)
             if endpoint is None:
                 del self._peers[host]
-                self._statistics.dropped("no such host", peer.send_queue.discard())
+                self._statistics.dropped("no such host", host, peer.send_queue.discard())
                 self._add_route(host)
             return None
         if endpoint is None or self.closed:
@@ -238,7 +238,7 @@ class Routes:
         """Remove an accepted connection; the frames queued for it are lost."""
         del self._guests[guest]
         self._add_route(guest.peer)
-        self._statistics.dropped("connection lost", guest.send_queue.discard())
+        self._statistics.dropped("connection lost", guest.peer, guest.send_queue.discard())
 
     def close(self) -> None:
         """Refuse new frames; queued ones may still be sent."""
@@ -248,7 +248,7 @@ class Routes:
     def discard(self) -> None:
         """Drop all envelopes that wait for any peer."""
         for send_queue in self._all_send_queues():
-            self._statistics.dropped("closed", send_queue.discard())
+            self._statistics.dropped("closed", "its peers", send_queue.discard())
 
     def _all_send_queues(self) -> Iterator[SendQueue]:
         for peer in self._peers.values():

@@ -6,7 +6,7 @@ Theory of operation
 `SimTransport.send` gets the delay from the link and schedules the arrival of the message. The
 link's rules (`kactors.transport.link`) may drop, delay, copy or hold it. If the receiving host is
 paused at the arrival, it gets the message when it resumes; if it is down or unknown, the message is
-lost.
+lost. So is what a host sends to another in one turn beyond the room of the live transports' queues.
 
 A message that was sent before a link was cut still arrives. If the receiver has restarted since,
 the incarnation in the envelope shows that the message was meant for its earlier life.
@@ -17,17 +17,20 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Protocol
+from typing import Any, Final, Protocol
 
 from kactors.evidence.digest import Digest
 from kactors.evidence.trace import Level, Recorder, Value
 from kactors.runtime.host import Host
 from kactors.runtime.interface import Nursery
-from kactors.transport.envelope import Deliver, Envelope, LifeOver
+from kactors.transport.envelope import Deliver, Envelope, Kind, LifeOver
 from kactors.transport.hooks import MessageHooks, Verdict
 from kactors.transport.link import HELD, LatencyOf, Link, LinkRules
+from kactors.transport.losses import BURST_BYTES_MAX, BURST_MAX
 from kactors.transport.streams.sim.network import SimStreamNetwork
 from kactors.transport.streams.sim.tcp_stack import TcpNetwork
+
+_REQUEST: Final = int(Kind.REQUEST)
 
 
 class EventScheduler(Protocol):
@@ -41,6 +44,11 @@ class EventScheduler(Protocol):
     @property
     def sequence(self) -> int:
         """The number of events scheduled so far, which is part of the digest."""
+        ...
+
+    @property
+    def steps(self) -> int:
+        """A counter that grows whenever the tasks that were ready have had their turn."""
         ...
 
     def call_at(self, true_ns: int, callback: Callable[[Any], None], argument: Any, /) -> object:
@@ -109,7 +117,7 @@ class Route:
     rules, hooks, a trace or the state of the host matter.
     """
 
-    __slots__ = ("_network", "_scheduler", "_source", "link", "port", "sent")
+    __slots__ = ("_burst", "_network", "_scheduler", "_source", "link", "port", "sent", "turn")
 
     def __init__(self, network: SimNetwork, link: Link, source: Port, port: Port) -> None:
         self._network = network
@@ -118,6 +126,18 @@ class Route:
         self.link = link
         self.port = port
         self.sent = 0
+        self.turn = -1  # in which the latest message was sent
+        self._burst = (-1, 0, 0)  # a turn with several messages, their number and their bytes
+
+    def has_room(self, envelope: Envelope) -> bool:
+        """Count a further message of the present turn; return whether a live queue takes it."""
+        turn, count, size = self._burst if self._burst[0] == self.turn else (self.turn, 1, 0)
+        size += len(envelope[8])
+        if count >= BURST_MAX or size > BURST_BYTES_MAX:
+            self._drop_envelope("queue full", envelope, 0)
+            return False
+        self._burst = (turn, count + 1, size)
+        return True
 
     def send(self, envelope: Envelope) -> None:
         """Send a message with all checks, traces and link rules."""
@@ -370,13 +390,19 @@ class SimTransport:
                 return
             route = self._open_route(envelope.target.host)
         route.sent += 1
+        kind = envelope[0]
+        if kind <= _REQUEST:  # answers and events are limited by what was asked for
+            turn = self._scheduler.now_ns + self._scheduler.steps
+            if turn != route.turn:
+                route.turn = turn
+            elif not route.has_room(envelope):
+                return
         link = route.link
         network = self._network
         if link.rules or network.on_send or network.recorder is not None:
             route.send(envelope)
             return
         # The quick way: `Link.judge` without rules, written out.
-        kind = envelope[0]
         # This must draw exactly as `Link.judge` does, or a trace or a hook would change the run.
         ahead = link.ahead.get(kind)
         arrival_ns = self._scheduler.now_ns + (ahead.pop() if ahead else link.draw(kind))

@@ -11,6 +11,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import closing
 from contextvars import copy_context
+from functools import partial
 
 from kactors.runtime.interface import CancelScope, Nursery
 from kactors.runtime.live.backend import Flag, ParkingLot, current_backend
@@ -69,7 +70,7 @@ class StreamTransport(ABC):
         self._seed = seed
         self._frame_bytes_max = HEADER.size + options.frame_bytes_max
         self._encode = FrameEncoder().encode
-        self._statistics = Statistics()
+        self._statistics = Statistics(host)
         self._routes = Routes(self._new_peer, self._statistics)
         self._departures = Departures(self._routes)
         self._listener = Listener(
@@ -148,15 +149,16 @@ class StreamTransport(ABC):
                 f"{self.host!r} cannot send for {envelope.source.host!r}: each host has its own "
                 "transport"
             )
-        send_queue = self._routes.send_queues.get(envelope.target.host)
+        target = envelope.target.host
+        send_queue = self._routes.send_queues.get(target)
         if send_queue is None:
-            self._statistics.dropped("closed" if self._routes.closed else "no such host")
+            self._statistics.dropped("closed" if self._routes.closed else "no such host", target)
             return
         frame = self._encode(envelope)
         if len(frame) > self._frame_bytes_max:
-            self._statistics.dropped("frame too large")
+            self._statistics.dropped("frame too large", target)
         elif not send_queue.put(frame):
-            self._statistics.dropped("queue full")
+            self._statistics.dropped("queue full", target)
 
     def set_peer(self, host: str, endpoint: str | None) -> None:
         """Add or change ``host`` in the address book; None removes it.
@@ -362,13 +364,13 @@ class StreamTransport(ABC):
             self._new_send_queue(),
             chance=stream(self._seed, "reconnect", self.host, self.incarnation, host),
             options=self._options,
-            give_up=self._give_up,
+            give_up=partial(self._give_up, host),
             news=self._departures,
         )
 
-    def _give_up(self, send_queue: SendQueue) -> None:
+    def _give_up(self, host: str, send_queue: SendQueue) -> None:
         """Drop the frames for a peer that has been unreachable for too long."""
-        self._statistics.dropped("unreachable", send_queue.discard())
+        self._statistics.dropped("unreachable", host, send_queue.discard())
         self._changed.unpark_all()
 
 

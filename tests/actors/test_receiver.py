@@ -356,7 +356,8 @@ class TestTooEarly:
         world = small_world()
         server = serve(world, Slowly).last
 
-        tell(world, *(Note(number) for number in range(EARLY_MAX + 3)))
+        tell(world, *map(Note, range(EARLY_MAX)))
+        tell(world, *map(Note, range(3)))
         error = ask(world, Ask(1))
         world.run_for(5)
 

@@ -35,6 +35,10 @@ def test_the_shop_runs_live_simulated_and_in_a_guest_run() -> None:
     assert {"main", "world", "with_guest"} <= names_of("asyncio_host").keys()
 
 
+def test_a_process_shuts_down_waits_for_room_and_is_traced() -> None:
+    assert {"main", "produce", "traced"} <= names_of("production").keys()
+
+
 def test_the_transport_over_tcp_can_be_created() -> None:
     assert names_of("transports")["bank_over_tcp"](1).host == "bank"
 

@@ -20,7 +20,7 @@ class FakeScheduler:
 
     def __init__(self) -> None:
         self.now_ns = 0
-        self.sequence = 0
+        self.sequence = self.steps = 0
         self.heap: list[tuple[int, int, Callable[[Any], None], Any]] = []
 
     def call_at(self, true_ns: int, callback: Callable[[Any], None], argument: Any, /) -> None:
