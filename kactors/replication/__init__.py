@@ -5,7 +5,10 @@ Users need `Replica`, `ReplicaClient` and the errors. The modules, in the order 
 * `state`: the user's state machine, with the sessions and members that are replicated beside it;
 * `replica`, `config`, `startup`: the actor on each host, and how it finds its group;
 * `client`, `messages`: finding the leader, and repeating commands so that they are applied once;
-* `values`: the encoding of commands, results and snapshots.
+* `values`: the encoding of commands, results and snapshots;
+* `comparison`, `state_checker`: finding a replica that differs, live and in a simulation, by the
+  `fingerprint` of its state, which consists of `canonical` forms;
+* `addresses`: telling transports where the members are.
 
 The remaining modules connect a Raft core to a disk and a network, for `Replica` and for etcd:
 
@@ -25,6 +28,7 @@ from kactors.replication.errors import MemberFailed as MemberFailed
 from kactors.replication.errors import MembershipRefused as MembershipRefused
 from kactors.replication.errors import OutcomeUnknown as OutcomeUnknown
 from kactors.replication.errors import ReplicaConfigError as ReplicaConfigError
+from kactors.replication.errors import ReplicasDiffer as ReplicasDiffer
 from kactors.replication.messages import GroupMember as GroupMember
 from kactors.replication.replica import Replica as Replica
 from kactors.replication.snapshots import SnapshotPolicy as SnapshotPolicy

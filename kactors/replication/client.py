@@ -1,10 +1,11 @@
 """The client of a replicated state machine: finds the leader, and repeats requests safely."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Any, Final, TypeVar, overload
 
 import attrs
 
+from kactors.actors.actor import Actor
 from kactors.actors.errors import (
     NoSuchActorError,
     NotRunningError,
@@ -15,9 +16,11 @@ from kactors.actors.errors import (
 from kactors.actors.request import Request
 from kactors.actors.requester import HostRequester, Requester
 from kactors.actors.system import System
+from kactors.replication.addresses import AddressBook, addresses_of
 from kactors.replication.config import host_names
 from kactors.replication.errors import (
     ClusterUnavailable,
+    CommandFailed,
     LeadershipLost,
     MembershipRefused,
     OutcomeUnknown,
@@ -103,6 +106,8 @@ class ReplicaClient:
                 f"timeout is {timeout} and attempt_seconds is {attempt_seconds}: give more than 0"
             )
         self._requester = HostRequester(requester) if isinstance(requester, System) else requester
+        self._owner = requester
+        self._book = AddressBook()
         self._name = name
         self._hosts = host_names(members)
         self._target = self._hosts[0]
@@ -127,7 +132,8 @@ class ReplicaClient:
         Raises:
             ClusterUnavailable: the time is up, and the command was certainly not applied.
             OutcomeUnknown: the time is up, and the command is applied once or not at all.
-            CommandFailed: ``apply`` has raised an undeclared exception.
+            CommandFailed: ``apply`` has raised an undeclared exception, or the leader cannot read
+                the command.
             WireError: the command has a part that cannot be encoded, or is larger than 1 MiB.
         """
         data = pack(command, COMMAND_LIMITS)
@@ -177,19 +183,32 @@ class ReplicaClient:
         """
         return (await self._request(ListMembers(), self._begin(timeout))).members
 
-    async def add_member(self, host: str, *, timeout: float | None = None) -> None:
+    async def add_member(
+        self, host: str, address: str | None = None, *, timeout: float | None = None
+    ) -> None:
         """Add a host to the group, and wait until its replica has caught up and votes.
 
         Deploy the replica there before or while this waits. Adding a member again does no harm.
 
+        Args:
+            host: the name of the host.
+            address: its endpoint, such as ``10.0.0.4:7000``, which the group keeps and tells to the
+                transports of members and clients. It replaces the address of a present member.
+
         Raises:
+            MembershipRefused: the leader's transport takes addresses of another form.
             ClusterUnavailable: the time is up, and the host was not added.
             OutcomeUnknown: the time is up. If the host was added, it gets its vote when it has
                 caught up, and it counts in no majority until then.
         """
         host_names([host])
         call = self._begin(timeout)
-        group = await self._request(AddMember(host), call, writes=True)
+        group = await self._request(AddMember(host, address), call, writes=True)
+        if address and (host, address) not in addresses_of(group):
+            raise OutcomeUnknown(
+                f"{host} is a member, but the leader runs a release of kactors that keeps no "
+                "addresses: upgrade all replicas, and call add_member again"
+            )
         call.in_doubt = True
         while not any(member.host == host and member.votes for member in group.members):
             call.problems = {host: "it was added, but has not caught up; is its replica deployed?"}
@@ -245,11 +264,19 @@ class ReplicaClient:
                 leader = redirect.leader
                 # A replica that lags may list earlier members, so no host is forgotten here.
                 self._hosts = tuple(dict.fromkeys((*self._hosts, *redirect.hosts)))
+                self._learn(redirect.addresses)
+            except CommandFailed as refusal:
+                if not call.in_doubt:
+                    raise
+                raise OutcomeUnknown(
+                    f"{refusal}. Another leader may have it."
+                ) from refusal
             except (RequestError, LeadershipLost) as error:
                 call.problems[host] = str(error)
                 call.in_doubt |= writes and not isinstance(error, _NOT_EXECUTED)
             else:
                 self._hosts = _hosts_in(answer)
+                self._learn(addresses_of(answer) if isinstance(answer, Group) else answer.addresses)
                 return answer
             if self._target == host:  # unless another task has moved on already
                 self._target = leader or self._host_after(host)
@@ -257,6 +284,11 @@ class ReplicaClient:
             if attempts > 1:
                 await sleep(_PAUSE_SECONDS)
         raise self._time_is_up(call)
+
+    def _learn(self, addresses: Sequence[tuple[str, str]]) -> None:
+        owner = self._owner
+        if addresses and isinstance(owner, Actor | System):
+            self._book.learn(owner.life.system if isinstance(owner, Actor) else owner, addresses)
 
     def _host_after(self, host: str) -> str:
         position = self._hosts.index(host) + 1 if host in self._hosts else 0
@@ -278,7 +310,7 @@ def _hosts_in(answer: Result | Group) -> tuple[str, ...]:
 
 
 def _value_of(result: Result) -> Any:
-    value = unpack(result.value, RESULT_LIMITS)
+    value = unpack(result.value, RESULT_LIMITS, strict=False)
     if isinstance(value, Exception):
         raise value
     return value

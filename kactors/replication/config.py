@@ -22,6 +22,10 @@ class ReplicaConfig:
         snapshots: when to take snapshots.
         sessions_max: the number of clients whose latest results are remembered. When another
             client comes, the one that has been idle longest loses its session.
+        compare_seconds: the least time between two comparisons of live replicas' states; None
+            turns them off. A simulation always compares.
+        compare_values_max: the size of the largest state that a live replica examines value by
+            value when snapshots have different bytes. It does nothing else meanwhile.
 
     Raises:
         PolicyError: a number is out of range.
@@ -30,6 +34,10 @@ class ReplicaConfig:
     election_seconds: float = attrs.field(default=1.0, validator=above(0))
     snapshots: SnapshotPolicy = attrs.field(factory=SnapshotPolicy)
     sessions_max: int = attrs.field(default=10_000, validator=at_least(1))
+    compare_seconds: float | None = attrs.field(
+        default=1.0, validator=attrs.validators.optional(above(0))
+    )
+    compare_values_max: int = attrs.field(default=500_000, validator=at_least(1))
 
     @property
     def tick_seconds(self) -> float:

@@ -28,6 +28,10 @@ class MemberFailed(KactorsError):
     """A member cannot continue with the data on its disk; the message contains the remedy."""
 
 
+class ReplicasDiffer(KactorsError, AssertionError):
+    """Simulated replicas have different states or results at the same position of the log."""
+
+
 class SnapshotMalformed(KactorsError):
     """A snapshot is malformed: download it again, from another member."""
 
@@ -74,11 +78,13 @@ class Redirect(KactorsError):
         leader: the host of the leader, if the replica knows it.
         hosts: the members that the replica knows.
         reason: the state of the replica in words.
+        addresses: the hosts for which the group has an address, each with that address.
     """
 
     leader: str | None
     hosts: tuple[str, ...]
     reason: str
+    addresses: tuple[tuple[str, str], ...] = ()
 
     def __str__(self) -> str:
         return self.reason

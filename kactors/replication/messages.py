@@ -2,6 +2,7 @@
 
 from kactors.actors.request import Request
 from kactors.raft.messages import Message
+from kactors.replication.fingerprint import Fingerprint
 from kactors.wire import message
 
 # Between clients and replicas -------------------------------------------------------------------
@@ -14,10 +15,12 @@ class Result:
     Attributes:
         value: the packed result, or the packed exception.
         hosts: the present members, so that a client can follow changes of the group.
+        addresses: the hosts for which the group has an address, each with that address.
     """
 
     value: bytes
     hosts: tuple[str, ...]
+    addresses: tuple[tuple[str, str], ...] = ()
 
 
 @message("replication.open_session")
@@ -59,12 +62,14 @@ class GroupMember:
         id: its ID in Raft, which is never used again.
         votes: false while a new member, or one that has lost its disk, catches up.
         leads: whether it is the leader.
+        address: the address that `ReplicaClient.add_member` was given, if any.
     """
 
     host: str
     id: int
     votes: bool
     leads: bool
+    address: str | None = None
 
 
 @message("replication.group")
@@ -82,9 +87,10 @@ class ListMembers(Request[Group]):
 
 @message("replication.add_member")
 class AddMember(Request[Group]):
-    """Asks the leader to add a host as a learner, unless it is a member."""
+    """Asks the leader to note a host's address, and to add it as a learner if it is no member."""
 
     host: str
+    address: str | None = None
 
 
 @message("replication.remove_member")
@@ -105,6 +111,35 @@ class RaftMessages:
     sender: int
     target: int
     messages: tuple[Message, ...]
+
+
+@message("replication.compare_at")
+class CompareAt:
+    """Asks a member for a `StateHash` at an index; see `kactors.replication.comparison`."""
+
+    group: int
+    index: int
+    detailed: bool
+
+
+@message("replication.state_hash")
+class StateHash:
+    """The state of a member after it has applied the entry at ``index``.
+
+    Attributes:
+        version: the version of its state machine; see `kactors.replication.fingerprint`.
+        packed: the hash of its snapshot's bytes.
+        detailed: whether a fingerprint was asked for.
+        fingerprint: None if it was not, or if the state is too large.
+    """
+
+    group: int
+    member: int
+    index: int
+    version: bytes
+    packed: bytes
+    detailed: bool
+    fingerprint: Fingerprint | None
 
 
 @message("replication.founding")

@@ -1,16 +1,21 @@
 """One replica of a user's state machine, as an actor."""
 
+import errno
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from typing import Final, Generic, TypeVar, cast
 
 from kactors.actors.actor import Actor
+from kactors.actors.errors import GaveUpError, leaves, text_of
 from kactors.actors.handlers import handles, serves
+from kactors.actors.supervision import RestartPolicy
 from kactors.raft.config import Config
 from kactors.raft.configuration import Action, ConfChange, MemberChange
 from kactors.raft.core import Raft
 from kactors.raft.errors import ConfChangeRefused
 from kactors.raft.messages import Message
+from kactors.replication.addresses import AddressBook, set_address
+from kactors.replication.comparison import Comparison
 from kactors.replication.config import ELECTION_TICKS, ReplicaConfig, host_names
 from kactors.replication.driver import Driver, DriverErrors
 from kactors.replication.errors import (
@@ -24,6 +29,7 @@ from kactors.replication.membership import due_change, keeps_majority
 from kactors.replication.messages import (
     AddMember,
     AskFounding,
+    CompareAt,
     Founding,
     Group,
     GroupMember,
@@ -33,15 +39,28 @@ from kactors.replication.messages import (
     RaftMessages,
     RemoveMember,
     Result,
+    StateHash,
     Submit,
 )
 from kactors.replication.peer_batcher import batches
 from kactors.replication.snapshots import Snapshotter
 from kactors.replication.startup import Startup
-from kactors.replication.state import NewSession, ReplicatedState, StateApplier, StateMachine
+from kactors.replication.state import (
+    Comparer,
+    MemberAddress,
+    NewSession,
+    ReplicatedState,
+    StateApplier,
+    StateMachine,
+    StateStorage,
+)
+from kactors.replication.state_checker import StateChecker
 from kactors.replication.values import COMMAND_LIMITS, unpack
-from kactors.runtime import open_nursery, sleep
+from kactors.runtime import move_on_after, open_nursery, sleep
+from kactors.runtime.sim import SimHost
+from kactors.storage.errors import WalBrokenError
 from kactors.transport.envelope import Address
+from kactors.transport.errors import EndpointError
 from kactors.wire import WireError, encode
 
 MachineT = TypeVar("MachineT", bound=StateMachine)
@@ -50,6 +69,16 @@ _Driver = Driver[ReplicatedState, bytes | SessionExpired, Redirect | LeadershipL
 #: A later member's ID is this plus the index of the entry that adds it, so no ID is used twice.
 _ADDED_IDS: Final = 1000
 _INFLIGHT_BYTES_MAX: Final = 8 << 20
+_CLOSE_SECONDS: Final = 1.0
+#: Errors of the disk that need an operator, unlike a lack of space.
+_LASTING: Final = (
+    errno.EACCES,
+    errno.EPERM,
+    errno.EROFS,
+    errno.ENOTDIR,
+    errno.EISDIR,
+    errno.ENOENT,
+)
 
 
 class Replica(Actor, Generic[MachineT]):
@@ -57,6 +86,9 @@ class Replica(Actor, Generic[MachineT]):
 
     The replica keeps its log and snapshots on its host's disk, in the directory ``replica-NAME``.
     Use a `kactors.replication.ReplicaClient` to send it commands.
+
+    While its disk is full or fails, the replica is restarted again and again. If it can never serve
+    again, because its state differs from the others' or it cannot read its log, its host gives up.
 
     Args:
         machine: returns the `StateMachine` in its initial state; usually its class.
@@ -68,6 +100,8 @@ class Replica(Actor, Generic[MachineT]):
     Raises:
         ReplicaConfigError: ``members`` is not a list of hosts, or the state machine lacks a method.
     """
+
+    restart_policy = RestartPolicy(intensity=1_000_000, backoff_max=5.0)
 
     def __init__(
         self,
@@ -82,6 +116,9 @@ class Replica(Actor, Generic[MachineT]):
         #: The hosts of the members, and of senders that this replica's log does not name yet.
         self._peers: dict[int, str] = {}
         self._hosts: tuple[str, ...] = ()
+        self._addresses: tuple[tuple[str, str], ...] = ()
+        self._book = AddressBook()
+        self._comparison: Comparison | None = None
         self._warned_of_other_id = False
 
     @property
@@ -107,12 +144,27 @@ class Replica(Actor, Generic[MachineT]):
     async def on_stop(self) -> None:
         """Transfer the leadership, write pending data and close the disk."""
         if self._driver is not None:
-            if self._driver.hand_over():
-                await sleep(self._config.tick_seconds / 2)  # the messages need a moment to leave
+            await self._hand_over()
             await self._driver.close()
 
+    async def _hand_over(self) -> None:
+        if self._running_driver().hand_over():
+            await sleep(self._config.tick_seconds / 2)  # the messages need a moment to leave
+
     async def _run(self) -> None:
-        storage = await self._startup.open_storage()
+        storage = None
+        try:
+            storage = await self._startup.open_storage()
+            await self._serve(storage)
+        except Exception as error:
+            self._driver = None
+            if storage is not None and not isinstance(self.host, SimHost):
+                with suppress(WalBrokenError, OSError), move_on_after(_CLOSE_SECONDS):
+                    await storage.wal.close()  # or each life would leave a real file open
+            _give_up_unless_passing(error)
+            raise
+
+    async def _serve(self, storage: StateStorage) -> None:
         state = self._state
         if storage.store is not None:
             state.restore(storage.store)
@@ -130,13 +182,15 @@ class Replica(Actor, Generic[MachineT]):
             storage.log,
             applied_index=state.applied_index,
         )
+        self._comparer = self._new_comparer(raft, storage)
+        self._comparer.restored()
         errors: DriverErrors[Redirect | LeadershipLost] = DriverErrors(
             self._redirect, lambda: self._busy("too many entries are uncommitted"), LeadershipLost
         )
         driver = self._driver = Driver(
             raft,
             storage,
-            StateApplier(state),
+            StateApplier(state, self._comparer),
             self,
             tick_seconds=self._config.tick_seconds,
             errors=errors,
@@ -154,6 +208,19 @@ class Replica(Actor, Generic[MachineT]):
             nursery.start_soon(driver.run, name="driver")
             nursery.start_soon(self._snapshots.run, name="snapshots")
             nursery.start_soon(self._maintain_voters, name="voters")
+            if self._comparison is not None:
+                await self._comparison.differs.wait()
+                failure = await self._startup.bar(self._comparison.objection)
+                await self._hand_over()
+                raise failure
+
+    def _new_comparer(self, raft: Raft, storage: StateStorage) -> Comparer:
+        host, state, group = self.host, self._state, storage.head.cluster_id
+        if isinstance(host, SimHost):
+            state.raises_assertions = True
+            return StateChecker(state, host, group, storage.log.term, self.logger.warning)
+        self._comparison = Comparison(self, raft, state, group, self._config)
+        return self._comparison
 
     def _running_driver(self) -> _Driver:
         """Return the driver; raise `Redirect` if the replica has not started yet."""
@@ -163,10 +230,15 @@ class Replica(Actor, Generic[MachineT]):
 
     def _redirect(self, leader: int | None) -> Redirect:
         host = None if leader is None else self._peers.get(leader)
-        return Redirect(host, self._hosts, f"its leader is {host}" if host else "it has no leader")
+        reason = f"its leader is {host}" if host else "it has no leader"
+        return Redirect(host, self._hosts, reason, self._addresses)
 
     def _busy(self, reason: str) -> Redirect:
-        return Redirect(None, self._hosts, reason)
+        return Redirect(None, self._hosts, reason, self._addresses)
+
+    def _refuse_if_doubted(self) -> None:
+        if self._comparer.objection:
+            raise self._busy(self._comparer.objection)
 
     # Callbacks of the driver ------------------------------------------------------------------
 
@@ -195,13 +267,16 @@ class Replica(Actor, Generic[MachineT]):
             driver.applier.members_changed = False
             self._peers.update(self._state.hosts)
             self._hosts = tuple(self._state.hosts.values())
+            self._addresses = tuple(self._state.addresses.items())
+            self._book.learn(self.life.system, self._addresses)
             self.logger.info("the members are %s", ", ".join(self._hosts) or "not known yet")
 
     def ticked(self) -> None:
-        """Let another member lead while this one's disk does not respond."""
+        """Let another member lead while this one's disk does not respond; compare states."""
         driver = self._running_driver()
         if driver.disk_hangs():
             driver.hand_over()
+        self._comparer.ticked()
 
     # Messages of other replicas ---------------------------------------------------------------
 
@@ -220,7 +295,23 @@ class Replica(Actor, Generic[MachineT]):
                     sender.host,
                 )
         elif self._peers.setdefault(batch.sender, sender.host) == sender.host:
-            self._driver.step(batch.messages, batch.sender)
+            try:
+                self._driver.step(batch.messages, batch.sender)
+            except Exception as error:
+                _give_up_unless_passing(error)
+                raise
+
+    @handles
+    def on_compare_at(self, request: CompareAt) -> None:
+        """Take part in a comparison of the states."""
+        if self._comparison is not None:
+            self._comparison.compare_at(request)
+
+    @handles
+    def on_state_hash(self, report: StateHash) -> None:
+        """Compare the state of another member with this one's."""
+        if self._comparison is not None:
+            self._comparison.receive(report)
 
     @serves
     def on_ask_founding(self, _request: AskFounding) -> Founding:
@@ -239,19 +330,36 @@ class Replica(Actor, Generic[MachineT]):
     @serves
     async def on_submit(self, request: Submit) -> Result:
         """Apply a command through the log."""
-        _decoded(request.command)  # a command that no replica can decode would stop them all
+        self._decoded(request.command)  # a command that no replica can decode would stop them all
+        if self.leads:
+            self._refuse_if_doubted()
         return await self._propose(request)
 
-    async def _propose(self, entered: NewSession | Submit) -> Result:
+    async def _propose(self, entered: NewSession | MemberAddress | Submit) -> Result:
         value = await self._running_driver().propose(encode(entered), entered)
         assert isinstance(value, bytes), "the driver raises results that are errors"
-        return Result(value, self._hosts)
+        return Result(value, self._hosts, self._addresses)
 
     @serves
     async def on_query(self, request: Query) -> Result:
         """Answer a query after everything that was committed before it is applied here."""
         await self._running_driver().read_barrier()
-        return Result(self._state.query(_decoded(request.query)), self._hosts)
+        self._refuse_if_doubted()
+        result = self._state.query(self._decoded(request.query))
+        self._comparer.queried(request.query, result)
+        return Result(result, self._hosts, self._addresses)
+
+    def _decoded(self, data: bytes) -> object:
+        """Return a client's command or query; only the leader refuses one that it cannot read."""
+        try:
+            return unpack(data, COMMAND_LIMITS)
+        except WireError as problem:
+            if not self.leads:
+                raise self._running_driver().not_leader() from problem
+            raise CommandFailed(
+                f"{self.host.name} cannot read the command, and has not applied it ({problem}): "
+                "upgrade all replicas before clients send it"
+            ) from problem
 
     @serves
     async def on_list_members(self, _request: ListMembers) -> Group:
@@ -263,6 +371,13 @@ class Replica(Actor, Generic[MachineT]):
     async def on_add_member(self, request: AddMember) -> Group:
         """Add a host as a learner; `_maintain_voters` promotes it."""
         raft = await self._current_leader()
+        if request.address and request.address != self._state.addresses.get(request.host):
+            try:
+                set_address(self.life.system, request.host, request.address)
+            except EndpointError as problem:
+                raise MembershipRefused(str(problem)) from problem
+            await self._propose(MemberAddress(request.host, request.address))
+            raft = await self._current_leader()
         if request.host not in self._hosts:
             step = MemberChange(Action.ADD_LEARNER, _ADDED_IDS + raft.log.last_index + 1)
             await self._change(ConfChange((step,), context=request.host.encode()))
@@ -303,7 +418,11 @@ class Replica(Actor, Generic[MachineT]):
         raft = driver.raft
         members = [
             GroupMember(
-                host, member, raft.membership.active.is_voter(member), member == raft.leader
+                host,
+                member,
+                raft.membership.active.is_voter(member),
+                member == raft.leader,
+                self._state.addresses.get(host),
             )
             for member, host in self._state.hosts.items()
         ]
@@ -320,9 +439,11 @@ class Replica(Actor, Generic[MachineT]):
                     await self._change(ConfChange((step,)))
 
 
-def _decoded(data: bytes) -> object:
-    """Return a client's command or query; raise `CommandFailed` if this program cannot read it."""
-    try:
-        return unpack(data, COMMAND_LIMITS)
-    except WireError as problem:
-        raise CommandFailed(f"the replica cannot read the command: {problem}") from problem
+def _give_up_unless_passing(error: Exception) -> None:
+    """Raise `GaveUpError` unless a restart may cure an error, or it is to fail a test."""
+    for cause in leaves(error):
+        if isinstance(cause, GaveUpError):
+            raise cause
+        passes = isinstance(cause, OSError) and cause.errno not in _LASTING
+        if not (passes or isinstance(cause, WalBrokenError | AssertionError)):
+            raise GaveUpError(text_of(cause)) from cause

@@ -23,6 +23,7 @@ from urllib.parse import quote
 from kactors.actors.actor import Actor
 from kactors.actors.errors import RequestError
 from kactors.raft.storage import BOOTSTRAP_INDEX
+from kactors.replication.addresses import AddressBook, addresses_of
 from kactors.replication.errors import MemberFailed, Redirect
 from kactors.replication.messages import AskFounding, Founding, ListMembers
 from kactors.replication.state import ReplicatedState, StateStorage
@@ -38,6 +39,7 @@ _PAUSE_SECONDS: Final = 0.1
 #: A replica that has waited this long logs what it waits for.
 _PATIENCE_SECONDS: Final = 5.0
 _FOUNDING_FILE: Final = "founding"
+_DIFFERS_FILE: Final = "differs"
 
 
 class Startup:
@@ -71,6 +73,10 @@ class Startup:
         Raises:
             MemberFailed, OSError: the disk cannot be used.
         """
+        path = join(self._directory, _DIFFERS_FILE)
+        if await self._disk.exists(path):
+            async with await self._disk.open(path) as file:
+                raise self._differs((await file.read(0, file.size)).decode(errors="replace"))
         founding = await self._load_founding()
         await self._save(founding)
         if founding.disk:
@@ -88,6 +94,21 @@ class Startup:
             )
         except WalCorruptError as problem:
             raise self._damaged(problem) from problem
+
+    async def bar(self, reason: str) -> MemberFailed:
+        """Keep a replica whose state differs from starting again; return the error to stop with."""
+        try:
+            await self._replace_file(_DIFFERS_FILE, reason.encode())
+        except OSError as problem:  # after a restart, the next comparison stops it again
+            self._actor.logger.warning("the disk cannot record that the state differs: %s", problem)
+        return self._differs(reason)
+
+    def _differs(self, reason: str) -> MemberFailed:
+        return MemberFailed(
+            f"this replica does not serve, because {reason}. If a majority still serves, delete "
+            f"the directory {self._directory} on this host's disk, and the replica gets their "
+            "state. If not, keep all directories and see 'When replicas differ' in the guide."
+        )
 
     async def _load_founding(self) -> Founding:
         """Return the stored `Founding`, or one with a new number if the disk is empty."""
@@ -109,18 +130,21 @@ class Startup:
 
     async def _save(self, founding: Founding) -> None:
         """Replace the file with the `Founding` atomically, and only then tell others about it."""
-        disk, path = self._disk, join(self._directory, _FOUNDING_FILE)
+        await self._replace_file(_FOUNDING_FILE, encode(founding))
+        self.founding = founding
+
+    async def _replace_file(self, name: str, data: bytes) -> None:
+        disk, path = self._disk, join(self._directory, name)
         temporary = f"{path}.new"
         await disk.make_directory(self._directory)
         await disk.sync_directory()
         if await disk.exists(temporary):
             await disk.delete(temporary)
         async with await disk.open(temporary, create=True) as file:
-            await file.append(encode(founding))
+            await file.append(data)
             await file.sync()
         await disk.rename(temporary, path)
         await disk.sync_directory(self._directory)
-        self.founding = founding
 
     def _damaged(self, problem: Exception) -> MemberFailed:
         return MemberFailed(
@@ -212,7 +236,7 @@ class Startup:
     async def _find_own_id(self) -> tuple[int, int]:
         """Wait until the group has this host as a member; return the IDs of both."""
         me = self._actor.host.name
-        hosts = dict.fromkeys(self._others)
+        hosts, book = dict.fromkeys(self._others), AddressBook()
         while True:
             status = "its disk is empty, and it needs a majority of the group to join"
             for host in list(hosts):
@@ -222,6 +246,7 @@ class Startup:
                     )
                 except (RequestError, Redirect):
                     continue
+                book.learn(self._actor.life.system, addresses_of(group))
                 for member in group.members:
                     if member.host == me:
                         return group.id, member.id

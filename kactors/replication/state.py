@@ -8,6 +8,8 @@ not applied. Sessions change only through the log, so every replica decides alik
 Source: Ongaro's thesis on Raft, section 6.3.
 """
 
+import dis
+import errno
 import inspect
 from collections import OrderedDict
 from collections.abc import Callable, Iterator
@@ -15,7 +17,7 @@ from typing import Any, Final, Protocol
 
 import attrs
 
-from kactors.actors.errors import text_of, travels
+from kactors.actors.errors import GaveUpError, text_of, travels
 from kactors.raft.configuration import Action, ConfChange
 from kactors.raft.messages import Entry
 from kactors.replication.applier import Applier
@@ -29,10 +31,11 @@ from kactors.replication.errors import (
 from kactors.replication.messages import Submit
 from kactors.replication.storage import ReplicaStorage
 from kactors.replication.values import COMMAND_LIMITS, RESULT_LIMITS, SNAPSHOT_LIMITS, pack, unpack
-from kactors.wire import WireError, decode, encode, message
+from kactors.wire import Limits, WireError, decode, encode, message
 
 _PIECE_BYTES: Final = 256 * 1024
 _PROBLEM_CHARACTERS_MAX: Final = 2000
+_DISK_ERRORS: Final = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO, errno.EROFS)
 
 #: Logs a message together with the traceback of the exception that is being handled.
 LogException = Callable[[str], None]
@@ -41,9 +44,12 @@ LogException = Callable[[str], None]
 class StateMachine(Protocol):
     """The part of a replicated service that its author writes.
 
-    Commands, results and snapshots consist of Python's built-in values and containers, deques, and
-    messages (`kactors.wire.message`). For linearizable reads add a method ``query(self, query)``,
-    which must not change the state.
+    Commands, results and snapshots consist of the values that `kactors.replication.values` encodes.
+    For linearizable reads add a method ``query(self, query)``, which must not change the state.
+
+    Replicas compare their states unless they differ in the code of ``__init__``, ``snapshot`` or
+    ``restore``, or in an optional attribute ``state_version``. Change that attribute when an
+    upgrade changes the shape of the snapshot by other code.
     """
 
     def apply(self, command: Any, /) -> Any:
@@ -58,6 +64,31 @@ class StateMachine(Protocol):
 
     def restore(self, snapshot: Any, /) -> None:
         """Set the state of a new instance to what `snapshot` has returned."""
+
+
+class Comparer(Protocol):
+    """Compares the state of a replica with that of the others.
+
+    Attributes:
+        objection: the reason for which the replica must refuse clients; empty if there is none.
+    """
+
+    objection: str
+
+    def restored(self) -> None:
+        """Called when the state has come from a snapshot."""
+
+    def commanded(self, command: bytes, result: bytes) -> None:
+        """Called with a packed command that the state machine has applied, and its result."""
+
+    def applied(self, entry: Entry) -> None:
+        """Called after each entry."""
+
+    def queried(self, query: bytes, result: bytes) -> None:
+        """Called with a packed query that the state machine has answered, and its result."""
+
+    def ticked(self) -> None:
+        """Called at each tick of the Raft clock."""
 
 
 def check_machine(machine: object) -> None:
@@ -90,6 +121,14 @@ class NewSession:
     sessions_max: int
 
 
+@message("replication.log.member_address")
+class MemberAddress:
+    """The entry that records the address of a host."""
+
+    host: str
+    address: str
+
+
 @message("replication.log.saved_session")
 class SavedSession:
     """A session in a snapshot; see `Session`."""
@@ -107,6 +146,7 @@ class SavedState:
     hosts: dict[int, str]
     sessions: tuple[SavedSession, ...]
     machine: bytes
+    addresses: tuple[tuple[str, str], ...] = ()
 
 
 @attrs.define
@@ -128,8 +168,11 @@ class ReplicatedState:
         machine: the user's state machine.
         applied_index: the index of the latest entry that was applied.
         hosts: the hosts of the members, by their IDs.
+        addresses: the addresses that were given for hosts.
         sessions: the sessions by their IDs; the one that has been idle longest comes first.
         snapshot_bytes: the size of the latest snapshot.
+        raises_assertions: whether a failed ``assert`` of the user's code is raised, as in a test.
+        failure: the error with which an entry was left half applied; the state is useless then.
     """
 
     def __init__(self, factory: Callable[[], StateMachine], log_exception: LogException) -> None:
@@ -139,8 +182,11 @@ class ReplicatedState:
         check_machine(self.machine)
         self.applied_index = 0
         self.hosts: dict[int, str] = {}
+        self.addresses: dict[str, str] = {}
         self.sessions: OrderedDict[int, Session] = OrderedDict()
         self.snapshot_bytes = 0
+        self.raises_assertions = False
+        self.failure: Exception | None = None
 
     def open_session(self, session_id: int, sessions_max: int) -> bytes:
         """Add a session, remove the idlest ones beyond the limit, and return the packed ID."""
@@ -149,11 +195,11 @@ class ReplicatedState:
             self.sessions.popitem(last=False)
         return pack(session_id, RESULT_LIMITS)
 
-    def submit(self, request: Submit) -> bytes | SessionExpired:
+    def submit(self, request: Submit, comparer: Comparer) -> bytes | SessionExpired:
         """Apply a command unless it was applied before; return its packed result.
 
         Raises:
-            WireError: this program does not know the command. The replica must stop, because
+            GaveUpError: this program cannot read the command. The replica must stop, because
                 others may know and apply it.
         """
         session = self.sessions.get(request.session)
@@ -166,8 +212,9 @@ class ReplicatedState:
         if request.sequence < session.oldest:
             return pack(None, RESULT_LIMITS)  # the client has the result, or has given up
         if request.sequence not in session.results:
-            command = unpack(request.command, COMMAND_LIMITS)
-            session.results[request.sequence] = self._call("apply", command)
+            command = self._read("command", request.command, COMMAND_LIMITS)
+            result = session.results[request.sequence] = self.call("apply", command)
+            comparer.commanded(request.command, result)
         return session.results[request.sequence]
 
     def query(self, query: object) -> bytes:
@@ -176,9 +223,15 @@ class ReplicatedState:
             name = type(self.machine).__name__
             problem = f"{name} has no method query: add it, or send the read as a command"
             return pack(CommandFailed(problem), RESULT_LIMITS)
-        return self._call("query", query)
+        return self.call("query", query)
 
-    def _call(self, method: str, argument: object) -> bytes:
+    def _read(self, what: str, data: bytes, limits: Limits) -> Any:
+        try:
+            return unpack(data, limits)
+        except WireError as problem:
+            raise _too_old(f"{what} at position {self.applied_index}", problem) from problem
+
+    def call(self, method: str, argument: object) -> bytes:
         """Call the user's code; return its packed result or exception.
 
         An exception does not stop the replica: the command is in the log, so it would stop all
@@ -187,9 +240,12 @@ class ReplicatedState:
         name = f"{type(self.machine).__name__}.{method}"
         try:
             result = getattr(self.machine, method)(argument)
-        except (MemoryError, OSError):
-            raise  # these depend on the host, so other replicas may have applied the command
-        except Exception as error:  # noqa: BLE001 - see the docstring
+        except Exception as error:
+            if self.raises_assertions and isinstance(error, AssertionError):
+                error.add_note(f"in {name} at position {self.applied_index}, for {argument!r:.300}")
+                raise
+            if method == "apply" and _disk_has_failed(error):
+                raise  # other replicas have applied the command, and so will this one's next life
             if not travels(error):
                 return self._failure(f"{name} raised {text_of(error)}")
             result = error
@@ -207,9 +263,34 @@ class ReplicatedState:
         """Record a committed change of members; the context of an addition is the host's name."""
         for step in change.changes:
             if step.action is Action.REMOVE:
-                self.hosts.pop(step.member, None)
+                self.addresses.pop(self.hosts.pop(step.member, ""), None)
             elif change.context:
                 self.hosts[step.member] = change.context.decode()
+
+    def snapshot(self) -> tuple[Any, bytes]:
+        """Return the snapshot of the user's state machine, and its packed form.
+
+        Raises:
+            SnapshotFailed: the user's ``snapshot`` has failed.
+        """
+        try:
+            snapshot = self.machine.snapshot()
+            return snapshot, pack(snapshot, SNAPSHOT_LIMITS)
+        except Exception as error:
+            problem = f"{type(self.machine).__name__}.snapshot has failed: {text_of(error)}"
+            self._log_exception(problem)
+            raise SnapshotFailed(problem) from error
+
+    def twin(self, snapshot: bytes) -> "ReplicatedState | None":
+        """Return a state that logs nothing, with a new machine from a packed snapshot.
+
+        The result is None if the factory always returns the same machine.
+        """
+        twin = ReplicatedState(self._factory, lambda _: None)
+        if twin.machine is self.machine:
+            return None
+        twin.machine.restore(unpack(snapshot, SNAPSHOT_LIMITS))
+        return twin
 
     def dump(self) -> Iterator[bytes]:
         """Return a snapshot of the present state, in pieces.
@@ -217,27 +298,28 @@ class ReplicatedState:
         Raises:
             SnapshotFailed: the user's ``snapshot`` has failed.
         """
-        sessions = [
+        if self.failure is not None:
+            raise SnapshotFailed("the replica has failed in the middle of a command")
+        sessions = tuple(
             SavedSession(number, session.oldest, session.results)
             for number, session in self.sessions.items()
-        ]
+        )
+        machine, addresses = self.snapshot()[1], tuple(self.addresses.items())
         try:
-            machine = pack(self.machine.snapshot(), SNAPSHOT_LIMITS)
-            saved = SavedState(self.applied_index, self.hosts, tuple(sessions), machine)
+            saved = SavedState(self.applied_index, self.hosts, sessions, machine, addresses)
             data = encode(saved, SNAPSHOT_LIMITS)
-        except Exception as error:
-            problem = f"{type(self.machine).__name__}.snapshot has failed: {text_of(error)}"
-            self._log_exception(problem)
-            raise SnapshotFailed(problem) from error
+        except WireError as error:
+            raise SnapshotFailed(text_of(error)) from error
         self.snapshot_bytes = len(data)
         return (data[start : start + _PIECE_BYTES] for start in range(0, len(data), _PIECE_BYTES))
 
     def restore(self, saved: SavedState) -> None:
         """Replace the state with a snapshot."""
-        machine = self._factory()
-        machine.restore(unpack(saved.machine, SNAPSHOT_LIMITS))
-        self.machine = machine
         self.applied_index = saved.applied_index
+        machine = self._factory()
+        machine.restore(self._read("snapshot", saved.machine, SNAPSHOT_LIMITS))
+        self.machine = machine
+        self.addresses = dict(saved.addresses)
         self.hosts = dict(saved.hosts)
         self.sessions = OrderedDict(
             (session.id, Session(session.oldest, dict(session.results)))
@@ -245,8 +327,30 @@ class ReplicatedState:
         )
 
 
+def _disk_has_failed(error: Exception) -> bool:
+    """Return whether an error has come from a disk, and not from a ``raise`` statement."""
+    if not (isinstance(error, OSError) and error.errno in _DISK_ERRORS):
+        return False
+    origin = error.__traceback__
+    assert origin is not None, "the error was caught"
+    while origin.tb_next is not None:
+        origin = origin.tb_next
+    return dis.opname[origin.tb_frame.f_code.co_code[origin.tb_lasti]] != "RAISE_VARARGS"
+
+
+def _too_old(what: str, problem: WireError) -> GaveUpError:
+    return GaveUpError(
+        f"this replica cannot read the {what} of its group's log ({problem}). Start it with the "
+        "version of the program that the others run, and it continues from there."
+    )
+
+
 class StateApplier(Applier[ReplicatedState, bytes | SessionExpired]):
-    """Applies log entries to a `ReplicatedState`."""
+    """Applies log entries to a `ReplicatedState`, and tells a `Comparer`."""
+
+    def __init__(self, store: ReplicatedState, comparer: Comparer) -> None:
+        super().__init__(store)
+        self._comparer = comparer
 
     def apply_entry(
         self,
@@ -257,21 +361,45 @@ class StateApplier(Applier[ReplicatedState, bytes | SessionExpired]):
     ) -> bytes | SessionExpired:
         """Apply one committed entry, and return its packed result."""
         state = self.store
+        if state.failure is not None:
+            raise state.failure  # other tasks may have a turn before the replica has ended
+        try:
+            result = self._execute(entry, entered)
+        except Exception as error:
+            state.failure = error
+            raise
+        self._comparer.applied(entry)
+        return result
+
+    def _execute(self, entry: Entry, entered: Any) -> bytes | SessionExpired:
+        state = self.store
         state.applied_index = entry.index
         if entry.change is not None:
             state.change_members(entry.change)
             self.members_changed = True
         if not entry.data:
             return b""
-        request = decode(entry.data) if entered is None else entered
+        try:
+            request = decode(entry.data) if entered is None else entered
+        except WireError as problem:
+            raise _too_old(f"entry at position {entry.index}", problem) from problem
         if isinstance(request, NewSession):
             return state.open_session(entry.index, request.sessions_max)
+        if isinstance(request, MemberAddress):
+            state.addresses[request.host] = request.address
+            self.members_changed = True
+            return b""
         assert isinstance(request, Submit), f"the log holds {request!r}, which is no command"
-        return state.submit(request)
+        return state.submit(request, self._comparer)
 
     def adopt(self, store: SavedState) -> None:
         """Replace the state with a leader's snapshot."""
-        self.store.restore(store)
+        try:
+            self.store.restore(store)
+        except Exception as error:
+            self.store.failure = error
+            raise
+        self._comparer.restored()
         self.members_changed = True
 
 

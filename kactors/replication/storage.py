@@ -42,7 +42,7 @@ from kactors.replication.log_records import (
     replay,
 )
 from kactors.runtime.disk import Disk
-from kactors.storage.errors import SnapshotCorruptError, SnapshotMissingError, join
+from kactors.storage.errors import SnapshotCorruptError, SnapshotMissingError, WalBrokenError, join
 from kactors.storage.segment import Record
 from kactors.storage.snapshot import SnapshotStore, SnapshotWriter
 from kactors.storage.wal import Wal
@@ -207,7 +207,11 @@ class ReplicaStorage(ABC, Generic[ContentT]):
         boot = head.boot + 1
         head = evolve(head, boot=boot)
         wal.append([Record(BOOT, encode(Boot(boot)))])
-        await wal.sync()
+        try:
+            await wal.sync()
+        except WalBrokenError:
+            await wal.close()  # with a full disk, each attempt would leave a file open
+            raise
         return cls(wal, snapshots, head, log, store, replayed.numbers)
 
     # Writing ----------------------------------------------------------------------------------

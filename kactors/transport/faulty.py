@@ -100,6 +100,12 @@ class FaultyTransport:
         if not self._intercepted(self._hooks.on_send, "sent", link, envelope, go_on):
             go_on()
 
+    def set_peer(self, host: str, endpoint: str | None) -> None:
+        """Change the address book of the wrapped transport, if it has one."""
+        set_peer = getattr(self._inner, "set_peer", None)
+        if set_peer is not None:
+            set_peer(host, endpoint)
+
     def watch_lives(self, tell: LifeOver) -> None:
         """Register ``tell`` with the wrapped transport, which lacks the delayed messages."""
 

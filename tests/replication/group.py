@@ -3,14 +3,12 @@
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from kactors.actors import RestartPolicy, System, World
+from kactors.actors import System, World
 from kactors.faults import At, For, LoseDisk
 from kactors.replication import Replica, ReplicaClient, ReplicaConfig, SnapshotPolicy
 
 HOSTS = ("a", "b", "c")
 FREQUENT_SNAPSHOTS = ReplicaConfig(snapshots=SnapshotPolicy(entries=8, catch_up_entries=2))
-#: Injected disk errors make a replica fail many times in a row.
-TIRELESS = RestartPolicy(intensity=10_000, backoff_max=0.5)
 
 
 class Journal:
@@ -46,6 +44,8 @@ class Group:
     ) -> None:
         self.world = World(seed)
         self.replicas: dict[str, Replica[Any]] = {}
+        #: The state machines of hosts that do not run the common one.
+        self.machines: dict[str, type] = {}
         self._hosts, self._machine, self._config = hosts, machine, config
         for host in hosts:
             self.deploy(host)
@@ -54,10 +54,11 @@ class Group:
 
     def deploy(self, host: str, members: tuple[str, ...] | None = None) -> None:
         def replica() -> Replica[Any]:
-            self.replicas[host] = Replica(self._machine, members or self._hosts, self._config)
+            machine = self.machines.get(host, self._machine)
+            self.replicas[host] = Replica(machine, members or self._hosts, self._config)
             return self.replicas[host]
 
-        self.world.add_host(host).deploy(replica, "journal", policy=TIRELESS)
+        self.world.add_host(host).deploy(replica, "journal")
 
     def new_client(self, hosts: tuple[str, ...] = (), **options: Any) -> ReplicaClient:
         system = self.world.hosts["client"].system

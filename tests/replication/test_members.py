@@ -1,10 +1,24 @@
 """Founding a group, changing its members, and replacing lost disks."""
 
+from contextlib import ExitStack
+from pathlib import Path
+
 import pytest
 
+from kactors.actors.live_world import LiveWorld
 from kactors.faults import At, For, Isolate, Reboot
-from kactors.replication import ClusterUnavailable, MembershipRefused, OutcomeUnknown
-from tests.replication.group import HOSTS, Group
+from kactors.replication import (
+    ClusterUnavailable,
+    MembershipRefused,
+    OutcomeUnknown,
+    Replica,
+    ReplicaClient,
+    ReplicaConfig,
+)
+from kactors.storage.live_disk import LiveDisk
+from kactors.transport import UnixTransport
+from tests.loops import run_on_loop
+from tests.replication.group import HOSTS, Group, Journal
 from tests.seeds import for_seeds
 
 
@@ -33,6 +47,58 @@ def test_a_new_replica_that_lists_itself_waits_to_be_added(
     group.call(group.client.add_member, "d")
     assert group.voters() == [*HOSTS, "d"]
     assert group.replicas["d"].machine.lines == ["line"]
+
+
+def test_an_address_survives_snapshots_and_restarts_and_leaves_with_its_member() -> None:
+    def addresses() -> list[str | None]:
+        return [member.address for member in group.call(group.client.members)]
+
+    group = Group()
+    group.deploy("d")
+    group.call(group.client.add_member, "d", "10.0.0.4:7000")
+    group.call(group.client.add_member, "a", "10.0.0.1:7000")
+    for number in range(20):
+        group.apply(number)
+    for host in group.replicas:
+        group.world.crash(host)
+        group.restart(host)
+    assert addresses() == ["10.0.0.1:7000", None, None, "10.0.0.4:7000"]
+    group.call(group.client.remove_member, "d")
+    group.lose_disk("d")
+    group.call(group.client.add_member, "d")
+    assert addresses() == ["10.0.0.1:7000", None, None, None]
+
+
+@pytest.mark.live
+def test_members_and_clients_reach_a_host_that_only_the_group_knows(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)  # the path of a socket must be short
+    config = ReplicaConfig(election_seconds=0.2)
+
+    def add_host(world: LiveWorld, name: str):
+        options = {"host": name, "listen": f"unix:{name}.sock", "peers": {"a": "unix:a.sock"}}
+        disk = stack.enter_context(LiveDisk(name))
+        return world.add_host(
+            name, lambda life: UnixTransport(incarnation=life, **options), disk=disk
+        )
+
+    async def main() -> None:
+        async with LiveWorld(faults=True) as world:
+            for name in "abc":
+                add_host(world, name).deploy(lambda: Replica(Journal, ["a"], config), "journal")
+            admin, user = (ReplicaClient(add_host(world, n).system, "journal", ["a"]) for n in "xy")
+            with pytest.raises(MembershipRefused, match="unix:"):
+                await admin.add_member("b", "no address")
+            for name in "bc":
+                await admin.add_member(name, f"unix:{name}.sock")
+            await user.apply("first")
+            await admin.remove_member("a")
+            world.hosts["a"].machine.crash()
+            assert await user.apply("second") == 1
+
+    with ExitStack() as stack:
+        run_on_loop("asyncio", main)
 
 
 def test_a_member_without_a_replica_gets_no_vote_and_can_be_removed() -> None:

@@ -1,0 +1,150 @@
+"""A replica returns after a failure of its disk, and gives up if it can never serve again."""
+
+import errno
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kactors.actors import System
+from kactors.faults import At, Cut, DiskFull, For
+from kactors.replication import CommandFailed, OutcomeUnknown, ReplicaConfig, state
+from kactors.replication import replica as replica_module
+from kactors.replication.messages import Submit
+from kactors.replication.values import unpack
+from kactors.wire import Malformed
+from tests.replication.group import HOSTS, Group, Journal
+
+
+@pytest.mark.parametrize(
+    "error",
+    [
+        PermissionError("not your lock"),
+        TimeoutError("the lease has ended"),
+        OSError(errno.ENOSPC, "the volume is full"),
+        MemoryError("the quota is used up"),
+    ],
+    ids=lambda error: type(error).__name__,
+)
+def test_any_exception_that_refuses_a_command_is_an_answer(error: Exception) -> None:
+    class Refusing(Journal):
+        def apply(self, command: Any) -> Any:
+            if command == "refused":
+                raise error
+            return super().apply(command)
+
+    group = Group(machine=Refusing)
+    with pytest.raises(CommandFailed, match=type(error).__name__):
+        group.apply("refused")
+    assert group.apply("line") == 0
+    assert not any(group.world.hosts[host].system.failures for host in HOSTS)
+
+
+@pytest.mark.skipif(not Path("/dev/full").exists(), reason="needs a device that is always full")
+def test_a_real_failure_of_a_disk_in_apply_restarts_the_replica() -> None:
+    with Path("/dev/full").open("wb", buffering=0) as full:
+        failing = [full]
+
+        class Writing(Journal):
+            def apply(self, command: Any) -> Any:
+                if failing and self is group.replicas["b"].machine:
+                    failing.pop().write(b"line")
+                return super().apply(command)
+
+        group = Group(machine=Writing)
+        group.apply("line")
+        group.world.run_for(5)
+    assert group.world.hosts["b"].system.failures == 1
+    assert group.replicas["b"].machine.lines == ["line"]
+
+
+def test_a_replica_returns_by_itself_after_its_disk_was_full() -> None:
+    group = Group(config=ReplicaConfig())
+    group.apply("first")
+    group.world.inject(DiskFull("c", start=At(0), end=For(60)))
+    group.world.run_for(1)
+    group.apply("x" * 10_000)
+    group.world.run_for(70)
+    assert group.world.hosts["c"].system.failures > 6
+    group.world.crash("a")
+    assert group.apply("last") == 2
+
+
+def make_old(monkeypatch: pytest.MonkeyPatch, group: Group, old: set[str]) -> None:
+    """Let the replicas on some hosts fail to read the command or the line ``new``."""
+
+    def read(self: Any, what: str, data: bytes, limits: Any) -> Any:
+        is_old = any(group.replicas[host]._state is self for host in old)
+        return original(self, what, b"\xc1" if is_old and b"new" in data else data, limits)
+
+    original = state.ReplicatedState._read
+    monkeypatch.setattr(state.ReplicatedState, "_read", read)
+
+
+@pytest.mark.parametrize("what", ["command", "snapshot"])
+def test_an_old_follower_gives_up_at_what_it_cannot_read_and_returns_upgraded(
+    monkeypatch: pytest.MonkeyPatch, what: str
+) -> None:
+    group = Group()
+    follower = next(host for host in HOSTS if host != group.leader())
+    old = {follower}
+    make_old(monkeypatch, group, old)
+    if what == "snapshot":
+        group.world.crash(follower)
+    lines = ["new", *range(20)]
+    for line in lines:
+        group.apply(line)
+    if what == "snapshot":
+        group.restart(follower)
+    group.world.run_for(5)
+    ((host, reason),) = group.world.given_up
+    assert host == follower
+    assert f"cannot read the {what} at position" in reason
+    old.clear()
+    group.restart(follower)
+    group.world.run_for(5)
+    assert group.replicas[follower].machine.lines == lines
+
+
+def test_only_the_leader_refuses_a_command_that_it_cannot_read() -> None:
+    group = Group()
+    leader = group.leader()
+    follower = next(host for host in HOSTS if host != leader)
+    group.world.run_for(1)
+
+    async def submit(system: System) -> None:
+        await system.ref(f"{follower}/journal").request(Submit(3, 0, 0, b"\xc1"))
+
+    with pytest.raises(Exception, match=f"its leader is {leader}"):
+        group.world.call("client", submit)
+
+
+def test_a_refusal_after_an_unanswered_attempt_leaves_the_outcome_unknown(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    def unpack_once(data: bytes, limits: Any) -> Any:
+        if len(group.replicas[leader].machine.lines) > 1:
+            raise Malformed("an unknown field")
+        return unpack(data, limits)
+
+    group = Group()
+    group.apply("first")
+    leader = group.leader()
+    monkeypatch.setattr(replica_module, "unpack", unpack_once)
+    group.world.inject(Cut(leader, "client", one_way=True, start=At(0), end=For(2)))
+    with pytest.raises(OutcomeUnknown, match="cannot read the command"):
+        group.apply("second")
+
+
+def test_a_replica_whose_restore_fails_gives_up_at_once() -> None:
+    class Broken(Journal):
+        def restore(self, snapshot: Any) -> None:
+            raise KeyError("count")
+
+    group = Group()
+    group.apply("line")
+    group.world.crash("a")
+    group.machines["a"] = Broken
+    group.restart("a")
+    group.world.run_for(1)
+    assert group.world.given_up == [("a", "a/journal cannot go on: KeyError: 'count'")]
