@@ -22,9 +22,19 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Final
 
 from kactors.actors.errors import AnswerGoneError, AnswerTooLargeError
+from kactors.actors.reply_types import check_plain_answer
 from kactors.actors.request import StreamRequest
 from kactors.runtime import sleep
-from kactors.wire import DEFAULT_LIMITS, FrameTooLarge, Limits, encode, message
+from kactors.wire import (
+    DEFAULT_LIMITS,
+    REGISTRY,
+    EncodeError,
+    FrameTooLarge,
+    Limits,
+    encode,
+    message,
+)
+from kactors.wire.answers import encode_answer
 
 if TYPE_CHECKING:
     from kactors.transport.envelope import Envelope
@@ -108,7 +118,13 @@ class LargeAnswers:
             WireError: the message cannot be encoded.
         """
         try:
-            payload = self._encode(answer, LARGE_LIMITS)
+            try:
+                payload = self._encode(answer, LARGE_LIMITS)
+            except EncodeError:
+                if REGISTRY.is_message(type(answer)):
+                    raise
+                check_plain_answer(request.payload, answer)
+                payload = encode_answer(answer, LARGE_LIMITS)
         except FrameTooLarge as problem:
             size, limit = problem.size_bytes, problem.limit_bytes
             raise AnswerTooLargeError(str(request.target), size, limit) from problem

@@ -9,6 +9,8 @@ EventT = TypeVar("EventT")
 class Request(Generic[AnswerT]):
     """Base of messages that ask for one answer of type ``AnswerT``.
 
+    The answer may be a message or any value that can be encoded, as in ``Request[list[int]]``.
+
     Example:
         >>> from kactors.wire import message
         >>> @message("example.pong")

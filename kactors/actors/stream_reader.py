@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from math import inf
-from typing import TYPE_CHECKING, Final, Generic, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Generic, Self, TypeVar
 
 from kactors.actors.errors import StreamBrokenError
 from kactors.actors.large_messages import LARGE_LIMITS, EventPart
@@ -18,6 +18,9 @@ if TYPE_CHECKING:
     from kactors.actors.stream_table import StreamTable
 
 EventT = TypeVar("EventT")
+T = TypeVar("T")
+
+_NO_EVENT: Final[Any] = object()
 
 GRANT_BYTES: Final = KEPT_BYTES_MAX // 4
 """Bytes that a reader consumes before it grants new credit, however few events they held."""
@@ -138,20 +141,21 @@ class StreamReader(Generic[EventT]):
         """
         if self._arrived:
             await checkpoint()
-        while (event := self._take_event()) is None:
+        while (event := self._take_event(_NO_EVENT)) is _NO_EVENT:
             await self._wait_for_event(inf)
         return event
 
     async def receive_within(self, seconds: float) -> EventT | None:
         """Return the next event as `receive` does; None after ``seconds``, or after `interrupt`.
 
-        It may also return None earlier, if only a part of a large event has arrived.
+        It may also return None earlier, if only a part of a large event has arrived. Use
+        `receive` in a cancel scope if None can be an event.
         """
         if self._arrived:
             await checkpoint()
         elif self._failure is None and self._last != self._received:
             await self._wait_for_event(seconds)
-        return self._take_event()
+        return self._take_event(None)
 
     def move_deadline(self, seconds: float) -> None:
         """Move the deadline of a running `receive_within` to ``seconds`` from now."""
@@ -162,8 +166,8 @@ class StreamReader(Generic[EventT]):
         """End a running `receive_within` now."""
         self._wake_receiver()
 
-    def _take_event(self) -> EventT | None:
-        """Return the next event; None if it has not arrived completely."""
+    def _take_event(self, otherwise: T) -> EventT | T:
+        """Return the next event; ``otherwise`` if it has not arrived completely."""
         while self._arrived:
             event = self._decode_event(self._take())
             if not isinstance(event, EventPart):
@@ -176,7 +180,7 @@ class StreamReader(Generic[EventT]):
             raise self._failure
         if self._last == self._received:
             raise EndOfChannel(f"the stream from {self.target} is over")
-        return None
+        return otherwise
 
     def _take(self) -> bytes:
         """Return the next payload, and allow the server to send more."""

@@ -25,7 +25,8 @@ from kactors.actors.large_messages import ENVELOPE_BYTES_MAX, LARGE_LIMITS, Even
 from kactors.actors.supervision import above, at_least
 from kactors.runtime import CancelScope, Waiter, checkpoint, move_on_after, waiter
 from kactors.transport.envelope import Address, Kind
-from kactors.wire import encode
+from kactors.wire import EncodeError, encode
+from kactors.wire.answers import encode_answer
 
 if TYPE_CHECKING:
     from kactors.actors.stream_table import StreamTable
@@ -184,7 +185,10 @@ class StreamWriter(Generic[EventT]):
         """
         while (self._full or self._cutting) and self._broken is None:
             await self._wait_for_credit()
-        payload = self._streams.encode(event, LARGE_LIMITS)
+        try:
+            payload = self._streams.encode(event, LARGE_LIMITS)
+        except EncodeError:
+            payload = encode_answer(event, LARGE_LIMITS)
         if len(payload) <= ENVELOPE_BYTES_MAX:
             if not self._put(payload):
                 await self._raise_broken()
@@ -193,7 +197,7 @@ class StreamWriter(Generic[EventT]):
         self._cutting = True
         try:
             async with self._streams.large_events:
-                await self._send_parts(encode(event, LARGE_LIMITS))
+                await self._send_parts(encode_answer(event, LARGE_LIMITS))
         finally:
             self._cutting = False
             self._wake_senders()
@@ -205,7 +209,10 @@ class StreamWriter(Generic[EventT]):
         """
         if self._full or self._cutting:
             return False
-        payload = self._streams.encode(event, LARGE_LIMITS)
+        try:
+            payload = self._streams.encode(event, LARGE_LIMITS)
+        except EncodeError:
+            payload = encode_answer(event, LARGE_LIMITS)
         return len(payload) <= ENVELOPE_BYTES_MAX and self._put(payload)
 
     @property

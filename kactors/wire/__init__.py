@@ -9,22 +9,28 @@ A message is encoded as the array ``[tag, field, ...]``. Fields may have these t
 | annotation                               | on the wire                                       |
 |------------------------------------------|---------------------------------------------------|
 | ``None bool int float str bytes``        | themselves; an int has at most 64 bits            |
+| ``datetime date time timedelta``         | an extension type, see `kactors.wire.extensions`  |
+| ``UUID Decimal bytearray``               |                                                   |
 | an ``Enum`` of ints or of strs           | its value                                         |
+| another ``Enum``, a ``Flag``             | an extension with its name, or its number         |
 | ``Literal[...]``                         | the value                                         |
 | a message or remote error                | its array; of a base class: any message below it  |
 | ``object``, or a base class with nothing | any message (below it), known by its tag          |
 | but ``__slots__ = ()``                   |                                                   |
 | a ``NamedTuple``                         | the array of its fields, without a tag            |
+| a dataclass, attrs class, pydantic model | its fields by name, see `kactors.wire.records`    |
+| a ``TypedDict``                          | a map                                             |
 | ``list[X] tuple[X, ...] tuple[X, Y]``    | an array                                          |
-| ``frozenset[X]``                         | an array, sorted by encoded form                  |
+| ``set[X] frozenset[X]``                  | an array, sorted by encoded form                  |
 | ``dict[K, V]``                           | a map if K is str or bytes, else the array        |
 |                                          | ``[key, value, key, ...]``                        |
 | ``X | Y``, ``X | None``                  | whichever it is; no two may have one msgpack type |
 | ``Any``                                  | what JSON could hold, and bytes                   |
 | a ``NewType``, a ``type`` alias          | what it stands for                                |
 
-Fields with defaults may be added at the end of messages and NamedTuples: readers ignore unknown
-fields, and use the defaults of missing ones.
+Fields with defaults may be added at the end of messages and NamedTuples, and anywhere in records:
+readers ignore unknown fields, and use the defaults of missing ones. Values that no annotation
+describes, such as plain answers, are encoded by `kactors.wire.any_value`.
 """
 
 from kactors.wire.construct import maker as maker

@@ -9,7 +9,6 @@ from collections import deque
 from collections.abc import Callable, Collection, Mapping
 from enum import Enum
 from functools import partial
-from types import NoneType
 from typing import Any, Final
 
 from msgpack import ExtType, UnpackException, packb, unpackb
@@ -18,12 +17,17 @@ from kactors.wire import extensions
 from kactors.wire.class_names import class_named, decode_member, encode_member, name_of
 from kactors.wire.errors import EncodeError, FrameTooLarge, Malformed, WireError
 from kactors.wire.limits import Limits
+from kactors.wire.plain import LEAVES
 from kactors.wire.records import record_of
 from kactors.wire.registry import Registry
 
-_LEAVES: Final = frozenset({NoneType, bool, int, float, str, bytes})
+ENCODABLE: Final = (
+    "None, bool, int, float, str, bytes, bytearray, list, tuple, dict, set, deque, a class of "
+    "datetime, UUID, Decimal, an Enum, a NamedTuple, a dataclass, an attrs class, a pydantic model "
+    "or a @message class"
+)
 _SCALARS: Final = {scalar.code: scalar for scalar in extensions.SCALARS.values()}
-_HEADS: Final = {
+_HEADS: Final[Mapping[type, ExtType]] = {
     tuple: ExtType(extensions.TUPLE, b""),
     set: ExtType(extensions.SET, b""),
     frozenset: ExtType(extensions.FROZENSET, b""),
@@ -35,6 +39,12 @@ _CONTAINERS: Final[Mapping[int, Callable[[list[Any]], object]]] = {
     extensions.FROZENSET: frozenset,
     extensions.DEQUE: lambda items: deque(items[1:], maxlen=items[0]),
 }
+
+
+def can_pack(cls: type) -> bool:
+    """Return whether the objects of a class can be encoded, if their parts can."""
+    known = (*LEAVES, list, dict, *_HEADS, *extensions.SCALARS)
+    return cls in known or issubclass(cls, Enum) or record_of(cls) is not None
 
 
 def pack_value(value: object, registry: Registry, limits: Limits) -> bytes:
@@ -71,13 +81,13 @@ class _Writer:
     def form(self, value: Any) -> Any:
         """Return what msgpack packs for a value."""
         kind = type(value)
-        if kind in _LEAVES:
+        if kind in LEAVES:
             return value
         if kind is list:
             return self._forms(value)
         if kind is dict:
             keys, items = value.keys(), value.values()
-            if _LEAVES.issuperset(map(type, items)) and _LEAVES.issuperset(map(type, keys)):
+            if LEAVES.issuperset(map(type, items)) and LEAVES.issuperset(map(type, keys)):
                 return value
             return dict(zip(map(self._key, keys), map(self.form, items), strict=True))
         if kind in _HEADS:
@@ -90,14 +100,14 @@ class _Writer:
         return self._object_form(value)
 
     def _forms(self, items: Collection[Any]) -> Collection[Any]:
-        return items if _LEAVES.issuperset(map(type, items)) else [*map(self.form, items)]
+        return items if LEAVES.issuperset(map(type, items)) else [*map(self.form, items)]
 
     def _key(self, key: object) -> object:
         form = self.form(key)
         return _Key(form) if type(form) in (list, tuple) else form
 
     def _object_form(self, value: Any) -> object:
-        kind = type(value)
+        kind: Any = type(value)
         if self._registry.is_message(kind):
             return ExtType(extensions.MESSAGE, self._registry.encode(value, self._limits))
         if kind in extensions.SCALARS:
@@ -106,11 +116,7 @@ class _Writer:
             return encode_member(value)
         if record := record_of(kind):
             return record.encode(name_of(kind), value, lambda _, part: self.form(part))
-        raise EncodeError(
-            f"a {kind.__name__} cannot be encoded: use None, bool, int, float, str, bytes, "
-            "bytearray, list, tuple, dict, set, deque, the classes of datetime, UUID, Decimal, an "
-            "Enum, a NamedTuple, a dataclass, an attrs class, a pydantic model or a @message class"
-        )
+        raise EncodeError(f"a {kind.__name__} cannot be encoded: use {ENCODABLE}") from None
 
 
 class _Key(list[Any]):

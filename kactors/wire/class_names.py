@@ -1,28 +1,41 @@
 """The names by which a reader finds the records and enumerations in values without a declaration.
 
 Nothing is imported to find a class. It is looked up in its module, and otherwise among the classes
-that the declarations of messages mention. So it may be local to a function, or be in a file that
+that requests declare as their answers. So it may be local to a function, or be in a file that
 is ``__main__`` for the sender and an ordinary module for the reader.
 """
 
 import sys
+from collections.abc import Callable
+from contextlib import suppress
 from enum import Enum
 from functools import cache
-from typing import Any, Final
+from typing import Any, Final, get_args, get_origin
 
 from msgpack import ExtType
 
-from kactors.wire.errors import EncodeError, Malformed, UnknownClass
+from kactors.wire.errors import EncodeError, Malformed, UnknownClass, UnresolvedName
 from kactors.wire.extensions import MEMBER, members_of
-from kactors.wire.records import record_of
+from kactors.wire.records import field_types, is_typeddict, record_of
 
 #: By qualified name, and then by module.
 _mentioned: Final[dict[str, dict[str, type]]] = {}
 
 
-def mention(cls: type) -> None:
-    """Note that the declaration of a message refers to a class."""
-    _mentioned.setdefault(cls.__qualname__, {})[cls.__module__] = cls
+def mention(annotation: Any, is_message: Callable[[type], bool]) -> None:
+    """Note the records and enumerations to which the annotation of an answer refers."""
+    for argument in get_args(annotation):
+        mention(argument, is_message)
+    cls = get_origin(annotation) or annotation
+    if not isinstance(cls, type) or is_message(cls):
+        return
+    if issubclass(cls, Enum) or is_typeddict(cls) or record_of(cls):
+        namesakes = _mentioned.setdefault(cls.__qualname__, {})
+        if namesakes.get(cls.__module__) is not cls:
+            namesakes[cls.__module__] = cls
+            with suppress(UnresolvedName):  # those classes are found in their modules
+                for part in field_types(cls).values():
+                    mention(part, is_message)
 
 
 @cache

@@ -1,10 +1,13 @@
 """The decorators that declare messages, and exceptions that are sent like messages."""
 
+import dataclasses
 from collections.abc import Callable
 from typing import Any, TypeVar, dataclass_transform
 
 import attrs
 
+from kactors.wire.as_dataclass import define
+from kactors.wire.class_names import mention
 from kactors.wire.errors import DeclarationError
 from kactors.wire.registry import REGISTRY, Registry
 from kactors.wire.sharing import allow_sharing
@@ -13,11 +16,14 @@ T = TypeVar("T")
 E = TypeVar("E", bound=Exception)
 
 
-@dataclass_transform(frozen_default=True, field_specifiers=(attrs.field,))
+@dataclass_transform(frozen_default=True, field_specifiers=(attrs.field, dataclasses.field))
 def message(
-    tag: str, *, registry: Registry = REGISTRY, shared: bool = False
+    tag: str, *, registry: Registry = REGISTRY, shared: bool = False, kw_only: bool = False
 ) -> Callable[[type[T]], type[T]]:
     """Declare a class as a message: frozen, with slots, and identified by ``tag``.
+
+    It behaves as a frozen dataclass. A mutable default is copied for each message, and
+    ``__post_init__`` also checks the messages that arrive.
 
     Fields with defaults may be added later, at the end: old readers ignore them, and new readers
     use the defaults if they are missing. Any other change (another order, another type, a removed
@@ -27,7 +33,8 @@ def message(
         tag: the name in encoded messages, which must not change when the class is moved or renamed.
         registry: another registry, for tests with two versions of a program.
         shared: whether receivers in the same process may get the sender's object
-            (`kactors.wire.sharing`); then its fields must be immutable.
+            (`kactors.wire.sharing`); then its fields must not be changed.
+        kw_only: whether the constructor takes the class's own fields by name only.
 
     Raises:
         DeclarationError: the tag is taken, or a field has no wire form.
@@ -43,9 +50,10 @@ def message(
     """
 
     def declare_message(cls: type[T]) -> type[T]:
-        _refuse_constructor(cls)
-        frozen = attrs.frozen(cls, slots=True, weakref_slot=False)
+        frozen: type[T] = define(cls, frozen=True, slots=True, weakref_slot=False, kw_only=kw_only)
         registry.add(frozen, tag)
+        for base in vars(cls).get("__orig_bases__", ()):  # such as ``Request[list[Job]]``
+            mention(base, registry.is_message)
         if shared:
             allow_sharing(frozen)
         return frozen
@@ -53,7 +61,7 @@ def message(
     return declare_message
 
 
-@dataclass_transform(field_specifiers=(attrs.field,))
+@dataclass_transform(field_specifiers=(attrs.field, dataclasses.field))
 def remote_error(tag: str, *, registry: Registry = REGISTRY) -> Callable[[type[E]], type[E]]:
     """Declare an exception that is sent like a message, and raised with the same class.
 
@@ -82,8 +90,7 @@ def remote_error(tag: str, *, registry: Registry = REGISTRY) -> Callable[[type[E
     def declare_error(cls: type[E]) -> type[E]:
         if not issubclass(cls, Exception):
             raise DeclarationError(f"{cls.__qualname__} is not an exception: use @message")
-        _refuse_constructor(cls)
-        exception = attrs.define(cls, slots=False, auto_exc=True)
+        exception: type[E] = define(cls, slots=False, auto_exc=True)
         if exception.__str__ in (BaseException.__str__, Exception.__str__):
             exception.__str__ = _describe_error  # type: ignore[method-assign, assignment] # a default
         registry.add(exception, tag)
@@ -95,20 +102,10 @@ def remote_error(tag: str, *, registry: Registry = REGISTRY) -> Callable[[type[E
 def evolve(message: T, /, **changes: Any) -> T:
     """Return a copy of a message with some fields changed.
 
-    It is equivalent to ``attrs.evolve``, which type checkers accept only for classes that attrs
-    itself has decorated.
+    It is equivalent to `dataclasses.replace`.
     """
     copy: Callable[..., T] = attrs.evolve
     return copy(message, **changes)
-
-
-def _refuse_constructor(cls: type) -> None:
-    for name in ("__init__", "__new__"):
-        if name in vars(cls):
-            raise DeclarationError(
-                f"{cls.__qualname__} has its own {name}, but a message is made from its fields "
-                f"alone: use defaults, or a classmethod that computes them"
-            )
 
 
 def _describe_error(error: attrs.AttrsInstance) -> str:

@@ -24,17 +24,23 @@ from collections.abc import Iterable
 from functools import partial
 from typing import Any, NoReturn
 
+from msgpack import ExtType
+
+from kactors.wire.as_dataclass import call_post_init, construct_as_sent
 from kactors.wire.construct import only_sets_fields, twin_of
 from kactors.wire.errors import Malformed, WireError
 from kactors.wire.exact import heeding_defaults, kept_or_malformed
 from kactors.wire.expressions import ExpressionWriter
 from kactors.wire.layout import Field, Layout
 from kactors.wire.plain import described, malformed
+from kactors.wire.records import is_record
 from kactors.wire.shapes import (
     Choice,
+    Extended,
     Message,
     Scalar,
     Shape,
+    Struct,
     Union,
 )
 from kactors.wire.source import Source
@@ -73,10 +79,17 @@ def compile_decoder(layout: Layout, tables: Tables) -> Decoder:
     return heeding_defaults(layout, full, strict=tables.strict) if tables.exact else full
 
 
+def field_decoders(layout: Layout, tables: Tables) -> dict[str, Decoder]:
+    """Generate a decoder for each field of a class."""
+    return _DecoderWriter(layout, len(layout.fields), tables, None).field_converters(layout)
+
+
 class _DecoderWriter(ExpressionWriter):
     """Generates a decoder for arrays with the first ``count`` fields."""
 
-    def __init__(self, layout: Layout, count: int, tables: Tables, other_length: Decoder) -> None:
+    def __init__(
+        self, layout: Layout, count: int, tables: Tables, other_length: Decoder | None
+    ) -> None:
         cls = layout.cls
         missing = len(layout.fields) - count
         source = Source(
@@ -115,13 +128,16 @@ class _DecoderWriter(ExpressionWriter):
         return [*lines, f"    blank.__class__ = {self._cls}", "    return blank"]
 
     def _constructor_lines(self) -> list[str]:
+        cls, construct = self._layout.cls, self._cls
+        if checks := getattr(cls, "__attrs_post_init__", None) is call_post_init:
+            construct = self._source.name("construct", partial(construct_as_sent, cls))
         arguments = (
             f"{field.argument}={self._field_expression(field)}"
-            if field.keyword
+            if field.keyword or checks
             else self._field_expression(field)
             for field in sorted(self._fields, key=lambda field: field.keyword)
         )
-        call = f"return {self._cls}({', '.join(arguments)})"
+        call = f"return {construct}({', '.join(arguments)})"
         if self._layout.tag is None or only_sets_fields(self._layout.cls):
             return [f"    {call}"]
         # A value that a validator or a converter rejects came from outside.
@@ -149,6 +165,10 @@ class _DecoderWriter(ExpressionWriter):
         right = f"{self._has_type(shape, x)} and {x} in {members}"
         return self._if(f"{members}[{x}]", right, shape, x, field_path)
 
+    def _extension(self, shape: Extended, x: str, field_path: str) -> str:
+        decode = self._source.name("extension", partial(shape.extension.decode, field_path))
+        return f"{decode}({x}.data)"
+
     def _is_message(self, cls: type, x: str) -> tuple[str, str]:
         tag = repr(self._tables.tags[cls])
         return tag, f"type({x}) is list and {x} and {x}[0] == {tag}"
@@ -167,9 +187,20 @@ class _DecoderWriter(ExpressionWriter):
 
     def _choices(self, shape: Union, members: list[Shape], x: str) -> Iterable[tuple[Shape, str]]:
         del shape
-        return ((member, self._has_type(member, x)) for member in reversed(members))
+        records = [member for member in members if isinstance(member, Struct) and not member.by_map]
+        for member in reversed(members):
+            if member not in records:
+                yield member, self._has_type(member, x)
+        for record in records:  # before other arrays; only here does the name of a class matter
+            name = record.cls.__name__.encode()
+            yield record, f"{self._has_type(record, x)} and {x}[0].data == {name!r}"
 
     def _has_type(self, shape: Shape, x: str) -> str:
+        if isinstance(shape, Extended):
+            extension = self._source.name("ExtType", ExtType)
+            return f"type({x}) is {extension} and {x}.code == {shape.extension.code}"
+        if isinstance(shape, Struct) and not shape.by_map:
+            return f"{self._source.name('is_record', is_record)}({x})"
         return f"type({x}) is {_UNPACKED[shape.kinds[0]]}"
 
     def _is_too_deep(self, right: str, x: str, depth: int) -> str:
@@ -179,8 +210,9 @@ class _DecoderWriter(ExpressionWriter):
     def _sequence(self, container: type, elements: str, field_path: str) -> str:
         if container is tuple:
             return f"tuple({elements})"
-        if container is frozenset:
-            return f"{self._source.name('distinct', partial(_to_set, field_path))}({elements})"
+        if container in (set, frozenset):
+            distinct = self._source.name("distinct", partial(_to_set, container, field_path))
+            return f"{distinct}({elements})"
         return elements
 
     def _flat_mapping(self, pair: str, names: str, x: str, field_path: str) -> tuple[str, str]:
@@ -193,9 +225,9 @@ def _raise_rejected(cls: type, error: Exception) -> NoReturn:
     raise Malformed(f"{cls.__qualname__} does not accept what was received: {error}") from error
 
 
-def _to_set(field_path: str, elements: list[Any]) -> frozenset[Any]:
+def _to_set(container: type, field_path: str, elements: list[Any]) -> Any:
     try:
-        distinct = frozenset(elements)
+        distinct = container(elements)
     except TypeError as error:
         raise Malformed(f"{field_path} holds something that has no hash: {error}") from error
     if len(distinct) != len(elements):

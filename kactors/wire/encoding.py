@@ -30,12 +30,14 @@ from kactors.wire.plain import COERCE, refuse
 from kactors.wire.shapes import (
     Choice,
     Constant,
+    Extended,
     Mapping,
     Message,
     RecordShape,
     Scalar,
     Sequence,
     Shape,
+    Struct,
     Union,
 )
 from kactors.wire.source import Source
@@ -49,6 +51,11 @@ def compile_encoder(layout: Layout, tables: Tables) -> Encoder:
     """Generate the encoder of one class."""
     encoder = _EncoderWriter(layout, tables).compile()
     return noting_defaults(layout, encoder) if tables.exact else encoder
+
+
+def field_encoders(layout: Layout, tables: Tables) -> dict[str, Encoder]:
+    """Generate an encoder for each field of a class."""
+    return _EncoderWriter(layout, tables).field_converters(layout)
 
 
 class _EncoderWriter(ExpressionWriter):
@@ -86,6 +93,10 @@ class _EncoderWriter(ExpressionWriter):
         """Return the source of an expression that encodes one choice."""
         return self._if(f"{x}._value_", self._has_type(shape, x), shape, x, field_path)
 
+    def _extension(self, shape: Extended, x: str, field_path: str) -> str:
+        del field_path
+        return f"{self._source.name('extension', shape.extension.encode)}({x})"
+
     def _is_message(self, cls: type, x: str) -> tuple[str, str]:
         name = self._source.name("message", cls)
         return name, f"type({x}) is {name}"
@@ -117,7 +128,9 @@ class _EncoderWriter(ExpressionWriter):
 
     def _has_type(self, shape: Shape, x: str) -> str:
         match shape:
-            case Choice(cls) | RecordShape(cls):
+            case Struct() if shape.by_map:
+                name = "dict"
+            case Choice(cls) | RecordShape(cls) | Struct(cls) | Extended(cls):
                 name = self._source.name("cls", cls)
             case Sequence(container):
                 name = container.__name__
@@ -131,7 +144,7 @@ class _EncoderWriter(ExpressionWriter):
 
     def _sequence(self, container: type, elements: str, field_path: str) -> str:
         del field_path
-        if container is not frozenset:
+        if container not in (set, frozenset):
             return elements
         return f"sorted({elements}, key={self._source.name('pack', pack)})"
 
@@ -142,7 +155,7 @@ class _EncoderWriter(ExpressionWriter):
 
 def _union_precedence(shape: Shape) -> int:
     match shape:
-        case Choice():
+        case Choice() | Extended():
             return 1
         case Scalar(scalar) | Constant(scalar) if scalar is bool:
             return 2

@@ -11,10 +11,12 @@ from functools import partial
 from typing import Any, NoReturn
 
 from kactors.wire.errors import TooDeep
+from kactors.wire.layout import Layout
 from kactors.wire.plain import PLAIN, checked_plain
 from kactors.wire.shapes import (
     Choice,
     Constant,
+    Extended,
     FixedTuple,
     Mapping,
     Message,
@@ -24,6 +26,7 @@ from kactors.wire.shapes import (
     Scalar,
     Sequence,
     Shape,
+    Struct,
     Union,
 )
 from kactors.wire.source import Source
@@ -60,6 +63,16 @@ class ExpressionWriter(ABC):
         too_deep = self._source.name("too_deep", partial(_raise_too_deep, location))
         return [f"def {signature}:", "    if depth < 1:", f"        {too_deep}()"]
 
+    def field_converters(self, layout: Layout) -> dict[str, Callable[[Any, int], Any]]:
+        """Generate a function ``(value, depth)`` for each field, by its name."""
+        lines = ["def converters():", "    return {"]
+        lines += [
+            f"        {field.name!r}: lambda x, depth: "
+            f"{self.expression(field.shape, 'x', 2, field.path)},"
+            for field in layout.fields
+        ]
+        return dict(self._source.function("converters", [*lines, "    }"])())
+
     def expression(self, shape: Shape, x: str, level: int, location: str) -> str:
         """Return an expression that converts the variable ``x``."""
         match shape:
@@ -77,8 +90,11 @@ class ExpressionWriter(ABC):
                 fail = partial(self._refusal, location, PLAIN)
                 plain = self._source.name("plain", partial(checked_plain, fail, location))
                 text = f"{plain}({x}, depth - {level})"
-            case RecordShape(cls):
-                name = self._source.name("record", cls)
+            case Extended():
+                converted = self._extension(shape, x, location)
+                text = self._if(converted, self._has_type(shape, x), shape, x, location)
+            case RecordShape(cls) | Struct(cls):
+                name = self._source.name("record", shape if isinstance(shape, Struct) else cls)
                 converted = f"{self._records}[{name}]({x}, depth - {level})"
                 text = self._if(converted, self._has_type(shape, x), shape, x, location)
             case Message():
@@ -171,6 +187,10 @@ class ExpressionWriter(ABC):
     @abstractmethod
     def _choice(self, shape: Choice, x: str, field_path: str) -> str:
         """Return the expression for an enumeration member."""
+
+    @abstractmethod
+    def _extension(self, shape: Extended, x: str, field_path: str) -> str:
+        """Return the expression for a value of an extension type."""
 
     @abstractmethod
     def _is_message(self, cls: type, x: str) -> tuple[str, str]:

@@ -1,14 +1,15 @@
 """The layout of encoded messages: the order and shapes of fields."""
 
+import inspect
 import typing
-from collections.abc import Callable, Mapping
-from typing import Any
+from collections.abc import Callable, Iterator, Mapping
 
 import attrs
 
-from kactors.wire.errors import DeclarationError, UnresolvedName, UnsupportedField
-from kactors.wire.records import Default, attrs_default
-from kactors.wire.shapes import Parser, Shape
+from kactors.wire.annotations import Parser
+from kactors.wire.errors import DeclarationError, UnsupportedField
+from kactors.wire.records import Default, attrs_default, field_types, is_model, record_of
+from kactors.wire.shapes import RecordShape, Shape, Struct, parts_of
 
 
 @attrs.frozen
@@ -73,7 +74,7 @@ def message_layout(cls: type, tag: str, is_message: Callable[[type], bool]) -> L
     Raises:
         DeclarationError: a field has no wire form, or a name in an annotation means nothing.
     """
-    hints = _type_hints(cls)
+    hints = field_types(cls)
     fields: list[Field] = []
     for attribute in attrs.fields(cls):
         field_path = f"{cls.__qualname__}.{attribute.name}"
@@ -106,7 +107,7 @@ def record_layout(cls: type, is_message: Callable[[type], bool]) -> Layout:
     Raises:
         DeclarationError: a field has no wire form, or a name in an annotation means nothing.
     """
-    hints = _type_hints(cls)
+    hints = field_types(cls)
     names: tuple[str, ...] = getattr(cls, "_fields")  # noqa: B009 - known to tuples with names only
     defaults: Mapping[str, object] = getattr(cls, "_field_defaults")  # noqa: B009 - as above
     fields: list[Field] = []
@@ -128,11 +129,59 @@ def record_layout(cls: type, is_message: Callable[[type], bool]) -> Layout:
     return Layout(cls, None, tuple(fields))
 
 
-def _type_hints(cls: type) -> dict[str, Any]:
-    try:
-        return typing.get_type_hints(cls)
-    except NameError as error:
-        raise UnresolvedName(cls.__qualname__, cls.__module__, reason=str(error)) from error
+def struct_layout(struct: Struct, is_message: Callable[[type], bool]) -> Layout:
+    """Return the fields of a record or a TypedDict, of which only names and shapes count.
+
+    Raises:
+        DeclarationError: a field has no wire form, or a name in an annotation means nothing.
+    """
+    cls, hints = struct.cls, field_types(struct.cls)
+    record = record_of(cls)
+    variables = _variables_by_field(cls, struct.arguments, is_message)
+    fields: list[Field] = []
+    for name in hints if record is None else record.defaults:
+        path = f"{cls.__qualname__}.{name}"
+        if name not in hints:
+            raise UnsupportedField(path, found="not at all", instead="annotate it with its type")
+        shape = Parser(path, is_message, variables.get(name, {})).parse(hints[name])
+        fields.append(Field(name, name, True, None, None, shape, path))
+    return Layout(cls, None, tuple(fields))
+
+
+def _variables_by_field(
+    cls: type, arguments: tuple[Shape, ...], is_message: Callable[[type], bool]
+) -> dict[str, dict[object, Shape]]:
+    """Return for each field what the type variables mean in the class that declares it."""
+    own = dict(zip(getattr(cls, "__parameters__", ()), arguments, strict=False))
+    parser = Parser(f"a base of {cls.__qualname__}", is_message, own)
+    variables: dict[str, dict[object, Shape]] = {}
+    for base in reversed(vars(cls).get("__orig_bases__", cls.__bases__)):
+        origin = typing.get_origin(base) or base
+        if isinstance(origin, type) and record_of(origin) and not is_model(origin):
+            given = tuple(map(parser.parse, typing.get_args(base)))
+            variables |= _variables_by_field(origin, given, is_message)
+    return variables | dict.fromkeys(inspect.get_annotations(cls), own)
+
+
+def inner_layouts(layout: Layout, is_message: Callable[[type], bool]) -> Iterator[Layout]:
+    """Yield a layout and those of the records, NamedTuples and TypedDicts in it, at any depth.
+
+    Raises:
+        DeclarationError: a field has no wire form, or a name in an annotation means nothing.
+    """
+    layouts = [layout]
+    seen: set[Shape] = set()
+    for outer in layouts:
+        yield outer
+        for part in (part for field in outer.fields for part in parts_of(field.shape)):
+            # A generic class may mention itself with ever longer arguments.
+            if isinstance(part, Struct | RecordShape) and part not in seen and len(seen) < 200:
+                seen.add(part)
+                layouts.append(
+                    struct_layout(part, is_message)
+                    if isinstance(part, Struct)
+                    else record_layout(part.cls, is_message)
+                )
 
 
 def _describe_default(default: object) -> str | None:

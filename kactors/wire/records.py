@@ -7,7 +7,9 @@ with `copy` and `pickle`, the constructor does not run again: it might change th
 
 import dataclasses
 import sys
+import typing
 from collections.abc import Callable, Mapping
+from copy import deepcopy
 from decimal import Decimal
 from functools import cache, cached_property
 from typing import Any, Final
@@ -15,7 +17,7 @@ from typing import Any, Final
 import attrs
 from msgpack import ExtType
 
-from kactors.wire.errors import EncodeError, Malformed, UnknownField
+from kactors.wire.errors import EncodeError, Malformed, UnknownField, UnresolvedName
 from kactors.wire.extensions import RECORD
 
 _EMPTY: Final = (list, dict, set, frozenset, tuple)
@@ -148,15 +150,35 @@ class _Model(Record):
         return model
 
 
+def is_record(raw: Any) -> bool:
+    """Return whether what msgpack has unpacked is the array of a record."""
+    return type(raw) is list and bool(raw) and type(raw[0]) is ExtType and raw[0].code == RECORD
+
+
 def is_model(cls: type) -> bool:
     """Return whether a class is a model of pydantic 2, without importing that."""
     base = getattr(sys.modules.get("pydantic.main"), "BaseModel", None)
     return base is not None and issubclass(cls, base) and hasattr(base, "model_construct")
 
 
-@cache
-def record_of(cls: Any) -> Record | None:
-    """Return the `Record` of a class; None if it is of another kind."""
+def is_typeddict(cls: object) -> bool:
+    """Return whether a class is a ``TypedDict``, also one of ``typing_extensions``."""
+    return isinstance(cls, type) and issubclass(cls, dict) and hasattr(cls, "__required_keys__")
+
+
+def required_keys(cls: Any) -> list[str]:
+    """Return the keys that a ``TypedDict`` must have; it cannot tell itself if they are strings."""
+    hints = typing.get_type_hints(cls, include_extras=True)
+    marks = {key: typing.get_origin(hint) for key, hint in hints.items()}
+    return [
+        key
+        for key, mark in marks.items()
+        if mark is typing.Required
+        or (key in cls.__required_keys__ and mark is not typing.NotRequired)
+    ]
+
+
+def _record_of(cls: Any) -> Record | None:
     if issubclass(cls, tuple) and hasattr(cls, "_fields"):
         known = getattr(cls, "_field_defaults", {})
         return Record(
@@ -175,6 +197,25 @@ def record_of(cls: Any) -> Record | None:
     return None
 
 
+#: Returns the `Record` of a class; None if it is of another kind.
+record_of: Final[Callable[[type], Record | None]] = cache(_record_of)
+
+
+def field_types(cls: Any) -> dict[str, Any]:
+    """Return the annotations of a class's fields, and perhaps of other attributes.
+
+    Raises:
+        UnresolvedName: a name in one of them means nothing, or nothing yet.
+    """
+    try:
+        if is_model(cls):
+            cls.model_rebuild()  # which does nothing unless names were missing before
+            return {name: field.annotation for name, field in cls.model_fields.items()}
+        return typing.get_type_hints(cls)
+    except NameError as error:
+        raise UnresolvedName(cls.__qualname__, cls.__module__, reason=str(error)) from error
+
+
 def attrs_default(default: Any) -> Default | None:
     """Return the default of a field of an attrs class, unless it depends on the other fields."""
     if isinstance(default, attrs.Factory):  # type: ignore[arg-type] # typed as a function
@@ -191,7 +232,16 @@ def _data_default(field: "dataclasses.Field[Any]") -> Default | None:
 def _model_default(field: Any) -> Default | None:
     if field.is_required() or getattr(field, "default_factory_takes_validated_data", False):
         return None
-    if field.default_factory is None and type(field.default).__hash__ is None:
-        is_empty = type(field.default) in _EMPTY and not field.default
-        return Default(factory=type(field.default) if is_empty else field.get_default)  # a copy
-    return Default(field.default, field.default_factory)
+    if field.default_factory is not None:
+        return Default(factory=field.default_factory)
+    return constant_default(field.default)
+
+
+def constant_default(value: object) -> Default:
+    """Return the default for a value; every object gets its own copy of one that is mutable."""
+    try:
+        hash(value)
+    except TypeError:
+        is_empty = type(value) in _EMPTY and not value
+        return Default(factory=type(value) if is_empty else lambda: deepcopy(value))
+    return Default(value)

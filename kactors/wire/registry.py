@@ -23,28 +23,16 @@ from kactors.wire.errors import (
     UnresolvedName,
     WireError,
 )
-from kactors.wire.layout import Layout, message_layout, record_layout
+from kactors.wire.layout import Layout, inner_layouts, message_layout, record_layout, struct_layout
 from kactors.wire.limits import DEFAULT_LIMITS, Buffer, Limits, explained, unpack
 from kactors.wire.limits import FAILURES as UNPACK_FAILURES
-from kactors.wire.tables import Decoder, Encoder, Tables
+from kactors.wire.shapes import Struct
+from kactors.wire.structs import struct_decoder, struct_encoder
+from kactors.wire.tables import Decoder, Encoder, Memo, Tables
 
 T = TypeVar("T")
-K = TypeVar("K")
-F = TypeVar("F", Encoder, Decoder)
 
-_TAG: Final = re.compile(r"[a-z0-9][a-z0-9._-]{0,63}")
-
-
-class _Compiled(dict[K, F]):
-    """The generated functions, which are created on first use."""
-
-    def __init__(self, make: Callable[[K], F]) -> None:
-        super().__init__()
-        self._make = make
-
-    def __missing__(self, key: K) -> F:
-        self[key] = function = self._make(key)
-        return function
+_TAG: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
 
 
 class Registry:
@@ -81,10 +69,13 @@ class Registry:
             tags=tags,
             exact=exact,
             strict=strict,
-            encoders=_Compiled(self._message_encoder),
-            decoders=_Compiled(self._message_decoder),
-            record_encoders=_Compiled(self._record_encoder),
-            record_decoders=_Compiled(self._record_decoder),
+            encoders=Memo(self._message_encoder),
+            decoders=Memo(self._message_decoder),
+            record_encoders=Memo(self._record_encoder),
+            record_decoders=Memo(self._record_decoder),
+        )
+        self._layouts: Memo[type, Layout] = Memo(
+            lambda cls: message_layout(cls, self.tag_of(cls), self.is_message)
         )
         self._encoders = self._tables.encoders
         self._decoders = self._tables.decoders
@@ -102,7 +93,7 @@ class Registry:
         """
         if not _TAG.fullmatch(tag):
             raise DeclarationError(
-                f"{tag!r} cannot be the tag of {cls.__qualname__}: up to 64 lower case letters, "
+                f"{tag!r} cannot be the tag of {cls.__qualname__}: up to 64 letters, "
                 f"digits, dots, dashes and underscores, as in 'etcd.put'"
             )
         before = self._tables.classes.get(tag)
@@ -110,10 +101,11 @@ class Registry:
             raise DuplicateTag(tag, first=_qualified_name(before), second=_qualified_name(cls))
         self._tables.classes[tag] = cls
         self._tables.tags[cls] = tag
+        self._layouts.pop(cls, None)
         for registry in (self, *self._variants):
             registry._decoders.pop(tag, None)
         try:
-            self.layout(cls)
+            list(inner_layouts(self.layout(cls), self.is_message))
         except UnresolvedName:
             return
         except DeclarationError:
@@ -138,6 +130,17 @@ class Registry:
                 "@remote_error"
             ) from None
 
+    def class_of(self, tag: str) -> type:
+        """Return the class with a tag.
+
+        Raises:
+            UnknownTag: there is none.
+        """
+        try:
+            return self._tables.classes[tag]
+        except KeyError:
+            raise UnknownTag(tag) from None
+
     def layout(self, cls: type) -> Layout:
         """Return the layout of a message class.
 
@@ -145,7 +148,7 @@ class Registry:
             EncodeError: the class is not registered.
             DeclarationError: an annotation is no good.
         """
-        return message_layout(cls, self.tag_of(cls), self.is_message)
+        return self._layouts[cls]
 
     def schema(self, cls: type) -> str:
         """Return a description of a message class: ``tag(field: type, ...)``."""
@@ -234,16 +237,16 @@ class Registry:
         return compile_encoder(self.layout(cls), self._tables)
 
     def _message_decoder(self, tag: str) -> Decoder:
-        try:
-            cls = self._tables.classes[tag]
-        except KeyError:
-            raise UnknownTag(tag) from None
-        return compile_decoder(self.layout(cls), self._tables)
+        return compile_decoder(self.layout(self.class_of(tag)), self._tables)
 
-    def _record_encoder(self, cls: type) -> Encoder:
+    def _record_encoder(self, cls: type | Struct) -> Encoder:
+        if isinstance(cls, Struct):
+            return struct_encoder(struct_layout(cls, self.is_message), self._tables)
         return compile_encoder(record_layout(cls, self.is_message), self._tables)
 
-    def _record_decoder(self, cls: type) -> Decoder:
+    def _record_decoder(self, cls: type | Struct) -> Decoder:
+        if isinstance(cls, Struct):
+            return struct_decoder(struct_layout(cls, self.is_message), self._tables)
         return compile_decoder(record_layout(cls, self.is_message), self._tables)
 
     def _blamed(self, message: object, limits: Limits, error: Exception) -> WireError:

@@ -1,19 +1,17 @@
-"""The shapes of fields, parsed from annotations.
+"""The shapes of fields, which `kactors.wire.annotations` parses.
 
 Each shape has *kinds*: the msgpack types by which a reader recognises it. Two shapes of one union
 must not have a kind in common.
 """
 
-import sys
-import types
-import typing
-from collections.abc import Callable, Iterable
-from enum import Enum, Flag
-from typing import Any, Literal, NewType, TypeAlias
+from collections.abc import Hashable, Iterator
+from enum import Enum
+from typing import TypeAlias
 
 import attrs
 
-from kactors.wire.errors import UnsupportedField
+from kactors.wire.extensions import Extension
+from kactors.wire.records import is_typeddict
 
 #: The msgpack type that carries each Python scalar.
 SCALAR_KINDS: dict[type, str] = {
@@ -94,7 +92,7 @@ class Sequence:
     """A sequence of elements with the same shape.
 
     Attributes:
-        container: ``list``, ``tuple`` or ``frozenset``.
+        container: ``list``, ``tuple``, ``set`` or ``frozenset``.
     """
 
     container: type
@@ -102,7 +100,7 @@ class Sequence:
 
     @property
     def kinds(self) -> tuple[str, ...]:
-        """An array; frozensets are sorted by their encoded elements."""
+        """An array; sets are sorted by their encoded elements."""
         return ("array",)
 
     def __str__(self) -> str:
@@ -161,6 +159,48 @@ class RecordShape:
         return self.cls.__qualname__
 
 
+@attrs.frozen(cache_hash=True)
+class Struct:
+    """A class whose fields are encoded by name: a record, or a ``TypedDict``, which is a map.
+
+    Attributes:
+        arguments: the shapes for its type variables.
+    """
+
+    cls: type
+    arguments: "tuple[Shape, ...]" = ()
+
+    @property
+    def by_map(self) -> bool:
+        """True for a ``TypedDict``."""
+        return is_typeddict(self.cls)
+
+    @property
+    def kinds(self) -> tuple[str, ...]:
+        """A map, or an array that is known by the name at its start."""
+        return ("map",) if self.by_map else (f"array named {self.cls.__name__}",)
+
+    def __str__(self) -> str:
+        arguments = ", ".join(map(str, self.arguments))
+        return self.cls.__qualname__ + (f"[{arguments}]" if arguments else "")
+
+
+@attrs.frozen
+class Extended:
+    """A class whose values are encoded as an extension type, such as ``datetime``."""
+
+    cls: type
+    extension: Extension = attrs.field(eq=False)
+
+    @property
+    def kinds(self) -> tuple[str, ...]:
+        """The extension type."""
+        return (f"extension {self.extension.code}",)
+
+    def __str__(self) -> str:
+        return self.cls.__qualname__
+
+
 @attrs.frozen
 class Message:
     """A message of one of the classes ``bases``, encoded with its tag."""
@@ -213,10 +253,25 @@ Shape: TypeAlias = (
     | FixedTuple
     | Mapping
     | RecordShape
+    | Struct
+    | Extended
     | Message
     | Plain
     | Union
 )
+
+
+def parts_of(shape: Shape) -> Iterator[Shape]:
+    """Yield a shape and those in it, but not the fields of classes."""
+    yield shape
+    match shape:
+        case Sequence(_, element):
+            yield from parts_of(element)
+        case Mapping(key, value):
+            yield from (*parts_of(key), *parts_of(value))
+        case FixedTuple(inner) | Union(inner):
+            for part in inner:
+                yield from parts_of(part)
 
 
 def unhashable_part(shape: Shape) -> Shape | None:
@@ -228,8 +283,10 @@ def unhashable_part(shape: Shape) -> Shape | None:
     match shape:
         case Plain() | Mapping() | Message():
             return shape
+        case Struct(cls) | Extended(cls) if not issubclass(cls, Hashable):
+            return shape
         case Sequence():
-            return shape if shape.container is list else unhashable_part(shape.element)
+            return shape if shape.container in (list, set) else unhashable_part(shape.element)
         case FixedTuple():
             return _first_unhashable(shape.elements)
         case Union():
@@ -240,182 +297,3 @@ def unhashable_part(shape: Shape) -> Shape | None:
 
 def _first_unhashable(shapes: tuple[Shape, ...]) -> Shape | None:
     return next((part for shape in shapes if (part := unhashable_part(shape)) is not None), None)
-
-
-_INSTEAD: dict[object, str] = {
-    list: "give the type of its items, as in list[int]",
-    tuple: "give the type of its items, as in tuple[int, ...]",
-    dict: "give the type of its items, as in dict[str, int]; what JSON could hold is Any",
-    frozenset: "give the type of its items, as in frozenset[str]",
-    set: "messages are frozen, use frozenset[X]",
-    bytearray: "use bytes",
-    memoryview: "use bytes",
-    complex: "use tuple[float, float]",
-}
-
-
-#: An alias that mentions itself is parsed no deeper than this.
-_NESTING_MAX = 50
-
-
-@attrs.frozen
-class Parser:
-    """Parses the annotation of one field.
-
-    Attributes:
-        path: the field, as ``Class.field``, for errors.
-        is_message: whether a class is registered.
-    """
-
-    path: str
-    is_message: Callable[[type], bool]
-
-    def parse(self, annotation: object, nesting: int = 0) -> Shape:
-        """Return the shape of an annotation with resolved forward references.
-
-        Raises:
-            UnsupportedField: the type cannot be encoded.
-        """
-        if nesting > _NESTING_MAX:
-            raise self._unsupported_error(
-                annotation, "it contains itself, use Any or a message class"
-            )
-        deeper = nesting + 1
-        origin, arguments = typing.get_origin(annotation), typing.get_args(annotation)
-        if isinstance(annotation, NewType):
-            shape = self.parse(annotation.__supertype__, deeper)
-        elif type(annotation).__name__ == "TypeAliasType":  # `type X = ...`, Python 3.12
-            shape = self.parse(getattr(annotation, "__value__", None), deeper)
-        elif origin in (typing.Union, types.UnionType):
-            shape = self._build_union(
-                annotation, [self.parse(argument, deeper) for argument in arguments]
-            )
-        elif origin is Literal:
-            shape = self._parse_literal(annotation, arguments)
-        elif origin is not None and annotation != tuple[()]:
-            shape = self._parse_generic(annotation, origin, arguments, deeper)
-        else:
-            shape = self._parse_non_generic(annotation)
-        return shape
-
-    def _parse_non_generic(self, annotation: object) -> Shape:
-        if annotation is None or annotation is types.NoneType:
-            return Nothing()
-        if annotation is Any:
-            return Plain()
-        if annotation == tuple[()]:
-            return FixedTuple(())
-        if isinstance(annotation, type):
-            return self._parse_class(annotation)
-        raise self._unsupported_error(annotation, "use a class, a union or a container of these")
-
-    def _parse_class(self, cls: type) -> Shape:
-        if cls in SCALAR_KINDS:
-            return Scalar(cls)
-        if cls in _INSTEAD:
-            raise self._unsupported_error(cls, _INSTEAD[cls])
-        if issubclass(cls, Enum):
-            return self._parse_enum(cls)
-        if issubclass(cls, tuple) and hasattr(cls, "_fields"):
-            return RecordShape(cls)
-        if (
-            cls is object
-            or self.is_message(cls)
-            or issubclass(cls, BaseException)
-            or _is_marker(cls)
-        ):
-            return Message((cls,))
-        if attrs.has(cls):
-            raise self._unsupported_error(cls, "decorate that class with @message")
-        raise self._unsupported_error(
-            cls,
-            "use int, float, bool, str, bytes, an Enum, a NamedTuple, a @message class, or for any "
-            "message of a family a base class with `__slots__ = ()` and nothing else",
-        )
-
-    def _parse_generic(
-        self, annotation: object, origin: object, arguments: tuple[Any, ...], deeper: int
-    ) -> Shape:
-        if origin is list or origin is frozenset:
-            element = self.parse(arguments[0], deeper)
-            return Sequence(
-                origin, element if origin is list else self._require_hashable(annotation, element)
-            )
-        if origin is tuple and len(arguments) == 2 and arguments[1] is Ellipsis:
-            return Sequence(tuple, self.parse(arguments[0], deeper))
-        if origin is tuple:
-            return FixedTuple(tuple(self.parse(argument, deeper) for argument in arguments))
-        if origin is dict:
-            key, value = (self.parse(argument, deeper) for argument in arguments)
-            return Mapping(self._require_hashable(annotation, key), value)
-        if origin is set:
-            raise self._unsupported_error(annotation, _INSTEAD[set])
-        if isinstance(origin, type) and origin.__module__ != "collections.abc":
-            return self._parse_class(origin)
-        raise self._unsupported_error(annotation, "use list, tuple, dict or frozenset")
-
-    def _parse_enum(self, enum: type[Enum]) -> Shape:
-        values = [member.value for member in enum]
-        scalars = {type(value) for value in values}
-        if issubclass(enum, Flag):
-            raise self._unsupported_error(enum, "flags combine into values without a name, use int")
-        if scalars not in ({int}, {str}):
-            raise self._unsupported_error(
-                enum, "the values of its members must be all int or all str"
-            )
-        return Choice(enum, type(values[0]))
-
-    def _parse_literal(self, annotation: object, values: tuple[Any, ...]) -> Shape:
-        shapes: list[Shape] = [
-            Constant(scalar, of_type)
-            for scalar in (bool, int, str, bytes)
-            if (of_type := tuple(value for value in values if type(value) is scalar))
-        ]
-        if None in values:
-            shapes.append(Nothing())
-        if any(isinstance(value, Enum) for value in values):
-            raise self._unsupported_error(annotation, "use the enumeration itself")
-        return self._build_union(annotation, shapes)
-
-    def _build_union(self, annotation: object, members: Iterable[Shape]) -> Shape:
-        shapes: list[Shape] = []
-        bases: list[type] = []
-        for member in members:
-            for shape in member.members if isinstance(member, Union) else (member,):
-                if isinstance(shape, Message):
-                    bases += shape.bases
-                elif shape not in shapes:
-                    shapes.append(shape)
-        if bases:
-            shapes.append(Message(tuple(dict.fromkeys(bases))))
-        carried: dict[str, Shape] = {}
-        for shape in shapes:
-            for kind in shape.kinds:
-                if (other := carried.setdefault(kind, shape)) is not shape:
-                    raise self._unsupported_error(
-                        annotation,
-                        f"{other} and {shape} are both a msgpack {kind}, and a reader could not "
-                        f"tell which is meant; wrap one of them in a @message class",
-                    )
-        return shapes[0] if len(shapes) == 1 else Union(tuple(shapes))
-
-    def _require_hashable(self, annotation: object, shape: Shape) -> Shape:
-        if (part := unhashable_part(shape)) is not None:
-            raise self._unsupported_error(
-                annotation, f"{part} has no hash; use scalars, tuples or NamedTuples of them"
-            )
-        return shape
-
-    def _unsupported_error(self, annotation: object, instead: str) -> UnsupportedField:
-        plain = isinstance(annotation, type) and not typing.get_args(annotation)
-        name = str(getattr(annotation, "__qualname__", annotation) if plain else annotation)
-        return UnsupportedField(self.path, found=name, instead=instead)
-
-
-def _is_marker(cls: type) -> bool:
-    """Return whether ``cls`` is a marker: a base class without fields.
-
-    Classes of the standard library (``Hashable``, ``Sized``, ...) do not represent messages.
-    """
-    stateless = cls.__basicsize__ == object.__basicsize__ and cls.__dictoffset__ == 0
-    return stateless and cls.__module__.partition(".")[0] not in sys.stdlib_module_names

@@ -8,7 +8,8 @@ once and not six times.
 A message whose class is declared with ``shared=True`` is immutable, so receivers in the sender's
 process can use the same object: `encode_shared` stores it for a while under its bytes, and
 `decode_shared` finds it there. Other bytes are decoded as usual. `separate` disables this, which
-must not change the result of a run.
+must not change the result of a run. A message that may hold a record (a dataclass, say), a set or a
+bytearray is never shared.
 """
 
 from collections.abc import Iterator
@@ -16,8 +17,13 @@ from contextlib import contextmanager
 from functools import lru_cache
 from typing import Final, TypeVar
 
+from kactors.wire.answers import PLAIN_ANSWER, decode_plain_answer
+from kactors.wire.errors import UnknownTag
+from kactors.wire.layout import inner_layouts
 from kactors.wire.limits import DEFAULT_LIMITS, Limits
 from kactors.wire.registry import REGISTRY
+from kactors.wire.shapes import Extended, Message, Sequence, Struct, parts_of
+from kactors.wire.tables import Memo
 
 T = TypeVar("T")
 
@@ -52,10 +58,30 @@ def first_equal(value: T) -> T:
     return value
 
 
+def can_be_shared(cls: type) -> bool:
+    """Return whether a class is a message without records, sets or bytearrays, at any depth.
+
+    Of the messages in its fields, only the classes that these name are looked at.
+    """
+    classes = [cls] if REGISTRY.is_message(cls) else []
+    for outer in classes:
+        for layout in inner_layouts(REGISTRY.layout(outer), REGISTRY.is_message):
+            for part in (part for field in layout.fields for part in parts_of(field.shape)):
+                match part:
+                    case Struct():
+                        return False
+                    case Sequence(kind) | Extended(kind) if kind in (set, bytearray):
+                        return False
+                    case Message(bases):
+                        classes += filter(REGISTRY.is_message, set(bases).difference(classes))
+    return bool(classes)
+
+
 class _Messages:
     """A cache of recent messages by their bytes, in two generations."""
 
     classes: Final[set[type]] = set()
+    shareable: Final = Memo[type, bool](lambda cls: cls in _Messages.classes and can_be_shared(cls))
     young: dict[bytes, object] = {}  # noqa: RUF012 - there is one table in a process
     old: dict[bytes, object] = {}  # noqa: RUF012 - as above
     apart = False
@@ -70,7 +96,7 @@ def allow_sharing(cls: type) -> None:
 
 def encode_shared(message: object, limits: Limits = DEFAULT_LIMITS) -> bytes:
     """Encode a message as `Registry.encode` does, and cache it if its class permits sharing."""
-    if type(message) not in _Messages.classes or _Messages.apart:
+    if not _Messages.shareable[type(message)] or _Messages.apart:
         return REGISTRY.encode(message, limits)
     latest = _Messages.latest
     if message is latest[0] and limits is latest[1]:
@@ -86,8 +112,11 @@ def encode_shared(message: object, limits: Limits = DEFAULT_LIMITS) -> bytes:
     return data
 
 
-def decode_shared(data: bytes, limits: Limits = DEFAULT_LIMITS) -> object:
+def decode_shared(data: bytes, answer_limits: Limits | None = None) -> object:
     """Decode a message, or return the sender's object from the cache.
+
+    Args:
+        answer_limits: the limits for an answer or an event, which need not be a message.
 
     Raises:
         WireError: as `Registry.decode`.
@@ -96,7 +125,12 @@ def decode_shared(data: bytes, limits: Limits = DEFAULT_LIMITS) -> object:
         message = _Messages.young.get(data) or _Messages.old.get(data)
         if message is not None:
             return message
-    return REGISTRY.decode(data, None, limits)
+    try:
+        return REGISTRY.decode(data, None, answer_limits or DEFAULT_LIMITS)
+    except UnknownTag:
+        if answer_limits is None or not data.startswith(PLAIN_ANSWER):
+            raise
+    return decode_plain_answer(data, answer_limits)
 
 
 def is_separate() -> bool:

@@ -5,15 +5,30 @@ in cycles, and each is compiled when it is first needed.
 """
 
 from collections.abc import Callable
-from typing import Any
+from typing import Any, TypeVar
 
 import attrs
+
+K = TypeVar("K")
+V = TypeVar("V")
 
 Encoder = Callable[[Any, int], Any]
 """Converts an object for msgpack; the number is the remaining depth of arrays and maps."""
 
 Decoder = Callable[[Any, int], Any]
 """Converts msgpack's result to an object; the number is as in `Encoder`."""
+
+
+class Memo(dict[K, V]):
+    """A table whose values are computed on first use; a hit costs no call."""
+
+    def __init__(self, make: Callable[[K], V]) -> None:
+        super().__init__()
+        self._make = make
+
+    def __missing__(self, key: K) -> V:
+        self[key] = value = self._make(key)
+        return value
 
 
 @attrs.frozen(eq=False)
@@ -26,8 +41,8 @@ class Tables:
         encoders: the encoders by message class; compiles on a miss.
         decoders: the decoders by tag; compiles on a miss, raises `UnknownTag` if no class has the
             tag.
-        record_encoders: the record encoders by NamedTuple; compiles on a miss.
-        record_decoders: the record decoders by NamedTuple; compiles on a miss.
+        record_encoders: the encoders by NamedTuple or `Struct`; compiles on a miss.
+        record_decoders: the decoders by NamedTuple or `Struct`; compiles on a miss.
         exact: whether the functions are for the variant of `kactors.wire.exact`.
         strict: whether the decoders of that variant refuse unknown fields.
     """
@@ -36,8 +51,8 @@ class Tables:
     tags: dict[type, str]
     encoders: dict[type, Encoder]
     decoders: dict[str, Decoder]
-    record_encoders: dict[type, Encoder]
-    record_decoders: dict[type, Decoder]
+    record_encoders: dict[Any, Encoder]
+    record_decoders: dict[Any, Decoder]
     exact: bool
     strict: bool
 

@@ -142,7 +142,7 @@ class TestAnswers:
             world.run_for(1)
 
             assert isinstance(error, ActorFailedError)
-            assert "not registered" in error.problem
+            assert error.problem.startswith("EncodeError")
             assert len(lives) == 2
 
 

@@ -212,7 +212,7 @@ class TestEnds:
             async def follow(self, request: Follow, out: StreamWriter[Any]) -> None:
                 await out.send(Note(1))
                 with pytest.raises(EncodeError):
-                    await out.send("no message")
+                    await out.send(object())
                 await out.send(Note(2))
 
         world = small_world()

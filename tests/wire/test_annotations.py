@@ -9,7 +9,8 @@ import attrs
 import pytest
 
 from kactors.wire import UnsupportedField
-from kactors.wire.shapes import Parser, Shape
+from kactors.wire.annotations import Parser
+from kactors.wire.shapes import Shape
 from tests.wire.zoo import Asks, Colour, Done, Mood, Place, Put, Size
 
 T = TypeVar("T")
@@ -88,6 +89,11 @@ def parse(annotation: object) -> Shape:
         (Asks[Done], "Asks"),
         (Asks[Any] | Put | str, "str | Asks | Put"),
         (Exception, "Exception"),
+        (set[int], "set[int]"),
+        (dt.date | dt.datetime | str, "date | datetime | str"),
+        (Letters | int, "Letters | int"),
+        (Mixed, "Mixed"),
+        (Undecorated | list[Undecorated], "Undecorated | list[Undecorated]"),
     ],
 )
 def test_an_annotation_has_a_shape(annotation: object, shape: str) -> None:
@@ -102,21 +108,15 @@ def test_an_annotation_has_a_shape(annotation: object, shape: str) -> None:
         (tuple, r"as in tuple\[int, \.\.\.\]"),
         (dict, r"as in dict\[str, int\]"),
         (frozenset, r"as in frozenset\[str\]"),
-        (set, r"use frozenset\[X\]"),
-        (set[int], r"use frozenset\[X\]"),
-        (bytearray, "use bytes"),
+        (set, r"as in set\[str\]"),
         (memoryview, "use bytes"),
         (complex, "use tuple"),
-        (dt.datetime, "use int, float"),
         (collections.abc.Sequence, "use int, float"),
         (collections.abc.Sequence[int], "use list, tuple"),
         (collections.abc.Mapping[str, int], "use list, tuple"),
         (collections.abc.Callable[[int], int], "use list, tuple"),
-        (Letters, "use int"),
-        (Mixed, "all int or all str"),
-        (Void, "all int or all str"),
+        (Void, "has members"),
         (Literal[Colour.RED], "use the enumeration itself"),
-        (Undecorated, "decorate that class with @message"),
         (Stateful, "__slots__"),
         (T, "use a class"),
         ("forward", "use a class"),
@@ -127,7 +127,9 @@ def test_an_annotation_has_a_shape(annotation: object, shape: str) -> None:
         (frozenset[Put], "has no hash"),
         (frozenset[tuple[int, dict[str, int]]], "has no hash"),
         (frozenset[int | tuple[list[int], ...]], "has no hash"),
-        (int | set[int], "use frozenset"),
+        (set[set[int]], "has no hash"),
+        (List, r"as in list\[int\]"),  # noqa: UP006 - as the import
+        (Any | dt.date, "cannot be part of a union"),
     ],
 )
 def test_other_annotations_are_told_what_to_use(annotation: object, instead: str) -> None:

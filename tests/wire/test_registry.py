@@ -109,10 +109,10 @@ def test_a_module_may_be_loaded_again() -> None:
     assert registry.encode(first(1)) == data
 
 
-@pytest.mark.parametrize("tag", ["", "Put", "etcd put", ".put", "x" * 65, "put\n"])
+@pytest.mark.parametrize("tag", ["", "etcd put", ".put", "x" * 65, "put\n"])
 def test_a_tag_is_short_and_plain(tag: str) -> None:
     """Tags stand in logs, in counters and in file names."""
-    with pytest.raises(DeclarationError, match="lower case"):
+    with pytest.raises(DeclarationError, match="up to 64 letters"):
         Registry().add(Put, tag)
 
 
@@ -123,7 +123,7 @@ def test_a_refused_class_leaves_its_tag_free() -> None:
 
         @message("test.corrected", registry=registry)
         class Wrong:
-            numbers: set[int]
+            numbers: complex
 
     @message("test.corrected", registry=registry)
     class Right:

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.actors.request import StreamRequest
-from kactors.actors.shortcuts.ways import Shortcuts, Way, sealed
+from kactors.actors.shortcuts.ways import MAY_TAKE_SHORTCUT, Shortcuts, Way, sealed
 from kactors.actors.stream_reader import StreamReader
 from kactors.actors.stream_table import StreamTable
 from kactors.actors.stream_writer import StreamKey, StreamTiming, StreamWriter
@@ -74,10 +74,10 @@ class ShortReader(StreamReader[Any]):
         """Act as if a heartbeat had arrived."""
         self._note_writer_alive(self._incarnation)
 
-    def _take_event(self) -> Any:
+    def _take_event(self, otherwise: Any) -> Any:
         arrived: list[Any] = self._arrived
         if not arrived or type(arrived[0]) is not _Unencoded:
-            return super()._take_event()
+            return super()._take_event(otherwise)
         writer = self.writer
         if writer is None or self._last is not None or not writer.is_connected():
             return self._take().event  # type: ignore[attr-defined]  # as checked above
@@ -134,7 +134,11 @@ class ShortWriter(StreamWriter[Any]):
         return self._send_short(event) or super().try_send(event)
 
     def _send_short(self, event: Any) -> bool:
-        if self._full or self._cutting or not self.is_connected():
+        if (
+            self._full
+            or self._cutting
+            or not (MAY_TAKE_SHORTCUT[type(event)] and self.is_connected())
+        ):
             return False
         self._sent = number = self._sent + 1
         _, life, stream = self.key

@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 from kactors.actors.large_messages import LARGE_LIMITS
 from kactors.transport.envelope import Envelope
 from kactors.transport.sim import Route
-from kactors.wire import decode, encode
-from kactors.wire.sharing import is_separate
+from kactors.wire import REGISTRY, decode, encode
+from kactors.wire.sharing import can_be_shared, is_separate
+from kactors.wire.tables import Memo
 
 if TYPE_CHECKING:
     from kactors.actors.world_host import WorldHost
@@ -18,6 +19,18 @@ if TYPE_CHECKING:
 
 #: A request gets its timers only if it is still unanswered at the end of such an interval.
 SWEEP_NS: Final = 200_000_000
+
+
+def _needs_no_bytes(cls: type) -> bool:
+    if not can_be_shared(cls):
+        return False
+    shapes = {field.name: str(field.shape) for field in REGISTRY.layout(cls).fields}
+    return not hasattr(cls, "body") or shapes.get("body") == "bytes"
+
+
+#: Whether the objects of a class may take a shortcut. They must be messages that can be shared, and
+#: their ``body``, which is measured and enters the digest, must be bytes.
+MAY_TAKE_SHORTCUT: Final = Memo(_needs_no_bytes)
 
 
 class World(Protocol):
@@ -111,13 +124,14 @@ class Shortcuts:
     Args:
         messages: the classes of requests and of requests for streams that may take shortcuts.
             Nobody may change them or their answers, because sender and receiver share them.
+            Plain answers and messages that hold records take the ordinary way.
 
     Attributes:
         recent: the requests since the last sweep, which have no timers.
     """
 
     def __init__(self, world: World, messages: Collection[type]) -> None:
-        self.messages = frozenset(messages)
+        self.messages = frozenset(cls for cls in messages if MAY_TAKE_SHORTCUT[cls])
         self.kernel = world.simulation.kernel
         self.recent: list[UntimedRequest] = []
         self._world = world

@@ -1,0 +1,43 @@
+"""Answers and events that are not messages, as in ``Request[int]``.
+
+Such a value is sent as ``["kactors.value", its bytes]``. No class has that tag, so it is never
+taken for a message. Callers try the codec of messages first, and so messages pay nothing for this.
+"""
+
+from typing import Any, Final
+
+from msgpack import packb
+
+from kactors.wire.any_value import pack_value, unpack_value
+from kactors.wire.errors import FrameTooLarge, Malformed
+from kactors.wire.limits import Limits, unpack
+from kactors.wire.registry import REGISTRY
+
+#: How the bytes of every such value begin.
+PLAIN_ANSWER: Final = b"\x92" + packb("kactors.value")
+
+
+def encode_answer(value: object, limits: Limits) -> bytes:
+    """Encode an answer or an event, whether it is a message or not.
+
+    Raises:
+        WireError: as `pack_value`.
+    """
+    if REGISTRY.is_message(type(value)):
+        return REGISTRY.encode(value, limits)
+    data = PLAIN_ANSWER + packb(pack_value(value, REGISTRY, limits))
+    if len(data) > limits.size_bytes:
+        raise FrameTooLarge(len(data), limit_bytes=limits.size_bytes)
+    return data
+
+
+def decode_plain_answer(data: bytes, limits: Limits) -> Any:
+    """Decode bytes that begin with `PLAIN_ANSWER`.
+
+    Raises:
+        WireError: as `unpack_value`.
+    """
+    _, packed = unpack(data, limits)
+    if type(packed) is not bytes:
+        raise Malformed(f"{len(data)} bytes begin like a plain answer, but hold none")
+    return unpack_value(packed, REGISTRY, limits)
