@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection
+from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 from typing import TYPE_CHECKING, Any, Self, TypeVar, TypeVarTuple
 
@@ -23,6 +24,8 @@ from kactors.transport.link import LatencyOf
 from kactors.transport.sim import SimNetwork
 
 if TYPE_CHECKING:
+    from kactors.programs.lives import Lives
+    from kactors.programs.watch import ProgramWatch
     from kactors.runtime.disk import Disk
 
 InjectorT = TypeVar("InjectorT")
@@ -103,6 +106,8 @@ class World:
         self._expect_crashes = expect_crashes
         self._shortcuts = Shortcuts(self, shortcuts) if shortcuts else None
         self._power = True
+        self._programs: ProgramWatch | None = None
+        self._has_faults = False
 
     @property
     def zones(self) -> dict[str, list[str]]:
@@ -133,7 +138,18 @@ class World:
             )
 
         host = self.hosts[name] = WorldHost(machine, new_system, self._gave_up, self.recorder)
+        host.on_program.append(self._watch_program)
         return host
+
+    def _watch_program(self, program: Lives) -> None:
+        from kactors.programs.watch import ProgramWatch
+
+        self._programs = self._programs or ProgramWatch(self.simulation.kernel)
+        self._programs.add(program)
+
+    def _waiting(self, timeout: float | None = None) -> AbstractContextManager[None]:
+        programs = self._programs
+        return programs.waiting() if programs and timeout is None else nullcontext()
 
     def limit(self, name: str, cores: float, memory_bytes: float, *, speed: float = 1.0) -> None:
         """Give a host a processor and a memory of limited size; see `SimHardware`.
@@ -179,7 +195,7 @@ class World:
             power: whether the power fails, so that data that was not synced is lost. Otherwise only
                 the process ends, and written data remains.
         """
-        self._power = power
+        self._power, self._has_faults = power, True
         try:
             self.hosts[name].machine.crash()
         finally:
@@ -206,21 +222,31 @@ class World:
         """Cancel all tasks silently; nothing can run in this world afterwards.
 
         Injected faults that had no effect cause a `kactors.faults.UntestedWarning`.
-        """
-        self._end(failed=False)
 
-    def _end(self, *, failed: bool) -> None:
+        Raises:
+            ProgramError: a program has failed, and the test has not looked at its ``exits``.
+        """
+        self._end(None)
+
+    def _end(self, error: BaseException | None) -> None:
+        programs, self._programs = self._programs, None
+        failed = True
         try:
-            for listener in self.on_end:
-                listener(failed)
+            try:
+                if programs is not None:
+                    programs.finish(error, has_faults=self._has_faults)
+                failed = error is not None
+            finally:
+                for listener in self.on_end:
+                    listener(failed)
         finally:
             self.simulation.close()
 
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, exc_type: object = None, *_: object) -> None:
-        self._end(failed=exc_type is not None)
+    def __exit__(self, exc_type: object = None, error: Any = None, *_: object) -> None:
+        self._end(error)
 
     def inject(self, faults: Injectable[InjectorT]) -> InjectorT:
         """Inject faults, with times relative to now; return their injector.
@@ -230,6 +256,7 @@ class World:
         Args:
             faults: a `kactors.faults.FaultPlan`, or one fault.
         """
+        self._has_faults = True
         return faults.injected_into(self)
 
     def run_for(self, seconds: float) -> None:
@@ -239,7 +266,7 @@ class World:
 
     def run_until(self, condition: Callable[[], bool], *, timeout: float | None = None) -> bool:
         """Run until ``condition()`` holds; return whether it does."""
-        with probing(self.probes):
+        with probing(self.probes), self._waiting(timeout):
             return self.simulation.run_until(condition, timeout=timeout)
 
     def call(
@@ -247,6 +274,6 @@ class World:
     ) -> ResultT:
         """Run ``async_fn(system, *args)`` on a host until it ends; return its result."""
         world_host = self.hosts[host]
-        with probing(self.probes):
+        with probing(self.probes), self._waiting():
             result: ResultT = self.simulation.run_until_done(world_host.spawn(async_fn, *args))
         return result

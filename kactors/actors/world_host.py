@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from itertools import chain, count
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 
 import attrs
@@ -18,6 +19,8 @@ from kactors.runtime.interface import name_of
 
 # Functions import what runs programs: it loads asyncio, which most runs do without.
 if TYPE_CHECKING:
+    from kactors.programs.host_files import HostFiles
+    from kactors.programs.lives import Lives
     from kactors.programs.native.program import NativeProgram
     from kactors.programs.program import Main, Program
     from kactors.runtime.interface import AsyncFunction
@@ -96,6 +99,7 @@ class WorldHost:
 
     Attributes:
         system: the actor system since the latest start.
+        on_program: called with each new program whose failure is to fail the test.
     """
 
     def __init__(
@@ -106,6 +110,7 @@ class WorldHost:
         recorder: Recorder | None = None,
     ) -> None:
         self.machine = machine
+        self.on_program: list[Callable[[Lives], None]] = []
         self._new_system = new_system
         self._gave_up = gave_up
         self._deployments: list[Deployment] = []
@@ -122,6 +127,13 @@ class WorldHost:
     def name(self) -> str:
         """The name of the host, unique in its world."""
         return self.machine.name
+
+    @property
+    def files(self) -> HostFiles:
+        """The files that the Python programs of this simulated host see."""
+        from kactors.programs.program import files_of
+
+        return files_of(self)
 
     def deploy(
         self, factory: Callable[[], Actor], name: str, *, policy: RestartPolicy | None = None
@@ -222,10 +234,15 @@ def run_program(
     environment: Mapping[str, str] | None = None,
     restart_after: float | None = None,
     files: Mapping[str, str] | None = None,
+    may_fail: bool = False,
 ) -> Program | NativeProgram:
     """Run a program on a host from now on; for the arguments see `kactors.programs.run_program`."""
-    from kactors.programs.program import make_program
+    from kactors.programs.program import make_program, name_of
 
+    if not name:  # such as "uvicorn", and "uvicorn-2" for a second one
+        first, taken = name_of(program), {other.name for other in host._deployments}
+        numbered = (f"{first}-{number}" for number in count(2))
+        name = next(option for option in chain((first,), numbered) if option not in taken)
     installed = make_program(
         host,
         program,
@@ -235,4 +252,7 @@ def run_program(
         files=files or {},
     )
     host.deploy(lambda: ProgramActor(installed), installed.name, policy=PROGRAM_POLICY)
+    if not may_fail:
+        for listener in host.on_program:
+            listener(installed)
     return installed

@@ -7,13 +7,17 @@ import sys
 from collections.abc import Callable, Sequence
 from functools import cache
 from importlib.metadata import entry_points
+from itertools import dropwhile
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 import attrs
 
 from kactors.programs.errors import ProgramError
 from kactors.programs.module_space import warm
+
+_WITHOUT_EFFECT: Final = ("-u", "-B")
+"""The options of Python that make no difference in a simulation."""
 
 
 @attrs.frozen
@@ -72,7 +76,7 @@ def parse(line: str) -> Command:
     """
     words = shlex.split(line)
     if words and Path(words[0]).name.startswith("python"):
-        words = words[1:]
+        words = list(dropwhile(_WITHOUT_EFFECT.__contains__, words[1:]))
         if words[:1] == ["-m"] and len(words) > 1:
             module, rest = words[1], words[2:]
             return Command((module, *rest), lambda: _run_module(module))

@@ -11,14 +11,14 @@ import sys
 import traceback
 import warnings
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, Final, NoReturn
-from weakref import WeakSet
 
 from greenlet import GreenletExit
 
 from kactors.programs.module_space import ModuleSpace, leave
 from kactors.programs.modules import ModuleGlobals
+from kactors.programs.open_files import OpenFiles
 from kactors.programs.patches.threads import end_executors, forget_executors
 from kactors.programs.thread import ProgramThread
 from kactors.programs.wires import Wires
@@ -27,6 +27,7 @@ from kactors.runtime.clock import NANOSECONDS
 
 if TYPE_CHECKING:
     from kactors.programs.loop import ProgramLoop
+    from kactors.programs.output import Output
     from kactors.runtime.sim import SimHost
     from kactors.transport.streams.sim.endpoint import Backlog, Endpoint
     from kactors.transport.streams.sim.tcp_stack import TcpStack
@@ -45,6 +46,7 @@ class ProcessGlobals:
         policy: the policy that makes event loops.
         modules: variables of shared libraries.
         space: the modules that it imports for itself.
+        output: its standard output and error, unless it uses those of the test.
     """
 
     def __init__(
@@ -60,6 +62,7 @@ class ProcessGlobals:
         self.policy = policy
         self.modules = modules
         self.space = space or ModuleSpace(shared=True)
+        self.output: Output | None = None
 
     def enter(self) -> tuple[Any, ...]:
         """Install the values of the process; return the previous ones.
@@ -76,12 +79,16 @@ class ProcessGlobals:
             self.policy,
         )
         self.modules.exchange()
+        if self.output is not None:
+            self.output.enter()
         return before
 
     def leave(self, before: tuple[Any, ...]) -> None:
         """Restore the previous values, and keep those of the process."""
         events: Any = asyncio.events
         environ: Any = os.environ
+        if self.output is not None:
+            self.output.leave()
         self.modules.exchange()
         self.arguments, self.policy = sys.argv, events._event_loop_policy
         environ._data, sys.argv, events._event_loop_policy = before
@@ -102,6 +109,7 @@ class Process:
         handlers: the handlers of signals, by number.
         status: the exit status, once it is known.
         interrupted: True if it was sent SIGINT.
+        is_command: True if it was given as a command line, and not as a function.
         files: the files that its code has opened.
         wires: the sockets of code that blocks or polls.
         at_exit: the functions that it has registered with `atexit`.
@@ -121,7 +129,7 @@ class Process:
         self.random = self.seeds = host.random("program", name, life)
         self.handlers: dict[int, Any] = {}
         self.status: int | None = None
-        self.interrupted = False
+        self.interrupted = self.is_command = False
         self.files = OpenFiles()
         self.wires = Wires()
         self.at_exit: list[Callable[[], Any]] = []
@@ -290,7 +298,7 @@ class Process:
         """Kill the process, without any effect of its cleanup code."""
         if not self.dead:
             self.close()
-        with _silence():
+        with _silence(), self.files.ending():
             for thread in tuple(self._threads):
                 thread.kill()
             self.close_loops()
@@ -330,52 +338,3 @@ def _silence() -> Iterator[None]:
         logging.disable(disabled)
         sys.unraisablehook = hook
         warnings.showwarning = show
-
-
-class OpenFiles:
-    """The open files of a process, which are real files.
-
-    Attributes:
-        elsewhere: real paths of files that the process finds at other paths, by those paths.
-    """
-
-    def __init__(self) -> None:
-        self.elsewhere: Mapping[str, str] = {}
-        self._files: WeakSet[Any] = WeakSet()
-
-    def real(self, path: Any) -> Any:
-        """Return the real path of a file for the process."""
-        if not self.elsewhere or not isinstance(path, str | os.PathLike):
-            return path
-        return self.elsewhere.get(os.fspath(path), path)
-
-    def opened(self, file: Any) -> Any:
-        """Register a file object, and return it."""
-        self._files.add(file)
-        return file
-
-    def flush(self) -> None:
-        """Flush all file objects, as Python does at exit."""
-        for file in self._open_by_descriptor():
-            with suppress(OSError, ValueError):
-                file.flush()
-
-    def lose(self) -> None:
-        """Close all files without flushing them, and release their locks."""
-        files = self._open_by_descriptor()
-        if files:
-            nowhere = os.open(os.devnull, os.O_RDWR)
-            for file in files:
-                with suppress(OSError, ValueError):
-                    os.dup2(nowhere, file.fileno(), inheritable=False)
-                    file.close()
-            os.close(nowhere)
-        self._files.clear()
-
-    def _open_by_descriptor(self) -> list[Any]:
-        numbered = []
-        for file in self._files:
-            if not file.closed:
-                with suppress(OSError, ValueError):
-                    numbered.append((file.fileno(), file))
-        return [file for _, file in sorted(numbered, key=lambda pair: pair[0])]

@@ -9,6 +9,7 @@ import signal
 import sys
 import traceback
 from collections.abc import Callable, Mapping
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 import attrs
@@ -17,9 +18,13 @@ from kactors.programs import patches
 from kactors.programs.command import is_python, parse, split_env
 from kactors.programs.errors import ProgramError
 from kactors.programs.garbage import own_garbage
+from kactors.programs.host_files import HostFiles
+from kactors.programs.lives import Lives
 from kactors.programs.loop import ProgramPolicy
 from kactors.programs.module_space import ModuleSpace
 from kactors.programs.modules import ModuleGlobals
+from kactors.programs.output import Output
+from kactors.programs.patches import files as file_patches
 from kactors.programs.process import Process, ProcessGlobals
 from kactors.runtime import sleep
 from kactors.runtime.clock import NANOSECONDS
@@ -47,6 +52,9 @@ START_SECONDS: Final = 0.000_123
 Real programs hardly ever see a time with whole seconds, and Python writes such a one without its
 fraction, which some libraries cannot read.
 """
+
+_OURS: Final = (str(Path(__file__).parent), "<frozen runpy>")
+"""The files whose frames a traceback of the real program would not have."""
 
 
 class ProgramHost(Protocol):
@@ -81,12 +89,11 @@ class Exit:
     output: str = attrs.field(default="", eq=False, repr=False)
 
 
-class Program:
-    """A program with its host; created by `run_program`.
+class Program(Lives):
+    """A Python program with its host; created by `run_program`.
 
     Attributes:
         name: the name of the actor that runs it.
-        exits: the exit statuses of processes that ended by themselves, without crashes.
     """
 
     def __init__(
@@ -101,48 +108,32 @@ class Program:
         script: bool,
         files: Mapping[str, str] | None = None,
     ) -> None:
-        self.host = host
-        self.name = name
-        self.exits: list[Exit] = []
+        super().__init__(host, name, restart_after)
         self.process: Process | None = None
         self._main = main
         self._arguments = arguments
         self._environment = environment
-        self._restart_after = restart_after
         self._files = dict(files or {})
         self._script = script
-        self._lives = 0
+        self._output = Output.new_store()
 
-    def __repr__(self) -> str:
-        state = "running" if self.running else "not running"
-        return f"<program {self.name!r} on {self.host.name}, {state}>"
-
-    @property
-    def running(self) -> bool:
-        """True if the program is running."""
+    def _is_running(self) -> bool:
         return self.process is not None and not self.process.dead
 
     @property
-    def restarts(self) -> bool:
-        """True if the program is restarted after it exits."""
-        return self._restart_after is not None
+    def output(self) -> str:
+        """The end of what the program has written to standard output and standard error."""
+        return "".join(self._output)
 
     def signal(self, number: int = signal.SIGTERM) -> None:
         """Send a signal to the program, if it runs."""
         if self.process is not None:
+            self._signalled = self._is_running()
             self.process.signal(number)
 
     def mount(self, path: str, file: str) -> None:
         """Make a real file visible to the program at a path."""
         self._files[path] = file
-
-    async def live(self) -> None:
-        """Run the program, and restart it if that is configured."""
-        while True:
-            self.exits.append(await self._live_once())
-            if self._restart_after is None:
-                return
-            await sleep(self._restart_after)
 
     async def _live_once(self) -> Exit:
         """Run the program once, and return how it ended."""
@@ -153,15 +144,21 @@ class Program:
         modules = ModuleGlobals(environment, script=self._script)
         space = ModuleSpace(shared=not self._script)
         own = ProcessGlobals(environment, list(self._arguments), ProgramPolicy(), modules, space)
+        own.output = Output(self._output)
         stack = machine.network.stack
         process = self.process = Process(machine, stack, self.name, self._lives, own)
+        process.is_command = self._script
         process.files.elsewhere = self._files
+        process.files.host = HostFiles.of(machine)
+        process.files.host.refresh()
         with own_garbage():
             try:
                 thread = await process.run(lambda: _run(process, self._main))
             finally:
                 process.kill()
-        status, error = _exit_status_and_error(process, thread)
+        status, error, report = _ending(process, thread)
+        sys.stderr.write(report)
+        self._output.append(report)
         message = thread.error.code if isinstance(thread.error, SystemExit) else None
         now = machine.clock.monotonic_ns() / NANOSECONDS
         return Exit(status, error, now, message if isinstance(message, str) else "")
@@ -175,6 +172,7 @@ def run_program(
     environment: Mapping[str, str] | None = None,
     restart_after: float | None = None,
     files: Mapping[str, str] | None = None,
+    may_fail: bool = False,
 ) -> Program:
     """Run a program on a simulated host, and again each time the host restarts.
 
@@ -189,12 +187,19 @@ def run_program(
         environment: additional environment variables; those of this machine are not inherited.
         restart_after: the seconds until a restart after the program has ended by itself.
         files: files of this machine by the path at which the program finds them.
+        may_fail: whether to ignore its failures. Otherwise the world raises `ProgramError` at its
+            end if the program has failed and the test has not looked at `Program.exits` since.
 
     Raises:
         ProgramError: the host is not simulated, or the command line names no program.
     """
     started: Program = host.run_program(
-        program, name=name, environment=environment, restart_after=restart_after, files=files
+        program,
+        name=name,
+        environment=environment,
+        restart_after=restart_after,
+        files=files,
+        may_fail=may_fail,
     )
     return started
 
@@ -227,10 +232,18 @@ def make_program(
     else:
         main = program
     patches.install()
+    file_patches.install()
     script = isinstance(program, str)
     return Program(
         host, name, main, arguments, environment, restart_after, script=script, files=files
     )
+
+
+def files_of(host: ProgramHost) -> HostFiles:
+    """Return the files that the Python programs of a simulated host see."""
+    if not isinstance(host.machine, SimHost):
+        raise ProgramError(f"{host.name} is a live host: use the files of the machine")
+    return HostFiles.of(host.machine)
 
 
 def name_of(program: str | Main) -> str:
@@ -261,21 +274,19 @@ def _run(process: Process, main: Main) -> Any:
             process.finish()
 
 
-def _exit_status_and_error(
-    process: Process, thread: ProgramThread
-) -> tuple[int, BaseException | None]:
-    """Return Python's exit status, and the unhandled exception if there is one."""
+def _ending(process: Process, thread: ProgramThread) -> tuple[int, BaseException | None, str]:
+    """Return Python's exit status, the unhandled exception, and what Python prints about it."""
     error = thread.error
     if process.status is not None:
-        return process.status, None
+        return process.status, None, ""
     if error is None:
-        return 0, None
+        return 0, None, ""
     if isinstance(error, SystemExit):
         if error.code is None or isinstance(error.code, int):
-            return error.code or 0, None
-        sys.stderr.write(f"{error.code}\n")
-        return 1, None
+            return error.code or 0, None, ""
+        return 1, None, f"{error.code}\n"
     if isinstance(error, KeyboardInterrupt):
-        return 128 + signal.SIGINT, None
-    sys.stderr.write("".join(traceback.format_exception(error)))
-    return 1, error
+        return 128 + signal.SIGINT, None, ""
+    report = traceback.TracebackException.from_exception(error)
+    report.stack[:] = [frame for frame in report.stack if not frame.filename.startswith(_OURS)]
+    return 1, error, "".join(report.format())

@@ -1,4 +1,4 @@
-"""Warns when a Python program relies on files that a real power failure could have damaged."""
+"""Warns when a Python program relies on real files, which escape power failures."""
 
 from __future__ import annotations
 
@@ -18,10 +18,15 @@ _written: Final[WeakKeyDictionary[object, dict[str, bool]]] = WeakKeyDictionary(
 def note_open(process: Process, path: Any, mode: str) -> None:
     """Record that a program has opened a file; warn if it reads one that has escaped a fault."""
     host, name = process.host, os.fsdecode(path)
+    if process.files.host and not (name.startswith("/") and process.files.host.shares(name)):
+        return
     if "w" not in mode and ("r" in mode or "+" in mode) and _written.get(host, {}).get(name):
-        host.report_limit(
+        # A function is part of the test, and its shared files are usually the test's records.
+        files = process.files.host if process.is_command else None
+        (files.report if files else host.report_limit)(
             f"The Python program {process.name} read a file that it had written before a power "
-            "failure; its files are real and lose nothing, which can hide a missing fsync."
+            "failure; the file is one of the machine, such as those in pytest's tmp_path, and "
+            "loses nothing, which can hide a missing fsync."
         )
     if not set(mode).isdisjoint("wax+"):
         if host not in _written:

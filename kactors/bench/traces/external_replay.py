@@ -155,6 +155,7 @@ class ExternalReplay:
                 name=_HOST,
                 environment={"KUBECONFIG": files[_KUBECONFIG]},
                 files=files,
+                may_fail=True,
             )
         except ProgramError as problem:
             raise BenchError(f"{self._scheduler.name}: {problem}") from problem

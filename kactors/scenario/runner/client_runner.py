@@ -54,7 +54,8 @@ class ClientRunner:
             for name in clients.hosts:
                 histories.append(History(name, self._phase, partial(getattr, kernel, "now_ns")))
                 self._running[name] = None
-                world.add_host(name).run_program(self._main(clients, histories[-1]), name=name)
+                main = self._main(clients, histories[-1])
+                world.add_host(name).run_program(main, name=name, may_fail=True)
 
     def _main(self, clients: Clients, history: History) -> Any:
         """Return the main function of a client's program."""

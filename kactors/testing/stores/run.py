@@ -177,7 +177,11 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
                 name = f"program-{number}"
                 try:
                     program = world.hosts[member].run_program(
-                        command, name=name, restart_after=1.0, environment=environment
+                        command,
+                        name=name,
+                        restart_after=1.0,
+                        environment=environment,
+                        may_fail=True,
                     )
                 except KactorsError as problem:
                     raise StoreError(f"{member}: {problem}") from problem

@@ -1,0 +1,407 @@
+"""The files of a simulated host, as its Python programs see them.
+
+Theory of operation
+===================
+
+A host sees the machine's files until it changes one. Then the path becomes its *own*: it lies in a
+temporary folder, the *root*, and hides the machine's path. Own files are real, so that descriptors,
+locks, `mmap` and SQLite work. Each change is also recorded in a `Mirror` on the host's simulated
+disk, which applies faults and knows what is synced. After a power failure, a new root is built from
+what that disk has kept.
+
+Code in C changes the root unobserved. Such changes are found by comparison, and count as synced.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import shutil
+import stat
+import tempfile
+import weakref
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from fnmatch import fnmatchcase
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+from kactors.programs.open_files import on_machine
+from kactors.storage.medium import Content
+from kactors.storage.mirror import Mirror
+from kactors.storage.sim_disk import SimDisk
+
+if TYPE_CHECKING:
+    from kactors.runtime.sim import SimHost
+
+SHARED_VARIABLE: Final = "KACTORS_SHARED_FOLDERS"
+"""The environment variable with further folders that all hosts share with the machine."""
+
+_OF_PYTEST: Final = "*/pytest-of-*"
+_GIVEN: Final = frozenset({"/home/program", "/run", "/tmp", "/var/lib", "/var/log"})  # noqa: S108 - the host's
+"""The folders that every host has, even if the machine lacks them."""
+_LINKS_MAX: Final = 40
+
+_of_host: Final[weakref.WeakValueDictionary[int, HostFiles]] = weakref.WeakValueDictionary()
+"""By the identity of the host, whose hooks keep its files alive."""
+
+
+def os_error(code: int, path: str) -> OSError:
+    """Return the error that the operating system would raise."""
+    return OSError(code, os.strerror(code), path)
+
+
+class HostFiles:
+    """The files of a host's Python programs; `WorldHost.files` returns them.
+
+    A test can use `write`, `read`, `list` and `make_directory` at any time, without faults.
+    Relative paths begin at the working directory.
+
+    Attributes:
+        shared: folders, or patterns of them, in which programs use the machine's real files if they
+            give absolute paths. At first these are pytest's temporary folders, and those in the
+            environment variable ``KACTORS_SHARED_FOLDERS``.
+        limits: sentences about what the simulation of these files could not test.
+    """
+
+    def __init__(self, host: SimHost) -> None:
+        listed = os.environ.get(SHARED_VARIABLE, "").split(os.pathsep)
+        self.shared: list[str | os.PathLike[str]] = [_OF_PYTEST, *filter(None, listed)]
+        self.limits: dict[str, None] = {}
+        self._host: Any = host
+        self._disk = host.disk if isinstance(host.disk, SimDisk) else SimDisk(seed=host.seed)
+        self._wipes = self._disk.wipes
+        self._base = self._root = ""
+        self._own: set[str] = set()
+        self._links: set[Content] = set()
+        self._by_inode: dict[tuple[int, int], Content] = {}
+        self._about: dict[Content | str, os.stat_result] = {}
+        self._unobserved: dict[str, None] = {}
+        self._outdated = False
+        self._descriptors: list[tuple[int, Content, int, int]] = []
+        self.mirror = self._new_mirror()
+        host.on_crash.insert(0, self._before_crash)
+        host.on_crash.append(self._after_crash)
+
+    @staticmethod
+    def of(host: SimHost) -> HostFiles:
+        """Return the files of a host."""
+        return _of_host.get(id(host)) or _of_host.setdefault(id(host), HostFiles(host))
+
+    # -- for tests -----------------------------------------------------------------------
+
+    @on_machine()
+    def write(self, path: str | os.PathLike[str], data: str | bytes) -> None:
+        """Put a file on the host, with its folders; it is synced."""
+        name = self._from_test(path)
+        self.make_directory(os.path.dirname(name))
+        Path(self.claim(name)).write_bytes(data.encode() if isinstance(data, str) else data)
+        self.adopt(name)
+        self.touch(self._root + name)
+
+    @on_machine()
+    def make_directory(self, path: str | os.PathLike[str]) -> None:
+        """Create a folder on the host, with its parents, unless it exists."""
+        name = self._from_test(path)
+        if not os.path.isdir(self.real(name)):
+            self.make_directory(os.path.dirname(name))
+            os.mkdir(self.claim(name))
+            self.adopt(name)
+
+    @on_machine()
+    def read(self, path: str | os.PathLike[str]) -> bytes:
+        """Return a file as the host's programs would read it; raise `OSError` if there is none."""
+        with named(path):
+            return Path(self.real(self._from_test(path))).read_bytes()
+
+    @on_machine()
+    def list(self, path: str | os.PathLike[str] = ".") -> list[str]:
+        """Return the names in a folder as the host's programs see them, sorted."""
+        with named(path):
+            return [entry.name for entry in self.scan(self._from_test(path))]
+
+    def _from_test(self, path: str | os.PathLike[str]) -> str:
+        self.refresh()
+        return self.resolve(os.path.abspath(path))
+
+    # -- names; all paths are absolute and resolved --------------------------------------
+
+    def owns(self, path: str) -> bool:
+        """Return whether the host has changed a path, or created or removed a folder above it."""
+        while self._own and path:
+            if path in self._own:
+                return True
+            path = path.rpartition("/")[0]
+        return False
+
+    def shares(self, path: str) -> bool:
+        """Return whether a path lies in one of the `shared` folders."""
+        return any(fnmatchcase(f"{path}/", os.path.join(folder, "*")) for folder in self.shared)
+
+    def resolve(self, path: str, *, follow: bool = True) -> str:
+        """Return a path without the host's own symbolic links, which could lead out of the root."""
+        if not self._links:
+            return path
+        for _ in range(_LINKS_MAX):
+            parts = path.split("/")
+            for count in range(2, len(parts) + follow):
+                link = self.mirror.file("/".join(parts[:count]))
+                if link is not None and link in self._links:
+                    above = "/".join(parts[: count - 1]) or "/"
+                    target = os.path.join(above, os.fsdecode(link.cache), *parts[count:])
+                    path = os.path.normpath(target)
+                    break
+            else:
+                return path
+        raise os_error(errno.ELOOP, path)
+
+    def real(self, path: str) -> str:
+        """Return the machine's path at which the host reads one of its paths."""
+        if path in _GIVEN and not self.owns(path):
+            with on_machine():
+                if not os.path.isdir(path):
+                    self._merge(path)
+                    self._own.add(path)
+        return self._root + path if self.owns(path) else path
+
+    def differs(self, path: str) -> bool:
+        """Return whether a folder can have other entries than on the machine."""
+        return bool(self._root) and (self.owns(path) or self.mirror.has(path) or path == "/")
+
+    @on_machine()
+    def scan(self, path: str) -> tuple[os.DirEntry[str], ...]:
+        """Return the real entries of a folder, sorted."""
+        entries = [*os.scandir(self.real(path))]
+        if not self.owns(path) and self.differs(path):
+            kept = [entry for entry in entries if os.path.join(path, entry.name) not in self._own]
+            own = os.scandir(self._root + path)
+            entries = kept + [entry for entry in own if os.path.join(path, entry.name) in self._own]
+        return tuple(sorted(entries, key=lambda entry: entry.name))
+
+    @on_machine()
+    def claim(self, path: str) -> str:
+        """Return the machine's path at which the host changes one of its paths.
+
+        A file of the machine is copied there first. A folder of the machine stays visible.
+        """
+        if os.path.isdir(self.real(path)) and not self.owns(path):
+            self._merge(path)
+        elif not self.owns(path):
+            parent = os.path.dirname(path)
+            os.stat(f"{self.real(parent)}/")  # raises unless it is a folder
+            if not self.owns(parent):
+                self._merge(parent)
+            self._own.add(path)
+            if os.path.isfile(path):
+                shutil.copy2(path, self._root + path)
+                self.adopt(path)
+        return self._root + path
+
+    def claim_for_removal(self, path: str) -> str:
+        """Like `claim`, but hide a folder of the machine, which must be empty for the host."""
+        real = self.claim(path)
+        if not self.owns(path):
+            if self.scan(path):
+                raise os_error(errno.ENOTEMPTY, path)
+            self._own.add(path)
+        return real
+
+    def _merge(self, folder: str) -> None:
+        """Create a folder of the machine in the root as well."""
+        if not self._root:
+            self._new_root()
+        if folder != "/" and not self.mirror.has(folder):
+            self._merge(os.path.dirname(folder))
+            os.mkdir(self._root + folder)
+            self.adopt(folder)
+
+    # -- contents ------------------------------------------------------------------------
+
+    def content_of(self, about: os.stat_result) -> Content | None:
+        """Return the mirror of the real file with this status; None if it is not the host's own."""
+        return self._by_inode.get((about.st_dev, about.st_ino))
+
+    def forget(self, about: os.stat_result) -> None:
+        """Note that a real file has lost a name, since its inode may be used again."""
+        if about.st_nlink == 1:
+            self._by_inode.pop((about.st_dev, about.st_ino), None)
+
+    def created(self, path: str) -> None:
+        """Record a name that is new in the root; it is not synced."""
+        about = os.lstat(self._root + path)
+        content = self.content_of(about) if about.st_nlink > 1 else None
+        if content is None and not stat.S_ISDIR(about.st_mode):
+            content = self._by_inode[about.st_dev, about.st_ino] = Content()
+            if stat.S_ISLNK(about.st_mode):
+                self._links.add(content)
+                content.write(0, os.fsencode(os.readlink(self._root + path)))
+                content.settle(content.last_number)
+        self.mirror.change(added=path, content=content)
+
+    def adopt(self, path: str) -> None:
+        """Record what the root has at a path, as synced."""
+        if not self.mirror.has(path):
+            self.created(path)
+        self.mirror.keep(path, _bytes_of(self._root + path))
+
+    def touch(self, real: str | int) -> None:
+        """Date a real file by the host's clock."""
+        now_ns = self._host.clock.wall_ns()
+        os.utime(real, ns=(now_ns, now_ns))
+
+    def adopt_changes(self) -> dict[str, None]:
+        """Record what has changed in the root unobserved; return the files that have."""
+        changed: dict[str, None] = {}
+        missing = self.mirror.entries()
+        for folder, folders, files in os.walk(self._root):
+            folders.sort()
+            for real in (f"{folder}/{name}" for name in sorted((*folders, *files))):
+                path, about = real.removeprefix(self._root), os.lstat(real)
+                data, content = _bytes_of(real), missing.pop(path, None)
+                if data is not None and (content is None or content.cache != data):
+                    changed[path] = None
+                if path in changed or not self.mirror.has(path):
+                    self.adopt(path)
+                self._about[self.mirror.file(path) or path] = about
+        for path in reversed(missing):
+            self.mirror.change(removed=path)
+            self.mirror.keep(path)
+        return changed
+
+    # -- crashes -------------------------------------------------------------------------
+
+    def report(self, text: str) -> None:
+        """Record a limit of the simulation that may hide a bug."""
+        self.limits[text] = None
+        self._host.report_limit(text)
+
+    @on_machine()
+    def _before_crash(self) -> None:
+        if self._root and not self._outdated:
+            self._unobserved |= self.adopt_changes()
+            self.mirror.write_back()
+
+    def _after_crash(self) -> None:
+        if self._root and not self._host.network.stack.answers:  # else the page cache stays
+            self._outdated = True
+            if self._unobserved:
+                name = os.path.basename(next(iter(self._unobserved)))
+                self.report(
+                    f"The power failure of {self._host.name} has spared {name}, which was written "
+                    "by code in C, such as SQLite, or through mmap. That can hide a missing sync: "
+                    "to test it, run the program as an executable, as in `env python3 service.py`."
+                )
+
+    @on_machine()
+    def refresh(self) -> None:
+        """Let the root show what the disk has kept, if it has lost power or was replaced."""
+        if self._wipes != self._disk.wipes:
+            self._wipes, self._outdated = self._disk.wipes, bool(self._root)
+            self._own.clear()
+            self.mirror = self._new_mirror()
+        if self._outdated:
+            self._outdated = False
+            self._unobserved.clear()
+            self.mirror.write_back(everything=True)
+            shutil.rmtree(self._root, ignore_errors=True)
+            self._new_root()
+
+    def _new_mirror(self) -> Mirror:
+        return Mirror(self._disk, lambda: self._host.kernel.now_ns)
+
+    def _new_root(self) -> dict[Content, str]:
+        """Build a root from the mirror; return a real path of each file."""
+        if not os.path.isdir(self._base):
+            self._base = tempfile.mkdtemp(prefix="kactors-files-")
+            self._host.on_close.append(self._close)
+            self._remove: Callable[[], Any] = weakref.finalize(
+                self, _remove, self._base, os.getpid()
+            )
+        self._root = tempfile.mkdtemp(dir=self._base)
+        self._by_inode.clear()
+        built: dict[Content, str] = {}
+        for path, content in self.mirror.entries().items():
+            real = self._root + path
+            if content is None:
+                os.mkdir(real)
+            elif content in self._links:
+                os.symlink(content.cache, real)
+                continue
+            elif content in built:
+                os.link(built[content], real)
+            else:
+                Path(built.setdefault(content, real)).write_bytes(content.cache)
+                now = os.stat(real)
+                self._by_inode[now.st_dev, now.st_ino] = content
+                self.touch(real)
+            if about := self._about.get(content or path):
+                os.chmod(real, stat.S_IMODE(about.st_mode) | (0 if content else stat.S_IRWXU))
+                os.utime(real, ns=(about.st_atime_ns, about.st_mtime_ns))
+        return built
+
+    @on_machine()
+    def _close(self) -> None:
+        if self._root and not self._outdated:
+            self.adopt_changes()  # so that the test can still read the files
+        self._remove()
+        self._outdated = True
+
+    # -- copies of the simulator's process, in which runs continue -----------------------
+
+    def _before_fork(self) -> None:
+        import fcntl
+
+        self._before_crash()
+        self._descriptors.clear()
+        for number in map(int, os.listdir("/dev/fd")):
+            with suppress(OSError):
+                if content := self.content_of(os.fstat(number)):
+                    flags = fcntl.fcntl(number, fcntl.F_GETFL)
+                    offset = os.lseek(number, 0, os.SEEK_CUR)
+                    self._descriptors.append((number, content, flags, offset))
+
+    def _after_fork(self) -> None:
+        built = self._new_root()
+        for number, content, flags, offset in self._descriptors:
+            if content in built:
+                own = os.open(built[content], flags)
+                os.lseek(own, offset, os.SEEK_SET)
+                os.dup2(own, number, inheritable=False)
+                os.close(own)
+
+
+@contextmanager
+def named(path: Any, other: Any = None) -> Iterator[None]:
+    """Let errors name the paths that the program has given, instead of real ones."""
+    try:
+        yield
+    except OSError as error:
+        if error.filename is not None:
+            error.filename = path if isinstance(path, int) else os.fspath(path)
+        if error.filename2 is not None and other is not None:
+            error.filename2 = os.fspath(other)
+        raise
+
+
+def _bytes_of(real: str) -> bytes | None:
+    """Return the content of a regular file; None for anything else."""
+    return Path(real).read_bytes() if stat.S_ISREG(os.lstat(real).st_mode) else None
+
+
+def _remove(folder: str, owner: int) -> None:
+    with on_machine():
+        if os.getpid() == owner:  # copies of the process have their roots in it, too
+            shutil.rmtree(folder, ignore_errors=True)
+
+
+@on_machine()
+def _at_fork(step: Callable[[HostFiles], None]) -> None:
+    for files in tuple(_of_host.values()):
+        if files._root and not files._outdated:
+            step(files)
+
+
+os.register_at_fork(
+    before=lambda: _at_fork(HostFiles._before_fork),
+    after_in_child=lambda: _at_fork(HostFiles._after_fork),
+)

@@ -1,0 +1,113 @@
+"""The open files and the working directory of a simulated process."""
+
+from __future__ import annotations
+
+import os
+from _thread import _local
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
+from typing import TYPE_CHECKING, Any, Final
+from weakref import WeakSet
+
+from kactors.programs.current import current
+
+if TYPE_CHECKING:
+    from kactors.programs.host_files import HostFiles
+
+
+class _Ending(_local):
+    """The files of the process that is being killed, whose cleanup runs outside of its threads."""
+
+    files: OpenFiles | None = None
+
+
+ending: Final = _Ending()
+
+
+@contextmanager
+def on_machine() -> Iterator[None]:
+    """Let the standard library work on the real machine, also in a thread of a program."""
+    before = current.thread, ending.files
+    current.thread = ending.files = None
+    try:
+        yield
+    finally:
+        current.thread, ending.files = before
+
+
+class OpenFiles:
+    """The open files of a process.
+
+    Attributes:
+        host: the files of its host; None for actors, which use those of the machine.
+        directory: the working directory, once the process has changed it.
+        descriptors: the paths and statuses of what it has opened with `os.open`.
+        databases: its connections to SQLite.
+        lost: True once the process has ended.
+        elsewhere: real paths of files that the process finds at other paths, by those paths.
+    """
+
+    def __init__(self) -> None:
+        self.host: HostFiles | None = None
+        self.directory = ""
+        self.descriptors: dict[int, tuple[str, os.stat_result]] = {}
+        self.databases: WeakSet[Any] = WeakSet()
+        self.lost = False
+        self.elsewhere: Mapping[str, str] = {}
+        self._files: WeakSet[Any] = WeakSet()
+
+    def real(self, path: Any) -> Any:
+        """Return the real path of a file for the process."""
+        if not self.elsewhere or not isinstance(path, str | os.PathLike):
+            return path
+        return self.elsewhere.get(os.fspath(path), path)
+
+    def opened(self, file: Any) -> Any:
+        """Register a file object, and return it."""
+        self._files.add(file)
+        return file
+
+    def flush(self) -> None:
+        """Flush all file objects, as Python does at exit."""
+        for file in self._open_by_descriptor():
+            with suppress(OSError, ValueError):
+                file.flush()
+
+    @contextmanager
+    def ending(self) -> Iterator[None]:
+        """Keep the finalizers of the killed process away from the machine's files."""
+        before, ending.files = ending.files, self
+        try:
+            yield
+        finally:
+            ending.files = before
+
+    @on_machine()
+    def lose(self) -> None:
+        """Close all files without flushing them, and release their locks."""
+        self.lost = True
+        for database in tuple(self.databases):
+            with suppress(database.Error):
+                database.close()  # which rolls back, as the next process would
+        files = self._open_by_descriptor()
+        if files:
+            nowhere = os.open(os.devnull, os.O_RDWR)
+            for file in files:
+                with suppress(OSError, ValueError):
+                    os.dup2(nowhere, file.fileno(), inheritable=False)
+                    file.close()
+            os.close(nowhere)
+        self._files.clear()
+        while self.descriptors:
+            number, (_, about) = self.descriptors.popitem()
+            with suppress(OSError):
+                if os.path.samestat(about, os.fstat(number)):  # or code in C has closed it
+                    os.close(number)
+
+    def _open_by_descriptor(self) -> list[Any]:
+        numbered = []
+        for file in self._files:
+            if not file.closed:
+                with suppress(OSError, ValueError):
+                    numbered.append((file.fileno(), file))
+        return [file for _, file in sorted(numbered, key=lambda pair: pair[0])]

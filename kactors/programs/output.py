@@ -1,0 +1,57 @@
+"""The output of a Python program, which goes to the test's own streams and is kept as well."""
+
+import sys
+from collections import deque
+from collections.abc import Iterable
+from typing import Any, Final
+
+_WRITES_KEPT: Final = 1000
+
+
+class Output:
+    """The standard output and the standard error of one process.
+
+    Args:
+        kept: receives what is written.
+    """
+
+    def __init__(self, kept: deque[str]) -> None:
+        self._copiers = _Copier(sys.stdout, kept), _Copier(sys.stderr, kept)
+        self._own: tuple[Any, Any] = self._copiers
+        self._outside: list[tuple[Any, Any]] = []
+
+    @staticmethod
+    def new_store() -> deque[str]:
+        """Return a place for the latest output of all lives of a program."""
+        return deque(maxlen=_WRITES_KEPT)
+
+    def enter(self) -> None:
+        """Install the streams of the process."""
+        self._outside.append(outside := (sys.stdout, sys.stderr))
+        if len(self._outside) == 1:
+            self._copiers[0].target, self._copiers[1].target = outside
+            sys.stdout, sys.stderr = self._own
+
+    def leave(self) -> None:
+        """Restore the previous streams; the process may have replaced its own."""
+        self._own = sys.stdout, sys.stderr
+        sys.stdout, sys.stderr = self._outside.pop()
+
+
+class _Copier:
+    """A text stream that keeps a copy of what it passes on."""
+
+    def __init__(self, target: Any, kept: deque[str]) -> None:
+        self.target = target
+        self._kept = kept
+
+    def write(self, text: str) -> Any:
+        count = self.target.write(text)
+        self._kept.append(text)
+        return count
+
+    def writelines(self, lines: Iterable[str]) -> None:
+        self.write("".join(lines))
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self.target, name)

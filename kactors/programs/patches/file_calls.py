@@ -1,0 +1,83 @@
+"""Finds the file that a program means by a path: one of its host, or one of the machine."""
+
+from __future__ import annotations
+
+import os
+import stat
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, nullcontext, suppress
+from typing import Any, Final, NamedTuple
+
+from greenlet import GreenletExit
+
+from kactors.programs.host_files import HostFiles, named
+from kactors.programs.open_files import OpenFiles, on_machine
+
+_OF_KERNEL: Final = ("/dev/", "/proc/", "/sys/")
+
+
+class Call(NamedTuple):
+    """A call of a function of the library by a program."""
+
+    original: Callable[..., Any]
+    files: OpenFiles
+    host: HostFiles
+
+    def spelled(self, path: Any, dir_fd: int | None = None) -> str:
+        """Return a path with the folder to which it is relative; empty if that is unknown."""
+        if isinstance(path, int):
+            return self.files.descriptors.get(path, ("",))[0]
+        name = os.fsdecode(path)
+        folder = self.files.directory if dir_fd is None else self.spelled(dir_fd)
+        known = name and (dir_fd is None or folder or name.startswith("/"))
+        return os.path.join(folder, name) if known else ""
+
+    def locate(self, path: Any, dir_fd: int | None = None, *, follow: bool = True) -> str:
+        """Return the absolute path on the host; empty if the machine has to answer."""
+        spelled = self.spelled(path, dir_fd)
+        # Cached bytecode belongs to the machine, or the first run would differ from later ones.
+        if not spelled or "__pycache__" in spelled or spelled in self.files.elsewhere:
+            return ""
+        if sys.pycache_prefix and spelled.startswith(sys.pycache_prefix):
+            return ""
+        name = self.host.resolve("/" + os.path.abspath(spelled).lstrip("/"), follow=follow)
+        return "" if name.startswith(_OF_KERNEL) and not name.startswith("/dev/shm/") else name  # noqa: S108 - the host's
+
+    def to_read(self, path: Any, dir_fd: int | None = None, *, follow: bool = True) -> Any:
+        """Return the real path that stands for a path; it is absolute if it differs."""
+        if isinstance(path, int) or not (name := self.locate(path, dir_fd, follow=follow)):
+            return path
+        real = self.host.real(name)
+        if real == os.path.abspath(os.fsdecode(path)) and not self.files.directory:
+            return path
+        return os.fsencode(real) if isinstance(path, bytes) else real
+
+    def to_change(self, path: Any, dir_fd: int | None = None, *, follow: bool = True) -> str:
+        """Return the absolute path on the host; empty if the real file is to be changed."""
+        name, host = self.locate(path, dir_fd, follow=follow), self.host
+        if name and not host.owns(name):
+            if self.spelled(path, dir_fd).startswith("/") and host.shares(name):
+                return ""
+            with on_machine(), suppress(OSError):
+                if stat.S_ISFIFO(os.stat(name).st_mode):
+                    return ""
+        return name
+
+    @contextmanager
+    def changing(self, path: Any, other: Any = None) -> Iterator[None]:
+        """Work on the host's root, unless the process has been killed."""
+        if self.files.lost:
+            raise GreenletExit
+        with on_machine(), named(path, other):
+            yield
+
+    def pass_on(self, path: Any, *rest: Any, **options: Any) -> Any:
+        """Call the original function with the real path."""
+        follow = options.get("follow_symlinks", self.original.__name__ not in OF_LINKS)
+        real = self.to_read(path, options.get("dir_fd"), follow=follow)
+        with nullcontext() if real is path else named(path):
+            return self.original(real, *rest, **options)
+
+
+OF_LINKS: Final = frozenset({"lstat", "readlink", "lchown", "unlink", "remove", "rmdir", "mkdir"})

@@ -1,0 +1,210 @@
+"""Opens, writes and syncs the files of a program's host, through the faults of its disk."""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import io
+import os
+import stat
+import weakref
+from collections.abc import Callable
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
+
+from kactors.programs.current import current
+from kactors.programs.host_files import HostFiles, named, os_error
+from kactors.programs.open_files import on_machine
+from kactors.programs.patches.file_calls import Call
+
+if TYPE_CHECKING:
+    from kactors.storage.medium import Content
+
+_WRITING: Final = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC
+_fstat, _write, _pwrite = os.fstat, os.write, os.pwrite
+
+
+# -- opening ---------------------------------------------------------------------------------
+
+
+def open_descriptor(
+    call: Call, path: Any, flags: int, mode: int = 0o777, *, dir_fd: int | None = None
+) -> int:
+    """Implement `os.open`."""
+    host = call.host
+    follow = not flags & (os.O_NOFOLLOW | os.O_EXCL)
+    name = call.to_change(path, dir_fd, follow=follow) if flags & _WRITING else ""
+    if name:
+        with call.changing(path):
+            number = _open_for_writing(host, name, flags, mode)
+    else:
+        with named(path):
+            real = call.to_read(path, dir_fd, follow=follow)
+            if real is not path:
+                host.mirror.check("read_error")
+            with on_machine():
+                number = os.open(real, flags, mode, dir_fd=dir_fd)
+    about = _fstat(number)
+    if stat.S_ISDIR(about.st_mode) or host.content_of(about):
+        call.files.descriptors[number] = call.spelled(path, dir_fd), about
+    return number
+
+
+def _open_for_writing(host: HostFiles, name: str, flags: int, mode: int) -> int:
+    real = host.claim(name)
+    is_new = bool(flags & os.O_CREAT) and not os.path.lexists(real)
+    if is_new:
+        host.mirror.check_creation(name)
+    number = os.open(real, flags, mode)
+    if is_new:
+        host.created(name)
+    if (is_new or flags & os.O_TRUNC) and (content := host.content_of(_fstat(number))):
+        host.mirror.resize(content, 0)
+        host.touch(number)
+    return number
+
+
+def open_file(
+    call: Call,
+    file: Any,
+    mode: str = "r",
+    buffering: int = -1,
+    encoding: str | None = None,
+    errors: str | None = None,
+    newline: str | None = None,
+    closefd: bool = True,
+    opener: Callable[[Any, int], int] | None = None,
+) -> Any:
+    """Implement `open`."""
+
+    def open_on_host(path: Any, flags: int) -> int:
+        return os.open(path, flags, 0o666)
+
+    if opener is None and not isinstance(file, int):
+        writes = not set(mode).isdisjoint("wax+")
+        if (writes and call.to_change(file)) or call.to_read(file) is not file:
+            opener = open_on_host
+    opened = call.original(file, mode, buffering, encoding, errors, newline, closefd, opener)
+    buffered = getattr(opened, "buffer", opened)
+    raw = getattr(buffered, "raw", buffered)
+    if closefd:
+        call.files.descriptors.pop(raw.fileno(), None)
+    if call.host.content_of(_fstat(raw.fileno())):
+        _observe(call.host, raw)
+        if closefd:
+            call.files.opened(opened)
+    return opened
+
+
+def _observe(host: HostFiles, raw: Any) -> None:
+    """Lead the calls that buffers make of a `FileIO` through the host's disk."""
+    # Without a cycle of references, which would keep an abandoned file from being flushed.
+    number, reference = raw.fileno(), weakref.ref(raw)
+
+    def descriptor() -> int:
+        file = reference()
+        return number if file is None else int(file.fileno())
+
+    def read(name: str, *arguments: Any) -> Any:
+        host.mirror.check("read_error")
+        return getattr(io.FileIO, name)(reference(), *arguments)
+
+    def truncate(size: int | None = None) -> int:
+        size = os.lseek(descriptor(), 0, os.SEEK_CUR) if size is None else size
+        _resize(host, descriptor(), size)
+        return size
+
+    if raw.writable():
+        raw.write = lambda data: _write_to(host, descriptor(), data)
+        raw.truncate = truncate
+    for name in ("read", "readall", "readinto"):
+        setattr(raw, name, partial(read, name))
+
+
+def close(call: Call, number: int) -> None:
+    """Implement `os.close`."""
+    call.files.descriptors.pop(number, None)
+    call.original(number)
+
+
+# -- writing and syncing ---------------------------------------------------------------------
+
+
+def _write_to(host: HostFiles, number: int, data: Any, offset: int | None = None) -> int:
+    about = _fstat(number)
+    content = host.content_of(about)
+    if content is None:  # deleted, or closed by a crash
+        return _write(number, data)
+    flags, data = fcntl.fcntl(number, fcntl.F_GETFL), bytes(data)
+    start = os.lseek(number, 0, os.SEEK_CUR) if offset is None else offset
+    start = about.st_size if flags & os.O_APPEND else start
+    data = data[: host.mirror.room_for(content, start, len(data))]
+    with on_machine():
+        count = _write(number, data) if offset is None else _pwrite(number, data, offset)
+        host.touch(number)
+    host.mirror.write(content, start, data[:count])
+    if flags & os.O_DSYNC:  # without a wait, because the caller may hold the lock of a buffer
+        host.mirror.sync(content, None)
+    return count
+
+
+def write_descriptor(call: Call, number: int, data: Any, *offset: int) -> Any:
+    """Implement `os.write` and `os.pwrite`."""
+    if _content(call, number) is None:
+        return call.original(number, data, *offset)
+    return _write_to(call.host, number, data, *offset)
+
+
+def write_vector(call: Call, number: int, parts: Any) -> Any:
+    """Implement `os.writev`."""
+    if _content(call, number) is None:
+        return call.original(number, parts)
+    return _write_to(call.host, number, b"".join(parts))
+
+
+def copy_in_kernel(call: Call, *arguments: Any, **options: Any) -> Any:
+    """Refuse as some file systems do, so that callers such as `shutil` write instead."""
+    if any(_content(call, number) for number in arguments[:2]):
+        raise os_error(errno.EINVAL, "")
+    return call.original(*arguments, **options)
+
+
+def _content(call: Call, number: Any) -> Content | None:
+    """Return the mirror of an open file, if it is one of the host's own."""
+    return call.host.content_of(_fstat(number if isinstance(number, int) else number.fileno()))
+
+
+def _resize(host: HostFiles, number: int, size: int) -> None:
+    with on_machine():
+        content = host.content_of(_fstat(number))
+        if content is not None:
+            host.mirror.room_for(content, content.size, size - content.size)
+        os.ftruncate(number, size)
+        if content is not None:
+            host.mirror.resize(content, size)
+            host.touch(number)
+
+
+def truncate(call: Call, path: Any, length: int) -> None:
+    """Implement `os.truncate`."""
+    with open(path, "r+b", closefd=not isinstance(path, int)) as file:
+        _resize(call.host, file.fileno(), length)
+
+
+def sync(call: Call, fd: Any) -> None:
+    """Implement `os.fsync`."""
+    thread, content = current.thread, _content(call, fd)
+    if thread is None or call.files.lost:
+        return
+    if content is not None:
+        call.host.mirror.sync(content, thread.sleep)
+    elif isinstance(fd, int) and (folder := call.to_change(fd)):
+        call.host.mirror.sync_directory(folder, thread.sleep)
+    else:
+        call.original(fd)
+
+
+def sync_everything(call: Call) -> None:
+    """Implement `os.sync`."""
+    if not call.files.lost:
+        call.host.mirror.write_back(everything=True)

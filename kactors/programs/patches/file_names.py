@@ -1,0 +1,181 @@
+"""Creates, lists, renames and deletes the files of a program's host."""
+
+from __future__ import annotations
+
+import errno
+import os
+import stat
+from functools import partial
+from typing import Any, Final, Self
+
+from kactors.programs.host_files import named, os_error
+from kactors.programs.patches.file_calls import OF_LINKS, Call
+
+
+def look(call: Call, path: Any, *rest: Any, **options: Any) -> Any:
+    """Implement functions such as `os.stat`."""
+    return call.pass_on(path, *rest, **options)
+
+
+def change_status(call: Call, path: Any, *rest: Any, **options: Any) -> Any:
+    """Implement functions such as `os.chmod`."""
+    follow = options.get("follow_symlinks", call.original.__name__ not in OF_LINKS)
+    if isinstance(path, int):
+        return call.original(path, *rest, **options)
+    if not (name := call.to_change(path, options.get("dir_fd"), follow=follow)):
+        return call.pass_on(path, *rest, **options)
+    with call.changing(path):
+        real = call.host.claim(name)
+        if call.original.__name__ == "utime" and not any((*rest, *map(options.get, _TIMES))):
+            return call.host.touch(real)
+        return call.original(real, *rest, **options)
+
+
+_TIMES: Final = ("times", "ns")
+
+
+def create(call: Call, path: Any, *rest: Any, **options: Any) -> None:
+    """Implement `os.mkdir` and `os.mkfifo`."""
+    if not (name := call.to_change(path, options.get("dir_fd"), follow=False)):
+        call.pass_on(path, *rest, **options)
+        return
+    with call.changing(path):
+        if os.path.lexists(call.host.real(name)):
+            raise os_error(errno.EEXIST, name)
+        real = call.host.claim(name)
+        call.host.mirror.check_creation(name)
+        call.original(real, *rest, **options)
+        call.host.created(name)
+
+
+def symlink(call: Call, src: Any, dst: Any, *_: Any, dir_fd: Any = None, **__: Any) -> None:
+    """Implement `os.symlink`."""
+
+    def add_name(real: Any, **options: Any) -> None:
+        call.original(src, real, **options)
+
+    create(call._replace(original=add_name), dst, dir_fd=dir_fd)
+
+
+def link(call: Call, src: Any, dst: Any, **options: Any) -> None:
+    """Implement `os.link`."""
+    old = call.to_change(src, options.get("src_dir_fd"))
+    if not old and not call.to_change(dst, options.get("dst_dir_fd"), follow=False):
+        call.original(call.to_read(src), call.to_read(dst), **options)
+        return
+    if not old or not call.to_change(dst, options.get("dst_dir_fd"), follow=False):
+        raise os_error(errno.EXDEV, src)
+    add_name = partial(call.original, call.host.claim(old))
+    create(call._replace(original=add_name), call.spelled(dst, options.get("dst_dir_fd")))
+
+
+def remove(call: Call, path: Any, *, dir_fd: int | None = None) -> None:
+    """Implement `os.unlink` and `os.rmdir`."""
+    if not (name := call.to_change(path, dir_fd, follow=False)):
+        call.pass_on(path, dir_fd=dir_fd)
+        return
+    host = call.host
+    with call.changing(path):
+        os.lstat(host.real(name))  # raises if there is nothing
+        is_rmdir = call.original.__name__ == "rmdir"
+        real = host.claim_for_removal(name) if is_rmdir else host.claim(name)
+        host.mirror.check("write_error", name)
+        about = os.lstat(real)
+        call.original(real)
+        host.forget(about)
+        host.mirror.change(removed=name)
+
+
+def rename(
+    call: Call, src: Any, dst: Any, *, src_dir_fd: Any = None, dst_dir_fd: Any = None
+) -> None:
+    """Implement `os.rename`."""
+    host = call.host
+    old = call.to_change(src, src_dir_fd, follow=False)
+    new = call.to_change(dst, dst_dir_fd, follow=False)
+    source = call.to_read(src, src_dir_fd, follow=False)
+    target = call.to_read(dst, dst_dir_fd, follow=False)
+    if not old and not new:
+        call.original(source, target, src_dir_fd=src_dir_fd, dst_dir_fd=dst_dir_fd)
+        return
+    with call.changing(src, dst):
+        source = host.claim(old) if old else source
+        if old and not host.owns(old):
+            raise os_error(errno.EXDEV, old)  # a folder of the machine, as on any overlay
+        target = host.claim_for_removal(new) if new else target
+        host.mirror.check("write_error", old)
+        if old and not host.mirror.has(old):
+            host.adopt(old)
+        replaced = os.lstat(target) if os.path.lexists(target) else None
+        call.original(source, target)
+        if old == new:
+            return
+        if replaced is not None:
+            host.forget(replaced)
+        if not old or not new:  # into a shared folder, or out of it
+            host.adopt_changes()
+        elif content := host.mirror.file(old):
+            host.mirror.change(removed=old, added=new, content=content)
+        else:
+            host.mirror.move_directory(old, new)
+
+
+class _Entry:
+    """An `os.DirEntry` with the path that the program knows."""
+
+    def __init__(self, entry: os.DirEntry[str], folder: Any) -> None:
+        self._entry = entry
+        self.name: Any = os.fsencode(entry.name) if isinstance(folder, bytes) else entry.name
+        self.path = self.name if isinstance(folder, int) else os.path.join(folder, self.name)
+
+    def __fspath__(self) -> Any:
+        return self.path
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._entry, name)
+
+
+class _Entries:
+    """The result of `os.scandir`."""
+
+    def __init__(self, entries: list[_Entry]) -> None:
+        self._entries = iter(entries)
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> _Entry:
+        return next(self._entries)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def close(self, *_: object) -> None:
+        """Do nothing, because the folder has been read."""
+
+    __exit__ = close
+
+
+def scan(call: Call, path: Any = None) -> Any:
+    """Implement `os.scandir` and `os.listdir`."""
+    folder = "." if path is None else path if isinstance(path, int) else os.fspath(path)
+    name = call.locate(folder)
+    if not name or (call.to_read(folder) is folder and not call.host.differs(name)):
+        return call.original(path)
+    with named(folder):
+        entries = [_Entry(entry, folder) for entry in call.host.scan(name)]
+    is_listdir = call.original.__name__ == "listdir"
+    return [entry.name for entry in entries] if is_listdir else _Entries(entries)
+
+
+def change_directory(call: Call, path: Any) -> None:
+    """Implement `os.chdir`."""
+    name = call.locate(path) or os.path.abspath(call.spelled(path))
+    if not stat.S_ISDIR(os.stat(path).st_mode):
+        raise os_error(errno.ENOTDIR, path)
+    call.files.directory = name
+
+
+def working_directory(call: Call) -> Any:
+    """Implement `os.getcwd`."""
+    return call.files.directory or call.original()

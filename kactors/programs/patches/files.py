@@ -1,0 +1,139 @@
+"""Leads the functions that take paths or descriptors to the files of a program's host.
+
+These replacements lie over the others, and exist only once a program has been started. Each gets
+a `Call`, and passes it on unchanged if it concerns the real machine.
+"""
+
+from __future__ import annotations
+
+import os
+import ssl
+import tempfile
+from collections.abc import Callable
+from contextlib import suppress
+from functools import cache, wraps
+from importlib import import_module
+from typing import Any, Final
+
+from kactors.programs.current import current
+from kactors.programs.open_files import ending
+from kactors.programs.patches import file_contents, file_names
+from kactors.programs.patches.file_calls import Call
+from kactors.programs.patches.replacing import _replace_imported
+
+_BESIDE: Final = ("", "-journal", "-wal", "-shm", ".db", ".dir", ".pag")
+"""The endings of the files that SQLite and dbm create for the path of a database."""
+
+
+def _load_certificates(call: Call, context: Any, *paths: Any, **options: Any) -> None:
+    options |= {key: call.to_read(path) for key, path in options.items() if path and "file" in key}
+    real = (call.to_read(path) if path else path for path in paths[:2])
+    call.original(context, *real, *paths[2:], **options)
+
+
+def _open_database(call: Call, path: Any, *rest: Any, **options: Any) -> Any:
+    if not (name := call.to_change(path)):
+        return call.original(call.to_read(path), *rest, **options)
+    with call.changing(path):
+        real, *_ = [call.host.claim(name + suffix) for suffix in _BESIDE]
+    return call.original(real, *rest, **options)
+
+
+def _connect_to_sqlite(call: Call, database: Any, *rest: Any, **options: Any) -> Any:
+    from urllib.parse import quote, unquote, urlsplit
+
+    text = os.fsdecode(database)
+    address = urlsplit(text) if text.startswith("file:") else None
+    path = unquote(address.path) if address else text
+    if path in {"", ":memory:"} or (address and "mode=memory" in address.query):
+        return call.original(database, *rest, **options)
+
+    def connect(real: str) -> Any:
+        where = f"file:{quote(real)}?{address.query}" if address else real
+        return call.original(where, *rest, **options)
+
+    if len(rest) < 5:
+        options.setdefault("factory", _connection_class())
+    try:
+        connection = _open_database(call._replace(original=connect), path)
+    except (FileNotFoundError, NotADirectoryError):
+        raise import_module("sqlite3").OperationalError("unable to open database file") from None
+    with suppress(TypeError):
+        call.files.databases.add(connection)
+    return connection
+
+
+@cache
+def _connection_class() -> type:
+    """Return a class of connections that allows weak references."""
+    return type("Connection", (import_module("sqlite3").Connection,), {})
+
+
+_OF_OS: Final[dict[Callable[..., Any], str]] = {
+    file_contents.open_descriptor: "open",
+    file_contents.close: "close",
+    file_contents.write_descriptor: "write pwrite",
+    file_contents.write_vector: "writev",
+    file_contents.copy_in_kernel: "sendfile copy_file_range",
+    file_contents.truncate: "truncate ftruncate",
+    file_contents.sync: "fsync fdatasync",
+    file_contents.sync_everything: "sync",
+    file_names.look: "stat lstat access readlink statvfs getxattr listxattr",
+    file_names.change_status: "chmod chown lchown utime setxattr removexattr",
+    file_names.create: "mkdir mkfifo",
+    file_names.symlink: "symlink",
+    file_names.link: "link",
+    file_names.remove: "remove unlink rmdir",
+    file_names.rename: "rename replace",
+    file_names.scan: "listdir scandir",
+    file_names.change_directory: "chdir fchdir",
+    file_names.working_directory: "getcwd",
+}
+_OF_OTHERS: Final[dict[tuple[str, str], Callable[..., Any]]] = {
+    ("io", "open"): file_contents.open_file,
+    ("posix", "_fcopyfile"): file_contents.copy_in_kernel,
+    ("sqlite3", "connect"): _connect_to_sqlite,
+    ("_dbm", "open"): _open_database,
+    ("_gdbm", "open"): _open_database,
+}
+
+
+def _for_programs(original: Any, simulated: Callable[..., Any]) -> Any:
+    @wraps(original)
+    def dispatch_by_process(*arguments: Any, **options: Any) -> Any:
+        thread = current.thread
+        files = ending.files if thread is None else thread.process.files
+        if files is None or files.host is None:
+            return original(*arguments, **options)
+        return simulated(Call(original, files, files.host), *arguments, **options)
+
+    return dispatch_by_process
+
+
+@cache
+def install() -> None:
+    """Install the replacements, once."""
+    tempfile.gettempdir()  # its first call creates a file, which only one run would do
+    wanted = {
+        ("os", name): function for function, names in _OF_OS.items() for name in names.split()
+    }
+    known: dict[int, Any] = {}
+    for (module, name), simulated in (wanted | _OF_OTHERS).items():
+        with suppress(ImportError, AttributeError):  # not on this platform
+            original = getattr(import_module(module), name)
+            known[id(original)] = replacement = _for_programs(original, simulated)
+            for able in (os.supports_dir_fd, os.supports_fd, os.supports_follow_symlinks):
+                if original in able:
+                    able.add(replacement)
+    _replace_imported(known)
+    for name in ("load_cert_chain", "load_verify_locations"):
+        original = getattr(ssl.SSLContext, name)
+        setattr(ssl.SSLContext, name, _for_programs(original, _load_certificates))
+    # These have bound the originals as defaults of parameters, and as static methods.
+    for function in vars(vars(tempfile)["_TemporaryFileCloser"]).values():
+        if defaults := getattr(function, "__defaults__", None):
+            function.__defaults__ = tuple(known.get(id(value), value) for value in defaults)
+    globber = getattr(import_module("glob"), "_StringGlobber", object)
+    for name, method in tuple(vars(globber).items()):
+        if isinstance(method, staticmethod) and id(method.__func__) in known:
+            setattr(globber, name, staticmethod(known[id(method.__func__)]))

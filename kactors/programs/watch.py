@@ -1,0 +1,113 @@
+"""Keeps a test from passing, or from failing obscurely, after one of its programs has died.
+
+As with an exception of an asyncio task, a failure counts only if nobody has looked at it. So a test
+that expects a program to fail, and checks that, needs no option.
+"""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+from textwrap import indent
+from typing import TYPE_CHECKING, Final
+
+from kactors.errors import UntestedWarning
+from kactors.programs.errors import ProgramError
+from kactors.programs.program import files_of
+from kactors.runtime.clock import NANOSECONDS
+
+if TYPE_CHECKING:
+    from kactors.programs.lives import Lives
+    from kactors.runtime.sim.kernel import Kernel
+
+_PATIENCE_NS: Final = 60 * NANOSECONDS
+"""How long a wait without a timeout goes on after a program has failed at its start."""
+_LINES_SHOWN: Final = 40
+
+
+class ProgramWatch:
+    """Watches the programs that a test has started in one world."""
+
+    def __init__(self, kernel: Kernel) -> None:
+        self._kernel = kernel
+        self._programs: list[Lives] = []
+        self._waits_forever = False
+
+    def add(self, program: Lives) -> None:
+        """Watch a program."""
+        self._programs.append(program)
+        program.on_exit.append(partial(self._limit_waits, program))
+
+    @contextmanager
+    def waiting(self) -> Iterator[None]:
+        """Run a wait without a timeout; a program that has failed at its start may end it."""
+        self._waits_forever = True
+        try:
+            yield
+        except Exception as error:
+            self._raise_for(
+                [program for program in self._programs if _cannot_start(program)], error
+            )
+            raise
+        finally:
+            self._waits_forever = False
+
+    def finish(self, error: BaseException | None, *, has_faults: bool) -> None:
+        """Report the programs that have died, at the end of the world.
+
+        Args:
+            error: the exception that has ended it.
+            has_faults: whether there were faults, which may explain that a running program fails.
+        """
+        if error is not None and not isinstance(error, Exception):
+            return
+        failed = [program for program in self._programs if _has_failed(program)]
+        self._raise_for([e for e in failed if e.ended_at_start or not has_faults], error)
+        if error is not None:
+            for program in self._programs:
+                if program.unnoticed is not None:
+                    error.add_note(_describe(program))
+            return
+        limits = (text for program in self._programs for text in files_of(program.host).limits)
+        if text := "\n".join((*map(_describe, failed), *dict.fromkeys(limits))):
+            warnings.warn(text, UntestedWarning, stacklevel=4)
+
+    def _limit_waits(self, program: Lives) -> None:
+        if _cannot_start(program):
+            self._kernel.call_at(self._kernel.now_ns + _PATIENCE_NS, self._end_wait, program)
+
+    def _end_wait(self, program: Lives) -> None:
+        if self._waits_forever and _cannot_start(program):
+            self._raise_for([program], None)
+
+    @staticmethod
+    def _raise_for(programs: list[Lives], cause: BaseException | None) -> None:
+        if programs:
+            text = "\n".join(map(_describe, programs))
+            raise ProgramError(
+                f"{text}\nIf that is expected, pass may_fail=True to run_program."
+            ) from cause
+
+
+def _has_failed(program: Lives) -> bool:
+    """Return whether a program is down after a failure from which no restart recovers."""
+    end = program.unnoticed
+    if end is None or not end.status:
+        return False
+    return not program.restarts or (program.ended_at_start and not program._is_running())
+
+
+def _cannot_start(program: Lives) -> bool:
+    return program.ended_at_start and _has_failed(program)
+
+
+def _describe(program: Lives) -> str:
+    """Return how a program has ended, which counts as noticing it."""
+    end = program.exits[-1]
+    when = "at its start" if program.ended_at_start else f"after {end.at:.3f} s"
+    lines = program.output.strip().splitlines()[-_LINES_SHOWN:] or [str(end.error or "")]
+    output = indent("\n".join(lines), "    ")
+    heading = f"{program.name} on {program.host.name} has exited with status {end.status} {when}"
+    return f"{heading}:\n{output}" if output else f"{heading}, without output."

@@ -1,0 +1,110 @@
+"""A program that dies unnoticed fails the test, with its output."""
+
+import asyncio
+import sys
+import time
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kactors.actors import World
+from kactors.faults import UntestedWarning
+from kactors.programs import ProgramError
+
+SERVER = """
+import argparse, asyncio
+argparse.ArgumentParser().parse_args()
+async def main():
+    await (await asyncio.start_server(print, "0.0.0.0", 80)).serve_forever()
+asyncio.run(main())
+"""
+
+
+@pytest.fixture(autouse=True)
+def _scripts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "server.py").write_text(SERVER)
+    (tmp_path / "broken.py").write_text("print('starting')\nimport not_installed\n")
+    monkeypatch.chdir(tmp_path)
+
+
+def start(*programs: Any, **options: Any) -> World:
+    world = World()
+    host = world.add_host("a")
+    for program in programs:
+        host.run_program(program, **options)
+    return world
+
+
+def fail_later() -> None:
+    time.sleep(5)
+    sys.exit("out of luck")
+
+
+@pytest.mark.parametrize(
+    ("lines", "output"),
+    [
+        (
+            ["python -u broken.py"],
+            'starting\n.*\n *File "broken.py", line 2.*\n.*\n.*not_installed',
+        ),
+        (["python -m sevrer"], "No module named sevrer"),
+        (["python server.py --prot"], "unrecognized arguments: --prot"),
+        (["python server.py"] * 2, "(?i)in use"),
+    ],
+)
+@pytest.mark.parametrize("restart_after", [None, 0.3])
+def test_a_failure_at_the_start_fails_the_test(lines, output, restart_after) -> None:
+    world = start(*lines, restart_after=restart_after)
+    world.run_for(1)
+
+    with pytest.raises(ProgramError, match=output) as raised:
+        world.close()
+    assert "at its start" in str(raised.value)
+
+
+@pytest.mark.parametrize("retries", [False, True])
+def test_a_client_reports_the_failure_and_does_not_wait_forever(retries: bool) -> None:
+    async def connect(_system: Any) -> None:
+        while True:
+            await asyncio.sleep(1)
+            with suppress(*[ConnectionError] * retries):
+                await asyncio.open_connection("a", 80)
+
+    with start("python broken.py") as world, pytest.raises(ProgramError, match="not_installed"):
+        world.call("a", connect)
+
+
+def test_a_later_failure_is_an_error_unless_faults_may_explain_it() -> None:
+    with (
+        pytest.raises(ProgramError, match=r"after 5.000 s:\n +out of luck"),
+        start(fail_later) as w,
+    ):
+        w.run_for(10)
+
+    world = start(fail_later)
+    world.crash(world.add_host("b").name)
+    world.run_for(10)
+    with pytest.warns(UntestedWarning, match="out of luck"):
+        world.close()
+
+
+def test_an_exit_without_a_failure_is_a_note_of_a_failed_test() -> None:
+    world = start(lambda: None)
+    world.run_for(1)
+
+    with pytest.raises(KeyError, match="exited with status 0 at its start"), world:
+        raise KeyError
+
+
+def test_failures_that_the_test_expects_are_no_errors() -> None:
+    with start(fail_later, restart_after=2) as world:
+        host = world.hosts["a"]
+        host.run_program("python broken.py", may_fail=True)
+        checked, stopped = host.run_program(fail_later), host.run_program("python server.py")
+        world.run_for(6)
+        stopped.signal()
+        world.run_for(0.1)
+        assert checked.exits[0].status == 1
+        assert checked.output == "out of luck\n"

@@ -1,0 +1,347 @@
+"""Each host has its own files, which a power failure and the faults of its disk affect."""
+
+import asyncio
+import errno
+import fcntl
+import os
+import shelve
+import shutil
+import sqlite3
+import tempfile
+import time
+from collections.abc import Callable
+from contextlib import chdir, closing, suppress
+from pathlib import Path
+from typing import Any
+
+import pytest
+from hypothesis import HealthCheck, given, settings
+from hypothesis import strategies as st
+
+from kactors.actors import World
+from kactors.faults import (
+    At,
+    DiskFull,
+    DiskReadError,
+    DiskSyncError,
+    DiskWriteError,
+    For,
+    LoseDisk,
+    StalledDisk,
+    UntestedWarning,
+)
+
+STATE = Path("/var/lib/kactors-test/state")
+
+
+@pytest.fixture(autouse=True)
+def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Return the working directory, which has a file and a folder."""
+    (tmp_path / "templates").mkdir()
+    (tmp_path / "templates" / "page").write_text("page")
+    (tmp_path / "config").write_text("real")
+    monkeypatch.chdir(tmp_path)
+    return tmp_path
+
+
+def on(world: World, host: str, main: Callable[[], Any]) -> Any:
+    """Return what a function returns as a program on a host."""
+    results: list[Any] = []
+    program = world.hosts[host].run_program(lambda: results.append(main()))
+    world.run_until(lambda: bool(program.exits), timeout=100)
+    world.hosts[host].undeploy(program.name)
+    world.run_for(0.001)
+    if error := program.exits[0].error:
+        raise error
+    return results[0]
+
+
+def tree(top: str = ".") -> dict[str, str]:
+    return {
+        str(path.relative_to(top)): path.read_text() if path.is_file() else "/"
+        for path in Path(top).rglob("*")
+    }
+
+
+@pytest.mark.parametrize(
+    "name", ["data/x", "/var/lib/kactors-test/x", "/tmp/kactors-test/x", "~/x"]
+)
+def test_a_file_exists_only_on_the_host_that_wrote_it(world: World, name: str) -> None:
+    def write() -> Path:
+        path = Path(name).expanduser()
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text("a")
+        return path
+
+    path = on(world, "a", write)
+
+    assert on(world, "a", path.read_text) == "a"
+    assert not on(world, "b", path.exists)
+    assert not path.exists()
+    assert world.hosts["a"].files.read(path) == b"a"
+
+
+_NAMES = st.sampled_from(["config", "templates", "templates/page", "d", "d/e", "d/e/f", "g"])
+_STEPS: dict[str, Callable[[str, str], object]] = {
+    "write": lambda path, other: Path(path).write_text(other),
+    "append": lambda path, other: _append(path, other),
+    "truncate": lambda path, _: os.truncate(path, 2),
+    "mkdir": lambda path, _: os.makedirs(path),
+    "unlink": lambda path, _: os.unlink(path),
+    "rmdir": lambda path, _: os.rmdir(path),
+    "rmtree": lambda path, _: shutil.rmtree(path),
+    "copy": shutil.copy2,
+    "copytree": lambda path, _: shutil.copytree(path, "copy"),
+    "replace": lambda path, other: path == "templates" or os.replace(path, other),
+}
+
+
+def _append(path: str, text: str) -> None:
+    with Path(path).open("a") as file:
+        file.write(text)
+
+
+@settings(deadline=None, max_examples=40, suppress_health_check=list(HealthCheck))
+@given(st.lists(st.tuples(st.sampled_from(list(_STEPS)), _NAMES, _NAMES), max_size=15))
+def test_files_behave_as_real_ones_and_leave_the_project_alone(steps: list[Any]) -> None:
+    def work() -> tuple[list[bool], dict[str, str]]:
+        worked = []
+        for step, *paths in steps:
+            worked.append(False)
+            with suppress(OSError):
+                _STEPS[step](*paths)
+                worked[-1] = True
+        os.sync() if simulated else None
+        return worked, tree()
+
+    before, simulated = tree(), False
+    with tempfile.TemporaryDirectory() as copy, chdir(shutil.copytree(".", f"{copy}/c")):
+        expected = work()
+    simulated = True
+    with World() as world:
+        world.add_host("a")
+        assert on(world, "a", work) == expected
+        world.crash("a")
+        world.hosts["a"].machine.restart()
+        assert on(world, "a", tree) == expected[1]
+    assert tree() == before
+
+
+def after_crashes(main: Callable[[], Any], *, power: bool = True, wait: float = 1) -> set[bytes]:
+    """Return what becomes of a file that held "old", with many seeds."""
+    found = set()
+    for seed in range(30):
+        with World(seed) as world:
+            host = world.add_host("a")
+            host.files.write(STATE, "old")
+            host.run_program(main)
+            world.run_for(wait)
+            world.crash("a", power=power)
+            found.add(host.files.read(STATE))
+    return found
+
+
+def replace(*, sync_file: bool = False, sync_folder: bool = False) -> None:
+    with tempfile.NamedTemporaryFile("w", dir=STATE.parent, delete=False) as file:
+        file.write("new")
+        file.flush()
+        if sync_file:
+            os.fsync(file.fileno())
+    Path(file.name).replace(STATE)
+    if sync_folder:
+        os.fsync(os.open(STATE.parent, os.O_RDONLY))
+
+
+@pytest.mark.parametrize(
+    ("main", "outcomes"),
+    [
+        (lambda: STATE.write_text("new"), {b"old", b"", b"new"}),
+        (replace, {b"old", b"", b"new"}),
+        (lambda: replace(sync_file=True), {b"old", b"new"}),
+        (lambda: replace(sync_file=True, sync_folder=True), {b"new"}),
+        (lambda: os.write(os.open(STATE, os.O_WRONLY | os.O_SYNC), b"new"), {b"new"}),
+        (lambda: shutil.copyfile("config", STATE), {b"old", b"", b"real"}),
+    ],
+)
+def test_a_power_failure_may_lose_what_is_not_synced(main: Any, outcomes: set[bytes]) -> None:
+    assert after_crashes(main) == outcomes
+
+
+def test_old_changes_are_durable_without_a_sync() -> None:
+    assert after_crashes(replace, wait=31) == {b"new"}
+
+
+def test_a_killed_process_loses_only_its_buffers_and_does_not_clean_up() -> None:
+    def main() -> None:
+        try:
+            with STATE.open("a") as file:
+                print(" flushed", file=file, flush=True)
+                print("buffered", file=file)
+                time.sleep(10)
+        finally:
+            STATE.unlink()
+
+    assert after_crashes(main, power=False) == {b"old flushed\n"}
+
+
+def test_the_cleanup_of_killed_tasks_does_not_reach_real_files(world: World) -> None:
+    async def main() -> None:
+        try:
+            await asyncio.sleep(10)
+        finally:
+            Path("config").unlink()
+
+    world.hosts["a"].run_program(main)
+    world.run_for(1)
+    world.crash("a")
+
+    assert Path("config").read_text() == "real"
+
+
+def test_links_directories_locks_and_dates_are_those_of_the_host(world: World) -> None:
+    real = Path("config").absolute()
+    world.hosts["a"].files.shared.clear()
+
+    def main() -> None:
+        os.symlink(real, "link")
+        Path("link").write_text("own")
+        os.link("config", "second")
+        assert Path("second").read_text() == real.read_text() == "own"
+        assert abs(real.stat().st_mtime - time.time()) < 1
+        with tempfile.TemporaryDirectory() as folder, tempfile.NamedTemporaryFile(dir=folder):
+            os.chdir(folder)
+            assert (str(Path.cwd()), len(os.listdir())) == (folder, 1)
+        assert not Path(folder).exists()
+        with pytest.raises(FileNotFoundError, match="'/var/lib/missing/x'"):
+            Path("/var/lib/missing/x").touch()
+
+    def lock() -> None:
+        fcntl.flock(os.open("lock", os.O_CREAT | os.O_RDWR), fcntl.LOCK_EX | fcntl.LOCK_NB)
+
+    for program in (main, lock, lock):
+        on(world, "a", program)
+    assert tree() == {"config": "real", "templates": "/", "templates/page": "page"}
+    assert world.hosts["a"].files.list() == ["config", "link", "lock", "second", "templates"]
+
+
+@pytest.mark.parametrize(
+    ("kind", "code"),
+    [
+        (DiskFull, errno.ENOSPC),
+        (DiskWriteError, errno.EIO),
+        (DiskSyncError, errno.EIO),
+        (DiskReadError, errno.EIO),
+    ],
+)
+def test_faults_of_the_disk_reach_the_files(world: World, kind: Any, code: int) -> None:
+    def main() -> str:
+        with STATE.open("a") as file:
+            file.write("+")
+            file.flush()
+            os.fsync(file)
+        return STATE.read_text()
+
+    world.hosts["a"].files.write(STATE, "old")
+    world.inject(kind("a", start=At(0), end=For(1)))
+
+    with pytest.raises(OSError, match=os.strerror(code)):
+        on(world, "a", main)
+    world.run_for(1)
+    assert on(world, "a", main).endswith("+")
+
+
+def test_a_sync_waits_for_a_stalled_disk_and_a_lost_disk_is_empty(world: World) -> None:
+    world.hosts["a"].files.write(STATE, "old")
+    world.inject(StalledDisk("a", start=At(0), end=For(5)))
+    on(world, "a", lambda: replace(sync_file=True))
+    assert world.time > 5
+
+    world.inject(LoseDisk("a", start=At(0), end=For(1)))
+    world.run_for(2)
+    assert not on(world, "a", STATE.exists)
+
+
+@pytest.mark.parametrize("journal", ["delete", "wal"])
+def test_sqlite_keeps_its_commits_on_the_host_and_that_is_reported(journal: str) -> None:
+    counts = []
+
+    def main() -> None:
+        with closing(sqlite3.connect("app.db")) as database:
+            database.execute(f"pragma journal_mode = {journal}")
+            database.execute("create table if not exists t (x)")
+            counts.append(database.execute("select count(*) from t").fetchone()[0])
+            with database:
+                database.execute("insert into t values (1)")
+            try:
+                database.execute("insert into t values (2)")
+                time.sleep(10)
+            finally:
+                database.commit()
+
+    with pytest.warns(UntestedWarning, match="spared app.db"), World() as world:  # noqa: PT031
+        for name in ("a", "b"):
+            world.add_host(name).run_program(main)
+        for power in (False, True):
+            world.run_for(1)
+            world.crash("a", power=power)
+            world.hosts["a"].machine.restart()
+        world.run_for(1)
+
+    assert counts == [0, 0, 1, 2]
+    assert not Path("app.db").exists()
+
+
+def test_a_shelf_is_on_the_host(world: World) -> None:
+    def count() -> int:
+        with shelve.open("shelf") as shelf:
+            shelf["count"] = shelf.get("count", 0) + 1
+            return int(shelf["count"])
+
+    assert [on(world, name, count) for name in "aab"] == [1, 2, 1]
+    assert not list(Path().glob("shelf*"))
+
+
+def test_shared_folders_are_real(world: World, project: Path) -> None:
+    def publish(folder: Path) -> None:
+        Path("draft").write_text("done")
+        Path("draft").replace(folder / "result")
+
+    with tempfile.TemporaryDirectory() as other:
+        world.hosts["a"].files.shared.append(other)
+        for folder in (project, Path(other)):
+            on(world, "a", lambda folder=folder: publish(folder))
+            assert (folder / "result").read_text() == "done"
+
+
+def test_temporary_names_repeat_and_the_files_outlive_the_world_only_in_memory() -> None:
+    names = set()
+    for _ in range(2):
+        with World() as world:
+            files = world.add_host("a").files
+            names.add(name := on(world, "a", tempfile.mkdtemp))
+            real = Path(files.real(name))
+        assert not real.exists()
+        assert files.list(name) == []
+    assert len(names) == 1
+
+
+@pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
+def test_a_fork_of_the_simulator_has_its_own_copy(world: World) -> None:
+    def main() -> None:
+        with Path("log").open("wb", buffering=0) as log:
+            for _ in range(3):
+                log.write(b"x")
+                time.sleep(1)
+
+    files = world.hosts["a"].files
+    world.hosts["a"].run_program(main)
+    world.run_for(0.5)
+    if not (child := os.fork()):
+        try:
+            world.run_for(5)
+            os._exit(len(files.read("log")))
+        finally:
+            os._exit(99)
+
+    assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 3
+    assert files.read("log") == b"x"
