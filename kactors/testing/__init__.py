@@ -41,6 +41,7 @@ if TYPE_CHECKING:
     from kactors.testkit import fault_plans as fault_plans
     from kactors.testkit import faults as faults
     from kactors.testkit import seeds as seeds
+    from kactors.testkit import simulation_settings as simulation_settings
     from kactors.testkit.strategies import DEFAULT_KINDS as DEFAULT_KINDS
     from kactors.testkit.strategies import KINDS as KINDS
 else:

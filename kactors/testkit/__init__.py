@@ -1,11 +1,13 @@
 """Tools with which users test their own actors and transports; independent of Kubernetes.
 
 * `strategies`: hypothesis strategies for faults and fault plans;
+* `settings`: hypothesis settings that suit simulations;
 * `machine`: a hypothesis state machine that partitions, crashes and heals a world;
 * `transport_suite`: the conformance tests for transports.
 """
 
 from kactors.testkit.machine import WorldMachine as WorldMachine
+from kactors.testkit.settings import simulation_settings as simulation_settings
 from kactors.testkit.strategies import DEFAULT_KINDS as DEFAULT_KINDS
 from kactors.testkit.strategies import KINDS as KINDS
 from kactors.testkit.strategies import fault_plans as fault_plans

@@ -3,7 +3,7 @@
 import sys
 import traceback
 from collections.abc import Sequence
-from typing import ClassVar, TypeVar
+from typing import Any, ClassVar, TypeVar
 
 from hypothesis import currently_in_test_context, note
 from hypothesis import strategies as st
@@ -12,6 +12,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition,
 from kactors.actors import Address, KilledError, Request, RequestError, System, World
 from kactors.faults import At, Partition
 from kactors.faults.injector import Injector
+from kactors.testkit.settings import simulation_settings
 from kactors.testkit.strategies import seeds
 
 AnswerT = TypeVar("AnswerT")
@@ -48,6 +49,11 @@ class WorldMachine(RuleBasedStateMachine):
 
     world: World
     servers: Sequence[str] = ()
+
+    def __init_subclass__(cls, **options: Any) -> None:
+        """Give the subclass's ``TestCase`` the settings for simulations."""
+        super().__init_subclass__(**options)
+        cls.TestCase.settings = simulation_settings()
 
     def __init__(self) -> None:
         super().__init__()

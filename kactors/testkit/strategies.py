@@ -46,6 +46,9 @@ _Arguments = Callable[[st.DrawFn, str, list[str]], tuple[Any, ...]]
 
 _PROBABILITIES: Final = (0.1, 0.3, 0.5, 0.9)
 _STEPS: Final = 100
+_FAULTS_MAX: Final = 8
+_EMPTY: Final = 50
+"""About one in so many plans is empty."""
 
 
 def _of_host(*values: object) -> _Arguments:
@@ -154,11 +157,43 @@ def fault_plans(
     *,
     kinds: Sequence[type[Fault]] = DEFAULT_KINDS,
     seconds: float = 10.0,
-    max_faults: int = 8,
+    min_faults: int = 0,
+    max_faults: int | None = None,
 ) -> st.SearchStrategy[FaultPlan]:
-    """Return a strategy for plans of up to ``max_faults`` faults; see `faults` for the rest.
+    """Return a strategy for plans of several faults; see `faults` for the other arguments.
 
     After ``seconds`` every fault has ended, and every host is up again.
+
+    Args:
+        min_faults: the least number of faults. With 0, an empty plan is rare, but a failure that
+            needs no fault shrinks to it.
+        max_faults: the largest number of faults; by default 8, or ``min_faults`` if that is more.
+
+    Raises:
+        InvalidArgument: as `faults`, or no number lies between the two bounds.
     """
+    max_faults = max(_FAULTS_MAX, min_faults) if max_faults is None else max_faults
+    if not 0 <= min_faults <= max_faults:
+        raise InvalidArgument(
+            f"min_faults is {min_faults}: give a number from 0 to max_faults, which is {max_faults}"
+        )
     one_fault = faults(hosts, kinds=kinds, seconds=seconds)
-    return st.lists(one_fault, max_size=max_faults).map(FaultPlan)
+    some = st.lists(one_fault, min_size=min(max(1, min_faults), max_faults), max_size=max_faults)
+    return (some if min_faults else _rarely_empty(some)).map(FaultPlan)
+
+
+@st.composite
+def _rarely_empty(draw: st.DrawFn, some: st.SearchStrategy[list[Fault]] | None) -> list[Fault]:
+    """Draw a list that can shrink to the empty one, although that is not the simplest.
+
+    hypothesis begins with many simplest examples, so these must have a fault. But it also shrinks
+    by replacing a value with a part of it that comes from the same function. So every list ends
+    with such a part, whose simplest form stands for the empty list.
+    """
+    if (
+        draw(st.integers(0, _EMPTY) if some is not None else st.integers(_EMPTY, _EMPTY + 1))
+        >= _EMPTY
+    ):
+        return []
+    assert some is not None, "the last part is always empty"
+    return draw(some) + draw(_rarely_empty(None))

@@ -5,11 +5,11 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
-from hypothesis import Phase, find, given, settings
+from hypothesis import Phase, find, given, seed, settings
 from hypothesis.errors import InvalidArgument
 
 from kactors.faults import At, Bounce, Crash, FaultPlan, For, Isolate, Partition, from_json, to_json
-from kactors.testkit import KINDS, fault_plans, faults
+from kactors.testkit import KINDS, WorldMachine, fault_plans, faults, seeds, simulation_settings
 from tests.actors.cast import Answer, Ask, ask, later, serve, small_world
 
 # The hosts of these tests are mostly idle.
@@ -80,8 +80,38 @@ def test_one_host_is_enough(fault: Any) -> None:
         (["a"], {"kinds": [Partition]}, "needs two hosts"),
         (["a"], {"kinds": [Crash]}, "no strategy for Crash: choose among Isolate"),
         (["a"], {"seconds": 0}, "give a positive number"),
+        (["a"], {"min_faults": 3, "max_faults": 2}, "from 0 to max_faults"),
     ],
 )
 def test_impossible_arguments_are_refused(hosts: Any, options: Any, remedy: str) -> None:
     with pytest.raises(InvalidArgument, match=remedy):
         fault_plans(hosts, **options)
+
+
+@pytest.mark.parametrize("number", range(3))
+def test_few_of_the_first_plans_are_empty(number: int) -> None:
+    sizes = []
+
+    @seed(number)
+    @simulation_settings(database=None, max_examples=100)
+    @given(seeds(), fault_plans(HOSTS))
+    def draw(_seed: int, plan: FaultPlan) -> None:
+        sizes.append(len(plan))
+
+    draw()
+
+    assert sizes[:40].count(0) <= 4
+
+
+def test_a_failure_that_needs_no_fault_shrinks_to_the_least_number() -> None:
+    assert smallest(lambda _: True, 0) == FaultPlan()
+    assert len(find(fault_plans(HOSTS, min_faults=9), lambda _: True)) == 9
+
+
+def test_the_settings_for_simulations_leave_out_what_is_slow_and_take_changes() -> None:
+    chosen = simulation_settings(max_examples=7)
+
+    assert (chosen.deadline, chosen.max_examples) == (None, 7)
+    assert Phase.shrink in chosen.phases
+    assert Phase.explain not in chosen.phases
+    assert type("Machine", (WorldMachine,), {}).TestCase.settings.phases == chosen.phases
