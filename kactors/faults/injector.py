@@ -24,7 +24,9 @@ import attrs
 from kactors.evidence.trace import Level, Recorder
 from kactors.faults.errors import InvalidFaultError, UnsupportedFaultError
 from kactors.faults.fault import SYMBOL, Effect, Fault, FaultTarget, Overlaps
+from kactors.faults.network import NetworkFault
 from kactors.faults.plan import FaultPlan, sort_key
+from kactors.faults.reasons import needs_one_of
 from kactors.faults.untested import InjectionReport, users_place
 from kactors.faults.watcher import AwaitedTrigger, TriggerWatcher
 from kactors.faults.when import At, For, Until, When
@@ -109,6 +111,7 @@ class _Course:
         healed: its effect was undone before or at its end.
         due: its time or trigger has come, whether or not it could begin then.
         watch: while it waits for a trigger.
+        down: the incarnations of those of its hosts that were down at its start, and at its end.
     """
 
     fault: Fault
@@ -123,6 +126,7 @@ class _Course:
     healed: bool = False
     due: bool = False
     watch: AwaitedTrigger | None = None
+    down: dict[str, int] = attrs.field(factory=dict)
 
 
 class ActionSchedule:
@@ -189,7 +193,7 @@ class Injector:
         self.plan = plan
         self._courses = self._courses_of(plan)
         self._started_ns = 0
-        self._closed = False
+        self._closed = self._reported = False
 
     def start(self, until_s: float = inf) -> None:
         """Arm the faults; their times count from now.
@@ -205,6 +209,7 @@ class Injector:
                 self._target.check_roles(fault)
             if not place.in_search:
                 InjectionReport(self, self._target, place)
+                self._reported = True
         for injectors in _collections:
             injectors.append(self)
         self._started_ns = self._target.now_ns()
@@ -304,6 +309,21 @@ class Injector:
             if course.effect is None or not course.effect.felt()
         )
 
+    def mistaken(self) -> dict[Fault, str]:
+        """Return the faults that have begun, but cannot have done what was meant, with reasons."""
+        reasons = {}
+        for course in self._courses:
+            fault, down = course.fired, self._still_down(course) if course.active else course.down
+            if isinstance(fault, NetworkFault) and needs_one_of(fault, down):
+                reasons[course.fault] = f"had no effect: {', '.join(down)} was down all the while"
+            elif fault is not None and course.watch is not None:
+                reasons[course.fault] = f"never ended: its trigger {fault.end!r} never occurred"
+        return reasons
+
+    def _still_down(self, course: _Course) -> dict[str, int]:
+        incarnation = self._target.incarnation
+        return {host: life for host, life in course.down.items() if incarnation(host) == life}
+
     def counts(self) -> dict[str, Counts]:
         """Return the counters for each kind of fault in the plan, sorted by kind."""
         counts: dict[str, Counts] = {}
@@ -341,6 +361,9 @@ class Injector:
         course.effect = effect
         course.fired = fault
         course.began_ns = now_ns
+        if isinstance(fault, NetworkFault) and self._reported:
+            down = (host for host in fault.hosts() if not self._target.up(host))
+            course.down = {host: self._target.incarnation(host) for host in down}
         course.ended_ns = None if fault.lasting else now_ns
         course.active = fault.lasting
         self._record_event("fault begins" if fault.lasting else "fault", course)
@@ -359,6 +382,7 @@ class Injector:
             self._mark_ended(course)
 
     def _mark_ended(self, course: _Course) -> None:
+        course.down = self._still_down(course)
         course.active = False
         course.ended_ns = self._target.now_ns()
         self._record_event("fault ends", course)

@@ -1,6 +1,6 @@
 """Explains in words why a fault of a plan did not start, or started and had no effect."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from difflib import get_close_matches
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Final
@@ -61,6 +61,14 @@ def _is_part_of(fault: Fault, effective: Sequence[Drop]) -> bool:
     return any(fnmatchcase(known, tag) for known in registered()) and any(
         attrs.evolve(other, messages=attrs.evolve(other.messages, tag=tag)) == fault
         for other in effective
+    )
+
+
+def needs_one_of(fault: NetworkFault, hosts: Collection[str]) -> bool:
+    """Return whether each link of a fault has one of these hosts at one of its ends."""
+    return bool(hosts) and all(
+        any({*((end,) if isinstance(end, str) else end)} <= {*hosts} for end in ends)
+        for ends in (rule[:2] for rule in fault.rules)
     )
 
 

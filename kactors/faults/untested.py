@@ -142,6 +142,7 @@ class InjectionReport:
             # Only messages are counted as their effect, but a user's code may just read the time.
             if not (entry.began and isinstance(entry.fault, ClockJump | ClockDrift))
         }
+        missed = self._injector.mistaken() | missed
         if self._is_random:
             _tallies.setdefault(self._place, _Tally()).add(faults, missed)
         elif missed:

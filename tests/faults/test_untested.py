@@ -248,3 +248,22 @@ def test_a_hunt_reports_a_missed_role_that_only_some_schedules_name():
 
     assert warnings(other, late, other) == ("no fault of '@leader' ever started",)
     assert warnings(late, [Crash("@leader", start=NOW)], late) == ()
+
+
+def test_an_end_that_never_comes_is_a_warning():
+    end = When(Sent(tag="no.such.message"))
+
+    assert "never ended: its trigger" in warning_of(
+        Isolate(HOSTS[0], start=NOW, end=end), "journal"
+    )
+
+
+def test_a_fault_of_the_links_of_a_crashed_host_is_a_warning():
+    isolate = Isolate(HOSTS[0], start=At(0.1), end=For(2))
+
+    warning = warning_of(FaultPlan((Crash(HOSTS[0], start=NOW), isolate)), "journal")
+
+    assert f"{HOSTS[0]} was down all the while" in warning
+    with world_with("journal") as world:  # and none if it returns in time
+        world.inject(FaultPlan((Bounce(HOSTS[0], start=NOW, end=For(0.5)), isolate)))
+        world.run_for(3)
