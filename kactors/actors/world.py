@@ -108,20 +108,41 @@ class World:
         self._power = True
         self._programs: ProgramWatch | None = None
         self._has_faults = False
+        self._aliases: set[str] = set()
 
     @property
     def zones(self) -> dict[str, list[str]]:
         """The hosts of each zone; a zone with the name of a host is left out."""
         return zones_of(self.hosts)
 
-    def add_host(self, name: str, *, zone: str = "", disk: Disk | None = None) -> WorldHost:
-        """Add a host that is up, with a simulated disk unless it is given another."""
+    def add_host(
+        self, name: str, *, zone: str = "", disk: Disk | None = None, aliases: Collection[str] = ()
+    ) -> WorldHost:
+        """Add a host that is up, with a simulated disk unless it is given another.
+
+        Args:
+            name: any name, such as ``db.internal``; it is the host's name in DNS, too.
+            aliases: further names or IP addresses, for connections, addresses and faults.
+
+        Raises:
+            ValueError: another host has one of these names.
+        """
+        tcp = self.network.tcp
+        aliases = (aliases,) if isinstance(aliases, str) else aliases
+        for wanted in (*aliases, *[name] * (name in self._aliases)):
+            if tcp.knows(wanted):
+                raise ValueError(
+                    f"{wanted!r} is a name of {tcp.names.host(wanted)}: choose another"
+                )
         drive = self._new_disk(name) if disk is None else disk
         machine = self.simulation.add_host(name, zone=zone, disk=drive)
         machine.rests_housekeeping = self._shortcuts is not None
         if isinstance(drive, SimDisk):
             machine.on_crash.append(lambda: drive.crash(power=self._power))
         streams = machine.network = self.network.streams(machine)
+        for alias in aliases:
+            tcp.names.add(alias, name)
+        self._aliases.update(aliases)
         machine.on_crash.append(lambda: streams.stack.crash(power=self._power))
 
         system_class = System if self._shortcuts is None else partial(ShortSystem, self._shortcuts)
@@ -140,6 +161,10 @@ class World:
         host = self.hosts[name] = WorldHost(machine, new_system, self._gave_up, self.recorder)
         host.on_program.append(self._watch_program)
         return host
+
+    def host_name(self, name: str) -> str:
+        """Return the host that an alias or another spelling stands for; else the name itself."""
+        return name if name in self.hosts else self.network.tcp.names.host(name)
 
     def _watch_program(self, program: Lives) -> None:
         from kactors.programs.watch import ProgramWatch
@@ -197,7 +222,7 @@ class World:
         """
         self._power, self._has_faults = power, True
         try:
-            self.hosts[name].machine.crash()
+            self.hosts[self.host_name(name)].machine.crash()
         finally:
             self._power = True
 
@@ -273,7 +298,7 @@ class World:
         self, host: str, async_fn: Callable[[System, *ArgsT], Awaitable[ResultT]], *args: *ArgsT
     ) -> ResultT:
         """Run ``async_fn(system, *args)`` on a host until it ends; return its result."""
-        world_host = self.hosts[host]
+        world_host = self.hosts[self.host_name(host)]
         with probing(self.probes), self._waiting():
             result: ResultT = self.simulation.run_until_done(world_host.spawn(async_fn, *args))
         return result

@@ -22,7 +22,7 @@ from kactors.faults.when import (
     When,
     matches,
 )
-from kactors.faults.zones import Zones, without_zones
+from kactors.faults.zones import Zones, with_own_names, without_zones
 
 if TYPE_CHECKING:
     from kactors.actors.live_world import LiveWorld
@@ -87,7 +87,13 @@ class FaultPlan:
         from kactors.faults.worlds import LiveTarget, SimTarget
 
         zones = zones_of(world.hosts)
-        plan = self.of_hosts(zones)
+        plan = self
+        if isinstance(world, World):
+            plan = FaultPlan(
+                with_own_names(fault, lambda name: name if name in zones else world.host_name(name))
+                for fault in self
+            )
+        plan = plan.of_hosts(zones)
         plan.check((*world.hosts, *zones))
         target = SimTarget(world) if isinstance(world, World) else LiveTarget(world)
         injector = Injector(target, plan, recorder=world.recorder)

@@ -4,7 +4,7 @@ A fault of one host strikes each host of the zone at the same time. A fault of l
 links that leave the zone: its hosts still reach each other, as they do when a real zone is cut off.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, TypeAlias
 
 import attrs
@@ -33,7 +33,9 @@ def without_zones(fault: Fault, zones: Zones) -> tuple[Fault, ...]:
     Raises:
         InvalidFaultError: a zone has no hosts, or there is nothing to cut it off from.
     """
-    fault = _with_host_patterns(fault, zones)
+    fault = _with_host_patterns(
+        fault, lambda name: f"{{{','.join(zones[name])}}}" if name in zones else name
+    )
     named = fault.hosts()
     if not any(name in zones for name in named):
         return (fault,)
@@ -72,18 +74,25 @@ def _other_zones(fault: Fault, names: Sequence[str], zones: Zones) -> tuple[str,
     return others
 
 
-def _with_host_patterns(value: Any, zones: Zones) -> Any:
-    """Return a fault or a trigger whose patterns of addresses have ``{m1,n1}`` for each zone."""
+def with_own_names(fault: Fault, own_name: Callable[[str], str]) -> Fault:
+    """Return a fault with the hosts' own names for their aliases, also in its patterns."""
+    fault = _with_host_patterns(fault, own_name)
+    is_plain = all(own_name(name) == name for name in fault.hosts())
+    return fault if is_plain else fault.resolved(own_name)
+
+
+def _with_host_patterns(value: Any, replace: Callable[[str], str]) -> Any:
+    """Return a fault or a trigger with ``replace(host)`` in its patterns of addresses."""
     changes = {}
     for field in attrs.fields(type(value)):
         member = changed = getattr(value, field.name)
         if isinstance(member, When | Messages | ActorStarted | ActorDied):
-            changed = _with_host_patterns(member, zones)
+            changed = _with_host_patterns(member, replace)
         elif field.name == "writer" or (
             field.name in {"source", "target", "address"} and not isinstance(value, Fault)
         ):
-            zone, slash, actor = member.partition("/")
-            changed = f"{{{','.join(zones[zone])}}}{slash}{actor}" if zone in zones else member
+            host, slash, actor = member.partition("/")
+            changed = member if replace(host) == host else f"{replace(host)}{slash}{actor}"
         if changed is not member:
             changes[field.name] = changed
     return attrs.evolve(value, **changes) if changes else value

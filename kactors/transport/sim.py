@@ -439,6 +439,7 @@ class SimTransport:
 
     def _open_route(self, target: str) -> Route:
         network = self._network
-        link = network.rules.link(self._port.name, target)
-        route = self._routes[target] = Route(network, link, self._port, network.port(target))
+        host = target if target in network._ports else network.tcp.names.host(target)
+        link = network.rules.link(self._port.name, host)
+        route = self._routes[target] = Route(network, link, self._port, network.port(host))
         return route
