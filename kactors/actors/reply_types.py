@@ -10,9 +10,10 @@ import inspect
 import sys
 import warnings
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from functools import cache
 from itertools import pairwise
-from types import UnionType
+from types import SimpleNamespace, UnionType
 from typing import Any, Final, Union, get_args, get_origin, get_type_hints
 
 from msgpack import Unpacker
@@ -110,7 +111,13 @@ def check_plain_answer(request: bytes, answer: Any) -> None:
 
 @cache
 def _is_answered_by(request: Any, kind: Any) -> bool:
-    return any(_may_be(kind, expected) for expected in _alternatives(_declared_reply(request)))
+    declared = SimpleNamespace(__annotations__={"reply": _declared_reply(request) or Any})
+    with suppress(NameError):  # in ``Request["Pong"]`` the name may be one for type checkers only
+        reply = get_type_hints(
+            declared, getattr(sys.modules.get(request.__module__), "__dict__", {})
+        )["reply"]
+        return any(_may_be(kind, expected) for expected in _alternatives(reply))
+    return True
 
 
 def _alternatives(annotation: Any) -> tuple[Any, ...]:
@@ -148,7 +155,10 @@ def _may_be(given: Any, expected: Any) -> bool:
 
 
 def _names(kinds: Iterable[Any]) -> str:
-    return " or ".join(getattr(kind, "__qualname__", str(kind)) for kind in kinds)
+    return " or ".join(
+        getattr(kind, "__forward_arg__", None) or getattr(kind, "__qualname__", str(kind))
+        for kind in kinds
+    )
 
 
 def _returns_only_literals(function: Callable[..., Any]) -> bool:

@@ -180,6 +180,7 @@ with World() as world:
 """
 
 
+@pytest.mark.ordinary_way("it runs in another process")
 def test_the_framework_loads_asyncio_only_on_demand_and_kubernetes_never() -> None:
     done = subprocess.run(
         [sys.executable, "-c", PROGRAM], capture_output=True, text=True, check=True

@@ -38,16 +38,16 @@ SMALL = Limits(size_bytes=50_000)
 class Bulk:
     """Some bytes."""
 
-    data: bytes
+    body: bytes
 
 
 @message("test.ask-bulk")
 class AskBulk(Request[Bulk]):
-    """Ask for so many bytes; ``more`` may make the request itself large."""
+    """Ask for so many bytes; ``body`` may make the request itself large."""
 
     size: int
     how: str = "plain"
-    more: bytes = b""
+    body: bytes = b""
 
 
 @message("test.stream-bulk")
@@ -71,7 +71,7 @@ class Bulky(Actor):
     @handles
     def hear(self, told: Bulk) -> None:
         """Keep its length."""
-        self.heard.append(len(told.data))
+        self.heard.append(len(told.body))
 
     @serves_later
     def ask(self, request: AskBulk, asker: Waiting[Bulk]) -> None:
@@ -114,6 +114,7 @@ def small(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(stream_writer, "ENVELOPE_BYTES_MAX", 1_000)
     monkeypatch.setattr(stream_writer, "KEPT_BYTES_MAX", 800)
     monkeypatch.setattr(stream_reader, "GRANT_BYTES", 200)
+    monkeypatch.setattr("kactors.actors.shortcuts.requests._BODY_BYTES_MAX", 500)
     monkeypatch.setattr(large_messages, "PART_BYTES", 300)
     monkeypatch.setattr(large_messages, "LARGE_LIMITS", SMALL)
     monkeypatch.setattr(large_messages, "KEPT_BYTES_MAX", 70_000)
@@ -126,8 +127,8 @@ def read(world: Any, sizes: tuple[int, ...]) -> list[int]:
         found = []
         async with system.ref("b/server").open_stream(StreamBulk(sizes)) as stream:
             async for event in stream:
-                assert event == bulk(len(event.data))
-                found.append(len(event.data))
+                assert event == bulk(len(event.body))
+                found.append(len(event.body))
         return found
 
     result: list[int] = world.call("a", reader)
@@ -227,7 +228,7 @@ class TestRequests:
         world = small_world()
         serve(world, Bulky)
 
-        error = ask(world, AskBulk(1, more=bytes(9_000_000)))
+        error = ask(world, AskBulk(1, body=bytes(9_000_000)))
 
         assert isinstance(error, MessageTooLargeError)
         assert "'test.ask-bulk' for b/server has 90000" in str(error)
@@ -277,7 +278,7 @@ class TestEvents:
             async with system.ref("b/server").open_stream(StreamBulk((20_000,))) as stream:
                 if number < 4:
                     await sleep(1_000)
-                finished.append(len((await stream.receive()).data))
+                finished.append(len((await stream.receive()).body))
 
         async def readers(system: System) -> None:
             async with open_nursery() as nursery:

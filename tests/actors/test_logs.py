@@ -188,6 +188,7 @@ if __name__ == "__main__":
 
 
 @pytest.mark.parametrize("runner", [(), ("-m", "pytest", "-p", "no:cacheprovider")])
+@pytest.mark.ordinary_way("it runs in another process")
 def test_a_crash_is_shown_without_any_configuration(runner: tuple[str, ...], tmp_path: Any) -> None:
     """In a plain script, and with the failure of a test."""
     (tmp_path / "test_it.py").write_text(TEST)

@@ -69,7 +69,7 @@ class All(StreamRequest[Value]):
 
 
 @message("test.plain.forgotten")
-class Forgotten(Request[Note]):
+class Forgotten(Request["Note"]):
     """Ask a handler that forgets to return its answer."""
 
 

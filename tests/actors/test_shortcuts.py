@@ -11,6 +11,8 @@ from kactors.faults import At, Cut, Drop, For, Loss, Messages
 from kactors.runtime import current_effective_deadline, current_time, move_on_after, sleep
 from kactors.wire import message
 
+pytestmark = pytest.mark.ordinary_way("these tests choose for themselves")
+
 SERVER = Address("server", "sleeper")
 
 

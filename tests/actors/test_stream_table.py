@@ -131,6 +131,7 @@ def test_a_sparse_stream_costs_one_grant_an_event() -> None:
 
 @every_world
 @pytest.mark.parametrize("heartbeat", [0.1, 0.3, 1.7, 10.0])
+@pytest.mark.ordinary_way("it counts heartbeats")
 def test_rounds_come_when_they_are_due(heartbeat: float) -> None:
     """The rounding of seconds does not matter: time goes on between two rounds."""
     timing = StreamTiming(heartbeat=heartbeat, silence=3 * heartbeat, retry=heartbeat / 20)

@@ -12,7 +12,7 @@ from kactors.actors.large_messages import LargeAnswer
 from kactors.actors.outgoing import REQUEST_TIMEOUT, Outgoing, decode_answer
 from kactors.actors.peers import Peer
 from kactors.actors.pending_reply import PendingReply, encode_failure, encode_stopped
-from kactors.actors.shortcuts.ways import MAY_TAKE_SHORTCUT, SWEEP_NS, Shortcuts, Way, sealed
+from kactors.actors.shortcuts.ways import ALWAYS, FITNESS, NEVER, SWEEP_NS, Shortcuts, Way, sealed
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.interface import current
 from kactors.runtime.sim.cancel import SimCancelScope
@@ -103,11 +103,12 @@ class Call:
             AnswerTooLargeError, WireError: as `Sender.reply`.
         """
         back, sender = self.way.back, system.sender
-        if not MAY_TAKE_SHORTCUT[type(answer)]:
+        fitness = FITNESS[type(answer)]
+        if fitness != ALWAYS and (fitness == NEVER or len(answer.body) > _BODY_BYTES_MAX):
+            # With its payload, by which a plain answer is checked.
             sender.reply(sealed(self.header, self.message), answer)
             return
-        is_large = len(getattr(answer, "body", b"")) > _BODY_BYTES_MAX
-        if is_large or back.link.rules or sender.silent or not back.is_received():
+        if back.link.rules or sender.silent or not back.is_received():
             sender.reply(self.header, answer)
             return
         _, source, life, target, _, number, _, _, _ = self.header

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.actors.request import StreamRequest
-from kactors.actors.shortcuts.ways import MAY_TAKE_SHORTCUT, Shortcuts, Way, sealed
+from kactors.actors.shortcuts.ways import ALWAYS, FITNESS, Shortcuts, Way, sealed
 from kactors.actors.stream_reader import StreamReader
 from kactors.actors.stream_table import StreamTable
 from kactors.actors.stream_writer import StreamKey, StreamTiming, StreamWriter
@@ -134,11 +134,8 @@ class ShortWriter(StreamWriter[Any]):
         return self._send_short(event) or super().try_send(event)
 
     def _send_short(self, event: Any) -> bool:
-        if (
-            self._full
-            or self._cutting
-            or not (MAY_TAKE_SHORTCUT[type(event)] and self.is_connected())
-        ):
+        # An event with a body is encoded, so that it counts towards the bytes that a writer keeps.
+        if self._full or self._cutting or FITNESS[type(event)] != ALWAYS or not self.is_connected():
             return False
         self._sent = number = self._sent + 1
         _, life, stream = self.key

@@ -21,16 +21,20 @@ if TYPE_CHECKING:
 SWEEP_NS: Final = 200_000_000
 
 
-def _needs_no_bytes(cls: type) -> bool:
+#: Whether the objects of a class take shortcuts: never, always, or if their ``body`` is small.
+NEVER, ALWAYS, IF_SMALL = range(3)
+
+
+def _fitness_of(cls: type) -> int:
     if not can_be_shared(cls):
-        return False
+        return NEVER
+    if not hasattr(cls, "body"):
+        return ALWAYS
     shapes = {field.name: str(field.shape) for field in REGISTRY.layout(cls).fields}
-    return not hasattr(cls, "body") or shapes.get("body") == "bytes"
+    return IF_SMALL if shapes.get("body") == "bytes" else NEVER  # it enters the digest as bytes
 
 
-#: Whether the objects of a class may take a shortcut. They must be messages that can be shared, and
-#: their ``body``, which is measured and enters the digest, must be bytes.
-MAY_TAKE_SHORTCUT: Final = Memo(_needs_no_bytes)
+FITNESS: Final = Memo(_fitness_of)
 
 
 class World(Protocol):
@@ -124,14 +128,15 @@ class Shortcuts:
     Args:
         messages: the classes of requests and of requests for streams that may take shortcuts.
             Nobody may change them or their answers, because sender and receiver share them.
-            Plain answers and messages that hold records take the ordinary way.
+            Plain answers and messages that hold records take the ordinary way. Fields are not
+            checked, and of their sizes only that of ``body`` is known.
 
     Attributes:
         recent: the requests since the last sweep, which have no timers.
     """
 
     def __init__(self, world: World, messages: Collection[type]) -> None:
-        self.messages = frozenset(cls for cls in messages if MAY_TAKE_SHORTCUT[cls])
+        self.messages = frozenset(cls for cls in messages if FITNESS[cls] != NEVER)
         self.kernel = world.simulation.kernel
         self.recent: list[UntimedRequest] = []
         self._world = world
