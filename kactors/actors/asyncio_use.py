@@ -1,8 +1,8 @@
-"""Finds the actors that use asyncio, and gives them a loop in worlds that have another runtime.
+"""Prepares what users' code needs to run: its own context, and an asyncio loop if it uses one.
 
-This has to be known before an actor is created: a library may start a thread or read the clock
-long before it first touches the event loop. So the code is inspected, beginning at the actor's
-factory. The search follows the names that the user's own functions and classes refer to, and the
+The use of asyncio has to be known before an actor is created: a library may start a thread long
+before it first touches the event loop. So the code is inspected, beginning at the actor's factory.
+The search follows the names that the user's own functions and classes refer to, and the
 attributes of the user's objects. It ends at an installed package, which is judged as a whole by its
 source. `Actor.uses_asyncio` overrides the result.
 """
@@ -22,8 +22,10 @@ from typing import Any, ClassVar, Final
 from weakref import WeakKeyDictionary
 
 from kactors.runtime import Host
-from kactors.runtime.interface import AsyncFunction
+from kactors.runtime.contexts import OWNER, Owner
+from kactors.runtime.interface import AsyncFunction, current
 from kactors.runtime.sim import SimHost
+from kactors.runtime.sim.user_tasks import as_users_task
 
 _OBJECTS_MAX: Final = 5_000
 """The search looks at no more objects than this, so that large data do not slow down a start."""
@@ -62,13 +64,62 @@ _without_use: Final[WeakKeyDictionary[Any, None]] = WeakKeyDictionary()
 
 
 def with_loop_if_needed(host: Host, async_fn: AsyncFunction, *code: object) -> AsyncFunction:
-    """Return ``async_fn``, or a function that runs it on an asyncio loop if ``code`` needs one."""
-    if isinstance(host, SimHost):
-        if not find_use(*code) & Use.ASYNCIO:
-            return async_fn
+    """Return ``async_fn``, or a function that runs it as the user's ``code`` needs."""
+    if not isinstance(host, SimHost):
+        run = partial(_run_owned, async_fn) if _is_users(code) else async_fn
+        return _beside_guest_if_needed(host, run, code)
+    run = async_fn
+    if find_use(*code) & Use.ASYNCIO:
         from kactors.programs.host_loop import run_on_host_loop
 
-        return partial(run_on_host_loop, host, async_fn)
+        run = partial(run_on_host_loop, host, async_fn)
+    elif _is_users(code):
+        from kactors.programs.patches import install_basics
+
+        install_basics()
+    else:
+        return async_fn
+    return partial(as_users_task, host, Owner(async_fn), run)
+
+
+def _is_users(code: Iterable[object], depth: int = 4) -> bool:
+    """Return whether some functions, classes or objects are a user's, or are given such ones."""
+    for thing in code:
+        kind = type(thing)
+        given: list[object] = []
+        if type(thing) is partial:
+            given = [thing.func, *thing.args, *thing.keywords.values()]
+        elif type(thing) is MethodType:
+            given = [thing.__func__, thing.__self__]
+        elif type(thing) is FunctionType:
+            given = list(_closure_of(thing))
+        named: Any = thing if kind is FunctionType or issubclass(kind, type) else kind
+        package = str(named.__module__).partition(".")[0]
+        # A function that `exec` has defined has no module, and such a class claims to be a builtin.
+        is_actor = issubclass(kind, type) and AsyncioUser in named.__mro__
+        if package != "kactors" and (is_actor or package not in sys.stdlib_module_names):
+            return True
+        if package == "kactors" and "factory" in vars(kind):  # such as the plan of an actor
+            given = [getattr(thing, "factory", None)]
+        if depth and _is_users(given, depth - 1):
+            return True
+    return False
+
+
+async def _run_owned(async_fn: AsyncFunction, *args: Any) -> Any:
+    """Run a user's code in the live world, as the owner of what it starts on an asyncio loop."""
+    from kactors.runtime.aio.leftovers import note_leftovers
+    from kactors.runtime.aio.runtime import AsyncioRuntime
+
+    OWNER.set(Owner(async_fn))
+    if isinstance(runtime := current.resolve(), AsyncioRuntime):
+        note_leftovers(runtime.loop)
+    return await async_fn(*args)
+
+
+def _beside_guest_if_needed(
+    host: Host, async_fn: AsyncFunction, code: Iterable[object]
+) -> AsyncFunction:
     from kactors.runtime.live import LiveHost
     from kactors.runtime.live.guest import run_beside_guest
 
@@ -169,9 +220,7 @@ def _of_function(function: FunctionType) -> Iterator[object]:
         return
     names, imports = _names_in(function.__code__)
     values = [namespace[name] for name in names if name in namespace]
-    for cell in function.__closure__ or ():
-        with suppress(ValueError):  # the variable has no value yet
-            values.append(cell.cell_contents)
+    values += _closure_of(function)
     values += (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values())
     for name in imports:
         with suppress(ImportError):
@@ -184,6 +233,12 @@ def _of_function(function: FunctionType) -> Iterator[object]:
         if is_own_module and id(value) not in modules:
             modules.add(id(value))
             values += [vars(value)[name] for name in names if name in vars(value)]
+
+
+def _closure_of(function: FunctionType) -> Iterator[object]:
+    for cell in function.__closure__ or ():
+        with suppress(ValueError):  # the variable has no value yet
+            yield cell.cell_contents
 
 
 @lru_cache(maxsize=10_000)

@@ -22,6 +22,7 @@ from kactors.runtime import (
     open_nursery,
     sleep,
 )
+from kactors.runtime.contexts import end_leftovers
 from kactors.runtime.interface import current
 from kactors.transport.envelope import Address, Envelope
 from kactors.wire import encode, tag_of
@@ -112,6 +113,7 @@ class Life:
             raise
         finally:
             self._nursery = None
+            end_leftovers(self.cell.supervise)
             for reply in tuple(self.owed):
                 reply.stop()
             for bound, message, _ in self.mailbox.drain():

@@ -1,6 +1,7 @@
 """The actors on masters and nodes, as plans."""
 
 from collections.abc import Iterator, Mapping
+from functools import partial
 
 import attrs
 
@@ -222,7 +223,12 @@ def scheduler(blueprint: Blueprint, host: str) -> ActorPlan:
         exits=blueprint.has_upstream_delays,
     )
     policy = process_policy(blueprint, SCHEDULER_START)
-    return ActorPlan(SCHEDULER, lambda: Scheduler(context), policy)
+
+    def create(*_plugins: object) -> Scheduler:
+        return Scheduler(context)
+
+    # A factory that is given a user's code is run like the user's own actors.
+    return ActorPlan(SCHEDULER, partial(create, *blueprint.plugins), policy)
 
 
 def controller_manager(blueprint: Blueprint, host: str) -> ActorPlan:

@@ -6,9 +6,16 @@ simulated network), `patches` (replacements of clocks, random numbers and other 
 host).
 """
 
-from kactors.programs.errors import NotSimulated as NotSimulated
-from kactors.programs.errors import ProgramError as ProgramError
-from kactors.programs.program import Exit as Exit
-from kactors.programs.program import Program as Program
-from kactors.programs.program import name_of as name_of
-from kactors.programs.program import run_program as run_program
+from typing import TYPE_CHECKING
+
+from kactors.exports import export_on_demand
+
+if TYPE_CHECKING:
+    from kactors.programs.errors import NotSimulated as NotSimulated
+    from kactors.programs.errors import ProgramError as ProgramError
+    from kactors.programs.program import Exit as Exit
+    from kactors.programs.program import Program as Program
+    from kactors.programs.program import name_of as name_of
+    from kactors.programs.program import run_program as run_program
+else:
+    export_on_demand(__name__)

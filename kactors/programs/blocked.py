@@ -10,13 +10,13 @@ import _thread
 import os
 import signal
 from collections.abc import Callable, Mapping
-from pathlib import Path
 from types import FrameType
 from typing import Any, Final
 
 from kactors import platforms
 from kactors.programs.current import current
 from kactors.programs.errors import NotSimulated
+from kactors.runtime.frames import calling, place
 
 _LOOK_SECONDS: Final = 0.25
 _LOOKS: Final = 20
@@ -80,13 +80,11 @@ def _interrupt(_: int, frame: FrameType | None) -> None:
     thread: Any = current.thread
     if thread is None or current.turn != _WATCH.blocked:
         return
-    location = "an unknown line"
-    if frame is not None:
-        location = f"{Path(frame.f_code.co_filename).name}:{frame.f_lineno}"
     raise NotSimulated(
-        f"{thread.process!r} has waited for five real seconds in {location}, for something "
-        "outside of the simulated world, in which nothing else can happen meanwhile: wait with "
-        "asyncio, or with threading's locks, conditions and queues, which take virtual time"
+        f"{thread.process!r} has waited for five real seconds in {place(calling(frame))}\n"
+        "It waits for something outside of the simulated world, in which nothing else can happen "
+        "meanwhile: wait with asyncio, or with threading's locks, conditions and queues, which "
+        "take virtual time"
     )
 
 

@@ -38,6 +38,7 @@ from kactors.programs.process import Process, ProcessGlobals
 from kactors.programs.thread import ProgramThread, swap_running
 from kactors.runtime import interface
 from kactors.runtime.aio.bridge import run_on_loop
+from kactors.runtime.aio.leftovers import note_leftovers
 from kactors.runtime.aio.runtime import AsyncioRuntime
 from kactors.runtime.interface import AsyncFunction
 from kactors.runtime.sim import SimHost
@@ -73,6 +74,7 @@ class _HostLoop(ProgramLoop):
         self._collect_at = self.time() + COLLECT_SECONDS
         self._executors: dict[ThreadPoolExecutor, ThreadPoolExecutor] = {}
         self._users_tasks: WeakSet[Any] = WeakSet()
+        note_leftovers(self)
 
     def create_task(self, coro: Any, **options: Any) -> Any:
         """Create a task that belongs to no nursery."""

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import asyncio
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from types import FrameType
 from typing import TYPE_CHECKING, Any, Final
 
@@ -24,6 +24,7 @@ from greenlet import GreenletExit, getcurrent, greenlet
 from kactors.programs.blocked import watch
 from kactors.programs.current import current
 from kactors.runtime import Waiter, sleep, waiter
+from kactors.runtime.frames import awaiting, calling
 from kactors.runtime.sim.watchdog import StepTooLong
 
 if TYPE_CHECKING:
@@ -180,6 +181,13 @@ class ProgramThread:
         """The innermost frame of the code, while it waits."""
         frame: FrameType | None = self._greenlet.gr_frame
         return frame
+
+    def waiting_stacks(self, name: str) -> Iterator[tuple[str, list[FrameType]]]:
+        """Yield where the thread waits, and each task of its loop, for the report of a deadlock."""
+        yield name, calling(self.frame)
+        if (loop := self._running[0]) is not None:
+            for task in sorted(asyncio.all_tasks(loop), key=hash):
+                yield task.get_name(), list(awaiting(task.get_coro()))
 
     # -- the code's side -----------------------------------------------------------------
 

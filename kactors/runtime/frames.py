@@ -1,39 +1,65 @@
-"""The source line at which a suspended coroutine waits."""
+"""The source line at which code waits or runs: one of the user's, if there is one."""
 
 import linecache
-from pathlib import Path
-from types import CoroutineType, FrameType, GeneratorType
+import sys
+from collections.abc import Iterator, Sequence
+from types import FrameType
 from typing import Any, Final
 
-_RUNTIME_FOLDER: Final = "/kactors/runtime/"
-_ASYNCIO: Final = str(Path(linecache.__file__).with_name("asyncio"))
+_RUNTIMES: Final = ("kactors.runtime.", "trio.", "asyncio.")
 
 
-def where(coroutine: object) -> str:
-    """Return where a coroutine is suspended: the innermost frame outside of the runtime.
+def is_users(frame: FrameType) -> bool:
+    """Return whether a frame runs code that is not of kactors, Python or an installed package."""
+    package = str(frame.f_globals.get("__name__")).partition(".")[0]
+    file = frame.f_code.co_filename
+    if package == "kactors" or package in sys.stdlib_module_names:
+        return False
+    return "site-packages" not in file and "dist-packages" not in file
+
+
+def awaiting(coroutine: Any) -> Iterator[FrameType]:
+    """Yield the frames of a suspended coroutine, from the outermost to the innermost."""
+    while coroutine is not None:
+        frame = getattr(coroutine, "cr_frame", None) or getattr(coroutine, "gi_frame", None)
+        if frame is not None:
+            yield frame
+        coroutine = getattr(coroutine, "cr_await", None) or getattr(coroutine, "gi_yieldfrom", None)
+
+
+def calling(frame: FrameType | None) -> list[FrameType]:
+    """Return the frames of a running task or thread, from the outermost to ``frame``."""
+    frames = []
+    # Beyond the kernel is the test that runs the simulation.
+    while frame is not None and frame.f_globals.get("__name__") != "kactors.runtime.sim.kernel":
+        frames.append(frame)
+        frame = frame.f_back
+    return frames[::-1]
+
+
+def place(frames: Sequence[FrameType]) -> str:
+    """Return the innermost line of the user, or else the innermost one outside of the runtime.
 
     Returns:
         ``file:line in function: source``, without the source if it is not available.
     """
-    innermost: FrameType | None = None
-    outermost: FrameType | None = None
-    current: Any = coroutine
-    while current is not None:
-        if isinstance(current, CoroutineType):
-            frame, current = current.cr_frame, current.cr_await
-        elif isinstance(current, GeneratorType):
-            frame, current = current.gi_frame, current.gi_yieldfrom
-        else:
-            break
-        if frame is not None:
-            outermost = outermost or frame
-            file = frame.f_code.co_filename
-            if _RUNTIME_FOLDER not in file and "/trio/" not in file and _ASYNCIO not in file:
-                innermost = frame
-    frame = innermost or outermost
-    if frame is None:
+    if not frames:
         return "its end"
-    code = frame.f_code
-    location = f"{code.co_filename}:{frame.f_lineno} in {code.co_qualname}"
-    source = linecache.getline(code.co_filename, frame.f_lineno).strip()
+    frame = (
+        [frame for frame in frames if is_users(frame)]
+        or [f for f in frames if not str(f.f_globals.get("__name__")).startswith(_RUNTIMES)]
+        or frames[:1]
+    )[-1]
+    return line_of(frame.f_code.co_filename, frame.f_lineno, frame.f_code.co_qualname)
+
+
+def line_of(file: str, number: int, function: str) -> str:
+    """Return a line in the form of `place`."""
+    location = f"{file}:{number} in {function}"
+    source = linecache.getline(file, number or 0).strip()
     return f"{location}: {source}" if source else location
+
+
+def where(coroutine: object) -> str:
+    """Return the `place` at which a coroutine is suspended."""
+    return place(list(awaiting(coroutine)))

@@ -92,6 +92,7 @@ class Nursery(Protocol):
         """Call a function in the context of the task that has opened the nursery.
 
         The host, the time and the deadline are those of that task. The caller need not be a task.
+        The function gets a copy of the context variables with which the nursery was opened.
         """
         ...
 

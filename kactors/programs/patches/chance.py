@@ -1,18 +1,15 @@
-"""Random numbers and identifiers of programs, from their own random stream.
+"""Random numbers and identifiers of programs, from their own random stream."""
 
-Sets of asyncio are iterated in the order of creation, and not of memory addresses.
-"""
-
-import asyncio
 import os
 import random
 import sys
 import uuid
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.current import current
-from kactors.programs.patches.replacing import Replacement, for_programs, replacements_in
+from kactors.programs.patches.replacing import Replacement, for_all_code, replacements_in
+from kactors.programs.plain_code import is_importing
 
 if TYPE_CHECKING:
     from kactors.programs.thread import ProgramThread
@@ -32,13 +29,7 @@ programs must not depend on it.
 
 def _chance_of(thread: "ProgramThread") -> random.Random:
     """Return the random stream of a program, or that for modules during an import."""
-    frame = sys._getframe(2)
-    while frame.f_back is not None:
-        code = frame.f_code
-        if code.co_name == "_load_unlocked" and "importlib" in code.co_filename:
-            return _for_modules
-        frame = frame.f_back
-    return thread.process.random
+    return _for_modules if is_importing() else thread.process.random
 
 
 def _simulated_method(name: str) -> Callable[..., Any]:
@@ -48,7 +39,8 @@ def _simulated_method(name: str) -> Callable[..., Any]:
     return method_of_thread
 
 
-def _simulated_urandom(thread: "ProgramThread", size: int) -> bytes:
+def _simulated_urandom(thread: "ProgramThread", size: int, flags: int = 0) -> bytes:
+    del flags
     return _chance_of(thread).randbytes(size)
 
 
@@ -105,48 +97,16 @@ def _per_process_generator(default: Any) -> Any:
     return _OwnChance(default) if isinstance(default, random.Random) else default
 
 
-_as_completed, _all_tasks = asyncio.as_completed, asyncio.all_tasks
-
-
-class _Ordered(set[Any]):
-    """A set that iterates in the order of reproducible hashes."""
-
-    def __iter__(self) -> Iterator[Any]:
-        return iter(sorted(set.__iter__(self), key=hash))
-
-
-def _sorted_coroutines(_: "ProgramThread", fs: Iterable[Any], **options: Any) -> Any:
-    """Sort a set of coroutines by their names and arguments."""
-    if isinstance(fs, set | frozenset):
-        fs = sorted(fs, key=_sort_key)
-    return _as_completed([asyncio.ensure_future(awaitable) for awaitable in fs], **options)
-
-
-def _sort_key(coroutine: Any) -> tuple[str, str]:
-    frame = getattr(coroutine, "cr_frame", None)
-    if frame is None:
-        return "", f"{hash(coroutine):020}" if asyncio.isfuture(coroutine) else ""
-    known = [(name, repr(value)) for name, value in frame.f_locals.items()]
-    simple = sorted((name, text) for name, text in known if " at 0x" not in text)
-    return coroutine.__qualname__, repr(simple)
-
-
-def _tasks_in_order(_: "ProgramThread", loop: Any = None) -> Any:
-    return _Ordered(_all_tasks(loop))
-
-
 def replacements() -> Iterator[Replacement]:
-    """Yield replacements for random numbers, identifiers and the order of sets."""
+    """Yield replacements for random numbers and identifiers."""
     shared = _random_module._inst
     for name, function in tuple(vars(random).items()):
         if getattr(function, "__self__", None) is shared:
-            yield random, name, for_programs(function, _simulated_method(name))
-    yield from replacements_in(os, {"urandom": _simulated_urandom})
-    yield from replacements_in(random.Random, {"seed": _simulated_seed})
-    yield from replacements_in(uuid, {"uuid1": _simulated_uuid1})
+            yield random, name, for_all_code(function, _simulated_method(name))
+    # Methods that were stored earlier, as in ``partial(random.randint, 1, 6)``, draw from these.
+    shared.random, shared.getrandbits = random.random, random.getrandbits
     yield from replacements_in(
-        asyncio, {"as_completed": _sorted_coroutines, "all_tasks": _tasks_in_order}
+        os, dict.fromkeys(("urandom", "getrandom"), _simulated_urandom), for_all_code
     )
-    yield from replacements_in(
-        asyncio.tasks, {"as_completed": _sorted_coroutines, "all_tasks": _tasks_in_order}
-    )
+    yield from replacements_in(random.Random, {"seed": _simulated_seed}, for_all_code)
+    yield from replacements_in(uuid, {"uuid1": _simulated_uuid1}, for_all_code)

@@ -4,15 +4,17 @@
 the methods are replaced in the types themselves.
 """
 
-import ctypes
 import gc
 import time
 from collections.abc import Iterator
 from datetime import UTC, date, datetime, tzinfo
+from functools import partial
+from types import BuiltinFunctionType
 from typing import TYPE_CHECKING, Any
 
-from kactors.programs.current import current
-from kactors.programs.patches.replacing import Replacement, replacements_in
+from kactors.programs.patches.importing import when_imported
+from kactors.programs.patches.in_place import change, change_type, copy_of, with_originals
+from kactors.programs.patches.replacing import Replacement, for_all_code, replacements_in
 from kactors.runtime.clock import NANOSECONDS
 
 if TYPE_CHECKING:
@@ -55,7 +57,7 @@ def _clock_gettime(thread: "ProgramThread", clock: int) -> float:
     return _clock_gettime_ns(thread, clock) / NANOSECONDS
 
 
-_gmtime, _strftime, _asctime = time.gmtime, time.strftime, time.asctime
+_gmtime, _strftime, _asctime = map(copy_of, (time.gmtime, time.strftime, time.asctime))
 
 
 def _simulated_gmtime(thread: "ProgramThread", seconds: float | None = None) -> time.struct_time:
@@ -98,46 +100,45 @@ def replacements() -> Iterator[Replacement]:
             "asctime": _as_text,
             "ctime": _seconds_as_text,
         },
+        for_all_code,
     )
 
 
-_now, _utcnow = datetime.__dict__["now"], datetime.__dict__["utcnow"]
-_today = date.__dict__["today"]
-
-
-def _wall_seconds() -> float:
-    assert current.thread is not None, "only asked while a program runs"
-    return wall_ns(current.thread) // 1_000 / 1e6
-
-
-def _patched_now(cls: Any, tz: tzinfo | None = None) -> Any:
-    if current.thread is None:
-        return _now.__get__(None, cls)(tz)
-    moment = cls.fromtimestamp(_wall_seconds(), tz or UTC)
+def _simulated_now(thread: "ProgramThread", cls: Any, tz: tzinfo | None = None) -> Any:
+    moment = cls.fromtimestamp(wall_ns(thread) // 1_000 / 1e6, tz or UTC)
     return moment if tz is not None else moment.replace(tzinfo=None)
 
 
-def _patched_utcnow(cls: Any) -> Any:
-    if current.thread is None:
-        return _utcnow.__get__(None, cls)()
-    return cls.fromtimestamp(_wall_seconds(), UTC).replace(tzinfo=None)
-
-
-def _patched_today(cls: Any) -> Any:
-    if current.thread is None:
-        return _today.__get__(None, cls)()
+def _simulated_today(thread: "ProgramThread", cls: Any) -> Any:
     if issubclass(cls, datetime):
-        return cls.now()
-    return cls.fromordinal(datetime.fromtimestamp(_wall_seconds(), UTC).toordinal())
+        return _simulated_now(thread, cls)
+    return cls.fromordinal(_simulated_now(thread, datetime).toordinal())
 
 
 def replace_dates() -> None:
     """Replace the methods of `datetime` and `date` that return the present time."""
-    for owner, methods in (
-        (datetime, {"now": _patched_now, "utcnow": _patched_utcnow}),
-        (date, {"today": _patched_today}),
+    methods = {}
+    for owner, name, simulated in (
+        (datetime, "now", _simulated_now),
+        (datetime, "utcnow", _simulated_now),
+        (date, "today", _simulated_today),
     ):
-        (namespace,) = gc.get_referents(owner.__dict__)
-        for name, method in methods.items():
-            namespace[name] = classmethod(method)
-        ctypes.pythonapi.PyType_Modified(ctypes.py_object(owner))
+        methods[name] = for_all_code(vars(owner)[name], simulated)
+        change_type(owner, name, classmethod(methods[name]))
+    # Each ``default_factory=datetime.now`` so far has made an object of its own.
+    frozen = gc.get_freeze_count()
+    gc.unfreeze()  # frozen objects would not be searched
+    for bound in gc.get_referrers(datetime, date):
+        if type(bound) is BuiltinFunctionType and bound.__name__ in methods:
+            change(bound, partial(methods[bound.__name__], bound.__self__))
+    if frozen:
+        gc.freeze()
+    when_imported("time_machine", _give_way)
+
+
+def _give_way(time_machine: Any) -> None:
+    """Let time-machine change the original functions; with ours it would crash the interpreter."""
+    extension = time_machine._time_machine
+    for name in ("patch", "unpatch", "patch_if_needed"):
+        if hasattr(extension, name):
+            setattr(extension, name, partial(with_originals, getattr(extension, name)))

@@ -4,24 +4,36 @@ Clients written in C open real sockets themselves. Their modules are patched as 
 loaded.
 """
 
+import _posixsubprocess
+import _thread
 import inspect
 import os
+import select
+import selectors
 import socket
 import subprocess
-import sys
+import threading
 from collections.abc import Callable, Iterator
-from importlib.machinery import ModuleSpec
+from functools import partial
 from types import ModuleType
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.errors import NotSimulated
-from kactors.programs.patches.replacing import Replacement, for_programs, replacements_in
+from kactors.programs.patches.importing import when_imported
+from kactors.programs.patches.replacing import (
+    Replacement,
+    for_all_code,
+    for_plain_code,
+    replacements_in,
+)
+from kactors.programs.plain_code import NEEDS_LOOP
 
 if TYPE_CHECKING:
     from kactors.programs.thread import ProgramThread
 
 
 _DATAGRAMS: Final = "only TCP is simulated: use a protocol over TCP"
+_THREADS: Final = "a real thread would run outside of the simulated world: use `threading.Thread`"
 _PROCESSES: Final = (
     "a real process would run outside of the simulated world: run the other program on the host, "
     "too, with `run_program`"
@@ -36,11 +48,10 @@ def _unsupported_function(name: str, instead: str) -> Callable[..., Any]:
 
 
 def _refuse_functions(
-    owner: Any, prefix: str, names: tuple[str, ...], instead: str
+    owner: Any, prefix: str, names: tuple[str, ...], instead: str, dispatch: Any = for_all_code
 ) -> Iterator[Replacement]:
-    yield from replacements_in(
-        owner, {name: _unsupported_function(f"{prefix}{name}", instead) for name in names}
-    )
+    functions = {name: _unsupported_function(f"{prefix}{name}", instead) for name in names}
+    yield from replacements_in(owner, functions, dispatch)
 
 
 def replacements() -> Iterator[Replacement]:
@@ -50,6 +61,21 @@ def replacements() -> Iterator[Replacement]:
     yield from _refuse_functions(subprocess.Popen, "subprocess.Popen.", ("__init__",), _PROCESSES)
     processes = ("system", "fork", "forkpty", "posix_spawn", "posix_spawnp", "execv", "execve")
     yield from _refuse_functions(os, "os.", processes, _PROCESSES)
+    yield from _refuse_functions(_posixsubprocess, "", ("fork_exec",), _PROCESSES)
+    threads = ("start_new_thread", "start_new", "start_joinable_thread")
+    yield from _refuse_functions(_thread, "_thread.", threads, _THREADS)
+    # Programs have simulated forms of these.
+    lookups = ("getaddrinfo", "getnameinfo", "gethostbyname", "gethostbyname_ex", "gethostbyaddr")
+    for owner, functions in (
+        (threading.Thread, ("start",)),
+        (threading.Condition, ("wait",)),
+        (socket.socket, ("connect", "connect_ex", "bind", "listen", "accept")),
+        (socket, lookups),
+        (select, ("select",)),
+        (selectors.DefaultSelector, ("select",)),
+    ):
+        prefix = f"{owner.__name__}."
+        yield from _refuse_functions(owner, prefix, functions, NEEDS_LOOP, for_plain_code)
 
 
 _CHANNELS: Final = ("insecure_channel", "secure_channel", "server")
@@ -61,31 +87,6 @@ _INSTEAD: Final = {
     "confluent_kafka": (("Producer", "Consumer"), "aiokafka"),
 }
 """For each module, the names that open connections, and the library to use instead."""
-
-
-class _Finder:
-    """An import finder for clients that are written in C."""
-
-    def find_spec(self, name: str, path: Any = None, target: Any = None) -> ModuleSpec | None:
-        """Return the specification of such a module; None for others."""
-        if name not in _INSTEAD:
-            return None
-        for finder in sys.meta_path:
-            spec = None if finder is self else finder.find_spec(name, path, target)
-            if spec is not None:
-                _change_when_loaded(spec.loader)
-                return spec
-        return None
-
-
-def _change_when_loaded(loader: Any) -> None:
-    load = loader.exec_module
-
-    def load_and_change(module: ModuleType) -> None:
-        load(module)
-        _refuse_connections(module)
-
-    loader.exec_module = load_and_change
 
 
 def _refuse_connections(module: ModuleType) -> None:
@@ -110,12 +111,24 @@ def _refusing_in_programs(original: Any, name: str, instead: str) -> Any:
             f"addresses: use {instead}"
         )
 
-    return for_programs(original, raise_not_simulated)
+    return for_all_code(original, raise_not_simulated)
 
 
-def refuse_clients_in_c() -> None:
-    """Change imported clients that are written in C, and others on import."""
+def _refuse_method(kind: str, method: str, instead: str, dispatch: Any, module: ModuleType) -> None:
+    owner = getattr(module, kind)
+    for _, _, refusing in _refuse_functions(owner, f"{kind}.", (method,), instead, dispatch):
+        setattr(owner, method, refusing)
+
+
+def refuse_in_libraries() -> None:
+    """Change the modules that would leave the simulation: now, or when they are imported."""
     for name in _INSTEAD:
-        if name in sys.modules:
-            _refuse_connections(sys.modules[name])
-    sys.meta_path.insert(0, _Finder())
+        when_imported(name, _refuse_connections)
+    # The workers of a pool that was created outside of the simulation may be running already.
+    for name, *method in (
+        ("multiprocessing.process", "BaseProcess", "start", _PROCESSES, for_all_code),
+        ("multiprocessing.pool", "Pool", "_check_running", _PROCESSES, for_all_code),
+        ("concurrent.futures.process", "ProcessPoolExecutor", "submit", _PROCESSES, for_all_code),
+        ("concurrent.futures.thread", "ThreadPoolExecutor", "submit", NEEDS_LOOP, for_plain_code),
+    ):
+        when_imported(name, partial(_refuse_method, *method))

@@ -4,20 +4,25 @@ import _threading_local
 import sys
 import threading
 from collections.abc import Callable, Iterator
-from functools import wraps
-from types import ModuleType
+from functools import partial, wraps
+from types import BuiltinFunctionType, ModuleType
 from typing import Any, Final
 
 from kactors.programs.current import current
+from kactors.programs.patches.in_place import change, copy_of
+from kactors.programs.plain_code import plain_code
+from kactors.runtime.sim.user_tasks import USER_HOST
 
 Replacement = tuple[Any, str, Any]
 """A module or a class, the name of one of its functions, and the replacement."""
 
 _installed: Final[list[Replacement]] = []
+_basics: Final[list[Replacement]] = []
 
 
 def for_programs(original: Any, simulated: Callable[..., Any]) -> Any:
     """Return a function that calls ``simulated(thread, ...)`` in programs, else ``original``."""
+    original = copy_of(original)
 
     @wraps(original)
     def dispatch_by_thread(*arguments: Any, **options: Any) -> Any:
@@ -29,47 +34,90 @@ def for_programs(original: Any, simulated: Callable[..., Any]) -> Any:
     return dispatch_by_thread
 
 
-def replacements_in(owner: Any, functions: dict[str, Callable[..., Any]]) -> Iterator[Replacement]:
+def for_all_code(original: Any, simulated: Callable[..., Any], *, programs: bool = True) -> Any:
+    """Return a function like that of `for_programs`, which also simulates for plain code."""
+    original = copy_of(original)
+
+    @wraps(original)
+    def dispatch_by_caller(*arguments: Any, **options: Any) -> Any:
+        thread = current.thread
+        if thread is not None:
+            thread = thread if programs else None
+        elif (host := USER_HOST.get()) is not None:
+            thread = plain_code(host, sys._getframe().f_back)
+        if thread is None:
+            return original(*arguments, **options)
+        return simulated(thread, *arguments, **options)
+
+    return dispatch_by_caller
+
+
+for_plain_code: Final = partial(for_all_code, programs=False)
+
+
+def replacements_in(
+    owner: Any, functions: dict[str, Callable[..., Any]], dispatch: Any = for_programs
+) -> Iterator[Replacement]:
     """Yield a replacement for each function that exists on this platform."""
     for name, simulated in functions.items():
         original = getattr(owner, name, None)
         if original is not None:
-            yield owner, name, for_programs(original, simulated)
+            yield owner, name, dispatch(original, simulated)
+
+
+def install_basics() -> None:
+    """Install the replacements that all code of users needs, once; they do not load asyncio."""
+    if _basics:
+        return
+    from kactors.programs.patches import chance, clocks, refusals, sqlite
+
+    for part in (clocks, chance, refusals):
+        _basics.extend(part.replacements())
+    _replace(_basics, in_place=True)
+    clocks.replace_dates()
+    refusals.refuse_in_libraries()
+    sqlite.wait_in_virtual_time()
 
 
 def install() -> None:
     """Install all replacements, once."""
     if _installed:
         return
+    install_basics()
     from kactors.programs.patches import (
         chance,
-        clocks,
         handshakes,
         identity,
         locks,
-        refusals,
+        ordering,
         signals,
         sockets,
         threads,
     )
 
-    for part in (clocks, chance, handshakes, identity, locks, refusals, signals, sockets, threads):
+    for part in (handshakes, identity, locks, ordering, signals, sockets, threads):
         _installed.extend(part.replacements())
+    _replace(_installed, in_place=False)
+    # Local variables of real threads are one for all threads of a program.
+    namespace: Any = threading
+    namespace.local = _threading_local.local
+    chance.replace_defaults()
+
+
+def _replace(replacements: list[Replacement], *, in_place: bool) -> None:
+    """Install replacements; those of functions in C ``in_place``, or else by their names."""
     known: dict[int, Any] = {}
     originals = []
-    for owner, name, replacement in _installed:
+    for owner, name, replacement in replacements:
         original = getattr(owner, name)
+        if in_place and type(original) is BuiltinFunctionType:
+            change(original, replacement)
+            continue
         if isinstance(owner, ModuleType):
             known[id(original)] = replacement
             originals.append(original)  # keeps the identities taken
         setattr(owner, name, replacement)
     _replace_imported(known)
-    # Local variables of real threads are one for all threads of a program.
-    namespace: Any = threading
-    namespace.local = _threading_local.local
-    clocks.replace_dates()
-    refusals.refuse_clients_in_c()
-    chance.replace_defaults()
 
 
 def _replace_imported(known: dict[int, Any]) -> None:

@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Any, Self, TypeVar
 
 from kactors.runtime.aio.scope import AsyncioCancelScope, raise_as_it_was
 from kactors.runtime.aio.task import MESSAGE, UNINTERRUPTIBLE, TaskState, stray_cancellation
+from kactors.runtime.contexts import context_for_child
 from kactors.runtime.frames import where
-from kactors.runtime.host_state import LIVE_HOST
 from kactors.runtime.interface import AsyncFunction, name_of
 
 if TYPE_CHECKING:
@@ -32,7 +32,7 @@ class AsyncioNursery:
         "_child_cancelled",
         "_emptied",
         "_errors",
-        "_host",
+        "_home",
         "_members",
         "_open",
         "_runtime",
@@ -42,7 +42,7 @@ class AsyncioNursery:
 
     def __init__(self, runtime: AsyncioRuntime) -> None:
         self._runtime = runtime
-        self._host = LIVE_HOST.get(None)
+        self._home = copy_context()
         self.cancel_scope = AsyncioCancelScope(runtime)
         self._members: dict[asyncio.Task[Any], TaskState] = {}
         self.cancel_scope.members = self._members
@@ -132,10 +132,7 @@ class AsyncioNursery:
         if not self._open or self._runtime.dead:
             coroutine.close()
             raise RuntimeError(f"{name} cannot start: its nursery is not open; start it in another")
-        context = copy_context()
-        if self._host is not None and LIVE_HOST.get(None) is not self._host:
-            context.run(LIVE_HOST.set, self._host)
-        task = self._runtime.new_task(coroutine, name, context)
+        task = self._runtime.new_task(coroutine, name, context_for_child(self._home))
         state = TaskState(task, self.cancel_scope)
         self._adopt(state)
         return state
@@ -147,12 +144,8 @@ class AsyncioNursery:
             state.follow_scope()
 
     def call(self, function: Callable[..., T], *args: Any) -> T:
-        """Call a function on the nursery's host; deadlines are those of the calling task."""
-        if self._host is None or LIVE_HOST.get(None) is self._host:
-            return self._runtime.call(function, *args)
-        context = copy_context()
-        context.run(LIVE_HOST.set, self._host)
-        return context.run(self._runtime.call, function, *args)
+        """Call a function in a copy of the nursery's context; deadlines are the calling task's."""
+        return self._home.copy().run(self._runtime.call, function, *args)
 
     async def start(self, async_fn: AsyncFunction, *args: Any, name: str | None = None) -> Any:
         """Start a child task, and return the value that it passes to ``task_status.started``.

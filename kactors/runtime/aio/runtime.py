@@ -107,9 +107,13 @@ class AsyncioRuntime:
 
     def call_later(self, seconds: float, callback: Callable[[], object]) -> asyncio.Handle:
         """Call a function after at least ``seconds`` of the loop's time."""
-        if self._coarse and seconds > 0:
+        # The methods of the class, so that the timer does not end with an actor; see `leftovers`.
+        loop = self.loop
+        if not self._coarse:
+            return type(loop).call_at(loop, loop.time() + seconds, callback)
+        if seconds > 0:
             seconds = (math.ceil(min(seconds, _CENTURY_SECONDS) * 1000) + 1) / 1000
-        return self.loop.call_later(seconds, callback)
+        return type(loop).call_later(loop, seconds, callback)
 
     def seconds_until(self, deadline: float, host: LiveHost | None) -> float:
         """Return the loop's time until a host's monotonic clock shows ``deadline``."""

@@ -8,6 +8,7 @@ from typing import Any, Self, TypeVar
 
 import trio  # noqa: TID251 - live-only module
 
+from kactors.runtime.contexts import context_for_child
 from kactors.runtime.frames import where
 from kactors.runtime.interface import AsyncFunction
 from kactors.runtime.live.host import HOST, until_resumed
@@ -24,11 +25,12 @@ _births = itertools.count(1)
 class LiveNursery:
     """A trio nursery with strict exception groups, whose children run on the nursery's host."""
 
-    __slots__ = ("_host", "_manager", "_nursery", "cancel_scope")
+    __slots__ = ("_home", "_host", "_manager", "_nursery", "cancel_scope")
 
     def __init__(self) -> None:
         self._manager = trio.open_nursery(strict_exception_groups=True)
         self._host = HOST.get(None)
+        self._home = copy_context()
         self._nursery: trio.Nursery
         self.cancel_scope: LiveCancelScope
 
@@ -63,15 +65,11 @@ class LiveNursery:
         return await until_resumed(self._nursery.start(async_fn, *args, name=name))
 
     def call(self, function: Callable[..., T], *args: Any) -> T:
-        """Call a function on the nursery's host.
+        """Call a function in a copy of the nursery's context.
 
         Deadlines are those of the calling task, because trio provides no others.
         """
-        if self._host is None or HOST.get(None) is self._host:
-            return function(*args)
-        context = copy_context()
-        context.run(HOST.set, self._host)
-        return context.run(function, *args)
+        return self._home.copy().run(function, *args)
 
     def waiting(self) -> tuple[str, ...]:
         """Return where the child tasks are suspended, one line each, oldest first."""
@@ -83,8 +81,6 @@ class LiveNursery:
 
         The caller may be a callback, or a task of another host.
         """
-        context = copy_context()
+        context = context_for_child(self._home)
         context.run(BIRTH.set, next(_births))
-        if self._host is not None:
-            context.run(HOST.set, self._host)
         context.run(start)

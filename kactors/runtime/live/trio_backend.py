@@ -4,13 +4,37 @@ import math
 import socket
 from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager, suppress
-from typing import Any, TypeVar
+from contextvars import copy_context
+from typing import Any, Self, TypeVar
 
 import trio  # noqa: TID251 - live-only module
 
+from kactors.runtime.contexts import context_for_child
 from kactors.runtime.live.runtime import RUNTIME, LiveWaiter
 
 T = TypeVar("T")
+
+
+class _MachineNursery:
+    """A trio nursery whose tasks do not get the context variables of another host."""
+
+    def __init__(self) -> None:
+        self._manager = trio.open_nursery(strict_exception_groups=True)
+        self._home = copy_context()
+
+    async def __aenter__(self) -> Self:
+        self._nursery = await self._manager.__aenter__()
+        return self
+
+    async def __aexit__(self, *error: Any) -> bool | None:
+        return await self._manager.__aexit__(*error)
+
+    def start_soon(self, *arguments: Any, name: object = None) -> None:
+        """Start a child task."""
+        context_for_child(self._home).run(self._nursery.start_soon, *arguments, name=name)
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._nursery, name)
 
 
 class _MachineWaiter(LiveWaiter):
@@ -94,7 +118,7 @@ class TrioBackend:
 
     def open_nursery(self) -> AbstractAsyncContextManager[Any]:
         """Open a nursery."""
-        return trio.open_nursery(strict_exception_groups=True)
+        return _MachineNursery()
 
     def waiter(self) -> LiveWaiter:
         """Return a new waiter."""

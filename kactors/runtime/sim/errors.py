@@ -19,15 +19,20 @@ class SimulationError(RuntimeInterfaceError):
 class DeadlockError(SimulationError):
     """A task waits, but no event is left that could wake it.
 
+    The message lists the tasks that wait in the user's code, if there are any.
+
     Attributes:
         waiting: a line for each task: its host, its name, and the position at which it waits.
     """
 
-    def __init__(self, at_ns: int, waiting: Sequence[str]) -> None:
-        self.waiting = tuple(waiting)
-        lines = "\n  ".join(waiting)
+    def __init__(self, at_ns: int, waiting: Sequence[str], ours: Sequence[str] = ()) -> None:
+        self.waiting = (*waiting, *ours)
+        lines = "\n  ".join(waiting or ours)
+        if waiting and ours:
+            lines += f"\n  and {len(ours)} in kactors and libraries (see the attribute `waiting`)"
         super().__init__(
-            f"at {at_ns / 1e9:.9f} s no event is left, but {len(waiting)} tasks wait:\n  {lines}"
+            f"at {at_ns / 1e9:.9f} s no event is left, but {len(self.waiting)} tasks wait:"
+            f"\n  {lines}"
         )
 
 
@@ -37,7 +42,7 @@ class LivelockError(SimulationError):
     def __init__(self, at_ns: int, steps: int, task: str) -> None:
         super().__init__(
             f"{steps} steps were taken at {at_ns / 1e9:.9f} s and time does not move; the last was "
-            f"of {task}: let its loop sleep, or raise `steps_at_one_instant_max`"
+            f"of {task}\nLet its loop sleep, or raise `steps_at_one_instant_max`"
         )
 
 
@@ -47,5 +52,5 @@ class NeverAwaitsError(SimulationError):
     def __init__(self, task: str, cpu_seconds: float, where: str) -> None:
         super().__init__(
             f"{task} has run for {cpu_seconds:.0f} s of processor time without awaiting, last seen "
-            f"at {where}: let it await something, or raise `step_seconds_max`"
+            f"at {where}\nLet it await something, or raise `step_seconds_max`"
         )

@@ -30,6 +30,7 @@ class SimHost(HostState):
         tasks: the running tasks in the order of their creation.
         limits_met: the sentences of `report_limit`, in the order of their first report.
         asyncio_process: runs the actors that use asyncio; see `kactors.programs.host_loop`.
+        plain_code: has the random numbers of users' other code; see `kactors.programs.plain_code`.
         kernel_runs: while the host is paused, whether only its processes are (see `stop`).
         rests_housekeeping: whether the JVM's own periodic threads may be a second late.
     """
@@ -41,6 +42,7 @@ class SimHost(HostState):
         self.tasks: dict[Task, None] = {}
         self.limits_met: dict[str, None] = {}
         self.asyncio_process: object | None = None
+        self.plain_code: object | None = None
         self.kernel_runs = False
         self.rests_housekeeping = False
         self._held: list[Task] = []

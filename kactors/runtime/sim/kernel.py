@@ -24,6 +24,7 @@ from typing import TYPE_CHECKING, Any
 
 from kactors.runtime.batch import Batch
 from kactors.runtime.clock import NANOSECONDS, first_ns_at
+from kactors.runtime.frames import awaiting, is_users
 from kactors.runtime.interface import current
 from kactors.runtime.sim.cancel import NEVER, NEVER_SECONDS, SimCancelScope
 from kactors.runtime.sim.coroutine_cleanup import clean_up, close_generator
@@ -33,6 +34,7 @@ from kactors.runtime.sim.garbage import rare_collections
 from kactors.runtime.sim.nursery import RUN_ENDS, Owner, SimNursery
 from kactors.runtime.sim.one_core import leave_core
 from kactors.runtime.sim.task import TIE_FACTOR, TIE_MASK, Entry, Task
+from kactors.runtime.sim.user_tasks import USER_HOST, UserNursery
 from kactors.runtime.sim.waiter import SimWaiter
 from kactors.runtime.sim.watchdog import watchdog
 
@@ -265,7 +267,7 @@ class Kernel(EventQueue):
             else:
                 repeated += 1
                 if repeated > repeated_max:
-                    self._raise_livelock(repeated)
+                    self._raise_livelock(repeated, argument)
             callback(argument)
 
     def _run_batch(self) -> int:
@@ -317,8 +319,11 @@ class Kernel(EventQueue):
         """Return a counter that increases with every task step and every event."""
         return self.steps + self.sequence
 
-    def _raise_livelock(self, repeated: int) -> None:
-        name = repr(self.ready[0]) if self.ready else "a task"
+    def _raise_livelock(self, repeated: int, due: object = None) -> None:
+        due_now = (entry[4] for entry in self._heap if entry[0] == self.now_ns)
+        tasks = [task for task in (*self.ready, due, *due_now) if isinstance(task, Task)]
+        tasks.sort(key=lambda task: not any(map(is_users, awaiting(task.coroutine))))
+        name = f"{tasks[0]!r} at {tasks[0].where()}" if tasks else "a task"
         raise LivelockError(self.now_ns, repeated, name)
 
     # -- the interface ------------------------------------------------------------------
@@ -431,7 +436,7 @@ class Kernel(EventQueue):
 
     def open_nursery(self) -> SimNursery:
         """Return a new nursery."""
-        return SimNursery(self)
+        return SimNursery(self) if USER_HOST.get() is None else UserNursery(self)
 
     def waiting(self, nursery: Any) -> tuple[str, ...]:
         """Return where the child tasks of a nursery are suspended, one line each, oldest first."""

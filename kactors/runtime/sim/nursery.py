@@ -156,7 +156,7 @@ class SimNursery:
         status = _Starting(self)
         self._starting += 1
         try:
-            async with SimNursery(self._kernel) as old:
+            async with type(self)(self._kernel) as old:
                 status.old = old
                 status.task = old._spawn(async_fn(*args, task_status=status), label)
         except BaseExceptionGroup as group:

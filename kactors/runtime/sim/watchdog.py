@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from types import FrameType
 from typing import TYPE_CHECKING
 
+from kactors.runtime.frames import calling, place
 from kactors.runtime.sim.errors import NeverAwaitsError
 
 if TYPE_CHECKING:
@@ -42,10 +43,7 @@ def watchdog(kernel: Kernel, step_seconds_max: float) -> Generator[None]:
             return
         seen = (work, ticks + 1)
         if ticks >= 4:
-            location = (
-                f"{frame.f_code.co_filename}:{frame.f_lineno}" if frame else "an unknown line"
-            )
-            report = NeverAwaitsError(repr(kernel.task), step_seconds_max, location)
+            report = NeverAwaitsError(repr(kernel.task), step_seconds_max, place(calling(frame)))
             raise StepTooLong
 
     try:

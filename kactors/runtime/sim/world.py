@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import weakref
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
+from types import FrameType
 from typing import TYPE_CHECKING, Any, Self, TypeVar, TypeVarTuple
 
 from kactors.runtime.clock import NANOSECONDS, Clock
 from kactors.runtime.disk import NoDisk
+from kactors.runtime.frames import awaiting, is_users, place
 from kactors.runtime.sim.cancel import CRASHED, NEVER
 from kactors.runtime.sim.errors import DeadlockError, SimulationError
 from kactors.runtime.sim.host import SimHost
 from kactors.runtime.sim.kernel import Kernel
+from kactors.runtime.sim.task import Task
 
 if TYPE_CHECKING:
     from kactors.runtime.disk import Disk
@@ -124,7 +127,7 @@ class Simulation:
             finally:
                 self.kernel.awaited = None
         if not task.done:
-            raise DeadlockError(self.kernel.now_ns, self.waiting())
+            raise DeadlockError(self.kernel.now_ns, *self._waiting())
         if task.scope is CRASHED:
             raise SimulationError(f"{task!r} is awaited, but has died with its host")
         if task.failure is not None:
@@ -142,12 +145,32 @@ class Simulation:
         self.close()
 
     def waiting(self) -> list[str]:
-        """Return where each task is suspended, one line each."""
-        return [
-            f"{host.name}{' (paused)' if host.paused else ''}: {task.name} at {task.where()}"
-            for host in self.hosts.values()
-            for task in host.tasks
-        ]
+        """Return where each task is suspended, one line each; the user's come first."""
+        users, others = self._waiting()
+        return users + others
+
+    def _waiting(self) -> tuple[list[str], list[str]]:
+        """Return the lines of the tasks that wait in the user's code, and of the others."""
+        users: list[str] = []
+        others: list[str] = []
+        for host in self.hosts.values():
+            for task in host.tasks:
+                for name, frames in _stacks_of(task):
+                    line = f"{host.name}{' (paused)' if host.paused else ''}: {name} at "
+                    (users if any(map(is_users, frames)) else others).append(line + place(frames))
+        return users, others
+
+
+def _stacks_of(task: Task) -> Iterator[tuple[str, list[FrameType]]]:
+    """Yield the name and the frames of a task, and of the thread and asyncio tasks that it runs."""
+    frames = list(awaiting(task.coroutine))
+    for frame in frames:
+        # A thread of `kactors.programs`, which is a layer above.
+        stacks = getattr(type(owner := frame.f_locals.get("self")), "waiting_stacks", None)
+        if stacks is not None:
+            yield from stacks(owner, task.name)
+            return
+    yield task.name, frames
 
 
 def _close_world(kernel: Kernel, hosts: dict[str, SimHost]) -> None:

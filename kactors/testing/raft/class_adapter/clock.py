@@ -118,19 +118,20 @@ def _original(function: Any) -> Any:
     return getattr(function, "__wrapped__", function)
 
 
-_REPLACED: Final[dict[Any, Any]] = {
+# By identity, because the hash of a function changes when it is patched for simulations.
+_REPLACED: Final[dict[int, Any]] = {
     **{
-        _original(function): CLOCK.read(function)
+        id(_original(function)): CLOCK.read(function)
         for function in (
             time.time, time.monotonic, time.perf_counter,
             time.time_ns, time.monotonic_ns, time.perf_counter_ns,
         )
     },
-    _original(time.sleep): CLOCK.refuse(
+    id(_original(time.sleep)): CLOCK.refuse(
         time.sleep, "a member cannot sleep: return from each method at once, and continue in tick()"
     ),
-    threading.Thread: CLOCK.refuse(threading.Thread, _THREADS),
-    threading.Timer: CLOCK.refuse(threading.Timer, _THREADS),
+    id(threading.Thread): CLOCK.refuse(threading.Thread, _THREADS),
+    id(threading.Timer): CLOCK.refuse(threading.Timer, _THREADS),
 }  # fmt: skip
 
 
@@ -149,9 +150,7 @@ def replace_clocks(owner: Any) -> None:
 
 def _replacement(value: Any) -> Any:
     """Return the replacement for a module's attribute, mostly itself."""
-    original = _original(value) if callable(value) else None
-    # Some things that can be called have no hash.
-    return value if type(original).__hash__ is None else _REPLACED.get(original, value)
+    return _REPLACED.get(id(_original(value)), value) if callable(value) else value
 
 
 def _copy_of(module: ModuleType) -> ModuleType:

@@ -1,0 +1,108 @@
+"""Changes functions that are written in C in place, so that all references to them follow.
+
+Such a function may have been stored anywhere before the simulation began: in a default argument, in
+the ``default_factory`` of a dataclass, or in pydantic's compiled schema. Its object consists of a C
+function and the first argument of that function. They become ``PyObject_Call`` and the replacement.
+"""
+
+import ctypes
+import gc
+from collections.abc import Callable
+from types import BuiltinFunctionType, ModuleType
+from typing import Any, Final
+
+_VARARGS_AND_KEYWORDS: Final = 0x3
+
+_exchanges: Final[list[tuple[object, Callable[[], None]]]] = []
+"""Each changed object, which must stay alive, with a function that undoes or redoes the change."""
+
+
+class _Definition(ctypes.Structure):
+    """CPython's ``PyMethodDef``."""
+
+    _fields_ = (
+        ("name", ctypes.c_void_p),
+        ("function", ctypes.c_void_p),
+        ("flags", ctypes.c_int),
+        ("doc", ctypes.c_void_p),
+    )
+
+
+class _Function(ctypes.Structure):
+    """CPython's ``PyCFunctionObject``, after the header that all objects have."""
+
+    _fields_ = (
+        ("definition", ctypes.POINTER(_Definition)),
+        ("owner", ctypes.c_void_p),
+        ("module", ctypes.c_void_p),
+        ("weak_references", ctypes.c_void_p),
+        ("vectorcall", ctypes.c_void_p),
+    )
+
+
+_new_function: Final = ctypes.PYFUNCTYPE(
+    ctypes.py_object, ctypes.c_void_p, ctypes.c_void_p, ctypes.c_void_p
+)(("PyCFunction_NewEx", ctypes.pythonapi))
+
+
+def _fields_of(function: BuiltinFunctionType) -> _Function:
+    return _Function.from_address(id(function) + object.__basicsize__)
+
+
+def copy_of(function: Any) -> Any:
+    """Return a function that keeps doing what ``function`` does now, even if that is changed."""
+    if type(function) is not BuiltinFunctionType:
+        return function
+    fields = _fields_of(function)
+    return _new_function(fields.definition, fields.owner, fields.module)
+
+
+def change(function: BuiltinFunctionType, replacement: Callable[..., Any]) -> None:
+    """Make all calls of ``function`` calls of ``replacement``, for the rest of the process."""
+    fields = _fields_of(function)
+    before = fields.definition.contents
+    call = ctypes.cast(ctypes.pythonapi.PyObject_Call, ctypes.c_void_p)
+    definition = _Definition(before.name, call, _VARARGS_AND_KEYWORDS, before.doc)
+    # If the first argument is a module, the function is still printed and pickled by its name.
+    owner = type("module", (ModuleType,), {"__call__": staticmethod(replacement)})(
+        function.__module__ or ""
+    )
+    for kept in (definition, owner):  # the function may outlive every module
+        ctypes.pythonapi.Py_IncRef(ctypes.py_object(kept))
+    other = _Function(definition=ctypes.pointer(definition), owner=id(owner))
+
+    def exchange() -> None:
+        mine = _Function.from_buffer_copy(fields)
+        for name in ("vectorcall", "owner", "definition"):
+            setattr(fields, name, getattr(other, name))
+            setattr(other, name, getattr(mine, name))
+
+    _apply(function, exchange)
+
+
+def change_type(owner: type, name: str, replacement: object) -> None:
+    """Replace an attribute of a type that is written in C."""
+    (namespace,) = gc.get_referents(owner.__dict__)
+
+    def exchange() -> None:
+        nonlocal replacement
+        namespace[name], replacement = replacement, namespace[name]
+        ctypes.pythonapi.PyType_Modified(ctypes.py_object(owner))
+
+    _apply(owner, exchange)
+
+
+def _apply(changed: object, exchange: Callable[[], None]) -> None:
+    _exchanges.append((changed, exchange))
+    exchange()
+
+
+def with_originals(function: Callable[[], object]) -> None:
+    """Call a function while all changes are undone."""
+    for _, exchange in reversed(_exchanges):
+        exchange()
+    try:
+        function()
+    finally:
+        for _, exchange in _exchanges:
+            exchange()

@@ -1,0 +1,140 @@
+"""SQLite's wait for a locked database, in virtual time.
+
+SQLite waits in C and in real time, during which the holder of the lock could not run. So simulated
+connections do not wait there; they sleep here, and try again.
+"""
+
+from collections.abc import Callable
+from functools import cache, partial
+from types import ModuleType
+from typing import Any, Final
+
+from kactors.programs.current import current
+from kactors.programs.errors import NotSimulated
+from kactors.programs.patches.importing import when_imported
+from kactors.programs.patches.in_place import change, copy_of
+from kactors.programs.patches.replacing import for_all_code
+
+_PARAMETERS: Final = (
+    "database", "timeout", "detect_types", "isolation_level", "check_same_thread", "factory",
+    "cached_statements", "uri",
+)  # fmt: skip
+_PAUSE_MAX: Final = 0.1
+_CANNOT_WAIT: Final = (
+    "in a simulation, only an asyncio task or a thread can wait for SQLite's lock, and not in "
+    "`executescript`: use aiosqlite, and begin with `execute('BEGIN IMMEDIATE')`"
+)
+
+
+def _patiently(connection: Any, call: Callable[[], Any], *, repeatable: bool = True) -> Any:
+    """Repeat a call while the database is locked, up to the connection's timeout."""
+    waited, pause = 0.0, 0.001
+    while True:
+        try:
+            return call()
+        except connection.OperationalError as error:
+            # Other codes, such as that for a stale snapshot, are final.
+            is_busy = getattr(error, "sqlite_errorname", "") == "SQLITE_BUSY"
+            if not is_busy or waited >= connection.busy_seconds:
+                raise
+            if not (repeatable and _sleep(pause)):
+                error.args = (f"{error} ({_CANNOT_WAIT})",)
+                raise
+        waited, pause = waited + pause, min(2 * pause, _PAUSE_MAX)
+
+
+def _sleep(seconds: float) -> bool:
+    """Let virtual time pass; return whether the caller can."""
+    if current.thread is None:
+        return False
+    try:
+        current.thread.sleep(seconds)
+    except NotSimulated:
+        return False
+    return True
+
+
+@cache
+def _beneath(factory: Any, patient: Any) -> Any:
+    """Return a user's class with a patient one between it and that of `sqlite3`."""
+    if factory is patient.__base__:
+        return patient
+    return type(factory.__name__, (factory, patient), {}) if isinstance(factory, type) else factory
+
+
+@cache
+def _patient_cursor(base: Any) -> Any:
+    class Cursor(base):  # type: ignore[misc]  # the base is Any
+        def execute(self, sql: str, parameters: Any = (), /) -> Any:
+            result = _patiently(self.connection, partial(super().execute, sql, parameters))
+            self.connection.take_busy_timeout(sql)
+            return result
+
+        def executemany(self, sql: str, parameters: Any, /) -> Any:
+            return _patiently(self.connection, partial(super().executemany, sql, list(parameters)))
+
+        def executescript(self, script: str, /) -> Any:
+            execute = partial(super().executescript, script)
+            result = _patiently(self.connection, execute, repeatable=False)
+            self.connection.take_busy_timeout(script)
+            return result
+
+    return Cursor
+
+
+@cache
+def _patient_connection(base: Any, plain_cursor: Any) -> Any:
+    class Connection(base):  # type: ignore[misc]  # the base is Any
+        busy_seconds = 0.0
+
+        def cursor(self, factory: Any = plain_cursor) -> Any:
+            return super().cursor(_beneath(factory, _patient_cursor(plain_cursor)))
+
+        def execute(self, *arguments: Any) -> Any:
+            return self.cursor().execute(*arguments)
+
+        def executemany(self, *arguments: Any) -> Any:
+            return self.cursor().executemany(*arguments)
+
+        def executescript(self, script: str, /) -> Any:
+            return self.cursor().executescript(script)
+
+        def commit(self) -> None:
+            _patiently(self, super().commit)
+
+        def __exit__(self, kind: Any, *rest: Any) -> Any:
+            if kind is None and self.in_transaction:
+                try:
+                    self.commit()
+                except self.Error:
+                    self.rollback()
+                    raise
+            return super().__exit__(kind, *rest)
+
+        def take_busy_timeout(self, sql: str) -> None:
+            """Take over the timeout that a statement may have given to SQLite."""
+            if "busy_timeout" in sql.lower() and ("=" in sql or "(" in sql):
+                cursor = plain_cursor(self)
+                self.busy_seconds = cursor.execute("pragma busy_timeout").fetchone()[0] / 1000
+                cursor.execute("pragma busy_timeout = 0")
+
+    return Connection
+
+
+def _change_connect(module: ModuleType) -> None:
+    original = copy_of(module.connect)
+
+    def connect(_thread: object, *arguments: Any, **options: Any) -> Any:
+        options = dict(zip(_PARAMETERS, arguments, strict=False)) | options
+        patient = _patient_connection(module.Connection, module.Cursor)
+        patient = _beneath(options.get("factory", module.Connection), patient)
+        connection = original(**options | {"timeout": 0, "factory": patient})
+        connection.busy_seconds = options.get("timeout", 5.0)
+        return connection
+
+    change(module.connect, for_all_code(original, connect))
+
+
+def wait_in_virtual_time() -> None:
+    """Change `sqlite3.connect`, now or when it is imported."""
+    when_imported("sqlite3.dbapi2", _change_connect)

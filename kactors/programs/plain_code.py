@@ -1,0 +1,82 @@
+"""Users' code that runs directly on the kernel, because it does not use asyncio.
+
+It has no simulated process, and no thread that could block. The patches give it the clocks and the
+random numbers of its host, and refuse what would need more.
+"""
+
+from __future__ import annotations
+
+import sys
+from types import FrameType
+from typing import TYPE_CHECKING, Any, Final, NoReturn
+
+from kactors.programs.errors import NotSimulated
+from kactors.runtime.frames import calling
+
+if TYPE_CHECKING:
+    from kactors.runtime.sim import SimHost
+
+_FOR_USERS: Final = ("kactors.wire", "kactors.actors", "kactors.replication", "kactors.runtime.sim")
+"""The parts of kactors that call functions of users, which may be `uuid.uuid4` itself."""
+
+_PATCHES: Final = "kactors.programs.patches"
+
+NEEDS_LOOP: Final = (
+    "code that does not use asyncio runs without a simulated event loop, threads and sockets: use "
+    "asyncio (such as `asyncio.to_thread`), or set `uses_asyncio = True` in the actor's class"
+)
+
+
+class PlainCode:
+    """Stands for both the thread and the process of such code on one incarnation of a host."""
+
+    def __init__(self, host: SimHost) -> None:
+        self.host = host
+        self.process = self
+        self.key = (host.incarnation, host.seed)
+        self.random = host.random("plain code")
+        self.seeds = host.random("seeds of", "plain code")
+
+    def __repr__(self) -> str:
+        return f"<code on the simulated host {self.host.name}>"
+
+    def ask_time(self) -> None:
+        """Do nothing: time passes only while the code awaits something."""
+
+    def sleep(self, _seconds: float) -> NoReturn:
+        """Refuse to block."""
+        raise NotSimulated(
+            f"{self!r} calls time.sleep, which would stop the whole simulation for real: await "
+            "`kactors.runtime.sleep` or `asyncio.sleep` in an `async def`"
+        )
+
+
+def plain_code(host: SimHost, caller: FrameType | None) -> Any:
+    """Return the host's `PlainCode`; None if ``caller`` has to get the machine's own answer.
+
+    That is so for kactors itself, which traces real processes, and while a module is imported,
+    which happens only in the first run of a process.
+    """
+    while caller is not None and _is_passing_on(caller):
+        caller = caller.f_back
+    module = "" if caller is None else str(caller.f_globals.get("__name__"))
+    if (module.startswith("kactors.") and not module.startswith(_FOR_USERS)) or is_importing():
+        return None
+    code = host.plain_code
+    if not isinstance(code, PlainCode) or code.key != (host.incarnation, host.seed):
+        code = host.plain_code = PlainCode(host)
+    return code
+
+
+def _is_passing_on(frame: FrameType) -> bool:
+    """Return whether a frame is one of the standard library, or of a patch of it."""
+    module = str(frame.f_globals.get("__name__"))
+    return module.partition(".")[0] in sys.stdlib_module_names or module.startswith(_PATCHES)
+
+
+def is_importing() -> bool:
+    """Return whether the caller runs because code in the simulation imports a module."""
+    return any(
+        frame.f_code.co_name == "_load_unlocked" and "importlib" in frame.f_code.co_filename
+        for frame in calling(sys._getframe(1))
+    )

@@ -1,0 +1,58 @@
+"""Keeps context variables within the actor and the host that have set them.
+
+Python gives a new task the context variables of the code that starts it. But the task of a request
+is started by whatever delivers the message, which may be code of the sender. So a nursery keeps the
+context in which it was opened, and uses it whenever the caller belongs to somebody else.
+"""
+
+from collections.abc import Callable
+from contextvars import Context, ContextVar, copy_context
+from itertools import count
+from typing import Any, Final
+from weakref import WeakValueDictionary
+
+from kactors.runtime.host_state import LIVE_HOST
+
+_End = Callable[[Any], object]
+
+
+class Owner:
+    """A user's actor, or a function of a user that runs on a host.
+
+    Attributes:
+        function: the async function that runs it.
+    """
+
+    def __init__(self, function: object) -> None:
+        self.function = function
+        self._numbers = count()
+        self._leftovers: WeakValueDictionary[tuple[int, _End], Any] = WeakValueDictionary()
+
+    def note(self, thing: object, end: _End) -> None:
+        """Call ``end(thing)`` when the present life ends, if the thing still exists then."""
+        self._leftovers[next(self._numbers), end] = thing
+
+    def end_life(self) -> None:
+        """End all that was noted, in the order of its creation."""
+        leftovers = list(self._leftovers.items())
+        self._leftovers.clear()
+        for (_, end), thing in leftovers:
+            end(thing)
+
+
+OWNER: Final[ContextVar[Owner | None]] = ContextVar("OWNER", default=None)
+"""The owner of the running code; None for kactors' own actors, and outside of hosts."""
+
+
+def context_for_child(home: Context) -> Context:
+    """Return the context for a new task of a nursery that was opened in the context ``home``."""
+    if OWNER.get() is home.get(OWNER) and LIVE_HOST.get(None) is home.get(LIVE_HOST):
+        return copy_context()
+    return home.copy()
+
+
+def end_leftovers(function: object) -> None:
+    """End what the caller's owner has left behind, if ``function`` runs that owner."""
+    owner = OWNER.get()
+    if owner is not None and owner.function == function:
+        owner.end_life()
