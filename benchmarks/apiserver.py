@@ -16,12 +16,11 @@ Run with ``python -m benchmarks.apiserver [--quick] [--json]``.
 """
 
 import statistics
-import time  # noqa: TID251 - a benchmark measures the machine
 from collections.abc import Awaitable, Callable, Iterator
 from functools import partial
 from typing import Final, TypeVar
 
-from benchmarks.report import Row, command, compare
+from benchmarks.report import Row, command, compare, cpu_seconds
 from kactors.actors import Address, System, World
 from kactors.actors.requester import HostRequester
 from kactors.api.codec import encode, encode_value
@@ -224,10 +223,10 @@ async def against(
 
 async def rate(numbers: range, work: Callable[[int], Awaitable[None]]) -> float:
     """Return how often something is done in a second of CPU time."""
-    began = time.thread_time()
+    began = cpu_seconds()
     for number in numbers:
         await work(number)
-    return len(numbers) / (time.thread_time() - began)
+    return len(numbers) / (cpu_seconds() - began)
 
 
 async def lists(bench: Bench, listed: int) -> Row:
@@ -252,9 +251,9 @@ async def lists(bench: Bench, listed: int) -> Row:
         return count
 
     async def objects_a_second(work: Callable[[], Awaitable[int]]) -> float:
-        began = time.thread_time()
+        began = cpu_seconds()
         count = await work()
-        return count / (time.thread_time() - began)
+        return count / (cpu_seconds() - began)
 
     pairs = [(await objects_a_second(theirs), await objects_a_second(ours)) for _ in range(ROUNDS)]
     return _row(f"list of {listed:,} pods", "objects/s", pairs, "ranges of etcd")
@@ -331,10 +330,10 @@ def _cache() -> WatchCache:
 
 def changes_a_second(cache: WatchCache, watchers: list[Watcher], written: list[Stored]) -> float:
     """Apply changes; return how many in a second of CPU time."""
-    began = time.thread_time()
+    began = cpu_seconds()
     for item in written:
         cache.apply(item.key, item.revision, item)
-    elapsed = time.thread_time() - began
+    elapsed = cpu_seconds() - began
     assert sum(len(watcher.take()) for watcher in watchers) == len(written), (
         "each change has a reader"
     )
@@ -347,14 +346,14 @@ def loop_changes_a_second(nodes: list[str], written: list[Stored]) -> float:
     node_watchers = [
         Watcher(Scope("", "", node), None, after=1, waiting_max=len(written)) for node in nodes
     ]
-    began = time.thread_time()
+    began = cpu_seconds()
     for item in written:
         cache.apply(item.key, item.revision, item)
         entry = cache.get("default", item.key.decode().rpartition("/")[2])
         change = Change(item.revision, entry, None, 0.0)
         for watcher in node_watchers:
             watcher.offer(change)
-    elapsed = time.thread_time() - began
+    elapsed = cpu_seconds() - began
     assert sum(len(watcher.take()) for watcher in node_watchers) == len(written), (
         "each change has a reader"
     )

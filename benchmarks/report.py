@@ -11,6 +11,7 @@ import platform
 import statistics
 import time  # noqa: TID251 - a benchmark measures the machine, not the simulated world
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextvars import Context
 from pathlib import Path
 from typing import Any, Literal
 
@@ -125,6 +126,11 @@ def compare(
 def alone(label: str, ours: Measure, *, unit: str, rounds: int = 7) -> Row:
     """Measure something that has no baseline."""
     return Row(what=label, ours=statistics.median(_settled(ours) for _ in range(rounds)), unit=unit)
+
+
+def cpu_seconds() -> float:
+    """Return the real CPU time of this thread, also within a simulation."""
+    return Context().run(time.thread_time)
 
 
 def cpu_ns_per_call(function: Callable[[], object], *, seconds: float = 0.05) -> Measure:

@@ -8,11 +8,10 @@ lacks to 1 is the price of their delivery: encoding, sending, credit, decoding, 
 Run with ``python -m benchmarks.watch_member [--quick] [--json]``.
 """
 
-import time  # noqa: TID251 - a benchmark measures the machine
 from collections.abc import Awaitable, Callable, Iterator
 from typing import Final
 
-from benchmarks.report import Row, command
+from benchmarks.report import Row, command, cpu_seconds
 from kactors.actors import Address, System, World
 from kactors.actors.requester import HostRequester
 from kactors.etcd.client import EtcdClient
@@ -73,10 +72,10 @@ def fan_out(count: int, puts: int) -> float:
             for _ in range(count):
                 nursery.start_soon(listen, client, puts)
             await sleep(2)
-            began = time.thread_time()
+            began = cpu_seconds()
             for number in range(puts):
                 await client.put(KEY, b"%d" % number)
-        return count * puts / (time.thread_time() - began)
+        return count * puts / (cpu_seconds() - began)
 
     return on_member(story)
 
@@ -85,7 +84,7 @@ def matching(count: int, puts: int) -> float:
     """Return how many events a second are made for ``count`` watchers of a store alone."""
     store = Store()
     watchers = [store.watchers.create(Watch(KEY, start_revision=2)) for _ in range(count)]
-    began = time.thread_time()
+    began = cpu_seconds()
     events = 0
     for number in range(puts):
         store.apply(number + 1, 1, Put(KEY, b"%d" % number))
@@ -93,7 +92,7 @@ def matching(count: int, puts: int) -> float:
             response = watcher.poll()
             events += len(response.events) if response is not None else 0
     assert events == count * puts, "every watcher hears of every put"
-    return events / (time.thread_time() - began)
+    return events / (cpu_seconds() - began)
 
 
 main = command("watch_member", rows, about="Measure the watches of one member.")
