@@ -268,9 +268,7 @@ class ReplicaClient:
             except CommandFailed as refusal:
                 if not call.in_doubt:
                     raise
-                raise OutcomeUnknown(
-                    f"{refusal}. Another leader may have it."
-                ) from refusal
+                raise OutcomeUnknown(f"{refusal}. Another leader may have it.") from refusal
             except (RequestError, LeadershipLost) as error:
                 call.problems[host] = str(error)
                 call.in_doubt |= writes and not isinstance(error, _NOT_EXECUTED)

@@ -2,7 +2,7 @@
 
 import linecache
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from types import FrameType
 from typing import Any, Final
 
@@ -11,8 +11,13 @@ _RUNTIMES: Final = ("kactors.runtime.", "trio.", "asyncio.")
 
 def is_users(frame: FrameType) -> bool:
     """Return whether a frame runs code that is not of kactors, Python or an installed package."""
-    package = str(frame.f_globals.get("__name__")).partition(".")[0]
-    file = frame.f_code.co_filename
+    return is_users_module(frame.f_globals)
+
+
+def is_users_module(namespace: Mapping[str, Any]) -> bool:
+    """Return the same as `is_users`, for the variables of a module."""
+    package = str(namespace.get("__name__")).partition(".")[0]
+    file = str(namespace.get("__file__"))
     if package == "kactors" or package in sys.stdlib_module_names:
         return False
     return "site-packages" not in file and "dist-packages" not in file

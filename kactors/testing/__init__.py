@@ -31,6 +31,8 @@ if TYPE_CHECKING:
     from kactors.search import milder as milder
     from kactors.search import plainer as plainer
     from kactors.search import shrink as shrink
+    from kactors.testing.repeatability import NotRepeatable as NotRepeatable
+    from kactors.testing.repeatability import check_repeatable as check_repeatable
     from kactors.testing.stores import BrokenPromise as BrokenPromise
     from kactors.testing.stores import Refused as Refused
     from kactors.testing.stores import Store as Store
