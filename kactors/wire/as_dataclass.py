@@ -59,6 +59,17 @@ def construct_as_sent(cls: Any, /, **values: Any) -> Any:
     return message
 
 
+def construct_as_stored(cls: Any, /, **values: Any) -> Any:
+    """Make a stored message, which must stay readable whatever ``__post_init__`` says of it now."""
+    fields = attrs.fields(cls)
+    if len(values) < len(fields) or issubclass(cls, Exception):
+        return construct_as_sent(cls, **values)
+    message = object.__new__(cls)
+    for field in fields:
+        object.__setattr__(message, field.name, values[field.alias])
+    return message
+
+
 def _copy_container(value: Any) -> Any:
     return value.copy() if type(value) in (list, dict, set) else value
 

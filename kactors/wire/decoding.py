@@ -26,7 +26,7 @@ from typing import Any, NoReturn
 
 from msgpack import ExtType
 
-from kactors.wire.as_dataclass import call_post_init, construct_as_sent
+from kactors.wire.as_dataclass import call_post_init, construct_as_sent, construct_as_stored
 from kactors.wire.construct import only_sets_fields, twin_of
 from kactors.wire.errors import Malformed, WireError
 from kactors.wire.exact import heeding_defaults, kept_or_malformed
@@ -130,7 +130,8 @@ class _DecoderWriter(ExpressionWriter):
     def _constructor_lines(self) -> list[str]:
         cls, construct = self._layout.cls, self._cls
         if checks := getattr(cls, "__attrs_post_init__", None) is call_post_init:
-            construct = self._source.name("construct", partial(construct_as_sent, cls))
+            make = construct_as_stored if self._tables.exact else construct_as_sent
+            construct = self._source.name("construct", partial(make, cls))
         arguments = (
             f"{field.argument}={self._field_expression(field)}"
             if field.keyword or checks

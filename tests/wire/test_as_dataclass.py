@@ -101,6 +101,7 @@ def test_post_init_checks_a_message_where_it_is_made_and_where_it_arrives() -> N
     data = OWN.encode(Urgent("a", tries=1, level=2))
     with pytest.raises(Malformed, match="negative"):
         OWN.decode(data[:-1] + b"\xff")
+    assert OWN.exact(strict=True).decode(data[:-1] + b"\xff", Urgent).level == -1  # a replica's log
 
 
 def test_a_frozen_dataclass_keeps_its_fields_and_its_order_as_a_message() -> None:
