@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 _FOR_USERS: Final = ("kactors.wire", "kactors.actors", "kactors.replication", "kactors.runtime.sim")
 """The parts of kactors that call functions of users, which may be `uuid.uuid4` itself."""
 
+_DEBUGGERS: Final = ("pydevd", "_pydev", "debugpy", "ipdb", "IPython.terminal.debugger", "pudb")
 _PATCHES: Final = "kactors.programs.patches"
 
 NEEDS_LOOP: Final = (
@@ -54,13 +55,18 @@ class PlainCode:
 def plain_code(host: SimHost, caller: FrameType | None) -> Any:
     """Return the host's `PlainCode`; None if ``caller`` has to get the machine's own answer.
 
-    That is so for kactors itself, which traces real processes, and while a module is imported,
-    which happens only in the first run of a process.
+    That is so for kactors itself, which traces real processes, for debuggers, and while a module
+    is imported, which happens only in the first run of a process.
     """
     while caller is not None and _is_passing_on(caller):
         caller = caller.f_back
     module = "" if caller is None else str(caller.f_globals.get("__name__"))
-    if (module.startswith("kactors.") and not module.startswith(_FOR_USERS)) or is_importing():
+    if module.startswith("kactors.") and not module.startswith(_FOR_USERS):
+        return None
+    for frame in calling(caller):
+        if str(frame.f_globals.get("__name__")).startswith(_DEBUGGERS):
+            return None
+    if is_importing():
         return None
     code = host.plain_code
     if not isinstance(code, PlainCode) or code.key != (host.incarnation, host.seed):

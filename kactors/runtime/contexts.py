@@ -27,15 +27,22 @@ class Owner:
         self.function = function
         self._numbers = count()
         self._leftovers: WeakValueDictionary[tuple[int, _End], Any] = WeakValueDictionary()
+        self._kept: list[object] = []
 
     def note(self, thing: object, end: _End) -> None:
         """Call ``end(thing)`` when the present life ends, if the thing still exists then."""
         self._leftovers[next(self._numbers), end] = thing
 
+    def keep(self, thing: object, end: _End) -> None:
+        """Do the same as `note`, and keep the thing alive until then."""
+        self._kept.append(thing)
+        self.note(thing, end)
+
     def end_life(self) -> None:
         """End all that was noted, in the order of its creation."""
         leftovers = list(self._leftovers.items())
         self._leftovers.clear()
+        self._kept.clear()
         for (_, end), thing in leftovers:
             end(thing)
 

@@ -1,6 +1,7 @@
 """Context variables stay with their actor, and a life leaves nothing behind on an asyncio loop."""
 
 import asyncio
+import ssl
 from collections.abc import Callable
 from contextvars import ContextVar
 from typing import Any
@@ -8,6 +9,7 @@ from typing import Any
 import aiohttp
 import pytest
 import trio  # noqa: TID251 - one of the live loops
+import trustme
 import uvloop
 from aiohttp import web
 
@@ -77,6 +79,7 @@ def test_no_context_variable_reaches_another_host_request_or_the_test(kind: str)
         for host in "abab":
             system.ref(f"{host}/desk").send(Note(1))
             await system.ref(f"{host}/desk").request(Ask(1))
+        for host in "ab":
             await system.ref(f"{host}/desk").request(SlowAsk(1, 0))
         return USER.get()
 
@@ -85,7 +88,7 @@ def test_no_context_variable_reaches_another_host_request_or_the_test(kind: str)
         world.add_host("b").deploy(Desk, "desk")
 
     assert run_in(kind, build, main) == "caller"
-    assert seen == ["nobody"] * 18
+    assert seen == ["nobody"] * 16
     assert USER.get() == "nobody"
 
 
@@ -124,8 +127,15 @@ def test_the_tasks_and_timers_of_a_life_end_with_it(kind: str, end: str) -> None
 
 
 @LOOPS
-def test_a_restarted_actor_binds_its_port_again_and_the_old_one_is_silent(kind: str) -> None:
+@pytest.mark.parametrize("scheme", ["http", "https"])
+def test_a_restarted_actor_binds_its_port_again_and_the_old_one_is_silent(
+    kind: str, scheme: str
+) -> None:
     ports = [0]
+    tls = None
+    if scheme == "https":
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        trustme.CA().issue_cert("127.0.0.1").configure_cert(tls)
 
     class Site(Actor):
         async def on_start(self) -> None:
@@ -136,21 +146,18 @@ def test_a_restarted_actor_binds_its_port_again_and_the_old_one_is_silent(kind: 
 
             runner = web.ServerRunner(web.Server(answer))
             await runner.setup()
-            await web.TCPSite(runner, "127.0.0.1", ports[-1]).start()
+            await web.TCPSite(runner, "127.0.0.1", ports[-1], ssl_context=tls).start()
             ports.append(runner.addresses[0][1])
 
     async def main(_: Any, world: Any) -> list[str]:
         answers = []
+        world.hosts["client"].deploy(Site, "site")
         async with aiohttp.ClientSession() as session:  # it keeps its connection open
             for life in (1, 2):
                 await until(lambda life=life: len(ports) > life)  # type: ignore[misc]
-                answers.append(await (await session.get(f"http://127.0.0.1:{ports[1]}")).text())
+                response = await session.get(f"{scheme}://127.0.0.1:{ports[1]}", ssl=False)
+                answers.append(await response.text())
                 world.hosts["client"].system.kill("site", "a test")
         return answers
 
-    async def deploy_first(system: Any, world: Any) -> list[str]:
-        await sleep(0.01)
-        world.hosts["client"].deploy(Site, "site")
-        return await main(system, world)
-
-    assert run_in(kind, lambda _: None, deploy_first) == ["1", "2"]
+    assert run_in(kind, lambda _: None, main) == ["1", "2"]

@@ -36,15 +36,47 @@ def _start(end: Any, method: Callable[..., Any], /, *args: Any, **options: Any) 
     return started
 
 
-class _Accepted(asyncio.Protocol):
-    """The first protocol of a server's transport: notes it, and hands it to the real one."""
+class _Connections:
+    """The protocol factory of a server, which closes its connections at the end of a life."""
 
     def __init__(self, owner: Owner, factory: Callable[[], Any]) -> None:
-        self._owner = owner
-        self._protocol = factory()
+        self._factory = factory
+        self._transports: list[asyncio.BaseTransport] = []
+        self._prune_at = 0
+        self.closed = False
+        # Not for each transport: those of uvloop's TLS cannot be referenced weakly.
+        owner.keep(self, _close)
+
+    def __call__(self) -> asyncio.Protocol:
+        return _Accepted(self, self._factory())
+
+    def add(self, transport: asyncio.BaseTransport) -> None:
+        """Remember a connection, and now and then forget those that have ended."""
+        if len(self._transports) >= self._prune_at:
+            self._transports = [other for other in self._transports if not other.is_closing()]
+            self._prune_at = 2 * len(self._transports)
+        self._transports.append(transport)
+
+    def close(self) -> None:
+        """Close all connections, after what was written to them has been sent."""
+        self.closed = True
+        for transport in self._transports:
+            if not transport.is_closing():
+                transport.close()
+
+
+class _Accepted(asyncio.Protocol):
+    """The first protocol of a server's transport, which hands it to the real one."""
+
+    def __init__(self, connections: _Connections, protocol: Any) -> None:
+        self._connections = connections
+        self._protocol = protocol
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        self._owner.note(transport, _close)
+        if self._connections.closed:  # the life has ended during the handshake
+            transport.close()
+            return
+        self._connections.add(transport)
         transport.set_protocol(self._protocol)
         self._protocol.connection_made(transport)
 
@@ -56,7 +88,7 @@ async def _serve(
     owner = OWNER.get()
     if owner is None:
         return await method(protocol_factory, *args, **options)
-    server = await method(partial(_Accepted, owner, protocol_factory), *args, **options)
+    server = await method(_Connections(owner, protocol_factory), *args, **options)
     owner.note(server, _close)
     return server
 
