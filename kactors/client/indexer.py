@@ -167,7 +167,7 @@ class Lister:
         objects = indexer.by_index(BY_NAMESPACE, namespace) if namespace else indexer.list()
         if selector is None or selector.everything:
             return objects
-        if pairs := selector.pairs:  # as most selectors are, and three times as fast
+        if pairs := selector.pairs:  # as most selectors are; it saves a call for each object
             return tuple([obj for obj in objects if pairs <= labels_of(obj).items()])
         return tuple([obj for obj in objects if selector.matches(labels_of(obj))])
 

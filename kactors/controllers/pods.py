@@ -41,7 +41,7 @@ def phase_of(pod: Object) -> str:
 
 def node_of(pod: Object) -> str:
     """Return the name of the pod's node; empty if it is not scheduled."""
-    name: str = (pod.get("spec") or {}).get("nodeName") or ""  # twice as fast as `field`
+    name: str = (pod.get("spec") or {}).get("nodeName") or ""  # `field`, without its call
     return name
 
 

@@ -92,7 +92,8 @@ def _phases(records: Records, groups: Sequence[Sequence[Call]]) -> Iterator[tupl
             yield reason, end - start
             start, searches = end, searches - 1
         if start < len(calls):
-            yield call_problem(records, calls[(start + len(calls)) // 2]), len(calls) - start
+            reason = call_problem(records, calls[(start + len(calls)) // 2])
+            yield f"{reason} (judged from one of these calls)", len(calls) - start
 
 
 def _api_problems(
