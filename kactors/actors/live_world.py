@@ -6,13 +6,14 @@ import asyncio
 import signal
 from collections.abc import Awaitable, Callable
 from inspect import isawaitable
+from math import inf
 from types import TracebackType
 from typing import TYPE_CHECKING, Final, Self, TypeVar, TypeVarTuple
 
 import trio  # noqa: TID251 - live-only module
 
 from kactors.actors.asyncio_use import with_loop_if_needed
-from kactors.actors.cell import LifecycleListeners
+from kactors.actors.cell import Cell, LifecycleListeners
 from kactors.actors.errors import GaveUpError, PolicyError
 from kactors.actors.observation import Observer
 from kactors.actors.shutdown import shut_down
@@ -134,16 +135,18 @@ class LiveWorld:
         return await self.live.__aexit__(exc_type, exc, traceback)
 
     async def _shut_down(self) -> None:
-        hosts = [host for host in self.hosts.values() if host.machine.up]
-        systems = [host.system for host in hosts if not host.machine.paused]
-        cells = [
-            cell
-            for system in systems
-            for name, cell in system.cells.items()
-            if name != SYSTEM and name.rpartition("/")[0] not in system.cells
-        ]
-        if cells:
-            await shut_down(systems, cells, self._shutdown_seconds)
+        systems = []
+        order: dict[Cell, float] = {}
+        for host in self.hosts.values():
+            if host.machine.up and not host.machine.paused:
+                systems.append(host.system)
+                cells, numbers = host.system.cells, host.deployment_numbers()
+                for name, cell in cells.items():
+                    is_child = name not in numbers and name.rpartition("/")[0] in cells
+                    if name != SYSTEM and not is_child:
+                        order[cell] = numbers.get(name, inf)
+        if order:
+            await shut_down(systems, sorted(order, key=order.__getitem__), self._shutdown_seconds)
 
     async def wait_for_signal(self) -> signal.Signals:
         """Wait for SIGTERM or SIGINT, and return it; a second signal has its usual effect."""

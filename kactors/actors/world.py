@@ -8,6 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Self, TypeVar, TypeVarTuple
 
 from kactors.actors.cell import LifecycleListeners
+from kactors.actors.observation import Observer
 from kactors.actors.shortcuts.system import ShortSystem
 from kactors.actors.shortcuts.ways import Shortcuts
 from kactors.actors.stream_writer import StreamTiming
@@ -51,6 +52,7 @@ class World:
             `kactors.actors.shortcuts`.
         random_faults: whether the injected faults were drawn at random, so that some may miss.
             Then only a kind of fault or a target that has no effect in any world gets a warning.
+        observer: the hook for metrics and traces, around each request and each handler.
 
     Attributes:
         simulation: the kernel and its machines.
@@ -83,6 +85,7 @@ class World:
         expect_crashes: bool = False,
         shortcuts: Collection[type] = (),
         random_faults: bool = False,
+        observer: Observer | None = None,
         **limits: Any,
     ) -> None:
         self.simulation = Simulation(seed, **limits)
@@ -104,6 +107,7 @@ class World:
         self.fault_checks: list[Callable[[Any], None]] = []
         self.given_up: list[tuple[str, str]] = []
         self._expect_crashes = expect_crashes
+        self._observer = observer
         self._shortcuts = Shortcuts(self, shortcuts) if shortcuts else None
         self._power = True
         self._programs: ProgramWatch | None = None
@@ -156,6 +160,7 @@ class World:
                 recorder=self.recorder,
                 on_life=self.lives.tell,
                 expect_crashes=self._expect_crashes,
+                observer=self._observer,
             )
 
         host = self.hosts[name] = WorldHost(machine, new_system, self._gave_up, self.recorder)

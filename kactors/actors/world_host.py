@@ -81,11 +81,12 @@ class Machine(Host, Protocol):
 
 @attrs.frozen
 class Deployment:
-    """An actor that is started whenever its host starts."""
+    """An actor that is started whenever its host starts; ``number`` orders those of all hosts."""
 
     factory: Callable[[], Actor]
     name: str
     policy: RestartPolicy | None
+    number: int = attrs.field(factory=count().__next__, eq=False)
 
 
 class WorldHost:
@@ -152,6 +153,10 @@ class WorldHost:
     def has_actor(self, name: str) -> bool:
         """Return whether an actor of this name exists here, or starts with the host."""
         return name in self.system.cells or any(other.name == name for other in self._deployments)
+
+    def deployment_numbers(self) -> dict[str, int]:
+        """Return the place of each deployed actor in the order of all hosts' deployments."""
+        return {deployment.name: deployment.number for deployment in self._deployments}
 
     def keep_down(self, name: str) -> None:
         """Kill an actor, and do not start it before `let_start`, even if the host restarts."""
