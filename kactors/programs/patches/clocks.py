@@ -57,7 +57,7 @@ def _clock_gettime(thread: "ProgramThread", clock: int) -> float:
     return _clock_gettime_ns(thread, clock) / NANOSECONDS
 
 
-_gmtime, _strftime, _asctime = map(copy_of, (time.gmtime, time.strftime, time.asctime))
+_gmtime, _strftime, _asctime = copy_of(time.gmtime), copy_of(time.strftime), copy_of(time.asctime)
 
 
 def _simulated_gmtime(thread: "ProgramThread", seconds: float | None = None) -> time.struct_time:

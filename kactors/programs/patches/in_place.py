@@ -9,7 +9,9 @@ import ctypes
 import gc
 from collections.abc import Callable
 from types import BuiltinFunctionType, ModuleType
-from typing import Any, Final
+from typing import Any, Final, TypeVar
+
+T = TypeVar("T")
 
 _VARARGS_AND_KEYWORDS: Final = 0x3
 
@@ -45,16 +47,17 @@ _new_function: Final = ctypes.PYFUNCTYPE(
 )(("PyCFunction_NewEx", ctypes.pythonapi))
 
 
-def _fields_of(function: BuiltinFunctionType) -> _Function:
+def _fields_of(function: object) -> _Function:
     return _Function.from_address(id(function) + object.__basicsize__)
 
 
-def copy_of(function: Any) -> Any:
+def copy_of(function: T) -> T:
     """Return a function that keeps doing what ``function`` does now, even if that is changed."""
     if type(function) is not BuiltinFunctionType:
         return function
     fields = _fields_of(function)
-    return _new_function(fields.definition, fields.owner, fields.module)
+    copy: T = _new_function(fields.definition, fields.owner, fields.module)
+    return copy
 
 
 def change(function: BuiltinFunctionType, replacement: Callable[..., Any]) -> None:

@@ -125,10 +125,10 @@ def refuse_in_libraries() -> None:
     for name in _INSTEAD:
         when_imported(name, _refuse_connections)
     # The workers of a pool that was created outside of the simulation may be running already.
-    for name, *method in (
+    for name, kind, method, instead, dispatch in (
         ("multiprocessing.process", "BaseProcess", "start", _PROCESSES, for_all_code),
         ("multiprocessing.pool", "Pool", "_check_running", _PROCESSES, for_all_code),
         ("concurrent.futures.process", "ProcessPoolExecutor", "submit", _PROCESSES, for_all_code),
         ("concurrent.futures.thread", "ThreadPoolExecutor", "submit", NEEDS_LOOP, for_plain_code),
     ):
-        when_imported(name, partial(_refuse_method, *method))
+        when_imported(name, partial(_refuse_method, kind, method, instead, dispatch))

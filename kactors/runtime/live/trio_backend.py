@@ -31,7 +31,7 @@ class _MachineNursery:
 
     def start_soon(self, *arguments: Any, name: object = None) -> None:
         """Start a child task."""
-        context_for_child(self._home).run(self._nursery.start_soon, *arguments, name=name)
+        context_for_child(self._home).run(lambda: self._nursery.start_soon(*arguments, name=name))
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._nursery, name)

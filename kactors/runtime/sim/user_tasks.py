@@ -5,7 +5,7 @@ kactors' own actors set no such variables, and are spared the cost.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable
 from contextvars import Context, ContextVar, copy_context
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
@@ -30,11 +30,11 @@ class InContext:
 
     __slots__ = ("_context", "_inner", "send")
 
-    def __init__(self, context: Context, inner: Coroutine[Any, Any, Any]) -> None:
+    def __init__(self, context: Context, inner: Any) -> None:
         self._context = context
         self._inner = inner
         # Not a method, so that a step runs no Python code of ours.
-        self.send = partial(context.run, inner.send)
+        self.send: Callable[[None], Any] = partial(context.run, inner.send)
 
     def throw(self, *error: Any) -> Any:
         """Raise an exception where the coroutine waits."""
