@@ -3,7 +3,8 @@
 A form consists of texts, lists and dictionaries with text keys, so JSON with sorted keys encodes
 it, and two forms show where they differ. Values that Python calls equal have one form: the order of
 a set or a dictionary does not count, nor whether parts are shared, and ``1``, ``1.0`` and ``True``
-are one number. Beyond that, NaN equals NaN, and all kinds of sequences are alike.
+are one number. Unlike in Python, NaN equals NaN, all kinds of sequences are alike, and every field
+of a dataclass counts, since a snapshot stores them all.
 """
 
 import dataclasses
@@ -16,7 +17,6 @@ from enum import Enum
 from functools import lru_cache
 from hashlib import blake2b
 from itertools import zip_longest
-from types import BuiltinFunctionType, FunctionType, MethodType, ModuleType
 from typing import Any, Final
 from uuid import UUID  # noqa: TID251 - only the type
 
@@ -30,7 +30,6 @@ Form = str | list["Form"] | dict[str, "Form"]
 _TEXT_MAX: Final = 256
 _DIGITS_MAX: Final = 1000
 _SHOWN_MAX: Final = 200
-_CODE: Final = (type, FunctionType, BuiltinFunctionType, MethodType, ModuleType)
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _REQUIRED: Final = object()
 
@@ -107,9 +106,9 @@ class Canonicalizer:
             return f"{value - _EPOCH} after 1970 UTC"
         if value is None or isinstance(value, date | timedelta | UUID):
             return str(value)
-        if isinstance(value, _CODE):
+        if isinstance(value, type):
             return value.__name__
-        return "a lock" if hasattr(type(value), "acquire") else ""
+        return "a lock" if type(value).__module__ in ("_thread", "threading") else ""
 
     def _container(self, value: Any) -> Form:
         if isinstance(value, list | tuple | deque):
@@ -125,7 +124,7 @@ class Canonicalizer:
         return self._object(value)
 
     def _object(self, value: Any) -> Form:
-        kind = type(value)
+        kind: type = type(value)
         if isinstance(value, Enum):
             return f"{kind.__name__}({self._text(value.value)})"
         form: dict[str, Form] = {".__class__": _name_of(kind)}
@@ -144,7 +143,10 @@ class Canonicalizer:
             self.complete = False
             return form
         for position, part in enumerate(parts[1:]):
-            form[f".{position}"] = self.form(list(part) if isinstance(part, Iterator) else part)
+            if position == 1 and isinstance(part, dict):  # usually the object's attributes
+                form |= {f".{name}": self.form(item) for name, item in part.items()}
+            else:
+                form[f".{position}"] = self.form(list(part) if isinstance(part, Iterator) else part)
         return form
 
 
@@ -158,7 +160,7 @@ def _number(value: float | Decimal) -> str:
             digits, _, exponent = f"{value:e}".partition("e")
             return f"Decimal({digits.rstrip('0').rstrip('.')}e{exponent})"
         value = float(value)
-    if isinstance(value, float) and not value.is_integer():
+    if not isinstance(value, int) and not value.is_integer():
         return float.__repr__(value)
     whole = int(value)
     return repr(whole) if whole.bit_length() < _DIGITS_MAX else hex(whole)
@@ -174,15 +176,14 @@ def _name_of(kind: type) -> str:
 
 @lru_cache(maxsize=256)
 def _defaults(kind: Any) -> dict[str, object] | None:
-    """Return the fields that a class compares, with their defaults; None if it declares none."""
+    """Return the fields of a class, with their defaults; None if it declares none."""
     if attrs.has(kind):
         return {
             field.name: _default(field.default, getattr(field.default, "factory", None))
             for field in attrs.fields(kind)
-            if field.eq
         }
     if dataclasses.is_dataclass(kind):
-        fields = {field.name: field for field in dataclasses.fields(kind) if field.compare}
+        fields = {field.name: field for field in dataclasses.fields(kind)}
     elif hasattr(kind, "__pydantic_validator__"):
         fields = kind.model_fields
     else:

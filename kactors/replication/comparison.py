@@ -132,23 +132,24 @@ class Comparison:
             self._judge(own, reports)
 
     def _send_hash(self, *, detailed: bool) -> None:
-        report = self._rounds.get(self._state.applied_index, {}).get(self._raft.member)
-        if report is None or detailed > report.detailed:  # an idle group hashes nothing
-            began = self._now()
-            try:
-                report = self._hash(detailed=detailed)
-            except SnapshotFailed:
-                self._rest_seconds = _REST_SECONDS_MAX  # each attempt logs a traceback
-                return
-            self._began = self._now()
-            self._rest_seconds = min(_REST_FACTOR * (self._began - began), _REST_SECONDS_MAX)
+        began = self._now()
+        try:
+            report = self._hash(detailed=detailed)
+        except SnapshotFailed:
+            self._rest_seconds = _REST_SECONDS_MAX  # each attempt logs a traceback
+            return
+        self._began = self._now()
+        self._rest_seconds = min(_REST_FACTOR * (self._began - began), _REST_SECONDS_MAX)
         self._send_to_others(report)
         self.receive(report)
 
     def _hash(self, *, detailed: bool) -> StateHash:
         state = self._state
         snapshot, data = state.snapshot()
-        forms = None
+        packed, forms = digest(data), None
+        before = self._rounds.get(state.applied_index, {}).get(self._raft.member)
+        if before is not None and before.packed == packed and before.detailed >= detailed:
+            return before  # an idle group does not examine its state again
         if detailed and not 0 < self._too_large_bytes < 2 * len(data):
             forms = fingerprint(state.machine, snapshot, self._config.compare_values_max)
             self._too_large_bytes = 0 if forms else len(data)
@@ -157,7 +158,7 @@ class Comparison:
             self._raft.member,
             state.applied_index,
             self._version,
-            digest(data),
+            packed,
             detailed,
             forms and forms.hashed(),
         )

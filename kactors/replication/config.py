@@ -5,11 +5,12 @@ from typing import Any, Final
 
 import attrs
 
-from kactors.actors.supervision import above, at_least
+from kactors.actors.supervision import Validator, above, at_least
 from kactors.replication.errors import ReplicaConfigError
 from kactors.replication.snapshots import SnapshotPolicy
 
 ELECTION_TICKS: Final = 10
+_OFF_OR_POSITIVE: Final[Validator] = attrs.validators.optional(above(0))
 
 
 @attrs.frozen(kw_only=True)
@@ -34,10 +35,8 @@ class ReplicaConfig:
     election_seconds: float = attrs.field(default=1.0, validator=above(0))
     snapshots: SnapshotPolicy = attrs.field(factory=SnapshotPolicy)
     sessions_max: int = attrs.field(default=10_000, validator=at_least(1))
-    compare_seconds: float | None = attrs.field(
-        default=1.0, validator=attrs.validators.optional(above(0))
-    )
-    compare_values_max: int = attrs.field(default=500_000, validator=at_least(1))
+    compare_seconds: float | None = attrs.field(default=1.0, validator=_OFF_OR_POSITIVE)
+    compare_values_max: int = attrs.field(default=300_000, validator=at_least(1))
 
     @property
     def tick_seconds(self) -> float:

@@ -54,10 +54,9 @@ from kactors.replication.state import (
     StateMachine,
     StateStorage,
 )
-from kactors.replication.state_checker import StateChecker
+from kactors.replication.state_checker import SimulatedHost, StateChecker
 from kactors.replication.values import COMMAND_LIMITS, unpack
 from kactors.runtime import move_on_after, open_nursery, sleep
-from kactors.runtime.sim import SimHost
 from kactors.storage.errors import WalBrokenError
 from kactors.transport.envelope import Address
 from kactors.transport.errors import EndpointError
@@ -158,7 +157,7 @@ class Replica(Actor, Generic[MachineT]):
             await self._serve(storage)
         except Exception as error:
             self._driver = None
-            if storage is not None and not isinstance(self.host, SimHost):
+            if storage is not None and not isinstance(self.host, SimulatedHost):
                 with suppress(WalBrokenError, OSError), move_on_after(_CLOSE_SECONDS):
                     await storage.wal.close()  # or each life would leave a real file open
             _give_up_unless_passing(error)
@@ -216,7 +215,7 @@ class Replica(Actor, Generic[MachineT]):
 
     def _new_comparer(self, raft: Raft, storage: StateStorage) -> Comparer:
         host, state, group = self.host, self._state, storage.head.cluster_id
-        if isinstance(host, SimHost):
+        if isinstance(host, SimulatedHost):
             state.raises_assertions = True
             return StateChecker(state, host, group, storage.log.term, self.logger.warning)
         self._comparison = Comparison(self, raft, state, group, self._config)

@@ -273,6 +273,8 @@ class ReplicatedState:
         Raises:
             SnapshotFailed: the user's ``snapshot`` has failed.
         """
+        if self.failure is not None:
+            raise SnapshotFailed("the replica has failed in the middle of a command")
         try:
             snapshot = self.machine.snapshot()
             return snapshot, pack(snapshot, SNAPSHOT_LIMITS)
@@ -298,8 +300,6 @@ class ReplicatedState:
         Raises:
             SnapshotFailed: the user's ``snapshot`` has failed.
         """
-        if self.failure is not None:
-            raise SnapshotFailed("the replica has failed in the middle of a command")
         sessions = tuple(
             SavedSession(number, session.oldest, session.results)
             for number, session in self.sessions.items()

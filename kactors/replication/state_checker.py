@@ -7,13 +7,14 @@ it applies the entry again after a restart. TigerBeetle's state checker works in
 Replicas that never restart would agree even if ``snapshot`` or ``restore`` forgot something. So the
 first replica also restores a *twin* from its snapshot. The twin must have the same state, and gets
 the same commands and queries until the next comparison. A forgotten field shows as soon as it
-changes a result or the state, while a cache that is rightly left out never does.
+changes a result or the state, while a cache that is rightly left out never does. The twin's clock
+is far ahead, because replicas that apply a command in the same second would agree on the date.
 """
 
 import json
 import sys
 from collections.abc import Callable
-from typing import Any, Final, NoReturn
+from typing import Any, Final, NoReturn, Protocol, runtime_checkable
 from weakref import WeakKeyDictionary
 
 import attrs
@@ -26,7 +27,7 @@ from kactors.replication.errors import CommandFailed, ReplicasDiffer, SnapshotFa
 from kactors.replication.fingerprint import Fingerprint, fingerprint, version_of
 from kactors.replication.state import ReplicatedState
 from kactors.replication.values import COMMAND_LIMITS, RESULT_LIMITS, unpack
-from kactors.runtime.sim import SimHost
+from kactors.runtime.clock import Clock
 
 #: A state is compared after each entry up to this size, and beyond it less often in proportion.
 _BYTES_PER_ENTRY: Final = 512
@@ -35,6 +36,8 @@ _RECORDS_MAX: Final = 40_000
 #: A query may use chance; its results count only if it gives the same one so many times.
 _REPETITIONS: Final = 30
 _SHOWN_MAX: Final = 300
+#: Over a year, and no whole number of any unit, so that each part of a time differs.
+_TWIN_AHEAD_NS: Final = 34_567_891_234_567_891
 
 _NOT_DETERMINISTIC: Final = (
     "The state and the results must depend on the commands alone: not on a clock, random numbers, "
@@ -42,8 +45,17 @@ _NOT_DETERMINISTIC: Final = (
 )
 _NOT_RESTORED: Final = (
     "Either snapshot or restore leaves out a part of the state, or apply depends on something "
-    "else than the state and the command, such as random numbers or a global variable."
+    "else than the state and the command, such as a clock or random numbers."
 )
+
+
+@runtime_checkable
+class SimulatedHost(Protocol):
+    """A host of a simulation, all of whose hosts share one kernel."""
+
+    name: str
+    clock: Clock
+    kernel: object
 
 
 @attrs.frozen
@@ -77,13 +89,13 @@ class StateChecker:
     def __init__(
         self,
         state: ReplicatedState,
-        host: SimHost,
+        host: SimulatedHost,
         group: int,
         term_at: Callable[[int], int | None],
         warn: Callable[[str], None],
     ) -> None:
         self._state = state
-        self._host = host.name
+        self._host, self._name = host, host.name
         self._records = _records.setdefault(host.kernel, {})
         self._state_key = ("state", group, version_of(state.machine))
         self._result_key = ("result", group, version_of(state.machine, "apply"))
@@ -153,10 +165,17 @@ class StateChecker:
         """Give the command to the twin; return a difference of the results with its cause."""
         assert self._latest is not None, "a result has its command"
         if self._twin is not None:
-            other = _call(self._twin, "apply", self._latest[1])
+            clock = self._host.clock
+            self._host.clock = Clock(
+                lambda: clock.monotonic_ns() + _TWIN_AHEAD_NS, offset_ns=clock.offset_ns
+            )
+            try:
+                other = _call(self._twin, "apply", self._latest[1])
+            finally:
+                self._host.clock = clock
             if difference := _results_differ(result, other):
                 return self._against_twin(difference), _NOT_RESTORED
-        host, other = self._record(self._result_key, lambda: (self._host, result))
+        host, other = self._record(self._result_key, lambda: (self._name, result))
         if difference := _results_differ(result, other):
             return self._against(host, difference), _NOT_DETERMINISTIC
         return None
@@ -172,12 +191,13 @@ class StateChecker:
             self._give_up("its snapshot has failed")
             return
         self._stride = 1 << (len(data) // _BYTES_PER_ENTRY).bit_length()
-        packed, made = digest(data), []
+        packed = digest(data)
+        made: list[_State] = []  # only the first replica, or one with other bytes, needs the forms
 
         def own() -> _State:
             if not made:
                 forms = fingerprint(state.machine, snapshot, _VALUES_MAX)
-                made.append(_State(self._host, packed, forms))
+                made.append(_State(self._name, packed, forms))
             return made[0]
 
         first: _State = self._record(self._state_key, own)
@@ -195,7 +215,7 @@ class StateChecker:
         try:
             self._twin = self._state.twin(data)
         except Exception as error:  # noqa: BLE001 - it becomes the context of the failure
-            problem = f"restore cannot take the snapshot of {self._host}: {text_of(error)}"
+            problem = f"restore cannot take the snapshot of {self._name}: {text_of(error)}"
             self._fail(problem, "A replica could not start again.")
 
     def _compare_twin(self, packed: bytes, own: Callable[[], _State]) -> None:
@@ -235,12 +255,12 @@ class StateChecker:
 
     def _against(self, host: str, difference: tuple[str, str, str]) -> str:
         place, own, other = difference
-        where = f"on {host}" if host != self._host else "when it was at this position before"
-        return f"{place} is {own} on {self._host}, but {other} {where}"
+        where = f"on {host}" if host != self._name else "when it was at this position before"
+        return f"{place} is {own} on {self._name}, but {other} {where}"
 
     def _against_twin(self, difference: tuple[str, str, str]) -> str:
         place, own, other = difference
-        return f"{place} is {own} on {self._host}, but {other} on a replica that was restored"
+        return f"{place} is {own} on {self._name}, but {other} on a replica that was restored"
 
     def _fail(self, difference: str, cause: str) -> NoReturn:
         when = "at the start from a snapshot"

@@ -204,9 +204,8 @@ class ReplicaStorage(ABC, Generic[ContentT]):
             log.snapshot, store = await _newest(disk, snapshots, log, cls.new_decoder)
         else:
             store = cls.empty_content()
-        boot = head.boot + 1
-        head = evolve(head, boot=boot)
-        wal.append([Record(BOOT, encode(Boot(boot)))])
+        head = evolve(head, boot=head.boot + 1)
+        wal.append([Record(BOOT, encode(Boot(head.boot)))])
         try:
             await wal.sync()
         except WalBrokenError:
@@ -325,9 +324,7 @@ class ReplicaStorage(ABC, Generic[ContentT]):
             self._incoming = _Incoming(writer, self.new_decoder())
         incoming = self._incoming
         assert incoming is not None, "the first chunk of a snapshot comes first"
-        assert chunk.offset == incoming.writer.size, (
-            f"{chunk.offset} does not continue the snapshot"
-        )
+        assert chunk.offset == incoming.writer.size, f"the snapshot has a gap at {chunk.offset}"
         await incoming.take(chunk.data)
 
     async def _finish_incoming(self, snapshot: SnapshotMetadata) -> Installed[ContentT]:

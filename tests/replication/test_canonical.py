@@ -35,10 +35,9 @@ class Level(IntEnum):
 
 @dataclasses.dataclass
 class Data:
-    """A dataclass with a field that does not count."""
+    """A dataclass."""
 
     value: Any
-    cache: Any = dataclasses.field(default=None, compare=False)
 
 
 @attrs.define
@@ -96,7 +95,7 @@ def disguised(value: Any, random: Any) -> Any:
         case set():
             return frozenset(disguised(item, random) for item in reversed(list(value)))
         case Data():
-            return Data(disguised(value.value, random), cache=random.random())
+            return Data(disguised(value.value, random))
         case Attrs():
             return Attrs(disguised(value.value, random))
         case datetime() if value.tzinfo:

@@ -28,7 +28,7 @@ from tests.replication.test_state_checker import Pickled, Queue, Reshaped, Untid
 
 @pytest.fixture(autouse=True)
 def _as_if_live(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(replica, "SimHost", type("NoHost", (), {}))
+    monkeypatch.setattr(replica, "SimulatedHost", type("NoHost", (), {}))
 
 
 def damage(group: Group, *hosts: str) -> None:
@@ -63,6 +63,14 @@ def test_a_replica_that_differs_stops_until_its_directory_is_deleted(leads: bool
     group.world.given_up.clear()
     assert not stopped(group)
     assert group.replicas[host].machine.lines == ["first", "later"]
+
+
+def test_a_replica_that_differs_is_found_in_an_idle_group() -> None:
+    group = Group()
+    group.apply("first")
+    assert not stopped(group)
+    group.replicas["b"].machine.lines.clear()
+    assert list(stopped(group)) == ["b"]
 
 
 def test_a_replica_that_differs_is_found_while_commands_keep_coming() -> None:
@@ -161,7 +169,7 @@ def test_the_comparison_can_be_turned_off() -> None:
     assert not stopped(group)
 
 
-def test_a_slow_snapshot_is_taken_rarely_and_an_idle_state_once() -> None:
+def test_a_slow_snapshot_is_taken_rarely() -> None:
     times: list[float] = []
 
     class Slow(Journal):
@@ -178,8 +186,7 @@ def test_a_slow_snapshot_is_taken_rarely_and_an_idle_state_once() -> None:
     for _ in range(25):
         group.apply("line")
         group.world.run_for(1)
-    group.world.run_for(60)
-    assert [round(time - times[0]) for time in times] == [0, 10, 20, 30]
+    assert [round(time - times[0]) for time in times] == [0, 10, 20]
 
 
 @pytest.mark.live

@@ -8,6 +8,8 @@ import logging
 import pickle
 import random  # noqa: TID251 - a planted mistake
 import threading  # noqa: TID251 - only for a lock
+import time  # noqa: TID251 - a planted mistake
+import uuid  # noqa: TID251 - a planted mistake
 from collections import deque
 from typing import Any
 
@@ -48,6 +50,37 @@ class ReadsTheClock(Queue):
 
     def job(self, command: Any) -> Any:
         return {"text": command, "at": current_time()}
+
+
+class ReadsTheDate(Queue):
+    """Notes the day, on which all replicas agree."""
+
+    def job(self, command: Any) -> Any:
+        return time.strftime("%F")
+
+
+class Lease:
+    """An object of a plain class."""
+
+    def acquire(self) -> "Lease":
+        self.token = uuid.uuid4()
+        return self
+
+
+class DrawsIds(Queue):
+    """Keeps random IDs in objects that its snapshot translates."""
+
+    def job(self, command: Any) -> Any:
+        return Lease().acquire()
+
+    def snapshot(self) -> Any:
+        return [lease.token for lease in self.jobs.values()]
+
+    def restore(self, snapshot: Any) -> None:
+        for token in snapshot:
+            self.count += 1
+            self.jobs[self.count] = Lease()
+            self.jobs[self.count].token = token
 
 
 class DrawsNumbers(Queue):
@@ -155,6 +188,8 @@ def exercise(machine: Any, commands: int = 3, **options: Any) -> Group:
             ReadsTheClock,
             r"position 4 .* command 'job 0': self.jobs\[1\]\['at'\] is \d.* on \w",
         ),
+        (ReadsTheDate, r"self.jobs\[1\] is '\d+-.* such as a clock"),
+        (DrawsIds, r"self.jobs\[1\].token is \w+-"),
         (DrawsNumbers, r"self.jobs\[1\]\[1\] is 0\."),
         (SharesItsClassAttribute, r"self.jobs\[1\] is \d+"),
         (RestoreForgets, r"self.count is 1 on \w, but 0 on a replica that was restored"),
