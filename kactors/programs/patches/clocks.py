@@ -126,13 +126,10 @@ def replace_dates() -> None:
         methods[name] = for_all_code(vars(owner)[name], simulated)
         change_type(owner, name, classmethod(methods[name]))
     # Each ``default_factory=datetime.now`` so far has made an object of its own.
-    frozen = gc.get_freeze_count()
-    gc.unfreeze()  # frozen objects would not be searched
+    gc.unfreeze()  # frozen objects would not be searched; freezing again would leak the world
     for bound in gc.get_referrers(datetime, date):
         if type(bound) is BuiltinFunctionType and bound.__name__ in methods:
             change(bound, partial(methods[bound.__name__], bound.__self__))
-    if frozen:
-        gc.freeze()
     when_imported("time_machine", _give_way)
 
 

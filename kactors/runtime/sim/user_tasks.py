@@ -10,7 +10,7 @@ from contextvars import Context, ContextVar, copy_context
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
 
-from kactors.runtime.contexts import OWNER, Owner, context_for_child
+from kactors.runtime.contexts import OWNER, Owner
 from kactors.runtime.interface import current
 from kactors.runtime.sim.nursery import SimNursery
 
@@ -70,14 +70,17 @@ def _in_context(context: Context, coroutine: Any) -> Any:
 class UserNursery(SimNursery):
     """A nursery that a user's code has opened, or the life of a user's actor."""
 
-    __slots__ = ("_home",)
+    __slots__ = ("_home", "_owner")
 
     def __init__(self, kernel: Kernel) -> None:
         super().__init__(kernel)
         self._home = copy_context()
+        self._owner = OWNER.get()
 
     def _spawn(self, coroutine: Any, name: str) -> Task:
-        return super()._spawn(_in_context(context_for_child(self._home), coroutine), name)
+        # `context_for_child`, written out: this is called for every request.
+        context = copy_context() if OWNER.get() is self._owner else self._home.copy()
+        return SimNursery._spawn(self, _in_context(context, coroutine), name)
 
     def call(self, function: Callable[..., T], *args: Any) -> T:
         """Call a function with a copy of the context of the task that has opened the nursery."""
