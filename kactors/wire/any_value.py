@@ -5,6 +5,7 @@ tuple, and a ``defaultdict`` is an error. A container for which msgpack has no t
 begins with an extension.
 """
 
+import gc
 from collections import deque
 from collections.abc import Callable, Collection, Mapping
 from enum import Enum
@@ -26,6 +27,7 @@ ENCODABLE: Final = (
     "datetime, UUID, Decimal, an Enum, a NamedTuple, a dataclass, an attrs class, a pydantic model "
     "or a @message class"
 )
+_UNCONVERTED: Final = LEAVES | {list, dict}
 _SCALARS: Final = {scalar.code: scalar for scalar in extensions.SCALARS.values()}
 _HEADS: Final[Mapping[type, ExtType]] = {
     tuple: ExtType(extensions.TUPLE, b""),
@@ -54,13 +56,28 @@ def pack_value(value: object, registry: Registry, limits: Limits) -> bytes:
         WireError: the value has a part of another type, contains itself, or exceeds ``limits``.
     """
     try:
-        data = _packed(_Writer(registry, limits).form(value))
+        data = _packed_as_it_is(value) or _packed(_Writer(registry, limits).form(value))
     except WireError:
         raise
     except (ValueError, RecursionError) as problem:
         raise EncodeError(f"the value cannot be encoded: {problem}") from problem
     if len(data) > limits.size_bytes:
         raise FrameTooLarge(len(data), limit_bytes=limits.size_bytes)
+    return data
+
+
+def _packed_as_it_is(value: object) -> bytes | None:
+    """Return the bytes of a list or dict that needs no conversion, several times as fast."""
+    if type(value) not in (list, dict):
+        return None
+    try:
+        data: bytes = packb(value, strict_types=True)  # which also rules out a cycle
+    except (TypeError, OverflowError):
+        return None
+    level = [value]
+    while level := gc.get_referents(*level):
+        if not _UNCONVERTED.issuperset(map(type, level)):
+            return None
     return data
 
 
