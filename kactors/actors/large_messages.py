@@ -22,8 +22,7 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Final
 
 from kactors.actors.errors import AnswerGoneError, AnswerTooLargeError
-from kactors.actors.reply_types import check_plain_answer
-from kactors.actors.request import StreamRequest
+from kactors.actors.request import StreamRequest, check_plain_answer
 from kactors.runtime import sleep
 from kactors.wire import (
     DEFAULT_LIMITS,

@@ -9,24 +9,14 @@ import dis
 import inspect
 import sys
 import warnings
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import suppress
-from functools import cache
+from collections.abc import Callable, Iterator
 from itertools import pairwise
-from types import SimpleNamespace, UnionType
-from typing import Any, Final, Union, get_args, get_origin, get_type_hints
-
-from msgpack import Unpacker
+from typing import Any, Final, get_args, get_origin, get_type_hints
 
 from kactors.actors.errors import HandlerError, ReplyTypeWarning
-from kactors.actors.request import Request, StreamRequest
-from kactors.wire import REGISTRY, EncodeError
+from kactors.actors.request import alternatives, argument_of, declared_reply, may_be, type_names
 from kactors.wire.any_value import ENCODABLE, can_pack
-from kactors.wire.plain import described
-from kactors.wire.records import is_typeddict
 
-_TAG_BYTES_MAX: Final = 80
-"""The tag of an encoded message is within so many bytes."""
 _COMPUTED: Final = object()
 _LITERALS: Final = frozenset(
     {"LOAD_CONST", "LOAD_SMALL_INT", "BUILD_STRING", "BUILD_LIST", "BUILD_MAP", "BUILD_TUPLE"}
@@ -56,16 +46,16 @@ def check_reply_type(function: Callable[..., Any], name: str, *, returns_reply: 
     _, *parameters = inspect.signature(function).parameters or [""]
     if not parameters:
         return True
-    reply = hints.get("return") if returns_reply else _argument_of(hints.get(parameters[-1]))
-    given = [kind for kind in _alternatives(reply) if kind is not type(None)]
-    for request in _alternatives(hints.get(parameters[0])):
-        _refuse_unencodable(request, _declared_reply(request))
-        expected = _alternatives(_declared_reply(request))
-        if not given or any(_may_be(one, other) for one in given for other in expected):
+    reply = hints.get("return") if returns_reply else argument_of(hints.get(parameters[-1]))
+    given = [kind for kind in alternatives(reply) if kind is not type(None)]
+    for request in alternatives(hints.get(parameters[0])):
+        _refuse_unencodable(request, declared_reply(request))
+        expected = alternatives(declared_reply(request))
+        if not given or any(may_be(one, other) for one in given for other in expected):
             continue
         problem = (
-            f"{name} replies with {_names(given)}, but {request.__qualname__} is answered by "
-            f"{_names(expected)}: correct the handler, or the base class of the request"
+            f"{name} replies with {type_names(given)}, but {request.__qualname__} is answered by "
+            f"{type_names(expected)}: correct the handler, or the base class of the request"
         )
         if returns_reply and _returns_only_literals(function):
             raise HandlerError(problem)
@@ -88,77 +78,6 @@ def _refuse_unencodable(request: Any, annotation: Any) -> None:
             f"{request.__qualname__} is answered by a {cls.__qualname__}, which cannot be "
             f"encoded: use {ENCODABLE}"
         )
-
-
-def check_plain_answer(request: bytes, answer: Any) -> None:
-    """Check that an encoded request is declared with an answer like this, which is no message.
-
-    Otherwise a handler that forgets to return its answer would reply with None.
-
-    Raises:
-        EncodeError: it is not.
-    """
-    reader = Unpacker(read_size=_TAG_BYTES_MAX)
-    reader.feed(request[:_TAG_BYTES_MAX])
-    reader.read_array_header()
-    cls: Any = REGISTRY.class_of(reader.unpack())
-    if not _is_answered_by(cls, answer.__class__):
-        raise EncodeError(
-            f"{cls.__qualname__} is answered by {_names(_alternatives(_declared_reply(cls)))}, "
-            f"not by {described(answer)}: correct the handler, or the base class of the request"
-        ) from None
-
-
-@cache
-def _is_answered_by(request: Any, kind: Any) -> bool:
-    declared = SimpleNamespace(__annotations__={"reply": _declared_reply(request) or Any})
-    with suppress(NameError):  # in ``Request["Pong"]`` the name may be one for type checkers only
-        reply = get_type_hints(
-            declared, getattr(sys.modules.get(request.__module__), "__dict__", {})
-        )["reply"]
-        return any(_may_be(kind, expected) for expected in _alternatives(reply))
-    return True
-
-
-def _alternatives(annotation: Any) -> tuple[Any, ...]:
-    if get_origin(annotation) in (Union, UnionType):
-        return get_args(annotation)
-    return (annotation,)
-
-
-def _argument_of(annotation: Any) -> Any:
-    return next(iter(get_args(annotation)), None)
-
-
-def _declared_reply(request: Any) -> Any:
-    """Return the ``X`` of a request's base ``Request[X]`` or ``StreamRequest[X]``, or None."""
-    for base in getattr(request, "__mro__", ()):
-        for generic in vars(base).get("__orig_bases__", ()):
-            if get_origin(generic) in (Request, StreamRequest):
-                return _argument_of(generic)
-    return None
-
-
-def _may_be(given: Any, expected: Any) -> bool:
-    """Return whether a value can have both types; True for whatever is not a plain class."""
-    given, expected = get_origin(given) or given, get_origin(expected) or expected
-    if not all(isinstance(kind, type) and kind is not Any for kind in (given, expected)):
-        return True
-    if getattr(given, "_is_protocol", False) or getattr(expected, "_is_protocol", False):
-        return True
-    given, expected = (dict if is_typeddict(kind) else kind for kind in (given, expected))
-    if expected is float and issubclass(given, int):
-        return True
-    return given.__module__ == "collections.abc" or (
-        issubclass(given, expected) or issubclass(expected, given)
-    )
-
-
-def _names(kinds: Iterable[Any]) -> str:
-    return " or ".join(
-        getattr(kind, "__forward_arg__", None) or getattr(kind, "__qualname__", str(kind))
-        for kind in kinds
-    )
 
 
 def _returns_only_literals(function: Callable[..., Any]) -> bool:

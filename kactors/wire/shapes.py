@@ -4,7 +4,7 @@ Each shape has *kinds*: the msgpack types by which a reader recognises it. Two s
 must not have a kind in common.
 """
 
-from collections.abc import Hashable, Iterator
+from collections.abc import Iterator
 from enum import Enum
 from typing import TypeAlias
 
@@ -283,7 +283,7 @@ def unhashable_part(shape: Shape) -> Shape | None:
     match shape:
         case Plain() | Mapping() | Message():
             return shape
-        case Struct(cls) | Extended(cls) if not issubclass(cls, Hashable):
+        case Struct(cls) | Extended(cls) if getattr(cls, "__hash__", None) is None:
             return shape
         case Sequence():
             return shape if shape.container in (list, set) else unhashable_part(shape.element)

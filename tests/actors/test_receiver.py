@@ -184,6 +184,7 @@ class TestTurnedAway:
         assert server.asked == [1]
         assert world.hosts["b"].system.dead_letters.counts == {"from an earlier life": 3}
 
+    @pytest.mark.ordinary_way("it delivers envelopes itself")
     @settings(max_examples=80, deadline=None)
     @given(
         kind=st.integers(-1, 20),
