@@ -76,9 +76,9 @@ def _other_zones(fault: Fault, names: Sequence[str], zones: Zones) -> tuple[str,
 
 def with_own_names(fault: Fault, own_name: Callable[[str], str]) -> Fault:
     """Return a fault with the hosts' own names for their aliases, also in its patterns."""
-    fault = _with_host_patterns(fault, own_name)
+    changed: Fault = _with_host_patterns(fault, own_name)
     is_plain = all(own_name(name) == name for name in fault.hosts())
-    return fault if is_plain else fault.resolved(own_name)
+    return changed if is_plain else changed.resolved(own_name)
 
 
 def _with_host_patterns(value: Any, replace: Callable[[str], str]) -> Any:

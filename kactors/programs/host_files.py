@@ -15,6 +15,7 @@ Code in C changes the root unobserved. Such changes are found by comparison, and
 from __future__ import annotations
 
 import errno
+import fcntl
 import os
 import shutil
 import stat
@@ -80,8 +81,10 @@ class HostFiles:
         self._outdated = False
         self._descriptors: list[tuple[int, Content, int, int]] = []
         self.mirror = self._new_mirror()
-        host.on_crash.insert(0, self._before_crash)
-        host.on_crash.append(self._after_crash)
+        self._disk.on_power_failure.append(self._lose_power)
+        if self._disk is not host.disk:
+            network: Any = host.network
+            host.on_crash.append(lambda: self._disk.crash(power=not network.stack.answers))
 
     @staticmethod
     def of(host: SimHost) -> HostFiles:
@@ -276,21 +279,19 @@ class HostFiles:
         self._host.report_limit(text)
 
     @on_machine()
-    def _before_crash(self) -> None:
-        if self._root and not self._outdated:
-            self._unobserved |= self.adopt_changes()
-            self.mirror.write_back()
-
-    def _after_crash(self) -> None:
-        if self._root and not self._host.network.stack.answers:  # else the page cache stays
-            self._outdated = True
-            if self._unobserved:
-                name = os.path.basename(next(iter(self._unobserved)))
-                self.report(
-                    f"The power failure of {self._host.name} has spared {name}, which was written "
-                    "by code in C, such as SQLite, or through mmap. That can hide a missing sync: "
-                    "to test it, run the program as an executable, as in `env python3 service.py`."
-                )
+    def _lose_power(self) -> None:
+        if not self._root or self._outdated:
+            return
+        self._unobserved |= self.adopt_changes()
+        self.mirror.before_power_failure()
+        self._outdated = True
+        if self._unobserved:
+            name = os.path.basename(next(iter(self._unobserved)))
+            self.report(
+                f"The power failure of {self._host.name} has spared {name}, which was written by "
+                "code in C, such as SQLite, or through mmap. That can hide a missing sync: to test "
+                "it, run the program as an executable, as in `env python3 service.py`."
+            )
 
     @on_machine()
     def refresh(self) -> None:
@@ -349,9 +350,7 @@ class HostFiles:
     # -- copies of the simulator's process, in which runs continue -----------------------
 
     def _before_fork(self) -> None:
-        import fcntl
-
-        self._before_crash()
+        self._unobserved |= self.adopt_changes()
         self._descriptors.clear()
         for number in map(int, os.listdir("/dev/fd")):
             with suppress(OSError):

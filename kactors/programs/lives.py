@@ -4,16 +4,47 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final
+from typing import Any, Final, Protocol
+
+import attrs
 
 from kactors.runtime import sleep
 from kactors.runtime.clock import NANOSECONDS
 
-if TYPE_CHECKING:
-    from kactors.programs.program import Exit, ProgramHost
-
 _START_SECONDS_MAX: Final = 1.0
 """A program that ends within this time has not come up at all."""
+
+
+class ProgramHost(Protocol):
+    """The interface of a host to its programs, which `kactors.actors.WorldHost` implements."""
+
+    @property
+    def name(self) -> str:
+        """The name of the host."""
+
+    @property
+    def machine(self) -> Any:
+        """The simulated machine."""
+
+    def run_program(self, program: str | Callable[[], Any], **options: Any) -> Any:
+        """Run a program now and after each restart of the host."""
+
+
+@attrs.frozen
+class Exit:
+    """The record of a process that has exited by itself.
+
+    Attributes:
+        status: the exit status; 0 for success.
+        error: the exception that it has not caught, if there was one.
+        at: the time of the end, by the host's monotonic clock in seconds.
+        output: the end of an executable's output; of a Python program, its message to `sys.exit`.
+    """
+
+    status: int
+    error: BaseException | None
+    at: float
+    output: str = attrs.field(default="", eq=False, repr=False)
 
 
 class Lives(ABC):
@@ -63,6 +94,14 @@ class Lives(ABC):
     @abstractmethod
     def output(self) -> str:
         """The end of what the program has written to standard output and standard error."""
+
+    def hints(self) -> list[str]:
+        """Return sentences about the program that may explain why a test has failed."""
+        return []
+
+    def limits(self) -> list[str]:
+        """Return sentences about what the simulation of its files has left untested."""
+        return []
 
     async def live(self) -> None:
         """Run the program, and restart it if that is configured."""

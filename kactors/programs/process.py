@@ -111,6 +111,7 @@ class Process:
         interrupted: True if it was sent SIGINT.
         is_command: True if it was given as a command line, and not as a function.
         files: the files that its code has opened.
+        backlogs: the ports at which it listens.
         wires: the sockets of code that blocks or polls.
         at_exit: the functions that it has registered with `atexit`.
         own_threads: the threads that its code has started, by their `threading.Thread`.
@@ -140,7 +141,7 @@ class Process:
         self.own_threads: dict[Any, ProgramThread] = {}
         self._numbers = 0
         self._endpoints: dict[Endpoint, None] = {}
-        self._backlogs: dict[Backlog, None] = {}
+        self.backlogs: dict[Backlog, None] = {}
         self._hashes = 0
 
     def __repr__(self) -> str:
@@ -173,7 +174,7 @@ class Process:
 
     def listens(self, backlog: Backlog) -> None:
         """Register a listening port to be closed with the process."""
-        self._backlogs[backlog] = None
+        self.backlogs[backlog] = None
 
     # -- threads -------------------------------------------------------------------------
 
@@ -284,13 +285,13 @@ class Process:
         self.dead = True
         self.files.lose()
         # What `changed` was set to would keep the program's objects as long as the world.
-        for backlog in self._backlogs:
+        for backlog in self.backlogs:
             backlog.changed = _ignore
             backlog.close()
         for endpoint in self._endpoints:
             endpoint.changed = _ignore
             endpoint.close()
-        self._backlogs.clear()
+        self.backlogs.clear()
         self._endpoints.clear()
         self.wires.end()
 

@@ -10,16 +10,16 @@ import sys
 import traceback
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, Protocol
-
-import attrs
+from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs import patches
 from kactors.programs.command import is_python, parse, split_env
 from kactors.programs.errors import ProgramError
 from kactors.programs.garbage import own_garbage
 from kactors.programs.host_files import HostFiles
+from kactors.programs.lives import Exit as Exit
 from kactors.programs.lives import Lives
+from kactors.programs.lives import ProgramHost as ProgramHost
 from kactors.programs.loop import ProgramPolicy
 from kactors.programs.module_space import ModuleSpace
 from kactors.programs.modules import ModuleGlobals
@@ -53,40 +53,9 @@ Real programs hardly ever see a time with whole seconds, and Python writes such 
 fraction, which some libraries cannot read.
 """
 
+_WRITING_IN_C: Final = ("apsw", "duckdb", "h5py", "lmdb", "plyvel", "rocksdb", "rocksdict")
 _OURS: Final = (str(Path(__file__).parent), "<frozen runpy>")
 """The files whose frames a traceback of the real program would not have."""
-
-
-class ProgramHost(Protocol):
-    """The interface of a host to its programs, which `kactors.actors.WorldHost` implements."""
-
-    @property
-    def name(self) -> str:
-        """The name of the host."""
-
-    @property
-    def machine(self) -> Any:
-        """The simulated machine."""
-
-    def run_program(self, program: str | Main, **options: Any) -> Any:
-        """Run a program now and after each restart of the host."""
-
-
-@attrs.frozen
-class Exit:
-    """The record of a process that has exited by itself.
-
-    Attributes:
-        status: the exit status; 0 for success.
-        error: the exception that it has not caught, if there was one.
-        at: the time of the end, by the host's monotonic clock in seconds.
-        output: the end of an executable's output; of a Python program, its message to `sys.exit`.
-    """
-
-    status: int
-    error: BaseException | None
-    at: float
-    output: str = attrs.field(default="", eq=False, repr=False)
 
 
 class Program(Lives):
@@ -124,6 +93,24 @@ class Program(Lives):
     def output(self) -> str:
         """The end of what the program has written to standard output and standard error."""
         return "".join(self._output)
+
+    def hints(self) -> list[str]:
+        """Return a sentence for each port that other hosts cannot reach."""
+        return [
+            f"{self.name} on {self.host.name} listens at 127.0.0.1:{backlog.port}: "
+            "if other hosts are to reach it, let it listen at 0.0.0.0."
+            for backlog in (self.process.backlogs if self.process else ())
+            if backlog.local
+        ]
+
+    def limits(self) -> list[str]:
+        """Return sentences about what the simulation of its files has left untested."""
+        return [*files_of(self.host).limits] + [
+            f"{library} is written in C, so it uses the machine's real files instead of its "
+            "host's: run the program as an executable, as in `env python3 service.py`."
+            for library in _WRITING_IN_C
+            if library in sys.modules
+        ]
 
     def signal(self, number: int = signal.SIGTERM) -> None:
         """Send a signal to the program, if it runs."""

@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING, Final
 
 from kactors.errors import UntestedWarning
 from kactors.programs.errors import ProgramError
-from kactors.programs.program import files_of
 from kactors.runtime.clock import NANOSECONDS
 
 if TYPE_CHECKING:
@@ -69,8 +68,10 @@ class ProgramWatch:
             for program in self._programs:
                 if program.unnoticed is not None:
                     error.add_note(_describe(program))
+                for hint in program.hints():
+                    error.add_note(hint)
             return
-        limits = (text for program in self._programs for text in files_of(program.host).limits)
+        limits = (text for program in self._programs for text in program.limits())
         if text := "\n".join((*map(_describe, failed), *dict.fromkeys(limits))):
             warnings.warn(text, UntestedWarning, stacklevel=4)
 

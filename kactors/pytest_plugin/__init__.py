@@ -5,6 +5,7 @@ without the marker only this module, `search_settings` and `verdicts` are import
 test imports the rest.
 """
 
+import os
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
@@ -50,6 +51,11 @@ def pytest_configure(config: pytest.Config) -> None:
     """Register the marker ``kactors``, and the plugin that shows verdicts."""
     SearchSettings.of(config)  # which refuses options that contradict each other
     config.pluginmanager.register(Verdicts())
+    if folder := config.option.basetemp:  # simulated hosts recognize only the default one
+        listed = (os.environ.get("KACTORS_SHARED_FOLDERS", ""), os.path.realpath(folder))
+        environment = pytest.MonkeyPatch()
+        environment.setenv("KACTORS_SHARED_FOLDERS", os.pathsep.join(listed))
+        config.add_cleanup(environment.undo)
     config.addinivalue_line(
         "markers",
         "kactors(seeds=20, storm='controller', masters=1, nodes=1, chaos=10.0, oracles=(), "

@@ -3,7 +3,6 @@
 import errno
 from collections import deque
 from collections.abc import Callable
-from functools import partial
 from typing import Final
 
 from kactors.storage.disk_faults import DiskOperation
@@ -28,7 +27,7 @@ class Mirror:
     def __init__(self, disk: SimDisk, now_ns: Callable[[], int]) -> None:
         self._disk = disk
         self._now_ns = now_ns
-        self._unsynced: deque[tuple[int, Callable[[], None]]] = deque()
+        self._unsynced: deque[tuple[int, Content | str, int]] = deque()
         self._named: dict[Content, tuple[str, int]] = {}
 
     def entries(self) -> dict[str, Content | None]:
@@ -87,17 +86,19 @@ class Mirror:
     def write(self, content: Content, offset: int, data: bytes) -> None:
         """Record a write."""
         self._opened(content)._put(offset, data)
-        self._later(partial(content.settle, content.last_number))
+        self._later(content, content.last_number)
 
     def resize(self, content: Content, size: int) -> None:
         """Record a truncation or an extension."""
         if size != content.size:
             content.resize(size)
-            self._later(partial(content.settle, content.last_number))
+            self._later(content, content.last_number)
 
     def change(self, *, removed: str = "", added: str = "", content: Content | None = None) -> None:
         """Record a creation, a deletion, or the renaming of a file."""
         names = self._disk._names
+        for earlier in filter(None, map(self.file, (removed, added))):
+            self._named.pop(earlier, None)
         if _TOP not in names.seen:
             names.change(added=_TOP)
         names.change(
@@ -107,7 +108,7 @@ class Mirror:
         )
         if content is not None:
             self._named[content] = added, names.last_number
-        self._later(partial(self._settle_names, added or removed, names.last_number))
+        self._later(f"{(added or removed).rpartition('/')[0]}/.", names.last_number)
 
     def move_directory(self, old: str, new: str) -> None:
         """Record the renaming of a directory, which is durable at once to be atomic."""
@@ -144,12 +145,36 @@ class Mirror:
     def write_back(self, *, everything: bool = False) -> None:
         """Make the changes durable that are old enough."""
         until_ns = self._now_ns() - (0 if everything else _WRITE_BACK_NS)
+        due: dict[Content | str, int] = {}
         while self._unsynced and self._unsynced[0][0] <= until_ns:
-            self._unsynced.popleft()[1]()
+            _, changed, number = self._unsynced.popleft()
+            due[changed] = number
+        for changed, number in due.items():
+            if isinstance(changed, str):
+                self._settle_names(changed, number)
+            else:
+                changed.settle(number)
 
-    def _later(self, settle: Callable[[], None]) -> None:
-        self._unsynced.append((self._now_ns(), settle))
+    def before_power_failure(self) -> None:
+        """Add to the disk's own model what matters if one name is replaced again and again."""
         self.write_back()
+        disk, chance = self._disk, self._disk._random_for("journal")
+        # A journal commits now and then. The disk would hardly ever keep the last of many renames.
+        changes = [(path, number) for _, path, number in self._unsynced if isinstance(path, str)]
+        for path, number in dict(changes[: chance.below(len(changes) + 1)]).items():
+            self._settle_names(path, number)
+        # A file that has been replaced or deleted may return, and has its own losses.
+        present = set(disk._names.contents())
+        for changed in dict.fromkeys(changed for _, changed, _ in self._unsynced):
+            if isinstance(changed, Content) and changed not in present:
+                changed.crash(chance, torn=disk.faults.torn_writes)
+
+    def _later(self, changed: Content | str, number: int) -> None:
+        """Queue a change of a file, or of a name in a directory, for `write_back`."""
+        now_ns = self._now_ns()
+        self._unsynced.append((now_ns, changed, number))
+        if self._unsynced[0][0] < now_ns - 2 * _WRITE_BACK_NS:  # in batches, to bound the memory
+            self.write_back()
 
     def _settle_names(self, path: str, number: int) -> None:
         for directory in ("", *ancestors_of(_TOP + path)):

@@ -46,6 +46,7 @@ class SimDisk:
         faults: the active faults, which can be changed at any time.
         felt: the number of operations that met each kind of fault.
         wipes: the number of times that it was replaced by an empty one.
+        on_power_failure: called before a crash discards unsynced data.
     """
 
     def __init__(
@@ -69,6 +70,7 @@ class SimDisk:
         self._names = Names()
         self._life = 0
         self.wipes = 0
+        self.on_power_failure: list[Callable[[], None]] = []
 
     def _stream_factory(self, seed: int) -> Callable[[str], Chance]:
         return lambda kind: stream(seed, "disk", self._host, kind)
@@ -93,6 +95,8 @@ class SimDisk:
         self._life += 1
         if not power:
             return
+        for hook in self.on_power_failure:
+            hook()
         for content in self._names.contents():
             if content.crash(self._random_for("crash"), torn=self.faults.torn_writes):
                 self.felt["torn_write"] += 1

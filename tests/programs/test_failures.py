@@ -5,6 +5,7 @@ import sys
 import time
 from contextlib import suppress
 from pathlib import Path
+from types import ModuleType
 from typing import Any
 
 import pytest
@@ -96,6 +97,22 @@ def test_an_exit_without_a_failure_is_a_note_of_a_failed_test() -> None:
 
     with pytest.raises(KeyError, match="exited with status 0 at its start"), world:
         raise KeyError
+
+
+def test_a_server_for_its_own_host_is_a_note_of_a_failed_test() -> None:
+    Path("local.py").write_text(SERVER.replace("0.0.0.0", "localhost"))
+    world = start("python local.py")
+    world.run_for(1)
+
+    with pytest.raises(KeyError, match=r"listens at 127\.0\.0\.1:80"), world:
+        raise KeyError
+
+
+def test_a_library_that_writes_real_files_is_a_warning(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(sys.modules, "lmdb", ModuleType("lmdb"))
+
+    with pytest.warns(UntestedWarning, match="lmdb is written in C"):
+        start(fail_later).close()
 
 
 def test_failures_that_the_test_expects_are_no_errors() -> None:

@@ -21,7 +21,6 @@ if TYPE_CHECKING:
     from kactors.storage.medium import Content
 
 _WRITING: Final = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC
-_fstat, _write, _pwrite = os.fstat, os.write, os.pwrite
 
 
 # -- opening ---------------------------------------------------------------------------------
@@ -44,7 +43,7 @@ def open_descriptor(
                 host.mirror.check("read_error")
             with on_machine():
                 number = os.open(real, flags, mode, dir_fd=dir_fd)
-    about = _fstat(number)
+    about = os.fstat(number)
     if stat.S_ISDIR(about.st_mode) or host.content_of(about):
         call.files.descriptors[number] = call.spelled(path, dir_fd), about
     return number
@@ -58,7 +57,7 @@ def _open_for_writing(host: HostFiles, name: str, flags: int, mode: int) -> int:
     number = os.open(real, flags, mode)
     if is_new:
         host.created(name)
-    if (is_new or flags & os.O_TRUNC) and (content := host.content_of(_fstat(number))):
+    if (is_new or flags & os.O_TRUNC) and (content := host.content_of(os.fstat(number))):
         host.mirror.resize(content, 0)
         host.touch(number)
     return number
@@ -89,7 +88,7 @@ def open_file(
     raw = getattr(buffered, "raw", buffered)
     if closefd:
         call.files.descriptors.pop(raw.fileno(), None)
-    if call.host.content_of(_fstat(raw.fileno())):
+    if call.host.content_of(os.fstat(raw.fileno())):
         _observe(call.host, raw)
         if closefd:
             call.files.opened(opened)
@@ -131,16 +130,16 @@ def close(call: Call, number: int) -> None:
 
 
 def _write_to(host: HostFiles, number: int, data: Any, offset: int | None = None) -> int:
-    about = _fstat(number)
+    about = os.fstat(number)
     content = host.content_of(about)
     if content is None:  # deleted, or closed by a crash
-        return _write(number, data)
+        return os.write(number, data)
     flags, data = fcntl.fcntl(number, fcntl.F_GETFL), bytes(data)
     start = os.lseek(number, 0, os.SEEK_CUR) if offset is None else offset
     start = about.st_size if flags & os.O_APPEND else start
     data = data[: host.mirror.room_for(content, start, len(data))]
     with on_machine():
-        count = _write(number, data) if offset is None else _pwrite(number, data, offset)
+        count = os.write(number, data) if offset is None else os.pwrite(number, data, offset)
         host.touch(number)
     host.mirror.write(content, start, data[:count])
     if flags & os.O_DSYNC:  # without a wait, because the caller may hold the lock of a buffer
@@ -171,12 +170,12 @@ def copy_in_kernel(call: Call, *arguments: Any, **options: Any) -> Any:
 
 def _content(call: Call, number: Any) -> Content | None:
     """Return the mirror of an open file, if it is one of the host's own."""
-    return call.host.content_of(_fstat(number if isinstance(number, int) else number.fileno()))
+    return call.host.content_of(os.fstat(number if isinstance(number, int) else number.fileno()))
 
 
 def _resize(host: HostFiles, number: int, size: int) -> None:
     with on_machine():
-        content = host.content_of(_fstat(number))
+        content = host.content_of(os.fstat(number))
         if content is not None:
             host.mirror.room_for(content, content.size, size - content.size)
         os.ftruncate(number, size)

@@ -19,7 +19,8 @@ from kactors.programs.current import current
 from kactors.programs.open_files import ending
 from kactors.programs.patches import file_contents, file_names
 from kactors.programs.patches.file_calls import Call
-from kactors.programs.patches.replacing import _replace_imported
+from kactors.programs.patches.in_place import copy_of
+from kactors.programs.patches.replacing import Replacement, replace, replacements_in
 
 _BESIDE: Final = ("", "-journal", "-wal", "-shm", ".db", ".dir", ".pag")
 """The endings of the files that SQLite and dbm create for the path of a database."""
@@ -52,21 +53,13 @@ def _connect_to_sqlite(call: Call, database: Any, *rest: Any, **options: Any) ->
         where = f"file:{quote(real)}?{address.query}" if address else real
         return call.original(where, *rest, **options)
 
-    if len(rest) < 5:
-        options.setdefault("factory", _connection_class())
     try:
         connection = _open_database(call._replace(original=connect), path)
     except (FileNotFoundError, NotADirectoryError):
         raise import_module("sqlite3").OperationalError("unable to open database file") from None
-    with suppress(TypeError):
+    with suppress(TypeError):  # a user's factory may return what has no weak references
         call.files.databases.add(connection)
     return connection
-
-
-@cache
-def _connection_class() -> type:
-    """Return a class of connections that allows weak references."""
-    return type("Connection", (import_module("sqlite3").Connection,), {})
 
 
 _OF_OS: Final[dict[Callable[..., Any], str]] = {
@@ -89,16 +82,18 @@ _OF_OS: Final[dict[Callable[..., Any], str]] = {
     file_names.change_directory: "chdir fchdir",
     file_names.working_directory: "getcwd",
 }
-_OF_OTHERS: Final[dict[tuple[str, str], Callable[..., Any]]] = {
-    ("io", "open"): file_contents.open_file,
-    ("posix", "_fcopyfile"): file_contents.copy_in_kernel,
-    ("sqlite3", "connect"): _connect_to_sqlite,
-    ("_dbm", "open"): _open_database,
-    ("_gdbm", "open"): _open_database,
+_OF_OTHERS: Final[dict[str, dict[str, Callable[..., Any]]]] = {
+    "io": {"open": file_contents.open_file},
+    "posix": {"_fcopyfile": file_contents.copy_in_kernel},
+    "sqlite3": {"connect": _connect_to_sqlite},
+    "_dbm": {"open": _open_database},
+    "_gdbm": {"open": _open_database},
 }
 
 
 def _for_programs(original: Any, simulated: Callable[..., Any]) -> Any:
+    original = copy_of(original)
+
     @wraps(original)
     def dispatch_by_process(*arguments: Any, **options: Any) -> Any:
         thread = current.thread
@@ -114,26 +109,13 @@ def _for_programs(original: Any, simulated: Callable[..., Any]) -> Any:
 def install() -> None:
     """Install the replacements, once."""
     tempfile.gettempdir()  # its first call creates a file, which only one run would do
-    wanted = {
-        ("os", name): function for function, names in _OF_OS.items() for name in names.split()
-    }
-    known: dict[int, Any] = {}
-    for (module, name), simulated in (wanted | _OF_OTHERS).items():
-        with suppress(ImportError, AttributeError):  # not on this platform
-            original = getattr(import_module(module), name)
-            known[id(original)] = replacement = _for_programs(original, simulated)
-            for able in (os.supports_dir_fd, os.supports_fd, os.supports_follow_symlinks):
-                if original in able:
-                    able.add(replacement)
-    _replace_imported(known)
-    for name in ("load_cert_chain", "load_verify_locations"):
-        original = getattr(ssl.SSLContext, name)
-        setattr(ssl.SSLContext, name, _for_programs(original, _load_certificates))
-    # These have bound the originals as defaults of parameters, and as static methods.
-    for function in vars(vars(tempfile)["_TemporaryFileCloser"]).values():
-        if defaults := getattr(function, "__defaults__", None):
-            function.__defaults__ = tuple(known.get(id(value), value) for value in defaults)
-    globber = getattr(import_module("glob"), "_StringGlobber", object)
-    for name, method in tuple(vars(globber).items()):
-        if isinstance(method, staticmethod) and id(method.__func__) in known:
-            setattr(globber, name, staticmethod(known[id(method.__func__)]))
+    of_os = {name: function for function, names in _OF_OS.items() for name in names.split()}
+    of_ssl = dict.fromkeys(("load_cert_chain", "load_verify_locations"), _load_certificates)
+    replacements: list[Replacement] = [
+        *replacements_in(os, of_os, _for_programs),
+        *replacements_in(ssl.SSLContext, {**of_ssl}, _for_programs),
+    ]
+    for module, functions in _OF_OTHERS.items():
+        with suppress(ImportError):  # Python was built without it
+            replacements += replacements_in(import_module(module), functions, _for_programs)
+    replace(replacements, in_place=True)

@@ -73,7 +73,7 @@ def install_basics() -> None:
 
     for part in (clocks, chance, refusals):
         _basics.extend(part.replacements())
-    _replace(_basics, in_place=True)
+    replace(_basics, in_place=True)
     clocks.replace_dates()
     refusals.refuse_in_libraries()
     sqlite.wait_in_virtual_time()
@@ -97,14 +97,14 @@ def install() -> None:
 
     for part in (handshakes, identity, locks, ordering, signals, sockets, threads):
         _installed.extend(part.replacements())
-    _replace(_installed, in_place=False)
+    replace(_installed, in_place=False)
     # Local variables of real threads are one for all threads of a program.
     namespace: Any = threading
     namespace.local = _threading_local.local
     chance.replace_defaults()
 
 
-def _replace(replacements: list[Replacement], *, in_place: bool) -> None:
+def replace(replacements: list[Replacement], *, in_place: bool) -> None:
     """Install replacements; those of functions in C ``in_place``, or else by their names."""
     known: dict[int, Any] = {}
     originals = []
