@@ -1,0 +1,65 @@
+"""The tests of the guide to services find both bugs, and pass with the guide's fixes."""
+
+import re
+import runpy
+import shutil
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kactors import faults
+from kactors.programs import ProgramError
+from tests.guides.programs import GUIDES
+
+pytestmark = pytest.mark.thorough
+
+TEXT = (GUIDES / "services.md").read_text()
+EMPTYING_SEED = 3
+"""A seed with which the rename survives the power failure, and the data does not."""
+
+
+def blocks(language: str) -> list[str]:
+    return re.findall(rf"```{language}\n(.*?)```", TEXT, re.DOTALL)
+
+
+@pytest.fixture
+def examples(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> tuple[Any, Any]:
+    """Return two functions that each run an example, in a copy of the guide's folder."""
+    monkeypatch.chdir(shutil.copytree(GUIDES / "services", tmp_path / "services"))
+    retries, crash = (
+        test.hypothesis.inner_test
+        for name, test in runpy.run_path("test_tickets.py").items()
+        if name.startswith("test_")
+    )
+    plan = eval(re.findall(r"plan=(.*),\n", TEXT)[0], vars(faults).copy())
+    return lambda: retries(0, plan), lambda: crash(EMPTYING_SEED)
+
+
+def test_both_bugs_are_found(examples: tuple[Any, Any]) -> None:
+    retries, crash = examples
+
+    with pytest.raises(AssertionError):
+        retries()
+    with pytest.raises(ProgramError, match=r"(?s)status 1 at its start.*JSONDecodeError"):
+        crash()
+
+
+def test_the_fixes_work(examples: tuple[Any, Any]) -> None:
+    source = Path("wallet.py").read_text()
+    for diff in blocks("diff"):
+        before, after = (
+            "".join(line[1:] for line in diff.splitlines(keepends=True) if line[0] != sign)
+            for sign in "+-"
+        )
+        assert before in source
+        source = source.replace(before, after)
+    Path("wallet.py").write_text(source)
+
+    for example in examples:
+        example()
+
+
+def test_the_example_of_files_runs() -> None:
+    (block,) = blocks("python")
+    exec(block, {})
