@@ -13,7 +13,7 @@ from kactors.exports import export_on_demand
 if TYPE_CHECKING:
     from kactors.programs.errors import NotSimulated as NotSimulated
     from kactors.programs.errors import ProgramError as ProgramError
-    from kactors.programs.program import Exit as Exit
+    from kactors.programs.lives import Exit as Exit
     from kactors.programs.program import Program as Program
     from kactors.programs.program import name_of as name_of
     from kactors.programs.program import run_program as run_program

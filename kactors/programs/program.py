@@ -17,9 +17,7 @@ from kactors.programs.command import is_python, parse, split_env
 from kactors.programs.errors import ProgramError
 from kactors.programs.garbage import own_garbage
 from kactors.programs.host_files import HostFiles
-from kactors.programs.lives import Exit as Exit
-from kactors.programs.lives import Lives
-from kactors.programs.lives import ProgramHost as ProgramHost
+from kactors.programs.lives import Exit, Lives, ProgramHost
 from kactors.programs.loop import ProgramPolicy
 from kactors.programs.module_space import ModuleSpace
 from kactors.programs.modules import ModuleGlobals
