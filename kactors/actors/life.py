@@ -146,7 +146,7 @@ class Life:
             if isinstance(bound, AsyncMessages):
                 await bound.handle(message, sender)
             else:
-                bound.handle(message, sender)
+                self.call(bound.handle, message, sender)
 
     async def _run_on_stop(self) -> None:
         with move_on_after(STOP_GRACE, shield=True) as scope:

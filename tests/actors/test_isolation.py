@@ -14,7 +14,8 @@ import uvloop
 from aiohttp import web
 
 from kactors.actors import Actor, LiveWorld, World, handles, serves
-from kactors.runtime import sleep
+from kactors.runtime import fail_after, sleep
+from kactors.transport.streams import network_of
 from tests.actors.cast import Answer, Ask, Note, SlowAsk
 
 USER: ContextVar[str] = ContextVar("USER", default="nobody")
@@ -79,7 +80,6 @@ def test_no_context_variable_reaches_another_host_request_or_the_test(kind: str)
         for host in "abab":
             system.ref(f"{host}/desk").send(Note(1))
             await system.ref(f"{host}/desk").request(Ask(1))
-        for host in "ab":
             await system.ref(f"{host}/desk").request(SlowAsk(1, 0))
         return USER.get()
 
@@ -88,7 +88,7 @@ def test_no_context_variable_reaches_another_host_request_or_the_test(kind: str)
         world.add_host("b").deploy(Desk, "desk")
 
     assert run_in(kind, build, main) == "caller"
-    assert seen == ["nobody"] * 16
+    assert seen == ["nobody"] * 18
     assert USER.get() == "nobody"
 
 
@@ -161,3 +161,27 @@ def test_a_restarted_actor_binds_its_port_again_and_the_old_one_is_silent(
         return answers
 
     assert run_in(kind, lambda _: None, main) == ["1", "2"]
+
+
+@pytest.mark.parametrize("kind", ["kernel", "asyncio", "trio"])
+def test_a_listener_for_byte_streams_ends_with_the_life_too(kind: str) -> None:
+    ports = [0]
+
+    class Listens(Actor):
+        uses_asyncio = False
+
+        async def on_start(self) -> None:
+            self.listener = await network_of(self.host).listen(ports[-1])
+            ports.append(self.listener.port)
+            if len(ports) == 2:
+                self.system.kill(self.name, "a test")
+
+    async def main(_: Any, world: Any) -> None:
+        world.hosts["client"].deploy(Listens, "listens")
+        with fail_after(10):
+            while len(ports) < 3:
+                await sleep(0.005)
+
+    run_in(kind, lambda _: None, main)
+
+    assert ports[1] == ports[2]

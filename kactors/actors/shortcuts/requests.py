@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Coroutine
+from contextvars import copy_context
 from math import inf
 from typing import TYPE_CHECKING, Any, Final
 
@@ -14,6 +15,7 @@ from kactors.actors.peers import Peer
 from kactors.actors.pending_reply import PendingReply, encode_failure, encode_stopped
 from kactors.actors.shortcuts.ways import ALWAYS, FITNESS, NEVER, SWEEP_NS, Shortcuts, Way, sealed
 from kactors.runtime.clock import NANOSECONDS
+from kactors.runtime.contexts import OWNER
 from kactors.runtime.interface import current
 from kactors.runtime.sim.cancel import SimCancelScope
 from kactors.runtime.sim.errors import Cancelled
@@ -185,6 +187,7 @@ class _AsyncServer:
         """Serve calls until one is cancelled, or enough other tasks are idle."""
         life, bound, kernel = self.life, self._bound, self._kernel
         system, handle, wants_sender = life.system, bound.method, bound.wants_sender
+        clean = None if OWNER.get() is None else copy_context()  # only users set variables
         with SimCancelScope(kernel) as scope:
             while True:
                 header, serving = call.header, call.peer.serving
@@ -213,6 +216,8 @@ class _AsyncServer:
                     serving.pop(header[5], None)
                 if scope.cancelled or len(self._idle) >= _IDLE_MAX:
                     return
+                if clean is not None and copy_context() != clean:
+                    return  # or the next request would see what this one has set
                 scope.announce_deadline(inf)
                 waiter = SimWaiter(kernel)
                 self._idle.append(waiter)

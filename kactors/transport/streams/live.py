@@ -9,6 +9,7 @@ from collections.abc import Generator, Sequence
 from contextlib import contextmanager, suppress
 from typing import Final
 
+from kactors.runtime.contexts import OWNER
 from kactors.runtime.live.backend import current_backend
 from kactors.runtime.live.host import LiveHost, until_resumed
 from kactors.transport.endpoint import join_endpoint
@@ -71,6 +72,8 @@ class LiveStreamNetwork:
         for further in listeners[1:]:  # `localhost` may have several addresses
             further.close()
         listener = LiveListener(listeners[0], self._open)
+        if (owner := OWNER.get()) is not None:
+            owner.keep(listener, LiveListener.close)
         return listener if tls is None else TlsListener(listener, tls)
 
     async def _listeners(self, port: int, host: str) -> Sequence[socket.socket]:
