@@ -6,6 +6,7 @@ that expects a program to fail, and checks that, needs no option.
 
 from __future__ import annotations
 
+import signal
 import warnings
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -24,6 +25,8 @@ if TYPE_CHECKING:
 _PATIENCE_NS: Final = 60 * NANOSECONDS
 """How long a wait without a timeout goes on after a program has failed at its start."""
 _LINES_SHOWN: Final = 40
+_NO_FAILURES: Final = (0, 128 + signal.SIGINT, 128 + signal.SIGKILL, 128 + signal.SIGTERM)
+"""The statuses of programs that have finished, or that somebody has stopped."""
 
 
 class ProgramWatch:
@@ -95,7 +98,7 @@ class ProgramWatch:
 def _has_failed(program: Lives) -> bool:
     """Return whether a program is down after a failure from which no restart recovers."""
     end = program.unnoticed
-    if end is None or not end.status:
+    if end is None or end.status in _NO_FAILURES:
         return False
     return not program.restarts or (program.ended_at_start and not program._is_running())
 
