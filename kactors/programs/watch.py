@@ -49,9 +49,7 @@ class ProgramWatch:
         try:
             yield
         except Exception as error:
-            self._raise_for(
-                [program for program in self._programs if _cannot_start(program)], error
-            )
+            self._raise_for([*filter(_cannot_start, self._programs)], error)
             raise
         finally:
             self._waits_forever = False
@@ -66,7 +64,8 @@ class ProgramWatch:
         if error is not None and not isinstance(error, Exception):
             return
         failed = [program for program in self._programs if _has_failed(program)]
-        self._raise_for([e for e in failed if e.ended_at_start or not has_faults], error)
+        unexplained = [program for program in failed if program.ended_at_start or not has_faults]
+        self._raise_for(unexplained, error)
         if error is not None:
             for program in self._programs:
                 if program.unnoticed is not None:
