@@ -12,7 +12,7 @@ from enum import Enum
 from functools import partial
 from typing import Any, Final
 
-from msgpack import ExtType, UnpackException, packb, unpackb
+from msgpack import ExtType, Timestamp, UnpackException, packb, unpackb
 
 from kactors.wire import extensions
 from kactors.wire.class_names import class_named, decode_member, encode_member, name_of
@@ -27,7 +27,10 @@ ENCODABLE: Final = (
     "datetime, UUID, Decimal, an Enum, a NamedTuple, a dataclass, an attrs class, a pydantic model "
     "or a @message class"
 )
-_UNCONVERTED: Final = LEAVES | {list, dict}
+#: What msgpack packs without asking, although it would not come back with its type.
+_DISGUISED: Final = frozenset({bytearray, memoryview, ExtType, Timestamp})
+_NESTED: Final = frozenset({list, dict, tuple})
+_SEEN_BY_MSGPACK: Final = LEAVES | _NESTED
 _SCALARS: Final = {scalar.code: scalar for scalar in extensions.SCALARS.values()}
 _HEADS: Final[Mapping[type, ExtType]] = {
     tuple: ExtType(extensions.TUPLE, b""),
@@ -55,30 +58,33 @@ def pack_value(value: object, registry: Registry, limits: Limits) -> bytes:
     Raises:
         WireError: the value has a part of another type, contains itself, or exceeds ``limits``.
     """
+    writer = _Writer(registry, limits)
     try:
-        data = _packed_as_it_is(value) or _packed(_Writer(registry, limits).form(value))
+        data: bytes = packb(value, default=writer.default, strict_types=True)
+        if type(value) not in LEAVES and _has_disguised_part(value):
+            data = _packed(writer.form(value))
     except WireError:
         raise
-    except (ValueError, RecursionError) as problem:
+    except (ValueError, BufferError, RecursionError) as problem:
         raise EncodeError(f"the value cannot be encoded: {problem}") from problem
     if len(data) > limits.size_bytes:
         raise FrameTooLarge(len(data), limit_bytes=limits.size_bytes)
     return data
 
 
-def _packed_as_it_is(value: object) -> bytes | None:
-    """Return the bytes of a list or dict that needs no conversion, several times as fast."""
-    if type(value) not in (list, dict):
-        return None
-    try:
-        data: bytes = packb(value, strict_types=True)  # which also rules out a cycle
-    except (TypeError, OverflowError):
-        return None
+def _has_disguised_part(value: object) -> bool:
+    """Search the lists, dicts and tuples of a value that was packed, and so has no cycle."""
     level = [value]
-    while level := gc.get_referents(*level):
-        if not _UNCONVERTED.issuperset(map(type, level)):
-            return None
-    return data
+    while level:
+        kinds = {*map(type, level)}
+        if not kinds.isdisjoint(_DISGUISED):
+            return True
+        if kinds.isdisjoint(_NESTED):
+            break
+        if not kinds <= _SEEN_BY_MSGPACK:
+            level = [part for part in level if type(part) in _NESTED]
+        level = gc.get_referents(*level)  # a whole level in one call
+    return False
 
 
 def _large_integer(value: int) -> ExtType:
@@ -95,8 +101,17 @@ class _Writer:
         self._registry = registry
         self._limits = limits
 
+    def default(self, value: Any) -> Any:
+        """Return the form of a part for which msgpack has no type, leaving to it what it can do."""
+        kind = type(value)
+        if kind is tuple:
+            return [_HEADS[tuple], *value]
+        if kind is _Key:
+            return list(value)
+        return _large_integer(value) if kind is int else self.form(value)
+
     def form(self, value: Any) -> Any:
-        """Return what msgpack packs for a value."""
+        """Return what msgpack packs for a value, with all its parts converted."""
         kind = type(value)
         if kind in LEAVES:
             return value
@@ -113,7 +128,7 @@ class _Writer:
                 parts = [value.maxlen, *parts]
             elif kind is not tuple:  # the order of a set differs between processes
                 parts = sorted(parts, key=_packed)
-            return (_HEADS[kind], *parts)
+            return [_HEADS[kind], *parts]
         return self._object_form(value)
 
     def _forms(self, items: Collection[Any]) -> Collection[Any]:
@@ -121,12 +136,13 @@ class _Writer:
 
     def _key(self, key: object) -> object:
         form = self.form(key)
-        return _Key(form) if type(form) in (list, tuple) else form
+        return _Key(form) if type(form) is list else form
 
     def _object_form(self, value: Any) -> object:
         kind: Any = type(value)
         if self._registry.is_message(kind):
-            return ExtType(extensions.MESSAGE, self._registry.encode(value, self._limits))
+            data = self._registry.encode(value, self._limits)
+            return tuple.__new__(ExtType, (extensions.MESSAGE, data))  # without its slow checks
         if kind in extensions.SCALARS:
             return extensions.SCALARS[kind].encode(value)
         if isinstance(value, Enum):

@@ -43,16 +43,18 @@ def kept_or_malformed(field_path: str, expected: str, raw: Any) -> Any:
 
 def noting_defaults(layout: Layout, encoder: Encoder) -> Encoder:
     """Return an encoder that appends the number of last fields that have their defaults."""
-    last_first = layout.fields[layout.required :][::-1][:255]
+    optional = layout.fields[layout.required :][::-1][:255]
+    last_first = [(field.name, field.fallback) for field in optional]
+    notes = [ExtType(DEFAULTS, bytes([count])) for count in range(len(optional) + 1)]
 
     def encode(message: object, depth: int) -> Any:
         count = 0
-        for field in last_first:
-            if field.fallback is None or not field.fallback.matches(getattr(message, field.name)):
+        for name, default in last_first:
+            if default is None or not default.matches(getattr(message, name)):
                 break
             count += 1
         raw = encoder(message, depth)
-        return (*raw, ExtType(DEFAULTS, bytes([count]))) if count else raw
+        return (*raw, notes[count]) if count else raw
 
     return encode if last_first else encoder
 

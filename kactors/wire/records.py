@@ -38,11 +38,13 @@ class Default:
         """Return whether a value is the default; factories that may have effects are not asked."""
         if self.factory is not None:
             return self.factory in _EMPTY and type(value) is self.factory and not value
+        if value is self.value:
+            return True
         if type(value) is not type(self.value):
             return False
         if isinstance(value, float | Decimal):  # -0.0 is equal to 0.0, and a signalling NaN raises
             return str(value) == str(self.value)
-        return value is self.value or (type(value).__hash__ is not None and value == self.value)
+        return type(value).__hash__ is not None and value == self.value
 
 
 class Record:
