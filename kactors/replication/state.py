@@ -30,7 +30,14 @@ from kactors.replication.errors import (
 )
 from kactors.replication.messages import Submit
 from kactors.replication.storage import ReplicaStorage
-from kactors.replication.values import COMMAND_LIMITS, RESULT_LIMITS, SNAPSHOT_LIMITS, pack, unpack
+from kactors.replication.values import (
+    COMMAND_LIMITS,
+    RESULT_LIMITS,
+    SNAPSHOT_LIMITS,
+    pack,
+    pack_snapshot,
+    unpack,
+)
 from kactors.wire import Limits, WireError, decode, encode, message
 
 _PIECE_BYTES: Final = 256 * 1024
@@ -277,7 +284,7 @@ class ReplicatedState:
             raise SnapshotFailed("the replica has failed in the middle of a command")
         try:
             snapshot = self.machine.snapshot()
-            return snapshot, pack(snapshot, SNAPSHOT_LIMITS)
+            return snapshot, pack_snapshot(snapshot)
         except Exception as error:
             problem = f"{type(self.machine).__name__}.snapshot has failed: {text_of(error)}"
             self._log_exception(problem)

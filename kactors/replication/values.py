@@ -19,16 +19,24 @@ _LENIENT: Final = REGISTRY.exact(strict=False)
 
 
 def pack(value: object, limits: Limits) -> bytes:
-    """Encode a value.
+    """Encode a command, a query or a result.
+
+    The fields of its messages get their declared types, as between actors. All replicas see the
+    same, because they all decode it.
 
     Raises:
         WireError: the value has a part of another type, contains itself, or exceeds ``limits``.
     """
-    return pack_value(value, _STRICT, limits)
+    return pack_value(value, _LENIENT, limits)
+
+
+def pack_snapshot(state: object) -> bytes:
+    """Encode a state as `pack` does, but let an int in a ``float`` field stay an int, and so on."""
+    return pack_value(state, _STRICT, SNAPSHOT_LIMITS)
 
 
 def unpack(data: bytes, limits: Limits, *, strict: bool = True) -> Any:
-    """Decode what `pack` has returned, as a new object.
+    """Decode what `pack` or `pack_snapshot` has returned, as a new object.
 
     Args:
         strict: whether to refuse a field that this program does not know, unless it has its

@@ -84,7 +84,7 @@ class _EncoderWriter(ExpressionWriter):
     def _scalar(self, shape: Scalar, x: str, field_path: str) -> str:
         """Return the source of an expression that encodes a scalar."""
         convert = COERCE[shape.type]
-        if self._tables.exact:
+        if self._tables.strict:
             convert = partial(keep_type, convert)
         coerce = self._source.name("as", partial(convert, field_path))
         return f"({x} if type({x}) is {shape.type.__name__} else {coerce}({x}))"

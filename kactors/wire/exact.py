@@ -1,9 +1,10 @@
 """The variant of the format for readers that must get exactly what was written, such as replicas.
 
-It differs in two ways. An int in a ``float`` field, or the member of an enumeration in an ``int``
-or ``str`` field, keeps its type. And an array whose last fields have their defaults ends with a
-note that says so: a strict reader skips these if it does not know them, and refuses all others.
-The defaults are written nevertheless, so that stored data keeps its meaning if one is changed.
+It differs in two ways. A strict writer keeps the type of an int in a ``float`` field, and of the
+member of an enumeration in an ``int`` or ``str`` field. And an array whose last fields have their
+defaults ends with a note that says so: a strict reader skips these if it does not know them, and
+refuses all others. The defaults are written nevertheless, so that stored data keeps its meaning if
+one is changed.
 """
 
 from collections.abc import Callable

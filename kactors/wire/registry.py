@@ -50,7 +50,8 @@ class Registry:
         """Return a view of the same classes that uses the format of `kactors.wire.exact`.
 
         Args:
-            strict: whether it refuses an unknown field that has not its default.
+            strict: whether it refuses an unknown field that has not its default, and writes a value
+                with its own type instead of the declared one.
         """
         variant = Registry()
         variant._set_up(self._tables.classes, self._tables.tags, exact=True, strict=strict)

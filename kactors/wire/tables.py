@@ -44,7 +44,7 @@ class Tables:
         record_encoders: the encoders by NamedTuple or `Struct`; compiles on a miss.
         record_decoders: the decoders by NamedTuple or `Struct`; compiles on a miss.
         exact: whether the functions are for the variant of `kactors.wire.exact`.
-        strict: whether the decoders of that variant refuse unknown fields.
+        strict: whether that variant refuses unknown fields, and keeps the types of values.
     """
 
     classes: dict[str, type]

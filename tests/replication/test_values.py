@@ -13,7 +13,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kactors.replication.messages import Query
-from kactors.replication.values import COMMAND_LIMITS, pack, unpack
+from kactors.replication.values import COMMAND_LIMITS, pack, pack_snapshot, unpack
 from kactors.wire import EncodeError, Registry, UnknownTag, WireError, message
 from kactors.wire.any_value import pack_value
 
@@ -113,7 +113,13 @@ def typed(value: Any) -> Any:
 
 @given(VALUES)
 def test_a_value_comes_back_with_its_types_and_its_order(value: Any) -> None:
-    assert typed(unpack(pack(value, COMMAND_LIMITS), COMMAND_LIMITS)) == typed(value)
+    assert typed(unpack(pack_snapshot(value), COMMAND_LIMITS)) == typed(value)
+
+
+@pytest.mark.parametrize("owner", [Colour.RED, Name("red")])
+def test_the_fields_of_a_command_get_their_declared_types_in_the_first_format(owner: str) -> None:
+    expected = msgpack.packb(["test.values.account", 5.0, "red"])
+    assert pack(Account(5, owner), COMMAND_LIMITS) == msgpack.packb(msgpack.ExtType(0, expected))
 
 
 def test_equal_sets_have_equal_bytes() -> None:
@@ -151,7 +157,7 @@ def test_what_would_come_back_as_another_type_is_refused_by_name(value: object) 
 )
 def test_a_field_that_would_come_back_as_another_type_is_refused_by_name(value: object) -> None:
     with pytest.raises(EncodeError, match=rf"{type(value).__name__}\.(owner|levels|notes)"):
-        pack(value, COMMAND_LIMITS)
+        pack_snapshot(value)
 
 
 def test_data_of_the_first_format_is_read() -> None:
@@ -229,7 +235,7 @@ def test_a_value_that_contains_itself_or_is_not_unicode_is_refused() -> None:
 
 @given(VALUES, st.integers(0), st.binary(max_size=3))
 def test_damaged_bytes_are_a_value_or_an_error(value: Any, position: int, noise: bytes) -> None:
-    data = pack(value, COMMAND_LIMITS)
+    data = pack_snapshot(value)
     position %= len(data)
     with suppress(WireError):
         result = unpack(data[:position] + noise + data[position + 1 :], COMMAND_LIMITS)
