@@ -126,9 +126,9 @@ class Parser:
         raise self._unsupported_error(
             cls,
             "use int, float, bool, str, bytes, a class of datetime, UUID, Decimal, an Enum, a "
-            "NamedTuple, a TypedDict, a dataclass, an attrs class, a pydantic model, a @message "
-            "class, or for any message of a family a base class with `__slots__ = ()` and nothing "
-            "else",
+            "NamedTuple, a TypedDict, a dataclass, attrs class or pydantic model without __del__, "
+            "a @message class, or for any message of a family a base class with `__slots__ = ()` "
+            "and nothing else",
         )
 
     def _parse_generic(

@@ -24,8 +24,8 @@ from kactors.wire.registry import Registry
 
 ENCODABLE: Final = (
     "None, bool, int, float, str, bytes, bytearray, list, tuple, dict, set, deque, a class of "
-    "datetime, UUID, Decimal, an Enum, a NamedTuple, a dataclass, an attrs class, a pydantic model "
-    "or a @message class"
+    "datetime, UUID, Decimal, an Enum, a NamedTuple, a @message class, or a dataclass, attrs "
+    "class or pydantic model without __del__"
 )
 #: What msgpack packs without asking, although it would not come back with its type.
 _DISGUISED: Final = frozenset({bytearray, memoryview, ExtType, Timestamp})
@@ -168,7 +168,7 @@ def unpack_value(data: bytes, registry: Registry, limits: Limits) -> Any:
         return unpackb(
             data,
             ext_hook=partial(_scalar, registry, limits),
-            list_hook=partial(_container, registry),
+            list_hook=partial(_container, registry, limits),
             strict_map_key=False,
         )
     except WireError:
@@ -191,7 +191,7 @@ def _scalar(registry: Registry, limits: Limits, code: int, data: bytes) -> objec
     return _SCALARS[code].decode("the value", data)
 
 
-def _container(registry: Registry, items: list[Any]) -> object:
+def _container(registry: Registry, limits: Limits, items: list[Any]) -> object:
     if not items or type(head := items[0]) is not ExtType:
         return items
     if head.code != extensions.RECORD:
@@ -199,4 +199,10 @@ def _container(registry: Registry, items: list[Any]) -> object:
     record = record_of(class_named(head.data.decode()))
     if record is None:
         raise Malformed(f"{head.data!r} is an enumeration, and has no fields")
-    return record.decode(items, lambda _, part: part, strict=registry.is_strict)
+    value = record.decode(items, lambda _, part: part, strict=registry.is_strict)
+    if not registry.is_message(record.cls):
+        return value
+    try:  # it was a dataclass for its writer, and must not evade the checks of a message
+        return registry.decode(registry.encode(value, limits), None, limits)
+    except EncodeError as problem:
+        raise Malformed(str(problem)) from problem

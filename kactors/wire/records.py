@@ -181,6 +181,8 @@ def required_keys(cls: Any) -> list[str]:
 
 
 def _record_of(cls: Any) -> Record | None:
+    if hasattr(cls, "__del__"):  # it owns something, and a sender would choose what it releases
+        return None
     if issubclass(cls, tuple) and hasattr(cls, "_fields"):
         known = getattr(cls, "_field_defaults", {})
         return Record(

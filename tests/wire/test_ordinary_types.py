@@ -15,6 +15,7 @@ from uuid import UUID  # noqa: TID251 - the class
 from zoneinfo import ZoneInfo
 
 import attrs
+import msgpack
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -35,6 +36,7 @@ from kactors.wire import (
     message,
 )
 from kactors.wire.answers import encode_answer
+from kactors.wire.extensions import RECORD
 from kactors.wire.sharing import decode_shared, encode_shared
 
 pydantic = pytest.importorskip("pydantic")
@@ -299,6 +301,40 @@ def test_a_class_that_a_reader_could_not_find_is_refused_unless_a_request_names_
 
     data = pack(Local(1), COMMAND_LIMITS)
     assert unpack(data.replace(b"tests.wire", b"other.name"), COMMAND_LIMITS) == Local(1)
+
+
+@dataclasses.dataclass
+class Unlink:
+    """Acts on its field when it is collected."""
+
+    path: str
+
+    def __del__(self) -> None:
+        pass
+
+
+@message("test.ordinary.parcel")
+class Parcel:
+    """Was a dataclass in an earlier version."""
+
+    grams: int
+
+
+def as_record(name: str, **fields: object) -> bytes:
+    return msgpack.packb([msgpack.ExtType(RECORD, f"{__name__}:{name}".encode()), fields, [], []])
+
+
+def test_a_message_that_arrives_as_a_record_has_its_fields_checked() -> None:
+    assert unpack(as_record("Parcel", grams=1), COMMAND_LIMITS) == Parcel(1)
+    with pytest.raises(Malformed, match=r"Parcel\.grams must be int"):
+        unpack(as_record("Parcel", grams="many"), COMMAND_LIMITS)
+
+
+def test_a_class_with_a_finalizer_is_neither_sent_nor_built() -> None:
+    with pytest.raises(EncodeError, match="without __del__"):
+        pack(Unlink("a"), COMMAND_LIMITS)
+    with pytest.raises(UnknownClass):
+        unpack(as_record("Unlink", path="a"), COMMAND_LIMITS)
 
 
 @pytest.mark.parametrize("name", [b"Nobody", b"Summer"])
