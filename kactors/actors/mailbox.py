@@ -79,11 +79,16 @@ class Mailbox(Generic[T]):
         return len(self._items) >= self._policy.capacity
 
     async def wait_for_room(self) -> None:
-        """Wait until an item was taken for this caller, or until all are discarded."""
+        """Wait until there has been room for this caller, or until all items are discarded."""
         if self._room is _NOTHING:
             self._room = deque()
         self._room.append(room := waiter())
         await room.wait()
+
+    def offer_room(self) -> None:
+        """Wake the sender that has waited longest, unless the mailbox is full."""
+        while self._room and not self.is_full and not self._room.popleft().wake(None):
+            pass  # that sender has given up
 
     def put(self, item: T) -> T | None:
         """Add an item; return the one that had to be dropped for it, if any."""
@@ -132,9 +137,10 @@ class Mailbox(Generic[T]):
                     "messages instead"
                 )
             if self._items:
-                while self._room and not self._room.popleft().wake(None):
-                    pass  # that sender has given up
-                return self._items.popleft()
+                item = self._items.popleft()
+                if self._room:
+                    self.offer_room()
+                return item
             reader = self._reader = waiter()
             self.idle = True
             try:

@@ -344,16 +344,22 @@ class SystemActor(Actor):
     async def enqueue(self, request: Enqueue, sender: Address) -> Enqueued:
         """Wait until an actor has started and has room, and give it a message."""
         target = Address(self.address.host, request.name)
-        while (cell := self._system.cells.get(request.name)) is not None:
-            if cell.state is CellState.STARTING:
-                await sleep(_START_POLL_SECONDS)
-            elif cell.life and cell.handlers is not None and cell.life.mailbox.is_full:
-                await cell.life.mailbox.wait_for_room()
-            else:
-                break
         envelope = Envelope(Kind.SEND, sender, 0, target, 0, 0, 0, -1, request.payload)
-        if error := self._system.receiver.deliver_message(envelope):
-            raise error
+        awaited = None
+        try:
+            while (cell := self._system.cells.get(request.name)) is not None:
+                if cell.state is CellState.STARTING:
+                    await sleep(_START_POLL_SECONDS)
+                elif cell.life and cell.handlers is not None and cell.life.mailbox.is_full:
+                    awaited = cell.life.mailbox
+                    await awaited.wait_for_room()
+                else:
+                    break
+            if error := self._system.receiver.deliver_message(envelope):
+                raise error
+        finally:
+            if awaited is not None:  # the message may not have used the room that it was offered
+                awaited.offer_room()
         return Enqueued()
 
     @handles

@@ -214,6 +214,29 @@ def test_senders_that_wait_for_room_lose_nothing_and_keep_their_order():
         assert sorted(notes, key=lambda number: number >= 100) == [*range(10), *range(100, 110)]
 
 
+def test_room_that_a_message_does_not_use_goes_to_the_next_sender():
+    class Mixed(Slow):
+        mailbox = MailboxPolicy(capacity=1)
+
+        @handles
+        def at_once(self, answer: Answer) -> None:
+            self.notes.append(answer.number)
+
+    async def produce(system):
+        server = system.ref("b/server")
+        await server.enqueue(Note(1))
+        await server.enqueue(Answer(2))
+        async with open_nursery() as nursery:
+            for _ in range(3):
+                nursery.start_soon(server.enqueue, Answer(3))
+
+    with small_world() as world:
+        lives = serve(world, Mixed)
+        world.call("a", produce)
+
+        assert lives.last.notes == [1, 2, 3, 3, 3]
+
+
 def test_a_sender_that_waits_for_room_learns_why_there_is_none():
     def enqueue(target, sent, **options):
         async def send(system):
