@@ -129,9 +129,11 @@ class LiveWorld:
             if self._shutdown_seconds and not self.live.nursery.cancel_scope.cancel_called:
                 await self._shut_down()
         except BaseException as error:  # the failure of an actor cancels the shutdown, too
-            if not await self.live.__aexit__(type(error), error, error.__traceback__):
-                raise
-            return True
+            # A cancellation would be swallowed by its scope, and the body's error with it.
+            if isinstance(error, Exception) or not isinstance(exc, Exception):
+                if not await self.live.__aexit__(type(error), error, error.__traceback__):
+                    raise
+                return True
         return await self.live.__aexit__(exc_type, exc, traceback)
 
     async def _shut_down(self) -> None:

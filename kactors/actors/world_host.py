@@ -196,7 +196,8 @@ class WorldHost:
             causes = tuple(leaves(group))
             others = [cause for cause in causes if not isinstance(cause, GaveUpError)]
             if others:
-                raise others[0] from group
+                # A bug must not be hidden by a cancellation that has arrived with it.
+                raise next((e for e in others if isinstance(e, Exception)), others[0]) from group
             self._gave_up(self, str(causes[0]))
 
     def _start_deployments(self, system: System) -> None:

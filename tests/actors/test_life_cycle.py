@@ -4,6 +4,7 @@ import os
 import signal
 
 import pytest
+import trio  # noqa: TID251 - a cancel scope around a live world
 
 from kactors.actors import (
     Actor,
@@ -31,6 +32,8 @@ from tests.actors.cast import (
     small_world,
 )
 from tests.loops import run_on_loop
+
+pytestmark = pytest.mark.ordinary_way("nearly all of these worlds are live")
 
 ONCE = RestartPolicy(intensity=0)
 
@@ -153,6 +156,35 @@ def test_an_actor_that_stops_can_use_those_that_were_deployed_before(run, hosts,
 
     assert events == [0, 1, 2, Answer(7)]
     assert servers.last.notes == [8]
+
+
+def test_an_error_of_the_body_is_not_lost_if_the_shutdown_is_cancelled():
+    async def main():
+        with trio.move_on_after(0.15):
+            async with LiveWorld() as world:
+                host = world.add_host("a")
+                host.deploy(lambda: Buffer("a/nobody", []), "buffer")
+                await sleep(0.1)
+                host.system.ref("a/buffer").send(Note(1))
+                raise KeyError
+
+    with pytest.raises(ExceptionGroup) as raised:
+        run_on_loop("trio", main, jumping=True)
+    assert raised.group_contains(KeyError)
+
+
+def test_a_bug_of_the_last_actor_to_stop_is_raised(run):
+    class Wrong(Actor):
+        async def on_stop(self):
+            raise AssertionError("a bug")
+
+    async def main():
+        async with LiveWorld() as world:
+            world.add_host("a").deploy(Wrong, "wrong")
+            await sleep(0.1)
+
+    with pytest.raises(AssertionError, match="a bug"):
+        run(main)
 
 
 def shut_down_under(run, requests, **options):
