@@ -5,7 +5,17 @@ from collections.abc import Iterable
 from contextlib import suppress
 from functools import cache
 from types import SimpleNamespace, UnionType
-from typing import Any, Final, Generic, TypeVar, Union, get_args, get_origin, get_type_hints
+from typing import (
+    Annotated,
+    Any,
+    Final,
+    Generic,
+    TypeVar,
+    Union,
+    get_args,
+    get_origin,
+    get_type_hints,
+)
 
 from msgpack import Unpacker
 
@@ -75,9 +85,11 @@ def _is_answered_by(request: Any, kind: Any) -> bool:
 
 
 def alternatives(annotation: Any) -> tuple[Any, ...]:
-    """Return the members of a union, or the annotation itself."""
+    """Return the members of a union, or the annotation itself, without ``Annotated``."""
+    if get_origin(annotation) is Annotated:
+        return alternatives(argument_of(annotation))
     if get_origin(annotation) in (Union, UnionType):
-        return get_args(annotation)
+        return tuple(kind for member in get_args(annotation) for kind in alternatives(member))
     return (annotation,)
 
 

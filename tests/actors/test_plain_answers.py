@@ -4,7 +4,7 @@ import dataclasses
 from collections import defaultdict
 from functools import partial
 from pathlib import Path
-from typing import Any, TypedDict
+from typing import Annotated, Any, TypedDict
 
 import pytest
 
@@ -158,6 +158,20 @@ def test_an_answer_that_is_not_declared_or_would_change_fails_the_actor(
         error = ask(world, question)
     assert isinstance(error, ActorFailedError)
     assert problem in str(error)
+
+
+def test_the_declared_answer_may_be_annotated() -> None:
+    @message("test.plain.size")
+    class Size(Request[Annotated[int, "bytes"] | None]): ...
+
+    class Sized(Actor):
+        @serves
+        def size(self, _: Size) -> int:
+            return 1
+
+    with small_world() as world:
+        serve(world, Sized)
+        assert ask(world, Size()) == 1
 
 
 def test_an_answer_that_could_never_be_encoded_is_refused_with_its_handler() -> None:
