@@ -114,13 +114,10 @@ class Parser:
             return self._parse_enum(cls)
         if issubclass(cls, tuple) and hasattr(cls, "_fields"):
             return RecordShape(cls)
-        if (
-            cls is object
-            or self.is_message(cls)
-            or issubclass(cls, BaseException)
-            or _is_marker(cls)
-        ):
+        if cls is object or self.is_message(cls) or issubclass(cls, BaseException):
             return Message((cls,))
+        if _is_marker(cls):  # a dataclass with slots and no fields may be meant in either way
+            return Union((Struct(cls), Message((cls,)))) if record_of(cls) else Message((cls,))
         if is_typeddict(cls) or record_of(cls):
             return Struct(cls)
         raise self._unsupported_error(

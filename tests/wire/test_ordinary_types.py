@@ -251,6 +251,23 @@ def test_what_would_arrive_changed_is_refused(fields: dict[str, Any], problem: s
         encode(holding(**fields))
 
 
+@dataclasses.dataclass(frozen=True, slots=True)
+class Pending:
+    """Has no fields, like the base of a family of messages."""
+
+
+def test_a_dataclass_without_fields_is_a_record_and_may_be_the_base_of_messages() -> None:
+    @message("test.ordinary.waiting")
+    class Waiting(Pending): ...
+
+    @message("test.ordinary.states")
+    class States:
+        states: list[Pending | Key | None]
+
+    sent = States([Pending(), Waiting(), Key(1), None])
+    assert decode(encode(sent)) == sent
+
+
 def test_a_cached_property_is_no_obstacle() -> None:
     price = Price(1)
     assert price.text == decode(encode(holding(record=price)), Everything).record.text
