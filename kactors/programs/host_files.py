@@ -39,6 +39,8 @@ SHARED_VARIABLE: Final = "KACTORS_SHARED_FOLDERS"
 """The environment variable with further folders that all hosts share with the machine."""
 
 _OF_PYTEST: Final = "*/pytest-of-*"
+_IN_MKDTEMP: Final = "tmp????????/?*"
+"""What is in a folder of `tempfile.mkdtemp`. A program's own such folder belongs to its host."""
 _GIVEN: Final = frozenset({"/home/program", "/run", "/tmp", "/var/lib", "/var/log"})  # noqa: S108 - the host's
 """The folders that every host has, even if the machine lacks them."""
 _LINKS_MAX: Final = 40
@@ -60,14 +62,15 @@ class HostFiles:
 
     Attributes:
         shared: folders, or patterns of them, in which programs use the machine's real files if they
-            give absolute paths. At first these are pytest's temporary folders, and those in the
-            environment variable ``KACTORS_SHARED_FOLDERS``.
+            give absolute paths. At first these are the test's temporary folders, of pytest and of
+            `tempfile`, and those in the environment variable ``KACTORS_SHARED_FOLDERS``.
         limits: sentences about what the simulation of these files could not test.
     """
 
     def __init__(self, host: SimHost) -> None:
         listed = os.environ.get(SHARED_VARIABLE, "").split(os.pathsep)
-        self.shared: list[str | os.PathLike[str]] = [_OF_PYTEST, *filter(None, listed)]
+        of_test = _OF_PYTEST, os.path.join(tempfile.gettempdir(), _IN_MKDTEMP)
+        self.shared: list[str | os.PathLike[str]] = [*of_test, *filter(None, listed)]
         self.limits: dict[str, None] = {}
         self._host: Any = host
         self._disk = host.disk if isinstance(host.disk, SimDisk) else SimDisk(seed=host.seed)
@@ -139,7 +142,8 @@ class HostFiles:
 
     def shares(self, path: str) -> bool:
         """Return whether a path lies in one of the `shared` folders."""
-        return any(fnmatchcase(f"{path}/", os.path.join(folder, "*")) for folder in self.shared)
+        patterns = (os.path.join(folder, "*") for folder in self.shared)
+        return any(fnmatchcase(f"{path}/", pattern) for pattern in patterns) and not self.owns(path)
 
     def resolve(self, path: str, *, follow: bool = True) -> str:
         """Return a path without the host's own symbolic links, which could lead out of the root."""

@@ -306,9 +306,9 @@ def test_shared_folders_are_real(world: World, project: Path) -> None:
         Path("draft").write_text("done")
         Path("draft").replace(folder / "result")
 
-    with tempfile.TemporaryDirectory() as other:
+    with tempfile.TemporaryDirectory() as plain, tempfile.TemporaryDirectory("named") as other:
         world.hosts["a"].files.shared.append(other)
-        for folder in (project, Path(other)):
+        for folder in (project, Path(plain), Path(other)):
             on(world, "a", lambda folder=folder: publish(folder))
             assert (folder / "result").read_text() == "done"
 
