@@ -182,7 +182,7 @@ class LaterRequests(BoundHandler):
         life.serving += 1
         if refusal is not None:
             tag = tag_of(type(message))
-            life.system.dead_letters.add("overloaded", life.address, tag, one_way=False)
+            life.system.dead_letters.add("overloaded", life.address, tag, is_silent=False)
             reply.refuse(refusal)
             return
         try:

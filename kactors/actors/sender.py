@@ -15,6 +15,7 @@ from kactors.runtime import Host, Waiter, checkpoint, waiter
 from kactors.transport.envelope import Address, Deliver, Envelope, Kind, Transport
 from kactors.transport.losses import BURST_MAX
 from kactors.wire import WireError, decode, encode, tag_of
+from kactors.wire.answers import PLAIN_ANSWER
 
 LOCAL_MAX: Final = BURST_MAX
 """The maximum number of a host's queued envelopes to itself, where no transport carries them."""
@@ -226,12 +227,11 @@ class DeadLetters:
         self._expected = expected
         self._logged: set[tuple[str, str]] = set()
 
-    def add(self, reason: str, target: Address, tag: str, *, one_way: bool = True) -> None:
-        """Count a message of which only the tag is known."""
+    def add(self, reason: str, target: Address, tag: str, *, is_silent: bool = True) -> None:
+        """Count a message by its tag; the loss ``is_silent`` unless its sender learns of it."""
         if (reason, tag) not in self._logged and self._host.up and not supervisors_are_quiet():
             self._logged.add((reason, tag))
-            # The sender of a request gets an error, so only the other losses would be silent.
-            level = logging.WARNING if one_way and not self._expected else logging.INFO
+            level = logging.WARNING if is_silent and not self._expected else logging.INFO
             LOGGER.log(level, "a message %r to %s was dropped (%s)", tag, target, reason)
         self.counts[reason] += 1
         self.latest.append(DeadLetter(reason, str(target), tag))
@@ -242,15 +242,19 @@ class DeadLetters:
 
     def add_envelope(self, reason: str, envelope: Envelope) -> None:
         """Record an undeliverable envelope."""
-        self.add(reason, envelope.target, _describe_message(envelope), one_way=envelope[0] == _SEND)
+        tag, is_silent = _name_of_kind(envelope), envelope[0] == _SEND
+        if envelope.payload and not envelope.payload.startswith(PLAIN_ANSWER):
+            try:
+                kind = type(decode(envelope.payload))
+                tag = tag_of(kind)
+                # Our own protocols, such as Raft, repeat what is lost whenever a replica stops.
+                is_silent = is_silent and not kind.__module__.startswith("kactors.")
+            except WireError:
+                tag = "unreadable"
+        self.add(reason, envelope.target, tag, is_silent=is_silent)
 
 
-def _describe_message(envelope: Envelope) -> str:
-    if envelope.payload:
-        try:
-            return tag_of(type(decode(envelope.payload)))
-        except WireError:
-            return "unreadable"
+def _name_of_kind(envelope: Envelope) -> str:
     try:
         return Kind(envelope.kind).name.lower()
     except ValueError:
