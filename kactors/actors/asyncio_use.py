@@ -21,7 +21,7 @@ from types import CodeType, FunctionType, MemberDescriptorType, MethodType, Modu
 from typing import Any, ClassVar, Final
 from weakref import WeakKeyDictionary
 
-from kactors.runtime import Host
+from kactors.runtime import Host, mocks  # noqa: F401 - `mocks` has to be loaded before tests run
 from kactors.runtime.contexts import OWNER, Owner
 from kactors.runtime.interface import AsyncFunction, current
 from kactors.runtime.sim import SimHost

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import sys
 from types import FrameType
-from typing import TYPE_CHECKING, Any, Final, NoReturn
+from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.errors import NotSimulated
 from kactors.runtime.frames import calling
@@ -44,8 +44,10 @@ class PlainCode:
     def ask_time(self) -> None:
         """Do nothing: time passes only while the code awaits something."""
 
-    def sleep(self, _seconds: float) -> NoReturn:
-        """Refuse to block."""
+    def sleep(self, seconds: float) -> None:
+        """Refuse to block; libraries sleep for no time to let other threads run."""
+        if seconds == 0:
+            return
         raise NotSimulated(
             f"{self!r} calls time.sleep, which would stop the whole simulation for real: await "
             "`kactors.runtime.sleep` or `asyncio.sleep` in an `async def`"

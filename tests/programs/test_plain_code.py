@@ -13,15 +13,19 @@ import sys
 import threading
 import time
 import uuid
+import zipfile
 from collections.abc import Callable
 from datetime import UTC, date, datetime
 from functools import partial
+from importlib import import_module
+from pathlib import Path
 from typing import Any
 
 import pytest
 
 from kactors.actors import Actor, World, serves
 from kactors.programs import NotSimulated
+from kactors.programs.patches.importing import when_imported
 from kactors.runtime import sleep
 from tests.actors.cast import Answer, Ask
 
@@ -136,6 +140,101 @@ assert Job() != Job()
 
 def test_functions_that_were_stored_before_the_first_simulation_are_virtual_too() -> None:
     subprocess.run([sys.executable, "-c", BOUND_EARLY], check=True)
+
+
+MOCKED_AT_FIRST = """
+import datetime, random, subprocess, time
+from unittest import mock
+from kactors.actors import World
+
+async def look(_):
+    return time.time(), random.random(), random.uniform(0, 1), datetime.datetime.now()
+
+def run():
+    with World(1) as world:
+        world.add_host("a")
+        return world.call("a", look)
+
+with (
+    mock.patch("time.time", return_value=5), mock.patch("random.random", return_value=0.5),
+    mock.patch("subprocess.Popen"), mock.patch("datetime.datetime"),
+):
+    assert run()[:2] == (5, 0.5), run()
+assert run() == run(), run()
+assert random.uniform(0, 1) != random.uniform(0, 1)
+"""
+
+
+def test_mocks_in_the_first_test_hold_there_and_do_not_affect_the_next() -> None:
+    subprocess.run([sys.executable, "-c", MOCKED_AT_FIRST], check=True)
+
+
+OTHER_LAYOUT = """
+import random, sqlite3, time, types, warnings
+from kactors.actors import World
+
+types.BuiltinFunctionType = type("Longer", (), {"__slots__": tuple("abcdefgh")})
+
+async def look(_):
+    return time.time(), random.random(), sqlite3.connect(":memory:").busy_seconds
+
+def run():
+    with World(1) as world:
+        world.add_host("a")
+        return world.call("a", look)
+
+with warnings.catch_warnings(record=True) as caught:
+    assert run() == run(), run()
+assert "does not know the function objects" in str(caught[0].message)
+"""
+
+
+def test_functions_of_an_unknown_layout_are_replaced_by_name_with_a_warning() -> None:
+    subprocess.run([sys.executable, "-c", OTHER_LAYOUT], check=True)
+
+
+def test_local_time_is_utc_in_whatever_zone_the_machine_is() -> None:
+    def offsets() -> list[float]:
+        now = datetime.now()
+        return [
+            now.timestamp() - time.time(),
+            (datetime.fromtimestamp(time.time()) - now).total_seconds(),
+            (date.fromtimestamp(time.time()) - date.today()).days,
+            time.mktime(time.localtime()) - time.time(),
+            now.astimezone().hour - now.hour,
+            now.astimezone().timestamp() - time.time(),
+        ]
+
+    try:
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv("TZ", "WEST+8")
+            time.tzset()
+            assert all(abs(offset) < 1 for seen in drawn(offsets) for offset in seen)
+            assert datetime.fromtimestamp(0).hour == 16
+    finally:
+        time.tzset()
+
+
+def test_a_sleep_of_no_time_is_allowed() -> None:
+    assert drawn(partial(time.sleep, 0)) == [None] * 5
+
+
+def test_folders_and_archives_with_the_name_of_a_patched_module_can_be_imported(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "a_folder").mkdir()
+    with zipfile.ZipFile(tmp_path / "all.zip", "w") as archive:
+        archive.writestr("archived_first.py", "")
+        archive.writestr("archived_second.py", "")
+    monkeypatch.syspath_prepend(tmp_path)
+    monkeypatch.syspath_prepend(tmp_path / "all.zip")
+    changed: list[Any] = []
+    when_imported("a_folder", changed.append)
+    when_imported("archived_first", changed.append)
+
+    modules = [import_module(name) for name in ("a_folder", "archived_first", "archived_second")]
+
+    assert changed == [modules[1]]
 
 
 def start_process(method: str) -> None:

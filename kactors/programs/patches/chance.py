@@ -97,14 +97,18 @@ def _per_process_generator(default: Any) -> Any:
     return _OwnChance(default) if isinstance(default, random.Random) else default
 
 
+def redirect_shared_generator() -> None:
+    """Let stored methods, as in ``partial(random.randint, 1, 6)``, draw from the replacements."""
+    shared = _random_module._inst
+    shared.random, shared.getrandbits = random.random, random.getrandbits
+
+
 def replacements() -> Iterator[Replacement]:
     """Yield replacements for random numbers and identifiers."""
     shared = _random_module._inst
     for name, function in tuple(vars(random).items()):
         if getattr(function, "__self__", None) is shared:
             yield random, name, for_all_code(function, _simulated_method(name))
-    # Methods that were stored earlier, as in ``partial(random.randint, 1, 6)``, draw from these.
-    shared.random, shared.getrandbits = random.random, random.getrandbits
     yield from replacements_in(
         os, dict.fromkeys(("urandom", "getrandom"), _simulated_urandom), for_all_code
     )

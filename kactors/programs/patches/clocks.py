@@ -4,16 +4,22 @@
 the methods are replaced in the types themselves.
 """
 
+import calendar
 import gc
 import time
 from collections.abc import Iterator
 from datetime import UTC, date, datetime, tzinfo
-from functools import partial
-from types import BuiltinFunctionType
-from typing import TYPE_CHECKING, Any
+from functools import partial, wraps
+from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.patches.importing import when_imported
-from kactors.programs.patches.in_place import change, change_type, copy_of, with_originals
+from kactors.programs.patches.in_place import (
+    can_change,
+    change,
+    change_type,
+    copy_of,
+    with_originals,
+)
 from kactors.programs.patches.replacing import Replacement, for_all_code, replacements_in
 from kactors.runtime.clock import NANOSECONDS
 
@@ -96,6 +102,7 @@ def replacements() -> Iterator[Replacement]:
             "sleep": _simulated_sleep,
             "gmtime": _simulated_gmtime,
             "localtime": _simulated_gmtime,
+            "mktime": lambda _, moment: float(calendar.timegm(moment)),
             "strftime": _simulated_strftime,
             "asctime": _as_text,
             "ctime": _seconds_as_text,
@@ -104,32 +111,67 @@ def replacements() -> Iterator[Replacement]:
     )
 
 
-def _simulated_now(thread: "ProgramThread", cls: Any, tz: tzinfo | None = None) -> Any:
-    moment = cls.fromtimestamp(wall_ns(thread) // 1_000 / 1e6, tz or UTC)
+_real: Final = dict(vars(datetime))
+
+
+def _from_timestamp(_: object, cls: Any, timestamp: float, tz: tzinfo | None = None) -> Any:
+    moment = _real["fromtimestamp"](cls, timestamp, tz or UTC)
     return moment if tz is not None else moment.replace(tzinfo=None)
+
+
+def _date_from_timestamp(thread: object, cls: Any, timestamp: float) -> Any:
+    return cls.fromordinal(_from_timestamp(thread, datetime, timestamp).toordinal())
+
+
+def _simulated_now(thread: "ProgramThread", cls: Any, tz: tzinfo | None = None) -> Any:
+    return _from_timestamp(thread, cls, wall_ns(thread) // 1_000 / 1e6, tz)
 
 
 def _simulated_today(thread: "ProgramThread", cls: Any) -> Any:
     if issubclass(cls, datetime):
         return _simulated_now(thread, cls)
-    return cls.fromordinal(_simulated_now(thread, datetime).toordinal())
+    return _date_from_timestamp(thread, cls, wall(thread))
+
+
+def _real_utcnow(cls: Any) -> Any:
+    """Do without the original, whose warning would name our module and so pass users' filters."""
+    return _real["now"](cls, UTC).replace(tzinfo=None)
+
+
+def _aware(moment: datetime) -> datetime:
+    return moment.replace(tzinfo=UTC) if moment.utcoffset() is None else moment
+
+
+def _timestamp(_: object, moment: datetime) -> Any:
+    return _real["timestamp"](_aware(moment))
+
+
+def _in_zone(_: object, moment: datetime, tz: tzinfo | None = None) -> Any:
+    return _real["astimezone"](_aware(moment), tz or UTC)
 
 
 def replace_dates() -> None:
-    """Replace the methods of `datetime` and `date` that return the present time."""
-    methods = {}
-    for owner, name, simulated in (
+    """Replace the methods of `datetime` and `date` that use the clock or the local time zone."""
+    for name, method in (("timestamp", _timestamp), ("astimezone", _in_zone)):
+        change_type(datetime, name, for_all_code(_real[name], method))
+    class_methods: tuple[tuple[type, str, Any], ...] = (
         (datetime, "now", _simulated_now),
         (datetime, "utcnow", _simulated_now),
+        (datetime, "fromtimestamp", _from_timestamp),
         (date, "today", _simulated_today),
-    ):
-        methods[name] = for_all_code(vars(owner)[name], simulated)
-        change_type(owner, name, classmethod(methods[name]))
+        (date, "fromtimestamp", _date_from_timestamp),
+    )
+    for owner, name, simulated in class_methods:
+        original = vars(owner)[name]
+        if name == "utcnow":
+            original = wraps(original)(_real_utcnow)
+        change_type(owner, name, classmethod(for_all_code(original, simulated)))
     # Each ``default_factory=datetime.now`` so far has made an object of its own.
     gc.unfreeze()  # frozen objects would not be searched; freezing again would leak the world
+    names = {name for _, name, _ in class_methods}
     for bound in gc.get_referrers(datetime, date):
-        if type(bound) is BuiltinFunctionType and bound.__name__ in methods:
-            change(bound, partial(methods[bound.__name__], bound.__self__))
+        if can_change(bound) and bound.__name__ in names:
+            change(bound, getattr(bound.__self__, bound.__name__))
     when_imported("time_machine", _give_way)
 
 

@@ -28,16 +28,18 @@ class _Finder:
         for finder in sys.meta_path:
             spec = None if finder is self else finder.find_spec(name, path, target)
             if spec is not None:
-                _change_when_loaded(spec.loader)
+                if spec.loader is not None:  # else it is a user's folder of that name
+                    _change_when_loaded(name, spec.loader)
                 return spec
         return None
 
 
-def _change_when_loaded(loader: Any) -> None:
+def _change_when_loaded(name: str, loader: Any) -> None:
     load = loader.exec_module
 
     def load_and_change(module: ModuleType) -> None:
         load(module)
-        _changes[module.__name__](module)
+        if module.__name__ == name:  # the loaders of pytest and of archives serve many modules
+            _changes[name](module)
 
     loader.exec_module = load_and_change

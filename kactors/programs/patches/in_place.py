@@ -8,12 +8,15 @@ function and the first argument of that function. They become ``PyObject_Call`` 
 import ctypes
 import gc
 from collections.abc import Callable
+from functools import partial
 from types import BuiltinFunctionType, ModuleType
 from typing import Any, Final, TypeVar
 
 T = TypeVar("T")
 
 _VARARGS_AND_KEYWORDS: Final = 0x3
+_FAST_AND_KEYWORDS: Final = 0x82
+_CHANGED: Final = ("definition", "owner", "vectorcall")
 
 _exchanges: Final[list[tuple[object, Callable[[], None]]]] = []
 """Each changed object, which must stay alive, with a function that undoes or redoes the change."""
@@ -34,7 +37,7 @@ class _Function(ctypes.Structure):
     """CPython's ``PyCFunctionObject``, after the header that all objects have."""
 
     _fields_ = (
-        ("definition", ctypes.POINTER(_Definition)),
+        ("definition", ctypes.c_void_p),
         ("owner", ctypes.c_void_p),
         ("module", ctypes.c_void_p),
         ("weak_references", ctypes.c_void_p),
@@ -51,9 +54,37 @@ def _fields_of(function: object) -> _Function:
     return _Function.from_address(id(function) + object.__basicsize__)
 
 
+def _is_layout_known() -> bool:
+    """Return whether function objects are as declared above; reads no memory that may not exist."""
+    header, kind = object.__basicsize__, BuiltinFunctionType
+    if (kind.__basicsize__, kind.__weakrefoffset__) != (
+        header + ctypes.sizeof(_Function),
+        header + _Function.weak_references.offset,
+    ):
+        return False
+    sample: Any = [].sort
+    fields = _fields_of(sample)
+    if (fields.owner, fields.module) != (id(sample.__self__), None):
+        return False
+    # Of the two remaining fields, only ``vectorcall`` is the same for methods of the same flags.
+    other = "".split
+    if fields.vectorcall != _fields_of(other).vectorcall:
+        return False
+    definition = _Definition.from_address(fields.definition)
+    return definition.flags == _FAST_AND_KEYWORDS and ctypes.string_at(definition.name) == b"sort"
+
+
+IS_LAYOUT_KNOWN: Final = _is_layout_known()
+
+
+def can_change(function: object) -> bool:
+    """Return whether a function can be changed in place."""
+    return IS_LAYOUT_KNOWN and type(function) is BuiltinFunctionType
+
+
 def copy_of(function: T) -> T:
     """Return a function that keeps doing what ``function`` does now, even if that is changed."""
-    if type(function) is not BuiltinFunctionType:
+    if not can_change(function):
         return function
     fields = _fields_of(function)
     copy: T = _new_function(fields.definition, fields.owner, fields.module)
@@ -63,7 +94,7 @@ def copy_of(function: T) -> T:
 def change(function: BuiltinFunctionType, replacement: Callable[..., Any]) -> None:
     """Make all calls of ``function`` calls of ``replacement``, for the rest of the process."""
     fields = _fields_of(function)
-    before = fields.definition.contents
+    before = _Definition.from_address(fields.definition)
     call = ctypes.cast(ctypes.pythonapi.PyObject_Call, ctypes.c_void_p)
     definition = _Definition(before.name, call, _VARARGS_AND_KEYWORDS, before.doc)
     # If the first argument is a module, the function is still printed and pickled by its name.
@@ -72,13 +103,13 @@ def change(function: BuiltinFunctionType, replacement: Callable[..., Any]) -> No
     )
     for kept in (definition, owner):  # the function may outlive every module
         ctypes.pythonapi.Py_IncRef(ctypes.py_object(kept))
-    other = _Function(definition=ctypes.pointer(definition), owner=id(owner))
+    other = [ctypes.addressof(definition), id(owner), None]
 
     def exchange() -> None:
-        mine = _Function.from_buffer_copy(fields)
-        for name in ("vectorcall", "owner", "definition"):
-            setattr(fields, name, getattr(other, name))
-            setattr(other, name, getattr(mine, name))
+        nonlocal other
+        new, other = other, [getattr(fields, name) for name in _CHANGED]
+        # Not a loop in Python, within which another thread could call the half-changed function.
+        any(map(partial(setattr, fields), _CHANGED, new))
 
     _apply(function, exchange)
 

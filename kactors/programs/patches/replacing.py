@@ -3,14 +3,16 @@
 import _threading_local
 import sys
 import threading
+import warnings
 from collections.abc import Callable, Iterator
 from functools import partial, wraps
-from types import BuiltinFunctionType, ModuleType
+from types import ModuleType
 from typing import Any, Final
 
 from kactors.programs.current import current
-from kactors.programs.patches.in_place import change, copy_of
+from kactors.programs.patches.in_place import IS_LAYOUT_KNOWN, can_change, change, copy_of
 from kactors.programs.plain_code import plain_code
+from kactors.runtime.mocks import without_mocks
 from kactors.runtime.sim.user_tasks import USER_HOST
 
 Replacement = tuple[Any, str, Any]
@@ -18,6 +20,12 @@ Replacement = tuple[Any, str, Any]
 
 _installed: Final[list[Replacement]] = []
 _basics: Final[list[Replacement]] = []
+
+_UNKNOWN_LAYOUT: Final = (
+    "kactors does not know the function objects of this Python, so a function that was stored "
+    "before the first simulation, as in `default_factory=time.time`, is not simulated: use a "
+    "version of CPython that kactors supports"
+)
 
 
 def for_programs(original: Any, simulated: Callable[..., Any]) -> Any:
@@ -69,14 +77,18 @@ def install_basics() -> None:
     """Install the replacements that all code of users needs, once; they do not load asyncio."""
     if _basics:
         return
-    from kactors.programs.patches import chance, clocks, refusals, sqlite
+    with without_mocks():
+        from kactors.programs.patches import chance, clocks, refusals, sqlite
 
-    for part in (clocks, chance, refusals):
-        _basics.extend(part.replacements())
-    replace(_basics, in_place=True)
-    clocks.replace_dates()
-    refusals.refuse_in_libraries()
-    sqlite.wait_in_virtual_time()
+        for part in (clocks, chance, refusals):
+            _basics.extend(part.replacements())
+        replace(_basics, in_place=True)
+        chance.redirect_shared_generator()
+        clocks.replace_dates()
+        refusals.refuse_in_libraries()
+        sqlite.wait_in_virtual_time()
+    if not IS_LAYOUT_KNOWN:
+        warnings.warn(_UNKNOWN_LAYOUT, RuntimeWarning, stacklevel=1)
 
 
 def install() -> None:
@@ -110,7 +122,7 @@ def replace(replacements: list[Replacement], *, in_place: bool) -> None:
     originals = []
     for owner, name, replacement in replacements:
         original = getattr(owner, name)
-        if in_place and type(original) is BuiltinFunctionType:
+        if in_place and can_change(original):
             change(original, replacement)
             continue
         if isinstance(owner, ModuleType):

@@ -12,8 +12,8 @@ from typing import Any, Final
 from kactors.programs.current import current
 from kactors.programs.errors import NotSimulated
 from kactors.programs.patches.importing import when_imported
-from kactors.programs.patches.in_place import change, copy_of
-from kactors.programs.patches.replacing import for_all_code
+from kactors.programs.patches.in_place import copy_of
+from kactors.programs.patches.replacing import for_all_code, replace
 
 _PARAMETERS: Final = (
     "database", "timeout", "detect_types", "isolation_level", "check_same_thread", "factory",
@@ -132,7 +132,7 @@ def _change_connect(module: ModuleType) -> None:
         connection.busy_seconds = options.get("timeout", 5.0)
         return connection
 
-    change(module.connect, for_all_code(original, connect))
+    replace([(module, "connect", for_all_code(original, connect))], in_place=True)
 
 
 def wait_in_virtual_time() -> None:
