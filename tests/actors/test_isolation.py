@@ -3,6 +3,7 @@
 import asyncio
 import ssl
 from collections.abc import Callable
+from contextlib import suppress
 from contextvars import ContextVar
 from typing import Any
 
@@ -126,6 +127,34 @@ def test_the_tasks_and_timers_of_a_life_end_with_it(kind: str, end: str) -> None
     assert run_in(kind, build, main) == [False, False, True, True]
 
 
+def test_a_cancellation_is_repeated_after_the_actor_that_caused_it_has_ended() -> None:
+    ended = []
+
+    class Deaf(Actor):
+        async def on_start(self) -> None:
+            with suppress(asyncio.CancelledError):
+                await asyncio.sleep(1000)
+            try:
+                await asyncio.sleep(1000)
+            finally:
+                ended.append("deaf")
+
+    class Killer(Actor):
+        async def on_start(self) -> None:
+            await asyncio.sleep(1)
+            host.system.kill("deaf", "a test")
+            await asyncio.sleep(1)
+            host.system.stop("killer")
+
+    with World(1) as world:
+        host = world.add_host("a")
+        host.deploy(Deaf, "deaf")
+        host.deploy(Killer, "killer")
+        world.run_for(10)
+
+        assert ended == ["deaf"]
+
+
 @LOOPS
 @pytest.mark.parametrize("scheme", ["http", "https"])
 def test_a_restarted_actor_binds_its_port_again_and_the_old_one_is_silent(
@@ -174,7 +203,7 @@ def test_a_listener_for_byte_streams_ends_with_the_life_too(kind: str) -> None:
             self.listener = await network_of(self.host).listen(ports[-1])
             ports.append(self.listener.port)
             if len(ports) == 2:
-                self.system.kill(self.name, "a test")
+                raise RuntimeError("the first life ends")
 
     async def main(_: Any, world: Any) -> None:
         world.hosts["client"].deploy(Listens, "listens")

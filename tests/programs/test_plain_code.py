@@ -86,7 +86,8 @@ def test_a_seed_repeats_clocks_and_random_numbers(name: str) -> None:
 def test_time_is_virtual_within_the_simulation_only() -> None:
     assert [round(seconds - EPOCH) for seconds in drawn(time.time)] == [0, 1, 2, 3, 3]
     assert time.time_ns() != time.time_ns() or time.perf_counter_ns() != time.perf_counter_ns()
-    assert pickle.loads(pickle.dumps(time.time)) is time.time
+    for function in (time.time, datetime.timestamp):
+        assert pickle.loads(pickle.dumps(function)) is function
 
 
 def test_hosts_and_seeds_have_their_own_random_numbers() -> None:

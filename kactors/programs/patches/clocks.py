@@ -153,7 +153,9 @@ def _in_zone(_: object, moment: datetime, tz: tzinfo | None = None) -> Any:
 def replace_dates() -> None:
     """Replace the methods of `datetime` and `date` that use the clock or the local time zone."""
     for name, method in (("timestamp", _timestamp), ("astimezone", _in_zone)):
-        change_type(datetime, name, for_all_code(_real[name], method))
+        replacement = for_all_code(_real[name], method)
+        replacement.__module__ = "datetime"  # where pickle looks for it
+        change_type(datetime, name, replacement)
     class_methods: tuple[tuple[type, str, Any], ...] = (
         (datetime, "now", _simulated_now),
         (datetime, "utcnow", _simulated_now),

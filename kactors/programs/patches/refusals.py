@@ -35,8 +35,8 @@ if TYPE_CHECKING:
 _DATAGRAMS: Final = "only TCP is simulated: use a protocol over TCP"
 _THREADS: Final = "a real thread would run outside of the simulated world: use `threading.Thread`"
 _PROCESSES: Final = (
-    "a real process would run outside of the simulated world: run the other program on the host, "
-    "too, with `run_program`"
+    "a real process would run outside of the simulated world: use threads or a single worker, or "
+    "run the other program on the host, too, with `run_program`"
 )
 
 

@@ -23,7 +23,9 @@ _close: Final = methodcaller("close")
 def _cancel_until_done(task: asyncio.Task[Any]) -> None:
     if task.cancel("the life of its actor has ended"):
         # In an empty context, or the end of the next life would cancel the timer.
-        timer = Context().run(task.get_loop().call_later, REPEAT_SECONDS, _cancel_until_done, task)
+        timer = task.get_loop().call_later(
+            REPEAT_SECONDS, _cancel_until_done, task, context=Context()
+        )
         task.add_done_callback(lambda _: timer.cancel())
 
 

@@ -18,6 +18,7 @@ from __future__ import annotations
 
 import asyncio
 from asyncio import CancelledError
+from contextvars import Context
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from kactors.runtime.errors import StrayCancellationError
@@ -121,7 +122,8 @@ class TaskState:
             # unknown later place, possibly outside of the scope.
             loop = self.task.get_loop()
             self._handle = (
-                loop.call_later(REPEAT_SECONDS, self._deliver)
+                # In an empty context, or the timer would end with the actor that has cancelled.
+                loop.call_later(REPEAT_SECONDS, self._deliver, context=Context())
                 if self.notified
                 else loop.call_soon(self._deliver)
             )
