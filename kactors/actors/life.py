@@ -50,6 +50,7 @@ class Life:
         serving: requests and streams being served by handlers that wait.
         streaming: the streams among them.
         owed: the requests among them that no task serves.
+        stop_children: set in a shutdown; otherwise the children are cancelled when the life ends.
     """
 
     def __init__(self, cell: Cell, actor: Actor, number: int) -> None:
@@ -63,6 +64,7 @@ class Life:
         self.bound: dict[type, BoundHandler] = bind(self, handlers_of(type(actor)))
         self.serving = self.streaming = 0
         self.owed: dict[PendingReply[Any], None] = {}
+        self.stop_children: AsyncFunction | None = None
         #: The world that this life runs in, also for code that acts on it from outside of a run.
         self.runtime: Runtime = current.resolve()
         self._requests_max = actor.mailbox.requests_max
@@ -133,6 +135,8 @@ class Life:
         finally:
             self.cell.end_running()
         await self._run_on_stop()
+        if self.stop_children is not None:
+            await self.stop_children()
         self.nursery.cancel_scope.cancel("the actor has stopped")
 
     async def _end_without_main(self) -> None:

@@ -142,10 +142,9 @@ class LiveWorld:
         for host in self.hosts.values():
             if host.machine.up and not host.machine.paused:
                 systems.append(host.system)
-                cells, numbers = host.system.cells, host.deployment_numbers()
-                for name, cell in cells.items():
-                    is_child = name not in numbers and name.rpartition("/")[0] in cells
-                    if name != SYSTEM and not is_child:
+                numbers = host.deployment_numbers()
+                for name, cell in host.system.cells.items():
+                    if name != SYSTEM:
                         order[cell] = numbers.get(name, inf)
         if order:
             await shut_down(systems, sorted(order, key=order.__getitem__), self._shutdown_seconds)

@@ -1,5 +1,6 @@
 """The orderly end of actors: stop accepting, finish what is in flight, stop in reverse order."""
 
+from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import partial
 from operator import contains
@@ -14,6 +15,8 @@ from kactors.runtime import current_time, move_on_after, sleep
 # Polling keeps all bookkeeping for a shutdown out of the path of each request.
 _POLL_SECONDS: Final = 0.001
 
+_Tree = defaultdict[Cell | None, list[Cell]]
+
 
 async def shut_down(systems: Collection[System], cells: Sequence[Cell], seconds: float) -> None:
     """Stop the actors of some hosts, and return within ``seconds``.
@@ -23,7 +26,7 @@ async def shut_down(systems: Collection[System], cells: Sequence[Cell], seconds:
 
     Args:
         systems: those of the hosts, which continue to serve each other.
-        cells: the actors to stop, in the order of their deployment; children end with them.
+        cells: the actors to stop, in the order of their deployment or their start.
     """
     names = {system.host.name for system in systems}
     deadline = current_time() + seconds / 2
@@ -32,8 +35,7 @@ async def shut_down(systems: Collection[System], cells: Sequence[Cell], seconds:
     with move_on_after(seconds) as scope:
         await sleep(_POLL_SECONDS)  # for what was sent last to arrive
         await _wait_while([work for system in systems for work in _in_flight(system)], deadline)
-        for cell in reversed(cells):
-            await _stop(cell, deadline)
+        await _stop_children(_by_parent(cells), None, deadline)
     if scope.cancelled_caught:
         left = ", ".join(str(cell.address) for cell in cells if cell.life is not None)
         LOGGER.warning("the shutdown has taken %g s, so these are cancelled: %s", seconds, left)
@@ -53,9 +55,24 @@ def _has_messages(life: Life) -> bool:
     return life.is_running and not life.mailbox.idle
 
 
-async def _stop(cell: Cell, deadline: float) -> None:
-    """Let an actor finish its work until the deadline, and stop it."""
+def _by_parent(cells: Iterable[Cell]) -> _Tree:
+    tree: _Tree = defaultdict(list)
+    for cell in cells:
+        tree[cell.system.cells.get(cell.address.name.rpartition("/")[0])].append(cell)
+    return tree
+
+
+async def _stop_children(tree: _Tree, parent: Cell | None, deadline: float) -> None:
+    if parent is not None and tree[parent]:
+        await sleep(_POLL_SECONDS)  # for the parent's last messages to arrive
+    for cell in reversed(tree[parent]):
+        await _stop(cell, tree, deadline)
+
+
+async def _stop(cell: Cell, tree: _Tree, deadline: float) -> None:
+    """Let an actor finish its work until the deadline, and stop it and then its children."""
     if (life := cell.life) is not None:
+        life.stop_children = partial(_stop_children, tree, cell, deadline)
         cell.refuse_requests()
         await _wait_while([lambda: life.serving > life.streaming], deadline)
         if cell.life is life:

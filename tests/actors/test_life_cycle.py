@@ -187,6 +187,28 @@ def test_a_bug_of_the_last_actor_to_stop_is_raised(run):
         run(main)
 
 
+def test_children_stop_in_order_after_their_parent(run):
+    events = []
+
+    class Parent(Actor):
+        async def on_start(self):
+            self.spawn(Server, "server")
+            self.spawn(lambda: Buffer("a/parent/server", events), "buffer")
+
+        async def on_stop(self):
+            for number in range(3):
+                self.send("a/parent/buffer", Note(number))
+
+    async def main():
+        async with LiveWorld() as world:
+            world.add_host("a").deploy(Parent, "parent")
+            await sleep(0.1)
+
+    run(main)
+
+    assert events == [0, 1, 2, Answer(7)]
+
+
 def shut_down_under(run, requests, **options):
     """End a world while another one sends it requests at given times; return their outcomes."""
     hub, outcomes = MemoryHub(), {}
