@@ -7,13 +7,20 @@ context in which it was opened, and uses it whenever the caller belongs to someb
 
 from collections.abc import Callable
 from contextvars import Context, ContextVar, copy_context
-from itertools import count
 from typing import Any, Final
-from weakref import WeakValueDictionary
+from weakref import ref
 
 from kactors.runtime.host_state import LIVE_HOST
 
 _End = Callable[[Any], object]
+
+
+class _Reference(ref[Any]):
+    """A weak reference that equals no other; cheaper than those of `WeakValueDictionary`."""
+
+    __slots__ = ()
+    __hash__ = object.__hash__
+    __eq__ = object.__eq__
 
 
 class Owner:
@@ -25,13 +32,12 @@ class Owner:
 
     def __init__(self, function: object) -> None:
         self.function = function
-        self._numbers = count()
-        self._leftovers: WeakValueDictionary[tuple[int, _End], Any] = WeakValueDictionary()
+        self._leftovers: dict[_Reference, _End] = {}
         self._kept: list[object] = []
 
     def note(self, thing: object, end: _End) -> None:
         """Call ``end(thing)`` when the present life ends, if the thing still exists then."""
-        self._leftovers[next(self._numbers), end] = thing
+        self._leftovers[_Reference(thing, self._leftovers.pop)] = end
 
     def keep(self, thing: object, end: _End) -> None:
         """Do the same as `note`, and keep the thing alive until then."""
@@ -40,11 +46,12 @@ class Owner:
 
     def end_life(self) -> None:
         """End all that was noted, in the order of its creation."""
-        leftovers = list(self._leftovers.items())
+        leftovers = [(reference(), end) for reference, end in self._leftovers.copy().items()]
         self._leftovers.clear()
         self._kept.clear()
-        for (_, end), thing in leftovers:
-            end(thing)
+        for thing, end in leftovers:
+            if thing is not None:
+                end(thing)
 
 
 OWNER: Final[ContextVar[Owner | None]] = ContextVar("OWNER", default=None)
