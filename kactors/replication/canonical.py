@@ -113,6 +113,11 @@ class Canonicalizer:
     def _container(self, value: Any) -> Form:
         if isinstance(value, list | tuple | deque):
             items = [self.form(item) for item in value]
+            # An upgrade may add fields to a named tuple, as to the classes in `_object`.
+            for default in reversed(getattr(value, "_field_defaults", {}).values()):
+                if items[-1] != self.form(default):
+                    break
+                items.pop()
             return sorted(items, key=to_text) if len(items) in self.unordered else items
         if isinstance(value, OrderedDict):
             return [[self.form(key), self.form(item)] for key, item in value.items()]

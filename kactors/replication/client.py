@@ -40,13 +40,17 @@ from kactors.replication.messages import (
     Submit,
 )
 from kactors.replication.values import COMMAND_LIMITS, RESULT_LIMITS, pack, unpack
-from kactors.runtime import Lock, current_time, move_on_at, sleep
+from kactors.runtime import Lock, Semaphore, current_time, move_on_at, sleep
 from kactors.transport.envelope import Address
 
 ResultT = TypeVar("ResultT")
 AnswerT = TypeVar("AnswerT", bound=Result | Group)
 
 _PAUSE_SECONDS: Final = 0.05
+#: The calls in flight. More would only wait at the leader, time out there, and be sent again.
+_SMALL_CALLS_MAX: Final = 256
+_LARGE_CALLS_MAX: Final = 8
+_SMALL_BYTES_MAX: Final = 16 << 10
 _NOT_EXECUTED: Final = (NoSuchActorError, NotRunningError, OverloadedError, UnhandledError)
 
 
@@ -79,7 +83,8 @@ class ReplicaClient:
 
     The client finds the leader, follows changes of the members, and repeats a request until it is
     answered or its time is up. A command is applied once however often it is repeated. Several
-    tasks may share one client; their commands are then applied in any order.
+    tasks may share one client; their commands are then applied in any order. Beyond 256 commands
+    and queries at a time, or 8 of over 16 KiB, calls wait in the client for their turn.
 
     Args:
         requester: the actor that uses the client, or the actor system of a host.
@@ -115,6 +120,7 @@ class ReplicaClient:
         self._attempt_seconds = attempt_seconds
         self._session: _Session | None = None
         self._opening = Lock()
+        self._small, self._large = Semaphore(_SMALL_CALLS_MAX), Semaphore(_LARGE_CALLS_MAX)
 
     @overload
     async def apply(
@@ -138,6 +144,13 @@ class ReplicaClient:
         """
         data = pack(command, COMMAND_LIMITS)
         call = self._begin(timeout)
+        places = await self._take_place(data, call)
+        try:
+            return await self._submit(data, call)
+        finally:
+            places.release()
+
+    async def _submit(self, data: bytes, call: _Call) -> Any:
         while True:
             session = await self._open_session(call)
             sequence, session.issued = session.issued, session.issued + 1
@@ -172,8 +185,13 @@ class ReplicaClient:
             ClusterUnavailable: no replica could confirm in time that its state is current.
             CommandFailed: ``query`` is missing, or has raised an undeclared exception.
         """
-        request = Query(pack(query, COMMAND_LIMITS))
-        return _value_of(await self._request(request, self._begin(timeout)))
+        data = pack(query, COMMAND_LIMITS)
+        call = self._begin(timeout)
+        places = await self._take_place(data, call)
+        try:
+            return _value_of(await self._request(Query(data), call))
+        finally:
+            places.release()
 
     async def members(self, *, timeout: float | None = None) -> tuple[GroupMember, ...]:
         """Return the present members of the group.
@@ -233,6 +251,18 @@ class ReplicaClient:
     def _begin(self, timeout: float | None) -> _Call:
         seconds = self._timeout if timeout is None else timeout
         return _Call(seconds, current_time() + seconds)
+
+    async def _take_place(self, data: bytes, call: _Call) -> Semaphore:
+        """Wait until a call may be sent; return the semaphore that it must release."""
+        places = self._small if len(data) <= _SMALL_BYTES_MAX else self._large
+        if places.value:
+            places.acquire_nowait()
+            return places
+        call.problems["this client"] = "the call has had to wait for earlier ones"
+        with move_on_at(call.deadline):
+            await places.acquire()
+            return places
+        raise self._time_is_up(call)
 
     async def _open_session(self, call: _Call) -> _Session:
         """Return the client's session, which the first command opens for all."""

@@ -29,7 +29,7 @@ class MemberFailed(KactorsError):
 
 
 class ReplicasDiffer(KactorsError, AssertionError):
-    """Simulated replicas have different states or results at the same position of the log."""
+    """Simulated replicas have different states or results, or cannot save their state."""
 
 
 class SnapshotMalformed(KactorsError):

@@ -137,6 +137,7 @@ class Replica(Actor, Generic[MachineT]):
 
     async def on_start(self) -> None:
         """Open the disk and start Raft in the background; requests are redirected until then."""
+        self._state.raises_assertions = isinstance(self.host, SimulatedHost)
         self._startup = Startup(self, self._first_hosts, self._state)
         self.start_soon(self._run, name="replica")
 
@@ -216,8 +217,7 @@ class Replica(Actor, Generic[MachineT]):
     def _new_comparer(self, raft: Raft, storage: StateStorage) -> Comparer:
         host, state, group = self.host, self._state, storage.head.cluster_id
         if isinstance(host, SimulatedHost):
-            state.raises_assertions = True
-            return StateChecker(state, host, group, storage.log.term, self.logger.warning)
+            return StateChecker(state, host, group, storage.log.term)
         self._comparison = Comparison(self, raft, state, group, self._config)
         return self._comparison
 

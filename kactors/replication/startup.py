@@ -105,9 +105,11 @@ class Startup:
 
     def _differs(self, reason: str) -> MemberFailed:
         return MemberFailed(
-            f"this replica does not serve, because {reason}. If a majority still serves, delete "
-            f"the directory {self._directory} on this host's disk, and the replica gets their "
-            "state. If not, keep all directories and see 'When replicas differ' in the guide."
+            f"this replica does not serve, because {reason}. If an upgrade has changed the shape "
+            "of the snapshot, give the state machine's class a new value of the attribute "
+            "state_version. If a majority still serves, delete the directory "
+            f"{self._directory} on this host's disk, and the replica gets their state. If not, "
+            "keep all directories and see 'When replicas differ' in the guide."
         )
 
     async def _load_founding(self) -> Founding:

@@ -24,6 +24,7 @@ from kactors.replication.applier import Applier
 from kactors.replication.errors import (
     CommandFailed,
     ReplicaConfigError,
+    ReplicasDiffer,
     SessionExpired,
     SnapshotFailed,
     SnapshotMalformed,
@@ -178,7 +179,7 @@ class ReplicatedState:
         addresses: the addresses that were given for hosts.
         sessions: the sessions by their IDs; the one that has been idle longest comes first.
         snapshot_bytes: the size of the latest snapshot.
-        raises_assertions: whether a failed ``assert`` of the user's code is raised, as in a test.
+        raises_assertions: whether a failed ``assert`` or ``snapshot`` of the user's fails a test.
         failure: the error with which an entry was left half applied; the state is useless then.
     """
 
@@ -247,7 +248,9 @@ class ReplicatedState:
         name = f"{type(self.machine).__name__}.{method}"
         try:
             result = getattr(self.machine, method)(argument)
-        except Exception as error:
+        except BaseException as error:
+            if _interrupts(error):
+                raise
             if self.raises_assertions and isinstance(error, AssertionError):
                 error.add_note(f"in {name} at position {self.applied_index}, for {argument!r:.300}")
                 raise
@@ -285,20 +288,23 @@ class ReplicatedState:
         try:
             snapshot = self.machine.snapshot()
             return snapshot, pack_snapshot(snapshot)
-        except Exception as error:
+        except BaseException as error:
+            if _interrupts(error):
+                raise
             problem = f"{type(self.machine).__name__}.snapshot has failed: {text_of(error)}"
             self._log_exception(problem)
             raise SnapshotFailed(problem) from error
 
-    def twin(self, snapshot: bytes) -> "ReplicatedState | None":
-        """Return a state that logs nothing, with a new machine from a packed snapshot.
+    def twin(self, snapshot: bytes | None = None) -> "ReplicatedState | None":
+        """Return a state that logs nothing, with a new machine, from a packed snapshot if given.
 
         The result is None if the factory always returns the same machine.
         """
         twin = ReplicatedState(self._factory, lambda _: None)
         if twin.machine is self.machine:
             return None
-        twin.machine.restore(unpack(snapshot, SNAPSHOT_LIMITS))
+        if snapshot is not None:
+            twin.machine.restore(unpack(snapshot, SNAPSHOT_LIMITS))
         return twin
 
     def dump(self) -> Iterator[bytes]:
@@ -311,7 +317,12 @@ class ReplicatedState:
             SavedSession(number, session.oldest, session.results)
             for number, session in self.sessions.items()
         )
-        machine, addresses = self.snapshot()[1], tuple(self.addresses.items())
+        try:
+            machine, addresses = self.snapshot()[1], tuple(self.addresses.items())
+        except SnapshotFailed as error:
+            if self.raises_assertions and self.failure is None:
+                raise ReplicasDiffer(str(error)) from error
+            raise
         try:
             saved = SavedState(self.applied_index, self.hosts, sessions, machine, addresses)
             data = encode(saved, SNAPSHOT_LIMITS)
@@ -334,7 +345,20 @@ class ReplicatedState:
         )
 
 
-def _disk_has_failed(error: Exception) -> bool:
+def _interrupts(error: BaseException) -> bool:
+    """Return whether an error is a signal's or a test tool's, and so no answer of the user's code.
+
+    That code never waits, so even a ``CancelledError`` is its own.
+    """
+    if isinstance(error, KeyboardInterrupt | SystemExit):
+        return True
+    package = type(error).__module__.partition(".")[0]
+    # pytest's outcomes claim to be built in, but unlike those they have a ``pytrace``.
+    of_tool = package in ("kactors", "hypothesis") or hasattr(error, "pytrace")
+    return of_tool and not isinstance(error, Exception)
+
+
+def _disk_has_failed(error: BaseException) -> bool:
     """Return whether an error has come from a disk, and not from a ``raise`` statement."""
     if not (isinstance(error, OSError) and error.errno in _DISK_ERRORS):
         return False

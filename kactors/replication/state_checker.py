@@ -9,19 +9,32 @@ first replica also restores a *twin* from its snapshot. The twin must have the s
 the same commands and queries until the next comparison. A forgotten field shows as soon as it
 changes a result or the state, while a cache that is rightly left out never does. The twin's clock
 is far ahead, because replicas that apply a command in the same second would agree on the date.
+
+Even a new replica starts from a snapshot, so all of them would lose what ``restore`` loses, and get
+what ``snapshot`` changes. So each group also has two *originals*, which are never restored and get
+all commands from the start, with the twin's clock. One shows its state; ``snapshot`` is never
+called on the other, which shows only results.
 """
 
 import json
 import sys
-from collections.abc import Callable
+import warnings
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import Any, Final, NoReturn, Protocol, runtime_checkable
-from weakref import WeakKeyDictionary
 
 import attrs
 
 from kactors.actors.errors import text_of
+from kactors.errors import UntestedWarning
 from kactors.raft.messages import Entry
-from kactors.replication.canonical import Canonicalizer, Form, digest, first_difference
+from kactors.replication.canonical import (
+    Canonicalizer,
+    Form,
+    TooLargeError,
+    digest,
+    first_difference,
+)
 from kactors.replication.config import ELECTION_TICKS
 from kactors.replication.errors import CommandFailed, ReplicasDiffer, SnapshotFailed
 from kactors.replication.fingerprint import Fingerprint, fingerprint, version_of
@@ -39,6 +52,7 @@ _SHOWN_MAX: Final = 300
 #: Over a year, and no whole number of any unit, so that each part of a time differs.
 _TWIN_AHEAD_NS: Final = 34_567_891_234_567_891
 
+_NO_SNAPSHOT: Final = "cannot be saved"
 _NOT_DETERMINISTIC: Final = (
     "The state and the results must depend on the commands alone: not on a clock, random numbers, "
     "the host or a global variable, and query must change nothing."
@@ -46,6 +60,10 @@ _NOT_DETERMINISTIC: Final = (
 _NOT_RESTORED: Final = (
     "Either snapshot or restore leaves out a part of the state, or apply depends on something "
     "else than the state and the command, such as a clock or random numbers."
+)
+_NOT_ORIGINAL: Final = (
+    "Either restore loses a property of the state, such as a type, an order or a deque's maxlen, "
+    "or snapshot changes the state, or __init__ or apply reads a clock or random numbers."
 )
 
 
@@ -55,7 +73,7 @@ class SimulatedHost(Protocol):
 
     name: str
     clock: Clock
-    kernel: object
+    kernel: Any
 
 
 @attrs.frozen
@@ -67,8 +85,29 @@ class _State:
     fingerprint: Fingerprint | None
 
 
-#: The first states and results of each simulation, by group, version, index and term.
-_records: Final[WeakKeyDictionary[object, dict[object, Any]]] = WeakKeyDictionary()
+@attrs.frozen
+class _Witness:
+    """A further instance of the state machine, with its name in errors and their likely cause."""
+
+    state: ReplicatedState
+    name: str = "a replica that was restored"
+    cause: str = _NOT_RESTORED
+
+
+@attrs.define
+class _Shared:
+    """What the replicas of one group share.
+
+    Attributes:
+        records: the first states and results, by version, index and term.
+        originals: the originals, by the version that they run and the index and term that they
+            have reached; None until they are made.
+        has_sets: whether a set whose order can vary was seen in the state.
+    """
+
+    records: dict[object, Any] = attrs.field(factory=dict)
+    originals: dict[object, list[_Witness]] | None = None
+    has_sets: bool = False
 
 
 class StateChecker:
@@ -81,7 +120,6 @@ class StateChecker:
         host: its host.
         group: the ID of its group.
         term_at: returns the term of an entry of its log.
-        warn: called with a message if states cannot be compared.
     """
 
     objection = ""
@@ -92,16 +130,18 @@ class StateChecker:
         host: SimulatedHost,
         group: int,
         term_at: Callable[[int], int | None],
-        warn: Callable[[str], None],
     ) -> None:
         self._state = state
         self._host, self._name = host, host.name
-        self._records = _records.setdefault(host.kernel, {})
-        self._state_key = ("state", group, version_of(state.machine))
-        self._result_key = ("result", group, version_of(state.machine, "apply"))
+        # The kernel keeps this, since a global table would keep alive all that a factory refers to.
+        groups = vars(host.kernel).setdefault("replica_groups", {})
+        self._shared: _Shared = groups.setdefault(group, _Shared())
+        self._state_key = ("state", version_of(state.machine))
+        self._result_key = ("result", version_of(state.machine, "apply"))
+        self._version = version_of(state.machine, "apply", "query")
         self._term_at = term_at
-        self._warn = warn
-        self._twin: ReplicatedState | None = None
+        self._twin: _Witness | None = None
+        self._compared_data: bytes | None = None
         self._term: int | None = None
         self._stride = 1
         self._compared_index = 0
@@ -114,6 +154,8 @@ class StateChecker:
         """Compare a state that has come from a snapshot."""
         self._twin = self._latest = None
         self._term = self._term_at(self._state.applied_index)
+        if self._shared.originals is None and self._state.applied_index:
+            self._shared.originals = {self._position(): self._new_originals()}
         self._compare_states()
 
     def commanded(self, command: bytes, result: bytes) -> None:
@@ -122,9 +164,14 @@ class StateChecker:
 
     def applied(self, entry: Entry) -> None:
         """Compare the result of an entry, and the state if that is due."""
+        before = (self._version, entry.index - 1, self._term)
         self._term, self._idle_ticks = entry.term, 0
+        originals = self._shared.originals or {}
+        moved = originals.pop(before, [])
+        if moved:
+            originals[self._position()] = moved
         result, self._result = self._result, None
-        difference = None if result is None else self._compare_results(result)
+        difference = None if result is None else self._compare_results(result, moved)
         # A difference of the states comes first, because it is usually the cause.
         if difference or entry.index % self._stride == 0:
             self._compare_states()
@@ -132,15 +179,16 @@ class StateChecker:
             self._fail(*difference)
 
     def queried(self, query: bytes, result: bytes) -> None:
-        """Check that the twin gives the same answer, and that the query has changed nothing."""
+        """Check that each witness gives the same answer, and that the query has changed nothing."""
         latest, self._latest = self._latest, ("query", query)
-        if (twin := self._twin) is not None:
-            other = _call(twin, "query", query)
-            if (difference := _results_differ(result, other)) and all(
-                (_call(self._state, "query", query), _call(twin, "query", query)) == (result, other)
+        for witness in filter(None, (self._twin, *self._originals())):
+            other = _call(witness.state, "query", query)
+            if (difference := self._results_differ(result, other)) and all(
+                _call(self._state, "query", query) == result
+                and _call(witness.state, "query", query) == other
                 for _ in range(_REPETITIONS)
             ):
-                self._fail(self._against_twin(difference), _NOT_RESTORED)
+                self._fail(self._against_witness(witness, difference), witness.cause)
         if self._stride == 1:
             self._compare_states(keep_twin=True)
         self._latest = latest
@@ -151,9 +199,41 @@ class StateChecker:
         if self._idle_ticks == ELECTION_TICKS and self._compared_index < self._state.applied_index:
             self._compare_states()
 
+    def _position(self) -> object:
+        return self._version, self._state.applied_index, self._term
+
+    def _originals(self) -> list[_Witness]:
+        """Return the originals if they are at this replica's position and run its code."""
+        return (self._shared.originals or {}).get(self._position(), [])
+
+    def _new_originals(self) -> list[_Witness]:
+        if self._state.sessions:  # the disks have come from elsewhere
+            self._warn("is not compared with an instance that was never restored: it has a past")
+            return []
+        with self._clock_ahead():
+            shown, untouched = self._state.twin(), self._state.twin()
+        if shown is None or untouched is None:
+            self._warn("is not compared with further instances: its factory must make a new one")
+            return []
+        return [
+            _Witness(shown, "an instance that was never restored", _NOT_ORIGINAL),
+            _Witness(untouched, "an instance that was never saved or restored", _NOT_ORIGINAL),
+        ]
+
+    @contextmanager
+    def _clock_ahead(self) -> Iterator[None]:
+        clock = self._host.clock
+        self._host.clock = Clock(
+            lambda: clock.monotonic_ns() + _TWIN_AHEAD_NS, offset_ns=clock.offset_ns
+        )
+        try:
+            yield
+        finally:
+            self._host.clock = clock
+
     def _record(self, key: object, make: Callable[[], Any]) -> Any:
         """Return the record for the present position, which the first replica makes."""
-        records, key = self._records, (key, self._state.applied_index, self._term)
+        records, key = self._shared.records, (key, self._state.applied_index, self._term)
         if key not in records:
             if len(records) >= _RECORDS_MAX:
                 for old in list(records)[: _RECORDS_MAX // 4]:
@@ -161,35 +241,43 @@ class StateChecker:
             records[key] = make()
         return records[key]
 
-    def _compare_results(self, result: bytes) -> tuple[str, str] | None:
-        """Give the command to the twin; return a difference of the results with its cause."""
+    def _compare_results(self, result: bytes, originals: list[_Witness]) -> tuple[str, str] | None:
+        """Give the command to the witnesses; return a difference of the results with its cause."""
         assert self._latest is not None, "a result has its command"
-        if self._twin is not None:
-            clock = self._host.clock
-            self._host.clock = Clock(
-                lambda: clock.monotonic_ns() + _TWIN_AHEAD_NS, offset_ns=clock.offset_ns
-            )
-            try:
-                other = _call(self._twin, "apply", self._latest[1])
-            finally:
-                self._host.clock = clock
-            if difference := _results_differ(result, other):
-                return self._against_twin(difference), _NOT_RESTORED
+        witnesses = [*filter(None, (self._twin, *originals))]
+        with self._clock_ahead():
+            others = [_call(witness.state, "apply", self._latest[1]) for witness in witnesses]
+        for witness, other in zip(witnesses, others, strict=True):
+            if difference := self._results_differ(result, other):
+                return self._against_witness(witness, difference), witness.cause
         host, other = self._record(self._result_key, lambda: (self._name, result))
-        if difference := _results_differ(result, other):
+        if difference := self._results_differ(result, other):
             return self._against(host, difference), _NOT_DETERMINISTIC
         return None
+
+    def _results_differ(self, own: bytes, other: bytes) -> tuple[str, str, str] | None:
+        if own == other:
+            return None
+        left, right = _form_of_result(own), _form_of_result(other)
+        if left != right and self._has_sets():
+            left, right = (_form_of_result(data, ordered=False) for data in (own, other))
+        return None if left == right else first_difference("the result", left, right)
+
+    def _has_sets(self) -> bool:
+        """Return whether a result may have the order of a set, which `restore` can change."""
+        if not self._shared.has_sets:
+            # The command may have removed the set, so an earlier state counts, too.
+            states = (self._state, self._state.twin(self._compared_data))
+            self._shared.has_sets = any(_holds_set(state.machine) for state in states if state)
+        return self._shared.has_sets
 
     def _compare_states(self, *, keep_twin: bool = False) -> None:
         state = self._state
         self._compared_index = state.applied_index
-        if self._given_up or not state.applied_index:
+        if self._given_up or not state.applied_index or state.failure is not None:
             return
-        try:
-            snapshot, data = state.snapshot()
-        except SnapshotFailed:
-            self._give_up("its snapshot has failed")
-            return
+        snapshot, data = self._snapshot()
+        self._compared_data = data
         self._stride = 1 << (len(data) // _BYTES_PER_ENTRY).bit_length()
         packed = digest(data)
         made: list[_State] = []  # only the first replica, or one with other bytes, needs the forms
@@ -205,35 +293,66 @@ class StateChecker:
         if first.packed != packed and (difference := self._states_differ(own(), first)):
             self._fail(self._against(first.host, difference), _NOT_DETERMINISTIC)
         if not keep_twin:
-            self._compare_twin(packed, own)
+            self._compare_witness(self._twin, packed, own)
             self._twin = None
         if is_first:
+            self._check_snapshot_changes_nothing(data, own())
             self._restore_twin(data)
-            self._compare_twin(packed, own)
+            self._compare_witness(self._twin, packed, own)
+            # Without attributes, equal states could differ in the layout that a restore gives
+            # them, as the pages of a database do.
+            if (forms := own().fingerprint) and forms.attributes and self._originals():
+                self._compare_witness(self._originals()[0], packed, own)
+
+    def _snapshot(self) -> tuple[Any, bytes]:
+        try:
+            return self._state.snapshot()
+        except SnapshotFailed as error:
+            self._fail(str(error), "A real group could not shorten its log.", _NO_SNAPSHOT)
+
+    def _check_snapshot_changes_nothing(self, data: bytes, before: _State) -> None:
+        snapshot, again = self._snapshot()
+        if again == data or before.fingerprint is None:
+            return
+        after = fingerprint(self._state.machine, snapshot, _VALUES_MAX)
+        # A snapshot that differs every time, as an encrypted one does, shows nothing.
+        if after and after.snapshot != before.fingerprint.snapshot and self._snapshot()[1] == again:
+            place, one, other = first_difference(
+                "snapshot()", json.loads(before.fingerprint.snapshot), json.loads(after.snapshot)
+            )
+            problem = f"{place} is {one}, but {other} when it is called again"
+            self._fail(problem, "snapshot must not change the state.", _NO_SNAPSHOT)
 
     def _restore_twin(self, data: bytes) -> None:
         try:
-            self._twin = self._state.twin(data)
+            twin = self._state.twin(data)
         except Exception as error:  # noqa: BLE001 - it becomes the context of the failure
             problem = f"restore cannot take the snapshot of {self._name}: {text_of(error)}"
             self._fail(problem, "A replica could not start again.")
+        self._twin = None if twin is None else _Witness(twin)
 
-    def _compare_twin(self, packed: bytes, own: Callable[[], _State]) -> None:
-        if self._twin is None:
+    def _compare_witness(
+        self, witness: _Witness | None, packed: bytes, own: Callable[[], _State]
+    ) -> None:
+        if witness is None or self._given_up:
             return
         try:
-            snapshot, data = self._twin.snapshot()
+            snapshot, data = witness.state.snapshot()
         except SnapshotFailed as error:
-            self._fail(f"after restore, {error}", _NOT_RESTORED)
+            self._fail(f"on {witness.name}, {error}", witness.cause)
         if digest(data) != packed:
-            twin = _State("", b"", fingerprint(self._twin.machine, snapshot, _VALUES_MAX))
-            if difference := self._states_differ(own(), twin):
-                self._fail(self._against_twin(difference), _NOT_RESTORED)
+            other = _State("", b"", fingerprint(witness.state.machine, snapshot, _VALUES_MAX))
+            if difference := self._states_differ(own(), other):
+                self._fail(self._against_witness(witness, difference), witness.cause)
 
     def _states_differ(self, own: _State, other: _State) -> tuple[str, str, str] | None:
         left, right = own.fingerprint, other.fingerprint
         if left is None or right is None:
-            self._give_up(f"it is too deeply nested, or has more than {_VALUES_MAX} values")
+            self._given_up, self._twin = True, None
+            self._warn(
+                "is no longer compared with that of other replicas: it is too deeply nested, or "
+                f"has more than {_VALUES_MAX} values"
+            )
             return None
         if left.matches(right):
             return None
@@ -249,27 +368,27 @@ class StateChecker:
                 return named
         return difference
 
-    def _give_up(self, reason: str) -> None:
-        self._given_up, self._twin = True, None
-        self._warn(f"the state is no longer compared with that of other replicas: {reason}")
+    def _warn(self, text: str) -> None:
+        name = type(self._state.machine).__name__
+        warnings.warn(f"the state of {name} {text}", UntestedWarning, stacklevel=1)
 
     def _against(self, host: str, difference: tuple[str, str, str]) -> str:
         place, own, other = difference
         where = f"on {host}" if host != self._name else "when it was at this position before"
         return f"{place} is {own} on {self._name}, but {other} {where}"
 
-    def _against_twin(self, difference: tuple[str, str, str]) -> str:
+    def _against_witness(self, witness: _Witness, difference: tuple[str, str, str]) -> str:
         place, own, other = difference
-        return f"{place} is {own} on {self._name}, but {other} on a replica that was restored"
+        return f"{place} is {own} on {self._name}, but {other} on {witness.name}"
 
-    def _fail(self, difference: str, cause: str) -> NoReturn:
+    def _fail(self, difference: str, cause: str, fault: str = "differ") -> NoReturn:
         when = "at the start from a snapshot"
         if self._latest is not None:
             kind, data = self._latest
             when = f"after the {kind} {repr(unpack(data, COMMAND_LIMITS))[:_SHOWN_MAX]}"
         raise ReplicasDiffer(
-            f"the replicas of {type(self._state.machine).__name__} differ at position "
-            f"{self._state.applied_index} of the log, {when}: {difference}. {cause}"
+            f"the replicas of {type(self._state.machine).__name__} {fault} at position "
+            f"{self._state.applied_index} of the log, {when}: {difference.rstrip('.')}. {cause}"
         )
 
 
@@ -278,17 +397,19 @@ def _call(state: ReplicatedState, method: str, data: bytes) -> bytes:
     return state.query(argument) if method == "query" else state.call(method, argument)
 
 
-def _results_differ(own: bytes, other: bytes) -> tuple[str, str, str] | None:
-    if own == other:
-        return None
-    left, right = _form_of_result(own), _form_of_result(other)
-    return None if left == right else first_difference("the result", left, right)
+def _holds_set(machine: object) -> bool:
+    canonicalizer = Canonicalizer(_VALUES_MAX)
+    try:
+        canonicalizer.form([machine, getattr(machine, "__dict__", None)])
+    except (TooLargeError, RecursionError):
+        return True
+    return any(size > 1 for size in canonicalizer.set_sizes)
 
 
-def _form_of_result(data: bytes) -> Form:
+def _form_of_result(data: bytes, *, ordered: bool = True) -> Form:
     result = unpack(data, RESULT_LIMITS)
     if isinstance(result, CommandFailed):
         return result.problem.partition(":")[0]  # the rest may have addresses of objects
     canonicalizer = Canonicalizer(sys.maxsize)
-    canonicalizer.unordered = range(sys.maxsize)  # any list may have the order of a set
+    canonicalizer.unordered = range(0 if ordered else sys.maxsize)
     return canonicalizer.form(result)

@@ -9,6 +9,8 @@ from typing import Any, Final
 
 from kactors.wire import REGISTRY, Limits
 from kactors.wire.any_value import pack_value, unpack_value
+from kactors.wire.errors import FrameTooLarge, TooDeep
+from kactors.wire.registry import Registry
 
 COMMAND_LIMITS: Final = Limits(size_bytes=1 << 20)
 RESULT_LIMITS: Final = Limits(size_bytes=4 << 20)
@@ -27,12 +29,27 @@ def pack(value: object, limits: Limits) -> bytes:
     Raises:
         WireError: the value has a part of another type, contains itself, or exceeds ``limits``.
     """
-    return pack_value(value, _LENIENT, limits)
+    return _pack(value, _LENIENT, limits)
 
 
 def pack_snapshot(state: object) -> bytes:
     """Encode a state as `pack` does, but let an int in a ``float`` field stay an int, and so on."""
-    return pack_value(state, _STRICT, SNAPSHOT_LIMITS)
+    return _pack(state, _STRICT, SNAPSHOT_LIMITS)
+
+
+def _pack(value: object, registry: Registry, limits: Limits) -> bytes:
+    try:
+        return pack_value(value, registry, limits)
+    except (FrameTooLarge, TooDeep) as error:
+        # The usual advice is to raise the limit, but these limits are no settings.
+        problem = "the value is nested too deeply for a replica: flatten it"
+        if isinstance(error, FrameTooLarge):
+            problem = (
+                f"{error.size_bytes} bytes are more than the fixed limit of {error.limit_bytes}: "
+                "divide the data, or store it elsewhere and replicate a reference to it"
+            )
+        error.args = (problem,)
+        raise
 
 
 def unpack(data: bytes, limits: Limits, *, strict: bool = True) -> Any:

@@ -5,7 +5,7 @@ import dataclasses
 import os
 import subprocess
 import sys
-from collections import OrderedDict, deque
+from collections import OrderedDict, deque, namedtuple
 from datetime import UTC, datetime, timedelta, timezone
 from decimal import Decimal
 from enum import Enum, IntEnum
@@ -168,6 +168,13 @@ def test_a_class_may_gain_a_field_with_a_default() -> None:
     notes = dataclasses.field(default_factory=list)
     new = dataclasses.make_dataclass("Job", ["id", ("priority", int, 0), ("notes", list, notes)])
     assert text(old(1)) == text(new(1)) != text(new(1, priority=2))
+
+
+def test_a_named_tuple_may_gain_fields_with_defaults() -> None:
+    old = namedtuple("old", "id")
+    new = namedtuple("new", "id priority note", defaults=(0, ""))
+    assert text(old(1)) == text(new(1))
+    assert len({text(new(1)), text(new(1, priority=2)), text(new(1, note=2))}) == 3
 
 
 def test_the_work_is_bounded_even_if_parts_are_shared() -> None:

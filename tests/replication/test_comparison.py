@@ -53,6 +53,7 @@ def test_a_replica_that_differs_stops_until_its_directory_is_deleted(leads: bool
     ((name, reason),) = stopped(group).items()
     assert name == host
     assert "who are a majority" in reason
+    assert "state_version" in reason
     assert group.query() == ["first", "later"]
     group.world.given_up.clear()
     group.restart(host)

@@ -1,5 +1,6 @@
 """Commands, queries, errors and sessions of a replicated state machine."""
 
+import asyncio
 import logging
 from contextlib import ExitStack
 from functools import partial
@@ -23,9 +24,10 @@ from kactors.replication import (
 )
 from kactors.replication.messages import OpenSession, Submit
 from kactors.replication.values import COMMAND_LIMITS, RESULT_LIMITS, pack, unpack
-from kactors.runtime import open_nursery
+from kactors.runtime import open_nursery, sleep
 from kactors.storage.live_disk import LiveDisk
 from kactors.wire import WireError, message, remote_error
+from kactors.wire.errors import FrameTooLarge
 from tests.loops import run_on_loop
 from tests.replication.group import HOSTS, Group, Journal
 
@@ -134,9 +136,54 @@ def test_a_command_that_the_leader_cannot_decode_does_not_enter_the_log() -> Non
         group.world.call("client", submit)
 
 
-def test_a_snapshot_that_fails_is_logged_and_the_replica_continues(
-    caplog: pytest.LogCaptureFixture,
+@pytest.mark.parametrize("error", [asyncio.CancelledError, GeneratorExit, BaseException])
+def test_an_error_that_is_no_exception_is_an_answer_too(error: type[BaseException]) -> None:
+    class Raises(Journal):
+        def apply(self, command: Any) -> Any:
+            raise error
+
+    group = Group(machine=Raises)
+    with pytest.raises(CommandFailed, match=f"Raises.apply raised {error.__name__}"):
+        group.apply("line")
+    assert group.query() == []
+
+
+def test_a_command_that_is_too_large_is_refused_with_advice_that_can_be_followed() -> None:
+    with pytest.raises(FrameTooLarge, match="fixed limit of 1048576: divide the data"):
+        Group().apply(bytes(2 << 20))
+
+
+@pytest.mark.parametrize(("size", "sent"), [(1, 256), (20_000, 8)])
+def test_calls_beyond_a_bound_wait_in_the_client_and_change_nothing_meanwhile(
+    size: int, sent: int
 ) -> None:
+    group = Group(config=ReplicaConfig())
+    group.apply("first")
+    outcomes: list[type] = []
+
+    async def apply(timeout: float) -> None:
+        try:
+            outcomes.append(type(await group.client.apply(bytes(size), timeout=timeout)))
+        except ClusterUnavailable as error:
+            outcomes.append(type(error))
+
+    async def burst() -> None:
+        async with open_nursery() as nursery:
+            for _ in range(sent + 5):
+                nursery.start_soon(apply, 30)
+            await sleep(1e-6)
+            await apply(1e-6)
+
+    group.call(burst)
+    assert outcomes == [ClusterUnavailable] + [int] * (sent + 5)
+    assert group.apply("last") == sent + 6
+
+
+def test_a_snapshot_that_fails_is_logged_and_a_live_replica_continues(
+    caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("kactors.replication.replica.SimulatedHost", type("NoHost", (), {}))
+
     class Forgetful(Journal):
         def snapshot(self) -> Any:
             return iter(self.lines) if self.lines else []

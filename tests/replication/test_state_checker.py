@@ -7,14 +7,17 @@ import json
 import logging
 import pickle
 import random  # noqa: TID251 - a planted mistake
+import sqlite3
 import threading  # noqa: TID251 - only for a lock
 import time  # noqa: TID251 - a planted mistake
 import uuid  # noqa: TID251 - a planted mistake
-from collections import deque
+import weakref
+from collections import defaultdict, deque
 from typing import Any
 
 import pytest
 
+from kactors.errors import UntestedWarning
 from kactors.replication import ReplicaConfig, ReplicasDiffer
 from kactors.runtime import current_time
 from tests.replication.group import HOSTS, Group, Journal
@@ -171,6 +174,75 @@ class Shuffles(Journal):
         random.shuffle(self.lines)
 
 
+class CannotBeSaved(Queue):
+    """Gains a part that no snapshot can hold."""
+
+    def job(self, command: Any) -> Any:
+        return defaultdict(list)
+
+
+class CannotBeSavedAtFirst(Queue):
+    """Begins with a part that no snapshot can hold."""
+
+    def __init__(self) -> None:
+        self.count, self.jobs = 0, defaultdict(list)
+
+
+class BeginsWithTheTime(Queue):
+    """Notes when it was made, on which hosts that start together agree."""
+
+    def __init__(self) -> None:
+        self.count, self.jobs = 0, {0: time.time()}
+
+
+class RestoreLosesTheBound(Journal):
+    """Keeps two lines, until it is restored."""
+
+    def __init__(self) -> None:
+        self.lines: Any = deque(maxlen=2)
+
+    def restore(self, snapshot: Any) -> None:
+        self.lines = deque(snapshot)
+
+
+class SnapshotDrains(Journal):
+    """Gives its lines away."""
+
+    def snapshot(self) -> Any:
+        lines, self.lines = self.lines, []
+        return lines
+
+
+class QueryForgetsTheBuffer(Journal):
+    """Shows a line only after a snapshot."""
+
+    buffer: tuple[Any, ...] = ()
+
+    def apply(self, command: Any) -> None:
+        self.buffer += (command,)
+
+    def snapshot(self) -> Any:
+        self.lines, self.buffer = [*self.lines, *self.buffer], ()
+        return self.lines
+
+
+class ShufflesItsResult(Queue):
+    """Answers in a random order."""
+
+    def apply(self, command: Any) -> Any:
+        return tuple(random.sample(range(9), 9))
+
+
+class RestoreReverses(Queue):
+    """Loses the order of its jobs, which a query shows."""
+
+    def query(self, _: object) -> Any:
+        return list(self.jobs)
+
+    def restore(self, snapshot: Any) -> None:
+        self.count, self.jobs = snapshot[0], dict(reversed(snapshot[1].items()))
+
+
 def exercise(machine: Any, commands: int = 3, **options: Any) -> Group:
     """Send some commands and a query to a group with the default settings and without faults."""
     group = Group(machine=machine, config=ReplicaConfig(), **options)
@@ -203,6 +275,14 @@ def exercise(machine: Any, commands: int = 3, **options: Any) -> Group:
         (QueryChangesTheState, r"after the query None: self.jobs\[3\] is absent"),
         (ResultReadsTheClock, r"the result\[\d\] is \d"),
         (Shuffles, r"self.lines\[\d+\] is 'job 0 "),
+        (CannotBeSaved, "cannot be saved at position 4 .* a defaultdict cannot be encoded"),
+        (CannotBeSavedAtFirst, "snapshot has failed: .* a defaultdict cannot be encoded"),
+        (BeginsWithTheTime, r"self.jobs\[0\] is .* never restored.* __init__"),
+        (RestoreLosesTheBound, r"command 'job 2': self.lines\[0\] .* never restored"),
+        (SnapshotDrains, "when it is called again. snapshot must not change the state"),
+        (QueryForgetsTheBuffer, r"the result\[0\] is 'job 0' .* never saved or restored"),
+        (ShufflesItsResult, r"the result\[\d\] is \d"),
+        (RestoreReverses, r"query None: the result\[0\] is 1 on \w, but 3"),
     ],
     ids=lambda value: getattr(value, "__name__", ""),
 )
@@ -212,8 +292,15 @@ def test_a_planted_mistake_is_found_by_the_comparison_alone(machine: type, text:
 
 
 def test_a_single_replica_is_compared_with_its_earlier_life() -> None:
-    group = exercise(ReadsTheClock, hosts=("a",))
+    setting: list[str] = []
+
+    class ReadsAGlobal(Queue):
+        def job(self, command: Any) -> Any:
+            return len(setting)
+
+    group = exercise(ReadsAGlobal, hosts=("a",))
     group.world.crash("a")
+    setting.append("changed")
     group.restart("a")
     with pytest.raises(ReplicasDiffer, match="when it was at this position before"):
         group.query()
@@ -320,10 +407,39 @@ class Slotted:
         self.names = {*sorted(json.loads(snapshot)["names"], reverse=True)}
 
 
-@pytest.mark.parametrize("machine", [Queue, Untidy, Pickled, Slotted])
-def test_equal_states_are_not_called_different(
-    machine: type, caplog: pytest.LogCaptureFixture
-) -> None:
+class EmptiesItsSet(Slotted):
+    """A correct state machine whose result has the order of a set that is gone by then."""
+
+    def apply(self, command: Any) -> Any:
+        if len(self.names) < 4:
+            return super().apply(command)
+        names, self.names = self.names, set()
+        return tuple(names)
+
+
+class Database:
+    """A correct state machine whose snapshot shows whether it was ever restored."""
+
+    def __init__(self) -> None:
+        self.db = sqlite3.connect(":memory:", isolation_level=None)
+        self.db.execute("create table jobs(text)")
+        weakref.finalize(self, self.db.close)
+
+    def apply(self, command: Any) -> None:
+        self.db.execute("insert into jobs values(?)", [command])
+
+    def query(self, _: object) -> Any:
+        return self.db.execute("select * from jobs").fetchall()
+
+    def snapshot(self) -> Any:
+        return self.db.serialize()
+
+    def restore(self, snapshot: Any) -> None:
+        self.db.deserialize(snapshot)
+
+
+@pytest.mark.parametrize("machine", [Queue, Untidy, Pickled, Slotted, EmptiesItsSet, Database])
+def test_equal_states_are_not_called_different(machine: type) -> None:
     group = Group(machine=machine)
     for host in HOSTS:
         for _ in range(5):
@@ -332,7 +448,6 @@ def test_equal_states_are_not_called_different(
         group.world.crash(host)
         group.restart(host)
     group.world.run_for(5)
-    assert "no longer compared" not in caplog.text
 
 
 class Reshaped(Queue):
@@ -358,7 +473,7 @@ def test_a_rolling_upgrade_may_change_the_shape_of_the_snapshot() -> None:
     assert group.apply("job") == {"id": 4}
 
 
-def test_a_state_that_cannot_be_compared_is_reported(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_state_that_cannot_be_compared_is_reported() -> None:
     class Nested(Untidy):
         def __init__(self) -> None:
             super().__init__()
@@ -369,5 +484,11 @@ def test_a_state_that_cannot_be_compared_is_reported(caplog: pytest.LogCaptureFi
         def snapshot(self) -> Any:
             return super().snapshot() if self.chain else None
 
-    exercise(Nested)
-    assert "no longer compared with that of other replicas: it is too deeply" in caplog.text
+    with pytest.warns(UntestedWarning, match="no longer compared .* it is too deeply nested"):
+        exercise(Nested)
+
+
+def test_a_factory_that_makes_no_new_machine_is_reported() -> None:
+    machine = Queue()
+    with pytest.warns(UntestedWarning, match="its factory must make a new one"):
+        exercise(lambda: machine, hosts=("a",))
