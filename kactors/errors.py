@@ -16,4 +16,4 @@ class KactorsError(Exception):
 
 
 class UntestedWarning(KactorsError, UserWarning):
-    """A fault that was injected into a world has had no effect, so it has tested nothing."""
+    """A simulation has left something untested, such as a fault that has had no effect."""

@@ -178,5 +178,5 @@ def test_a_program_that_really_waits_is_interrupted_and_told_what_to_do(world: W
     program = world.hosts["a"].run_program(block)
     world.run_for(1.0)
 
-    assert "has waited for five real seconds in test_refusals.py:" in str(program.exits[0].error)
+    assert f"has waited for five real seconds in {__file__}:" in str(program.exits[0].error)
     assert "wait with asyncio" in str(program.exits[0].error)
