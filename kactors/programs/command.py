@@ -14,7 +14,6 @@ from typing import Any, Final
 import attrs
 
 from kactors.programs.errors import ProgramError
-from kactors.programs.module_space import warm
 
 _WITHOUT_EFFECT: Final = ("-u", "-B")
 """The options of Python that make no difference in a simulation."""
@@ -69,7 +68,7 @@ def _console_scripts_named(name: str) -> Any:
 
 
 def parse(line: str) -> Command:
-    """Parse a command line; its modules are imported, but a script is not run yet.
+    """Parse a command line; none of the program's code runs yet.
 
     Raises:
         ProgramError: the command does not start a Python program.
@@ -94,7 +93,6 @@ def parse(line: str) -> Command:
             "give its path, or install it"
         )
     command = next(iter(entry_points))
-    warm(command.load)
     return Command(tuple(words), lambda: sys.exit(command.load()()))
 
 

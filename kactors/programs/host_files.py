@@ -24,6 +24,7 @@ import weakref
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from fnmatch import fnmatchcase
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -44,6 +45,7 @@ _IN_MKDTEMP: Final = "tmp????????/?*"
 _GIVEN: Final = frozenset({"/home/program", "/run", "/tmp", "/var/lib", "/var/log"})  # noqa: S108 - the host's
 """The folders that every host has, even if the machine lacks them."""
 _LINKS_MAX: Final = 40
+OF_KERNEL: Final = ("/dev/", "/proc/", "/sys/")
 
 _of_host: Final[weakref.WeakValueDictionary[int, HostFiles]] = weakref.WeakValueDictionary()
 """By the identity of the host, whose hooks keep its files alive."""
@@ -65,6 +67,8 @@ class HostFiles:
             give absolute paths. At first these are the test's temporary folders, of pytest and of
             `tempfile`, and those in the environment variable ``KACTORS_SHARED_FOLDERS``.
         limits: sentences about what the simulation of these files could not test.
+        readers: for descriptors that read a file of the machine, its path and a function that
+            tells whether the descriptor is still open.
     """
 
     def __init__(self, host: SimHost) -> None:
@@ -72,6 +76,8 @@ class HostFiles:
         of_test = _OF_PYTEST, os.path.join(tempfile.gettempdir(), _IN_MKDTEMP)
         self.shared: list[str | os.PathLike[str]] = [*of_test, *filter(None, listed)]
         self.limits: dict[str, None] = {}
+        self.readers: dict[int, tuple[str, Callable[[], bool]]] = {}
+        self._folders = {*_GIVEN, *map(os.path.dirname, _GIVEN)}  # known not to be links
         self._host: Any = host
         self._disk = host.disk if isinstance(host.disk, SimDisk) else SimDisk(seed=host.seed)
         self._wipes = self._disk.wipes
@@ -128,7 +134,7 @@ class HostFiles:
 
     def _from_test(self, path: str | os.PathLike[str]) -> str:
         self.refresh()
-        return self.resolve(os.path.abspath(path))
+        return self.resolve(os.path.join(os.getcwd(), path))
 
     # -- names; all paths are absolute and resolved --------------------------------------
 
@@ -142,25 +148,40 @@ class HostFiles:
 
     def shares(self, path: str) -> bool:
         """Return whether a path lies in one of the `shared` folders."""
-        patterns = (os.path.join(folder, "*") for folder in self.shared)
+        patterns = (pattern for folder in self.shared for pattern in _patterns(os.fspath(folder)))
         return any(fnmatchcase(f"{path}/", pattern) for pattern in patterns) and not self.owns(path)
 
     def resolve(self, path: str, *, follow: bool = True) -> str:
-        """Return a path without the host's own symbolic links, which could lead out of the root."""
-        if not self._links:
-            return path
-        for _ in range(_LINKS_MAX):
-            parts = path.split("/")
-            for count in range(2, len(parts) + follow):
-                link = self.mirror.file("/".join(parts[:count]))
-                if link is not None and link in self._links:
-                    above = "/".join(parts[: count - 1]) or "/"
-                    target = os.path.join(above, os.fsdecode(link.cache), *parts[count:])
-                    path = os.path.normpath(target)
-                    break
+        """Return a path without ``..`` and symbolic links, those of the host and of the machine."""
+        done, rest, links = "", path.rstrip("/").split("/")[::-1], 0
+        while rest:
+            part = rest.pop()
+            if part == "..":
+                done = done.rpartition("/")[0]
+            elif part in {"", "."}:
+                continue
+            elif (rest or follow) and (target := self._target_of(f"{done}/{part}")):
+                if (links := links + 1) > _LINKS_MAX:
+                    raise os_error(errno.ELOOP, path)
+                done = "" if target.startswith("/") else done
+                rest += target.split("/")[::-1]
             else:
-                return path
-        raise os_error(errno.ELOOP, path)
+                done = f"{done}/{part}"
+        return done or "/"
+
+    def _target_of(self, path: str) -> str:
+        """Return the target of a symbolic link; an empty string for anything else."""
+        if self.owns(path):
+            link = self.mirror.file(path)
+            return os.fsdecode(link.cache) if link is not None and link in self._links else ""
+        if path not in self._folders and not path.startswith(OF_KERNEL):
+            with on_machine(), suppress(OSError):
+                mode = os.lstat(path).st_mode
+                if stat.S_ISLNK(mode):
+                    return os.readlink(path)
+                if stat.S_ISDIR(mode):
+                    self._folders.add(path)
+        return ""
 
     def real(self, path: str) -> str:
         """Return the machine's path at which the host reads one of its paths."""
@@ -169,7 +190,10 @@ class HostFiles:
                 if not os.path.isdir(path):
                     self._merge(path)
                     self._own.add(path)
-        return self._root + path if self.owns(path) else path
+        if not self.owns(path):
+            return path
+        self._date_if_changed(self._root + path)
+        return self._root + path
 
     def differs(self, path: str) -> bool:
         """Return whether a folder can have other entries than on the machine."""
@@ -183,6 +207,8 @@ class HostFiles:
             kept = [entry for entry in entries if os.path.join(path, entry.name) not in self._own]
             own = os.scandir(self._root + path)
             entries = kept + [entry for entry in own if os.path.join(path, entry.name) in self._own]
+        for entry in entries:
+            self.real(os.path.join(path, entry.name))  # dates what is the host's own
         return tuple(sorted(entries, key=lambda entry: entry.name))
 
     @on_machine()
@@ -191,7 +217,7 @@ class HostFiles:
 
         A file of the machine is copied there first. A folder of the machine stays visible.
         """
-        if os.path.isdir(self.real(path)) and not self.owns(path):
+        if os.path.isdir(self.real(path)) and not self.owns(path) and not self._target_of(path):
             self._merge(path)
         elif not self.owns(path):
             parent = os.path.dirname(path)
@@ -199,10 +225,21 @@ class HostFiles:
             if not self.owns(parent):
                 self._merge(parent)
             self._own.add(path)
-            if os.path.isfile(path):
-                shutil.copy2(path, self._root + path)
+            if os.path.isfile(path) or os.path.islink(path):
+                shutil.copy2(path, self._root + path, follow_symlinks=False)
                 self.adopt(path)
+                self._move_readers(path)
         return self._root + path
+
+    def _move_readers(self, path: str) -> None:
+        """Let the descriptors that read a file of the machine read the host's copy instead."""
+        for number, (name, is_open) in tuple(self.readers.items()):
+            if name == path and is_open():
+                del self.readers[number]
+                with suppress(OSError):  # code in C has closed it
+                    if os.path.samestat(os.fstat(number), os.stat(path)):
+                        offset = os.lseek(number, 0, os.SEEK_CUR)
+                        _reopen(number, self._root + path, os.O_RDONLY, offset)
 
     def claim_for_removal(self, path: str) -> str:
         """Like `claim`, but hide a folder of the machine, which must be empty for the host."""
@@ -244,6 +281,7 @@ class HostFiles:
                 content.write(0, os.fsencode(os.readlink(self._root + path)))
                 content.settle(content.last_number)
         self.mirror.change(added=path, content=content)
+        self.date_changes(path)
 
     def adopt(self, path: str) -> None:
         """Record what the root has at a path, as synced."""
@@ -251,10 +289,27 @@ class HostFiles:
             self.created(path)
         self.mirror.keep(path, _bytes_of(self._root + path))
 
+    def now_ns(self) -> int:
+        """Return the time of the host's wall clock."""
+        return int(self._host.clock.wall_ns())
+
     def touch(self, real: str | int) -> None:
         """Date a real file by the host's clock."""
-        now_ns = self._host.clock.wall_ns()
+        now_ns = self.now_ns()
         os.utime(real, ns=(now_ns, now_ns))
+
+    def date_changes(self, path: str) -> None:
+        """Date a name that has just been added or removed, and its folder."""
+        self._date_if_changed(self._root + path)
+        self._date_if_changed(self._root + os.path.dirname(path))
+
+    @on_machine()
+    def _date_if_changed(self, real: str) -> None:
+        """Replace a modification time that the kernel has set, which equals the change time."""
+        with suppress(OSError):
+            about = os.lstat(real)
+            if about.st_mtime_ns == about.st_ctime_ns:
+                os.utime(real, ns=(self.now_ns(),) * 2, follow_symlinks=False)
 
     def adopt_changes(self) -> dict[str, None]:
         """Record what has changed in the root unobserved; return the files that have."""
@@ -263,6 +318,7 @@ class HostFiles:
         for folder, folders, files in os.walk(self._root):
             folders.sort()
             for real in (f"{folder}/{name}" for name in sorted((*folders, *files))):
+                self._date_if_changed(real)
                 path, about = real.removeprefix(self._root), os.lstat(real)
                 data, content = _bytes_of(real), missing.pop(path, None)
                 if data is not None and (content is None or content.cache != data):
@@ -331,7 +387,6 @@ class HostFiles:
                 os.mkdir(real)
             elif content in self._links:
                 os.symlink(content.cache, real)
-                continue
             elif content in built:
                 os.link(built[content], real)
             else:
@@ -339,7 +394,10 @@ class HostFiles:
                 now = os.stat(real)
                 self._by_inode[now.st_dev, now.st_ino] = content
                 self.touch(real)
-            if about := self._about.get(content or path):
+        # Only now, because each new name has changed the time of its folder.
+        for path, content in self.mirror.entries().items():
+            if content not in self._links and (about := self._about.get(content or path)):
+                real = self._root + path
                 os.chmod(real, stat.S_IMODE(about.st_mode) | (0 if content else stat.S_IRWXU))
                 os.utime(real, ns=(about.st_atime_ns, about.st_mtime_ns))
         return built
@@ -367,10 +425,23 @@ class HostFiles:
         built = self._new_root()
         for number, content, flags, offset in self._descriptors:
             if content in built:
-                own = os.open(built[content], flags)
-                os.lseek(own, offset, os.SEEK_SET)
-                os.dup2(own, number, inheritable=False)
-                os.close(own)
+                _reopen(number, built[content], flags, offset)
+
+
+def _reopen(number: int, real: str, flags: int, offset: int) -> None:
+    """Make a descriptor refer to another file."""
+    own = os.open(real, flags)
+    os.lseek(own, offset, os.SEEK_SET)
+    os.dup2(own, number, inheritable=False)
+    os.close(own)
+
+
+@cache
+@on_machine()
+def _patterns(folder: str) -> set[str]:
+    """Return the patterns for everything in a folder, whose path may contain symbolic links."""
+    resolved = os.path.realpath(folder) if os.path.isabs(folder) else folder
+    return {os.path.join(folder, "*"), os.path.join(resolved, "*")}
 
 
 @contextmanager

@@ -39,12 +39,14 @@ class Exit:
         error: the exception that it has not caught, if there was one.
         at: the time of the end, by the host's monotonic clock in seconds.
         output: the end of an executable's output; of a Python program, its message to `sys.exit`.
+        unprompted: True if it is known that the status is not the result of a signal.
     """
 
     status: int
     error: BaseException | None
     at: float
     output: str = attrs.field(default="", eq=False, repr=False)
+    unprompted: bool = attrs.field(default=False, eq=False, repr=False)
 
 
 class Lives(ABC):
@@ -100,7 +102,7 @@ class Lives(ABC):
         return []
 
     def limits(self) -> list[str]:
-        """Return sentences about what the simulation of its files has left untested."""
+        """Return sentences about what the simulation has left untested."""
         return []
 
     async def live(self) -> None:

@@ -401,14 +401,6 @@ def _importing_for_programs() -> Iterator[None]:
         random.setstate(state)
 
 
-def warm(load: Callable[[], object]) -> None:
-    """Import a command's modules, and keep the private ones for the first process."""
-    if not _TABLE.stocked:
-        leave()
-        _look_for_needed()
-        _import_sets(load, 1)
-
-
 def _import_sets(load: Callable[[], object], sets: int) -> None:
     """Import several sets of private modules in advance, each by a call of ``load()``.
 

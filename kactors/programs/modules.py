@@ -19,7 +19,7 @@ class Own:
     """A global variable with a separate value for each process.
 
     Attributes:
-        module: the module, which must be imported before the program starts.
+        module: the name of the module.
         name: the name of the variable, or ``Class.attribute``.
         value: returns the initial value in a process with an environment.
     """
@@ -63,19 +63,29 @@ class ModuleGlobals:
     def __init__(self, environment: Mapping[str, str], *, script: bool) -> None:
         self._places: list[tuple[Any, str]] = []
         self._values: list[Any] = []
-        for own in _OWN:
+        self._environment = environment
+        self._missing = list(_OWN)
+        self._modules_seen = 0
+        # Scripts have the stand-ins among their own modules.
+        self._hidden: dict[str, Any] = {} if script else stand_ins()
+
+    def _find_places(self) -> None:
+        """Add the variables of the modules that have been imported meanwhile, by any process."""
+        self._modules_seen = len(sys.modules)
+        for own in tuple(self._missing):
             owner: Any = sys.modules.get(own.module)
             *path, name = own.name.split(".")
             for part in path:
                 owner = getattr(owner, part, None)
             if owner is not None and name in vars(owner):
+                self._missing.remove(own)
                 self._places.append((owner, name))
-                self._values.append(own.value(environment))
-        # Scripts have the stand-ins among their own modules.
-        self._hidden: dict[str, Any] = {} if script else stand_ins()
+                self._values.append(own.value(self._environment))
 
     def exchange(self) -> None:
         """Exchange the values of the process with those that are installed."""
+        if self._modules_seen != len(sys.modules):
+            self._find_places()
         for index, (owner, name) in enumerate(self._places):
             value = getattr(owner, name)
             setattr(owner, name, self._values[index])

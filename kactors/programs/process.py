@@ -108,7 +108,7 @@ class Process:
         seeds: the stream for the seeds of generators that its code creates; `random` by default.
         handlers: the handlers of signals, by number.
         status: the exit status, once it is known.
-        interrupted: True if it was sent SIGINT.
+        received: the signals that it was sent.
         is_command: True if it was given as a command line, and not as a function.
         files: the files that its code has opened.
         backlogs: the ports at which it listens.
@@ -130,7 +130,8 @@ class Process:
         self.random = self.seeds = host.random("program", name, life)
         self.handlers: dict[int, Any] = {}
         self.status: int | None = None
-        self.interrupted = self.is_command = False
+        self.received: set[int] = set()
+        self.is_command = False
         self.files = OpenFiles()
         self.wires = Wires()
         self.at_exit: list[Callable[[], Any]] = []
@@ -249,6 +250,7 @@ class Process:
 
     def signal(self, number: int) -> None:
         """Send a signal to the process; SIGKILL has no handler."""
+        self.received.add(number)
         if number == signal.SIGKILL:
             self.status = 128 + number
             self.kill()
@@ -263,7 +265,6 @@ class Process:
             number = self._signals.pop(0)
             default = signal.default_int_handler if number == signal.SIGINT else signal.SIG_DFL
             handler = self.handlers.get(number, default)
-            self.interrupted = self.interrupted or number == signal.SIGINT
             if isinstance(handler, tuple):
                 loop, callback, arguments = handler
                 loop.call_soon_threadsafe(callback, *arguments)
@@ -276,6 +277,8 @@ class Process:
         """End the process immediately, from within."""
         self.status = status
         self.close()
+        if self._main is not None:
+            self._main.interrupt()
         raise GreenletExit
 
     # -- the end -------------------------------------------------------------------------

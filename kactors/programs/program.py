@@ -52,6 +52,7 @@ fraction, which some libraries cannot read.
 """
 
 _WRITING_IN_C: Final = ("apsw", "duckdb", "h5py", "lmdb", "plyvel", "rocksdb", "rocksdict")
+_UTC: Final = (b"", b"UTC", b"UTC0", b"Etc/UTC", b"GMT")
 _OURS: Final = (str(Path(__file__).parent), "<frozen runpy>")
 """The files whose frames a traceback of the real program would not have."""
 
@@ -102,8 +103,14 @@ class Program(Lives):
         ]
 
     def limits(self) -> list[str]:
-        """Return sentences about what the simulation of its files has left untested."""
-        return [*files_of(self.host).limits] + [
+        """Return sentences about what the simulation has left untested."""
+        limits = [*files_of(self.host).limits]
+        if self.process and self.process.globals.environ.get(b"TZ", b"").lstrip(b":") not in _UTC:
+            limits.append(
+                f"{self.name} has the variable TZ, but the local time of a simulated host is UTC: "
+                "use `zoneinfo`, or run it as an executable, as in `env python3 service.py`."
+            )
+        return limits + [
             f"{library} is written in C, so it uses the machine's real files instead of its "
             "host's: run the program as an executable, as in `env python3 service.py`."
             for library in _WRITING_IN_C
@@ -146,7 +153,8 @@ class Program(Lives):
         self._output.append(report)
         message = thread.error.code if isinstance(thread.error, SystemExit) else None
         now = machine.clock.monotonic_ns() / NANOSECONDS
-        return Exit(status, error, now, message if isinstance(message, str) else "")
+        unprompted = status - 128 not in process.received
+        return Exit(status, error, now, message if isinstance(message, str) else "", unprompted)
 
 
 def run_program(
@@ -270,8 +278,9 @@ def _ending(process: Process, thread: ProgramThread) -> tuple[int, BaseException
         if error.code is None or isinstance(error.code, int):
             return error.code or 0, None, ""
         return 1, None, f"{error.code}\n"
-    if isinstance(error, KeyboardInterrupt):
-        return 128 + signal.SIGINT, None, ""
+    status = 128 + signal.SIGINT if isinstance(error, KeyboardInterrupt) else 1
+    if status - 128 in process.received:
+        return status, None, ""
     report = traceback.TracebackException.from_exception(error)
     report.stack[:] = [frame for frame in report.stack if not frame.filename.startswith(_OURS)]
-    return 1, error, "".join(report.format())
+    return status, error, "".join(report.format())

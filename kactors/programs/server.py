@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import socket
 import ssl
 from collections.abc import Callable
 from contextvars import copy_context
@@ -24,6 +25,7 @@ class ProgramServer(asyncio.AbstractServer):
         backlog: the queue of incoming connections.
         context: the TLS context; None without TLS.
         timeouts: the timeouts for TLS.
+        given: the program's own listening socket, which is closed with the server.
     """
 
     def __init__(
@@ -33,12 +35,14 @@ class ProgramServer(asyncio.AbstractServer):
         factory: Callable[[], Any],
         context: ssl.SSLContext | None,
         timeouts: dict[str, float | None],
+        given: socket.socket | None = None,
     ) -> None:
         self._loop = loop
         self._backlog: Backlog | None = backlog
         self._factory = factory
         self._ssl = context
         self._timeouts = timeouts
+        self._given = given
         self._serving = False
         self._open = 0
         self._waiters: list[asyncio.Future[None]] = []
@@ -101,6 +105,8 @@ class ProgramServer(asyncio.AbstractServer):
         if self._backlog is not None:
             self._backlog.close()
             self._backlog = None
+            if self._given is not None:
+                self._given.close()
             self._serving = False
             if self._forever is not None and not self._forever.done():
                 self._forever.cancel()

@@ -2,6 +2,7 @@
 
 import os
 import socket
+import struct
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.errors import NotSimulated
@@ -41,6 +42,21 @@ class _Descriptors:
 _descriptors: Final = _Descriptors()
 
 
+LINGER: Final = socket.SOL_SOCKET, socket.SO_LINGER
+_LINGER_VALUE: Final = struct.Struct("ii")
+
+
+def linger_of(sock: Any) -> bytes:
+    """Return the option ``SO_LINGER`` of a socket."""
+    return bytes(sock.getsockopt(*LINGER, _LINGER_VALUE.size))
+
+
+def resets(linger: bytes) -> bool:
+    """Return whether a value of ``SO_LINGER`` makes `close` reset the connection."""
+    is_on, seconds = _LINGER_VALUE.unpack_from(linger)
+    return bool(is_on and not seconds)
+
+
 class SimulatedSocket:
     """A connected or listening socket without I/O, for libraries that inspect it.
 
@@ -51,6 +67,7 @@ class SimulatedSocket:
 
     type = socket.SOCK_STREAM
     proto = socket.IPPROTO_TCP
+    linger = bytes(_LINGER_VALUE.size)
 
     def __init__(
         self,
@@ -87,8 +104,10 @@ class SimulatedSocket:
             raise OSError("a listening socket has no peer")
         return self._peer
 
-    def setsockopt(self, *_: Any) -> None:
-        """Do nothing: data is sent at once, and addresses are always reusable."""
+    def setsockopt(self, level: int, option: int, value: Any, *_: Any) -> None:
+        """Keep only ``SO_LINGER``: data is sent at once, and addresses are always reusable."""
+        if (level, option) == LINGER:
+            self.linger = bytes(value)
 
     def getsockopt(self, *_: Any) -> int:
         """Return 0, which means no error."""

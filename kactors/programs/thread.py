@@ -14,10 +14,12 @@ Global state of Python that belongs to a process or a thread is replaced at each
 from __future__ import annotations
 
 import asyncio
+import dis
+import signal
 import sys
 from collections.abc import Callable, Iterator
 from types import FrameType
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, TypeGuard
 
 from greenlet import GreenletExit, getcurrent, greenlet
 
@@ -57,6 +59,20 @@ def swap_running(loop: asyncio.AbstractEventLoop | None, task: asyncio.Task[Any]
     return loop_before, task_before
 
 
+def _is_ctrl_c(error: BaseException | None) -> TypeGuard[KeyboardInterrupt]:
+    """Return whether an exception stems from a real signal, and not from a program's ``raise``."""
+    if not isinstance(error, KeyboardInterrupt) or (place := error.__traceback__) is None:
+        return False
+    while place.tb_next is not None:
+        place = place.tb_next
+    frame = place.tb_frame
+    return (
+        dis.opname[frame.f_code.co_code[place.tb_lasti]] != "RAISE_VARARGS"
+        or frame.f_globals.get("__name__", "").startswith(("kactors.", "trio."))  # their handlers
+        or _is_ctrl_c(error.__context__)
+    )
+
+
 class ProgramThread:
     """A simulated thread, which runs ``function()`` for a process.
 
@@ -80,7 +96,7 @@ class ProgramThread:
         self._function = function
         self._greenlet = greenlet(self._run_function)
         self._waiter: Waiter[None] | None = None
-        self._woken = self._deaf = False
+        self._woken = self._deaf = self._interrupted = False
         self._asked = self._busy_rounds = 0
         self._ending = False
         self.until = 0.0
@@ -122,9 +138,9 @@ class ProgramThread:
                 seconds = self._switch()
                 if self._has_ended():
                     break
-                if self._deaf and seconds is not None:
-                    await sleep(seconds)
-                elif not self._woken:
+                if self._deaf and not seconds:
+                    await sleep(0.0)
+                elif self._deaf or not self._woken:
                     self._waiter = waiter()
                     if seconds is None:
                         await self._waiter.wait()
@@ -136,7 +152,7 @@ class ProgramThread:
             if not self._has_ended():
                 self.process.kill()
         if isinstance(self.error, StepTooLong) or (
-            isinstance(self.error, KeyboardInterrupt) and not self.process.interrupted
+            _is_ctrl_c(self.error) and signal.SIGINT not in self.process.received
         ):
             raise self.error  # it is the run that shall end, not the program
 
@@ -148,7 +164,7 @@ class ProgramThread:
         """Unwind the thread by raising an exception where it waits, after its process has died."""
         while not self._has_ended():
             self._switch(GreenletExit())
-        self.wake()
+        self.interrupt()
 
     def _switch(self, error: BaseException | None = None) -> float | None:
         """Run the code until it waits; return for how many seconds, or ``None`` for no limit."""
@@ -213,9 +229,14 @@ class ProgramThread:
 
     def sleep(self, seconds: float) -> None:
         """Let virtual time pass."""
-        self.until, self.nap = self.process.monotonic() + seconds, object()
+        until = self.process.monotonic() + seconds
         try:
-            self._switch_to_scheduler(seconds, deaf=True)
+            while True:
+                self.until, self.nap, self._interrupted = until, object(), False
+                self._switch_to_scheduler(seconds, deaf=True)
+                seconds = until - self.process.monotonic()
+                if not self._interrupted or seconds <= 0:
+                    break
         finally:
             self.nap = None
 
@@ -250,10 +271,11 @@ class ProgramThread:
 
     def interrupt(self) -> None:
         """End the present wait, whatever it is for, so that signal handlers run."""
+        self._interrupted, self._deaf = True, False
         self.wake()
 
     def wake(self) -> None:
         """End the present wait, or the next one if the code is not waiting."""
         self._woken = True
-        if self._waiter is not None:
+        if self._waiter is not None and not self._deaf:
             self._waiter.wake(None)

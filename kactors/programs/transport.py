@@ -8,7 +8,7 @@ from contextvars import copy_context
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.resolver import peer_address, socket_address
-from kactors.programs.sockets import SimulatedSocket
+from kactors.programs.sockets import SimulatedSocket, resets
 from kactors.transport.streams.base import (
     AddressInUse,
     ConnectionRefused,
@@ -65,11 +65,8 @@ class AsyncioTransport(asyncio.Transport):
         names = endpoint.stack.network.names
         local = socket_address(names.address(endpoint.stack.name), endpoint.port)
         remote = peer_address(endpoint)
-        known = {
-            "peername": remote,
-            "sockname": local,
-            "socket": SimulatedSocket(local, remote, endpoint),
-        }
+        self._socket = SimulatedSocket(local, remote, endpoint)
+        known = {"peername": remote, "sockname": local, "socket": self._socket}
         super().__init__(known | (extra or {}))
         self._loop = loop
         self._endpoint = endpoint
@@ -155,6 +152,8 @@ class AsyncioTransport(asyncio.Transport):
             return
         self._lost = self._closing = True
         self._loop.process.disowns(self._endpoint)
+        if resets(self._socket.linger):
+            self._endpoint.abort()
         self._endpoint.close()
         if not self._loop.is_closed():  # else it is garbage that closes
             self._loop.call_soon(self._call_connection_lost, error)
@@ -244,12 +243,11 @@ class AsyncioTransport(asyncio.Transport):
                 self._close_connection(None)
 
     def abort(self) -> None:
-        """Close immediately, and drop what has not been sent."""
+        """Close immediately, and drop the buffer; as on Linux, that alone causes no reset."""
         self._force_close(None)
 
     def _force_close(self, error: BaseException | None) -> None:
         """Abort, and tell the protocol why; asyncio's TLS calls this method by its name."""
         if not self._lost:
             self._buffer.clear()
-            self._endpoint.abort()
             self._close_connection(error)

@@ -25,8 +25,8 @@ if TYPE_CHECKING:
 _PATIENCE_NS: Final = 60 * NANOSECONDS
 """How long a wait without a timeout goes on after a program has failed at its start."""
 _LINES_SHOWN: Final = 40
-_NO_FAILURES: Final = (0, 128 + signal.SIGINT, 128 + signal.SIGKILL, 128 + signal.SIGTERM)
-"""The statuses of programs that have finished, or that somebody has stopped."""
+_STOPPED: Final = (128 + signal.SIGINT, 128 + signal.SIGKILL, 128 + signal.SIGTERM)
+"""The statuses of programs that somebody has stopped."""
 
 
 class ProgramWatch:
@@ -97,7 +97,7 @@ class ProgramWatch:
 def _has_failed(program: Lives) -> bool:
     """Return whether a program is down after a failure from which no restart recovers."""
     end = program.unnoticed
-    if end is None or end.status in _NO_FAILURES:
+    if end is None or not end.status or (end.status in _STOPPED and not end.unprompted):
         return False
     return not program.restarts or (program.ended_at_start and not program._is_running())
 

@@ -163,15 +163,23 @@ class ListeningWire(_Pair):
         self.backlog.changed = process.wires.changed
         process.listens(self.backlog)
         self._accepted: deque[Endpoint] = deque()
+        self._is_handed_over = False
         stack = process.stack
         address = "127.0.0.1" if local else stack.network.names.address(stack.name)
         self.names = socket_address(address, self.backlog.port), None
 
     def pump(self) -> None:
         """Accept new simulated connections; write a byte for each, to make the socket readable."""
-        while (endpoint := self.backlog.next()) is not None:
+        while not self._is_handed_over and (endpoint := self.backlog.next()) is not None:
             self._accepted.append(endpoint)
             self.inner.send(b"+")
+
+    def hand_over(self) -> Backlog:
+        """Leave the connections to a server of asyncio, including those that wait already."""
+        self._is_handed_over = True
+        while self._accepted:
+            self.backlog._waiting.appendleft(self._accepted.pop())
+        return self.backlog
 
     def accept(self) -> tuple[int, Any]:
         """Return the descriptor of the next connection, and the address of its other side."""

@@ -2,12 +2,13 @@
 
 import os
 import random
-import sys
 import uuid
 from collections.abc import Callable, Iterator
+from types import ModuleType
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.current import current
+from kactors.programs.patches.importing import when_imported
 from kactors.programs.patches.replacing import Replacement, for_all_code, replacements_in
 from kactors.programs.plain_code import is_importing
 
@@ -82,15 +83,16 @@ class _OwnChance:
 def replace_defaults() -> None:
     """Replace generators in default arguments, such as that of aiohttp's WebSocket writer."""
     for name in ("aiohttp._websocket.writer", "aiohttp.http_websocket"):
-        writer = getattr(sys.modules.get(name), "WebSocketWriter", None)
-        if writer is None:
-            continue
-        make: Any = writer.__init__
-        for key, value in (make.__kwdefaults__ or {}).items():
-            make.__kwdefaults__[key] = _per_process_generator(value)
-        make.__defaults__ = tuple(
-            _per_process_generator(value) for value in make.__defaults__ or ()
-        )
+        when_imported(name, _replace_defaults_of_writer)
+
+
+def _replace_defaults_of_writer(module: ModuleType) -> None:
+    if (writer := getattr(module, "WebSocketWriter", None)) is None:
+        return
+    make: Any = writer.__init__
+    for key, value in (make.__kwdefaults__ or {}).items():
+        make.__kwdefaults__[key] = _per_process_generator(value)
+    make.__defaults__ = tuple(_per_process_generator(value) for value in make.__defaults__ or ())
 
 
 def _per_process_generator(default: Any) -> Any:

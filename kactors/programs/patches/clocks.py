@@ -6,6 +6,7 @@ the methods are replaced in the types themselves.
 
 import calendar
 import gc
+import os
 import time
 from collections.abc import Iterator
 from datetime import UTC, date, datetime, tzinfo
@@ -82,8 +83,14 @@ def _seconds_as_text(thread: "ProgramThread", seconds: float | None = None) -> s
     return _asctime(_simulated_gmtime(thread, seconds))
 
 
+def _times(thread: "ProgramThread") -> os.times_result:
+    seconds = monotonic(thread)
+    return os.times_result((seconds, 0.0, 0.0, 0.0, seconds))
+
+
 def replacements() -> Iterator[Replacement]:
     """Yield replacements for clocks; a simulated host's time zone is UTC."""
+    yield from replacements_in(os, {"times": _times}, for_all_code)
     yield from replacements_in(
         time,
         {

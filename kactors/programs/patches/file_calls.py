@@ -11,10 +11,8 @@ from typing import Any, Final, NamedTuple
 
 from greenlet import GreenletExit
 
-from kactors.programs.host_files import HostFiles, named
+from kactors.programs.host_files import OF_KERNEL, HostFiles, named
 from kactors.programs.open_files import OpenFiles, on_machine
-
-_OF_KERNEL: Final = ("/dev/", "/proc/", "/sys/")
 
 
 class Call(NamedTuple):
@@ -41,16 +39,18 @@ class Call(NamedTuple):
             return ""
         if sys.pycache_prefix and spelled.startswith(sys.pycache_prefix):
             return ""
-        name = self.host.resolve("/" + os.path.abspath(spelled).lstrip("/"), follow=follow)
-        return "" if name.startswith(_OF_KERNEL) and not name.startswith("/dev/shm/") else name  # noqa: S108 - the host's
+        absolute = spelled if spelled.startswith("/") else os.path.join(os.getcwd(), spelled)
+        name = self.host.resolve(absolute, follow=follow)
+        return "" if name.startswith(OF_KERNEL) and not name.startswith("/dev/shm/") else name  # noqa: S108 - the host's
 
     def to_read(self, path: Any, dir_fd: int | None = None, *, follow: bool = True) -> Any:
         """Return the real path that stands for a path; it is absolute if it differs."""
         if isinstance(path, int) or not (name := self.locate(path, dir_fd, follow=follow)):
             return path
-        real = self.host.real(name)
-        if real == os.path.abspath(os.fsdecode(path)) and not self.files.directory:
+        real, given = self.host.real(name), os.fsdecode(path)
+        if real == os.path.abspath(given) and not self.files.directory and ".." not in given:
             return path
+        real += "/" * given.endswith("/")
         return os.fsencode(real) if isinstance(path, bytes) else real
 
     def to_change(self, path: Any, dir_fd: int | None = None, *, follow: bool = True) -> str:
@@ -63,6 +63,13 @@ class Call(NamedTuple):
                 if stat.S_ISFIFO(os.stat(name).st_mode):
                     return ""
         return name
+
+    def claim_descriptor(self, number: int) -> None:
+        """If a descriptor reads a file of the machine, make that file the host's own."""
+        name, is_open = self.host.readers.get(number, ("", bool))
+        if is_open():
+            with self.changing(number):
+                self.host.claim(name)
 
     @contextmanager
     def changing(self, path: Any, other: Any = None) -> Iterator[None]:
@@ -80,4 +87,6 @@ class Call(NamedTuple):
             return self.original(real, *rest, **options)
 
 
-OF_LINKS: Final = frozenset({"lstat", "readlink", "lchown", "unlink", "remove", "rmdir", "mkdir"})
+OF_LINKS: Final = frozenset(
+    {"lstat", "readlink", "lchmod", "lchown", "unlink", "remove", "rmdir", "mkdir"}
+)

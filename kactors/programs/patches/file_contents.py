@@ -39,13 +39,18 @@ def open_descriptor(
     else:
         with named(path):
             real = call.to_read(path, dir_fd, follow=follow)
-            if real is not path:
+            if real is not path and host.owns(call.locate(path, dir_fd, follow=follow)):
                 host.mirror.check("read_error")
             with on_machine():
                 number = os.open(real, flags, mode, dir_fd=dir_fd)
     about = os.fstat(number)
+    descriptors, entry = call.files.descriptors, (call.spelled(path, dir_fd), about)
+    host.readers.pop(number, None)
     if stat.S_ISDIR(about.st_mode) or host.content_of(about):
-        call.files.descriptors[number] = call.spelled(path, dir_fd), about
+        descriptors[number] = entry
+    elif stat.S_ISREG(about.st_mode) and (name := call.to_change(path, dir_fd)):
+        descriptors[number] = entry
+        host.readers[number] = name, lambda: descriptors.get(number) is entry
     return number
 
 
@@ -79,15 +84,18 @@ def open_file(
     def open_on_host(path: Any, flags: int) -> int:
         return os.open(path, flags, 0o666)
 
-    if opener is None and not isinstance(file, int):
-        writes = not set(mode).isdisjoint("wax+")
-        if (writes and call.to_change(file)) or call.to_read(file) is not file:
-            opener = open_on_host
+    is_path = opener is None and not isinstance(file, int)
+    if is_path and (call.to_change(file) or call.to_read(file) is not file):
+        opener = open_on_host
     opened = call.original(file, mode, buffering, encoding, errors, newline, closefd, opener)
     buffered = getattr(opened, "buffer", opened)
     raw = getattr(buffered, "raw", buffered)
     if closefd:
-        call.files.descriptors.pop(raw.fileno(), None)
+        number, reference = raw.fileno(), weakref.ref(raw)
+        name, is_open = call.host.readers.get(number, ("", bool))
+        if is_open():  # from now on the file object knows that
+            call.host.readers[number] = name, lambda: not getattr(reference(), "closed", True)
+        call.files.descriptors.pop(number, None)
     if call.host.content_of(os.fstat(raw.fileno())):
         _observe(call.host, raw)
         if closefd:
@@ -124,6 +132,13 @@ def close(call: Call, number: int) -> None:
     """Implement `os.close`."""
     call.files.descriptors.pop(number, None)
     call.original(number)
+
+
+def lock(call: Call, fd: Any, operation: int) -> None:
+    """Implement `fcntl.flock`; a lock on the machine's file would be one for all hosts."""
+    if not operation & fcntl.LOCK_UN:
+        call.claim_descriptor(fd if isinstance(fd, int) else fd.fileno())
+    call.original(fd, operation)
 
 
 # -- writing and syncing ---------------------------------------------------------------------

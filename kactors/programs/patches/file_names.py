@@ -20,22 +20,25 @@ def look(call: Call, path: Any, *rest: Any, **options: Any) -> Any:
 def change_status(call: Call, path: Any, *rest: Any, **options: Any) -> Any:
     """Implement functions such as `os.chmod`."""
     follow = options.get("follow_symlinks", call.original.__name__ not in OF_LINKS)
+    is_touch = call.original.__name__ == "utime" and not any((*rest, *map(options.get, _TIMES)))
     if isinstance(path, int):
-        return call.original(path, *rest, **options)
+        call.claim_descriptor(path)
+        if (name := call.to_change(path)) and not call.host.owns(name):
+            return None  # a folder of the machine, which keeps its status
+        with call.changing(path):
+            return call.host.touch(path) if is_touch else call.original(path, *rest, **options)
     if not (name := call.to_change(path, options.get("dir_fd"), follow=follow)):
         return call.pass_on(path, *rest, **options)
     with call.changing(path):
         real = call.host.claim(name)
-        if call.original.__name__ == "utime" and not any((*rest, *map(options.get, _TIMES))):
-            return call.host.touch(real)
-        return call.original(real, *rest, **options)
+        return call.host.touch(real) if is_touch else call.original(real, *rest, **options)
 
 
 _TIMES: Final = ("times", "ns")
 
 
 def create(call: Call, path: Any, *rest: Any, **options: Any) -> None:
-    """Implement `os.mkdir` and `os.mkfifo`."""
+    """Implement `os.mkdir`, `os.mkfifo` and `os.mknod`."""
     if not (name := call.to_change(path, options.get("dir_fd"), follow=False)):
         call.pass_on(path, *rest, **options)
         return
@@ -84,6 +87,7 @@ def remove(call: Call, path: Any, *, dir_fd: int | None = None) -> None:
         call.original(real)
         host.forget(about)
         host.mirror.change(removed=name)
+        host.date_changes(name)
 
 
 def rename(
@@ -110,6 +114,8 @@ def rename(
         call.original(source, target)
         if old == new:
             return
+        for name in filter(None, (old, new)):
+            host.date_changes(name)
         if replaced is not None:
             host.forget(replaced)
         if not old or not new:  # into a shared folder, or out of it

@@ -13,17 +13,15 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import cache, wraps
 from importlib import import_module
+from importlib.machinery import SourceFileLoader
 from typing import Any, Final
 
 from kactors.programs.current import current
 from kactors.programs.open_files import ending
-from kactors.programs.patches import file_contents, file_names
+from kactors.programs.patches import file_contents, file_databases, file_names
 from kactors.programs.patches.file_calls import Call
-from kactors.programs.patches.in_place import copy_of
+from kactors.programs.patches.in_place import allow_changes, copy_of
 from kactors.programs.patches.replacing import Replacement, replace, replacements_in
-
-_BESIDE: Final = ("", "-journal", "-wal", "-shm", ".db", ".dir", ".pag")
-"""The endings of the files that SQLite and dbm create for the path of a database."""
 
 
 def _load_certificates(call: Call, context: Any, *paths: Any, **options: Any) -> None:
@@ -32,34 +30,10 @@ def _load_certificates(call: Call, context: Any, *paths: Any, **options: Any) ->
     call.original(context, *real, *paths[2:], **options)
 
 
-def _open_database(call: Call, path: Any, *rest: Any, **options: Any) -> Any:
-    if not (name := call.to_change(path)):
-        return call.original(call.to_read(path), *rest, **options)
-    with call.changing(path):
-        real, *_ = [call.host.claim(name + suffix) for suffix in _BESIDE]
-    return call.original(real, *rest, **options)
-
-
-def _connect_to_sqlite(call: Call, database: Any, *rest: Any, **options: Any) -> Any:
-    from urllib.parse import quote, unquote, urlsplit
-
-    text = os.fsdecode(database)
-    address = urlsplit(text) if text.startswith("file:") else None
-    path = unquote(address.path) if address else text
-    if path in {"", ":memory:"} or (address and "mode=memory" in address.query):
-        return call.original(database, *rest, **options)
-
-    def connect(real: str) -> Any:
-        where = f"file:{quote(real)}?{address.query}" if address else real
-        return call.original(where, *rest, **options)
-
-    try:
-        connection = _open_database(call._replace(original=connect), path)
-    except (FileNotFoundError, NotADirectoryError):
-        raise import_module("sqlite3").OperationalError("unable to open database file") from None
-    with suppress(TypeError):  # a user's factory may return what has no weak references
-        call.files.databases.add(connection)
-    return connection
+def _cache_bytecode(call: Call, loader: Any, source: str, *rest: Any) -> None:
+    """Bytecode is cached on the machine, so only that of the machine's modules is."""
+    if not call.host.owns(call.locate(source)):
+        call.original(loader, source, *rest)
 
 
 _OF_OS: Final[dict[Callable[..., Any], str]] = {
@@ -71,9 +45,9 @@ _OF_OS: Final[dict[Callable[..., Any], str]] = {
     file_contents.truncate: "truncate ftruncate",
     file_contents.sync: "fsync fdatasync",
     file_contents.sync_everything: "sync",
-    file_names.look: "stat lstat access readlink statvfs getxattr listxattr",
-    file_names.change_status: "chmod chown lchown utime setxattr removexattr",
-    file_names.create: "mkdir mkfifo",
+    file_names.look: "stat lstat access readlink statvfs pathconf getxattr listxattr",
+    file_names.change_status: "chmod fchmod lchmod chown fchown lchown utime setxattr removexattr",
+    file_names.create: "mkdir mkfifo mknod",
     file_names.symlink: "symlink",
     file_names.link: "link",
     file_names.remove: "remove unlink rmdir",
@@ -85,9 +59,13 @@ _OF_OS: Final[dict[Callable[..., Any], str]] = {
 _OF_OTHERS: Final[dict[str, dict[str, Callable[..., Any]]]] = {
     "io": {"open": file_contents.open_file},
     "posix": {"_fcopyfile": file_contents.copy_in_kernel},
-    "sqlite3": {"connect": _connect_to_sqlite},
-    "_dbm": {"open": _open_database},
-    "_gdbm": {"open": _open_database},
+    "fcntl": {"flock": file_contents.lock},
+    "_dbm": {"open": file_databases.open_database},
+    "_gdbm": {"open": file_databases.open_database},
+}
+_OF_CONNECTIONS: Final[dict[str, Callable[..., Any]]] = {
+    "__init__": file_databases.connect,
+    "set_authorizer": file_databases.set_authorizer,
 }
 
 
@@ -114,8 +92,19 @@ def install() -> None:
     replacements: list[Replacement] = [
         *replacements_in(os, of_os, _for_programs),
         *replacements_in(ssl.SSLContext, {**of_ssl}, _for_programs),
+        *replacements_in(SourceFileLoader, {"_cache_bytecode": _cache_bytecode}, _for_programs),
     ]
+    with suppress(ImportError):
+        connection = import_module("sqlite3").Connection
+        allow_changes(connection)
+        replacements += replacements_in(connection, _OF_CONNECTIONS, _for_programs)
     for module, functions in _OF_OTHERS.items():
         with suppress(ImportError):  # Python was built without it
             replacements += replacements_in(import_module(module), functions, _for_programs)
     replace(replacements, in_place=True)
+    # That has changed the hashes of the functions, which `shutil` looks up in these sets.
+    for name in ("dir_fd", "effective_ids", "fd", "follow_symlinks"):
+        supporting = getattr(os, f"supports_{name}")
+        members = [getattr(os, function.__name__) for function in supporting]
+        supporting.clear()
+        supporting.update(members)

@@ -1,6 +1,7 @@
 """The identity of programs: host names, addresses, process numbers and trusted CAs."""
 
 import os
+import platform
 import socket
 import ssl
 from collections.abc import Iterator
@@ -8,6 +9,7 @@ from importlib import import_module
 from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any, Final
 
+from kactors.programs.open_files import on_machine
 from kactors.programs.patches.replacing import Replacement, replacements_in
 from kactors.programs.resolver import addresses_of, resolve
 
@@ -29,6 +31,17 @@ def _ignore_environment_change(_strand: "ProgramThread", *_arguments: Any) -> No
 
 def _gethostname(thread: "ProgramThread") -> str:
     return thread.process.host.name
+
+
+def _uname(thread: "ProgramThread") -> os.uname_result:
+    with on_machine():
+        system, _, *rest = os.uname()
+    return os.uname_result((system, thread.process.host.name, *rest))
+
+
+def _platform_uname(thread: "ProgramThread") -> platform.uname_result:
+    """Do without the original, which keeps its first answer for all hosts and the test."""
+    return platform.uname_result(*_uname(thread))
 
 
 def _getaddrinfo(
@@ -94,11 +107,13 @@ def _load_file(
 def replacements() -> Iterator[Replacement]:
     """Yield replacements for names, addresses, process numbers and trusted authorities."""
     yield from _psutil_replacements()
+    yield from replacements_in(platform, {"uname": _platform_uname})
     yield from replacements_in(
         os,
         {
             "getpid": _getpid,
             "getppid": _getppid,
+            "uname": _uname,
             "putenv": _ignore_environment_change,
             "unsetenv": _ignore_environment_change,
         },
@@ -115,6 +130,7 @@ def replacements() -> Iterator[Replacement]:
             "gethostbyaddr": _gethostbyname_ex,
         },
     )
+    yield from replacements_in(ssl, {"RAND_bytes": lambda _, size: os.urandom(size)})
     authorities: dict[str, Any] = {
         "set_default_verify_paths": _load_authorities,
         "load_verify_locations": _load_file,

@@ -16,6 +16,8 @@ T = TypeVar("T")
 
 _VARARGS_AND_KEYWORDS: Final = 0x3
 _FAST_AND_KEYWORDS: Final = 0x82
+_IMMUTABLE: Final = 1 << 8
+_WORDS_BEFORE_FLAGS: Final = 19
 _CHANGED: Final = ("definition", "owner", "vectorcall")
 
 _exchanges: Final[list[tuple[object, Callable[[], None]]]] = []
@@ -124,6 +126,14 @@ def change_type(owner: type, name: str, replacement: object) -> None:
         ctypes.pythonapi.PyType_Modified(ctypes.py_object(owner))
 
     _apply(owner, exchange)
+
+
+def allow_changes(owner: type) -> None:
+    """Let `setattr` change a type in C; unlike `change_type`, that also reaches ``__init__``."""
+    offset = object.__basicsize__ + _WORDS_BEFORE_FLAGS * ctypes.sizeof(ctypes.c_void_p)
+    flags = ctypes.c_ulong.from_address(id(owner) + offset)
+    if flags.value == owner.__flags__:
+        flags.value &= ~_IMMUTABLE
 
 
 def _apply(changed: object, exchange: Callable[[], None]) -> None:

@@ -41,6 +41,9 @@ def _kill_thread(thread: "ProgramThread", _thread: int, number: int) -> None:
 
 
 def _raise_signal(thread: "ProgramThread", number: int) -> None:
+    if number == signal.SIGKILL:  # a thread cannot be unwound from within
+        thread.process.received.add(number)
+        thread.process.exit(128 + number)
     thread.process.signal(number)
     thread.process.handle_signals(thread)
 
@@ -55,7 +58,10 @@ def _simulated_abort(thread: "ProgramThread") -> None:
 
 
 def _refuse_timer(thread: "ProgramThread", *_: Any) -> Any:
-    raise NotSimulated(f"{thread.process!r} sets a timer for a signal: use `loop.call_later`")
+    raise NotSimulated(
+        f"{thread.process!r} sets a timer for a signal: use `loop.call_later`, or run the program "
+        "as an executable, as in `env python3 service.py`"
+    )
 
 
 def _no_descriptor(_strand: "ProgramThread", *_arguments: Any, **_options: Any) -> int:

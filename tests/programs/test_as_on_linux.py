@@ -1,0 +1,304 @@
+"""A service starts, ends, and finds its files and connections as it would on Linux."""
+# The functions of `os` are the subject.
+# ruff: noqa: PTH102, PTH104, PTH108, PTH110, PTH115, PTH116, PTH123, PTH211
+
+import asyncio
+import fcntl
+import importlib
+import os
+import platform
+import shutil
+import signal
+import socket
+import sqlite3
+import ssl
+import struct
+import sys
+import threading
+import time
+from collections.abc import Callable
+from contextlib import chdir, closing, suppress
+from pathlib import Path
+from types import ModuleType
+from typing import Any
+
+import pytest
+
+from kactors.actors import World
+from kactors.faults import UntestedWarning
+from kactors.programs import ProgramError
+from tests.programs.running import run
+from tests.programs.test_files import on
+
+RESET = socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0)
+
+
+def make_project(folder: Path) -> Path:
+    (folder / "d" / "e").mkdir(parents=True)
+    (folder / "f").write_text("real")
+    (folder / "to_f").symlink_to("f")
+    (folder / "to_e").symlink_to("d/e")
+    return folder
+
+
+@pytest.fixture(autouse=True)
+def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Return the working directory, which has a file, folders and links."""
+    monkeypatch.chdir(make_project(tmp_path / "project"))
+    return Path.cwd()
+
+
+def statuses() -> dict[Path, tuple[int, int]]:
+    return {path: (path.lstat().st_mode, path.lstat().st_mtime_ns) for path in Path().rglob("*")}
+
+
+def test_a_console_script_is_imported_on_its_host(
+    world: World, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (about := tmp_path / "greeter-1.dist-info").mkdir()
+    (about / "METADATA").write_text("Name: greeter\nVersion: 1\n")
+    (about / "entry_points.txt").write_text("[console_scripts]\ngreeter = greeter:main\n")
+    (tmp_path / "greeter.py").write_text(
+        "import os, pathlib, sys\n"
+        "pathlib.Path('seen').write_text(os.environ['HOSTNAME'] + sys.argv[1])\n"
+        "def main(): pass\n"
+    )
+    monkeypatch.syspath_prepend(tmp_path)
+    for host in world.hosts.values():
+        host.run_program("greeter --loud")
+    world.run_for(1)
+
+    assert [world.hosts[name].files.read("seen") for name in "ab"] == [b"a--loud", b"b--loud"]
+    assert not Path("seen").exists()
+
+
+def test_a_client_that_a_program_imports_has_a_configuration_for_each_process(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    module: Any = ModuleType("kubernetes.client.configuration")
+    module.Configuration = type("Configuration", (), {"_default": None})
+    monkeypatch.delitem(sys.modules, module.__name__, raising=False)
+    seen = []
+
+    def main() -> None:
+        time.sleep(1)
+        monkeypatch.setitem(sys.modules, module.__name__, module)
+        module.Configuration._default = socket.gethostname()
+        time.sleep(1)
+        seen.append(module.Configuration._default)
+
+    for host in world.hosts.values():
+        host.run_program(main)
+    world.run_for(3)
+
+    assert sorted(seen) == ["a", "b"]
+
+
+@pytest.mark.parametrize("wait", [lambda: time.sleep(99), lambda: threading.Event().wait()])
+@pytest.mark.parametrize(
+    ("end", "status"),
+    [
+        (lambda: os._exit(4), 4),
+        (lambda: os.kill(os.getpid(), signal.SIGTERM), 143),
+        (lambda: os.kill(os.getpid(), signal.SIGKILL), 137),
+    ],
+)
+def test_a_thread_ends_its_process_at_once(world: World, wait: Any, end: Any, status: int) -> None:
+    program = world.hosts["a"].run_program(lambda: (threading.Timer(2, end).start(), wait()))
+    world.run_for(3)
+
+    assert [end.status for end in program.exits] == [status]
+
+
+def test_a_sleep_goes_on_after_the_handler_of_a_signal(world: World) -> None:
+    def main() -> list[int]:
+        times = []
+        signal.signal(signal.SIGHUP, lambda *_: times.append(round(time.monotonic())))
+        threading.Timer(2, os.kill, (os.getpid(), signal.SIGHUP)).start()
+        time.sleep(5)
+        return [*times, round(time.monotonic())]
+
+    assert on(world, "a", main) == [2, 5]
+
+
+@pytest.mark.parametrize("error", [*map(SystemExit, (130, 137, 143)), KeyboardInterrupt()])
+def test_the_status_of_a_signal_is_a_failure_without_the_signal(error: BaseException) -> None:
+    def main() -> None:
+        raise error
+
+    world = World()
+    world.add_host("a").run_program(main)
+    world.run_for(1)
+
+    with pytest.raises(ProgramError, match=r"exited with status 1[34]"):
+        world.close()
+
+
+def test_a_real_ctrl_c_in_a_program_ends_the_test(world: World) -> None:
+    world.hosts["a"].run_program(lambda: signal.default_int_handler(signal.SIGINT, None))
+
+    with pytest.raises(KeyboardInterrupt):
+        world.run_for(1)
+
+
+def write_through_links() -> Any:
+    Path("to_f").write_text("new")
+    os.symlink("d/e", "own")
+    for name in ("to_e/a", "to_e/../b", "own/../c"):
+        Path(name).touch()
+    os.rename("to_f", "moved")
+    shutil.copy2("to_e", "copy", follow_symlinks=False)
+    os.unlink("to_e")
+    return Path("f").read_text(), os.readlink("moved"), sorted(map(str, Path().rglob("*")))
+
+
+def read_what_is_appended() -> Any:
+    with open("f") as reader, open(os.open("f", os.O_RDONLY)) as other:
+        before = reader.read()
+        with open("f", "a") as writer:
+            writer.write("more")
+        return before, reader.read(), other.read()
+
+
+def lock_twice() -> Any:
+    with open("f") as reader:
+        fcntl.flock(reader, fcntl.LOCK_EX)
+        with open("f", "a") as writer, suppress(BlockingIOError):
+            fcntl.flock(writer, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            return "both"
+    return "one"
+
+
+def change_by_descriptor() -> Any:
+    for name in ("d", "f"):
+        number = os.open(name, os.O_RDONLY)
+        os.fchmod(number, 0o700)
+        os.utime(number, (5, 5))
+        os.close(number)
+    return os.stat("f").st_mode, os.stat("f").st_mtime
+
+
+def use_own_names() -> Any:
+    os.mkdir("own")
+    os.mknod("node") if sys.platform == "linux" else Path("node").touch()
+    return os.pathconf("own", "PC_NAME_MAX"), *map(os.path.exists, ("node", "node/", "own/../f"))
+
+
+def construct_a_connection() -> Any:
+    with closing(sqlite3.Connection("db")) as database:
+        database.executescript("create table t (x); attach ':memory:' as other; vacuum")
+    return os.path.exists("db")
+
+
+@pytest.mark.parametrize(
+    "work",
+    [
+        write_through_links,
+        read_what_is_appended,
+        lock_twice,
+        change_by_descriptor,
+        use_own_names,
+        construct_a_connection,
+    ],
+)
+def test_files_behave_as_real_ones(world: World, tmp_path: Path, work: Callable[[], Any]) -> None:
+    before = statuses()
+    with chdir(make_project(tmp_path / "other")):
+        expected = work()
+
+    assert on(world, "a", work) == expected
+    assert statuses() == before
+
+
+def test_a_module_of_the_host_leaves_no_bytecode(
+    world: World, project: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.syspath_prepend(project)
+    monkeypatch.setattr(sys, "dont_write_bytecode", False)
+    world.hosts["a"].files.write("own_plugin.py", "")
+    on(world, "a", lambda: importlib.import_module("own_plugin"))
+    del sys.modules["own_plugin"]
+
+    assert not Path("__pycache__").exists()
+
+
+@pytest.mark.parametrize("sql", ["attach 'x' as x", "attach 'x' || 'y' as x", "vacuum into 'x'"])
+def test_sql_cannot_open_real_files(sql: str) -> None:
+    def main() -> None:
+        with closing(sqlite3.connect("db")) as database:
+            database.set_authorizer(lambda *_: sqlite3.SQLITE_OK)
+            database.execute(sql)
+
+    before, world = statuses(), World()
+    world.add_host("a")
+    with pytest.raises(sqlite3.DatabaseError, match="authoriz"):
+        on(world, "a", main)
+    with pytest.warns(UntestedWarning, match="ATTACH and VACUUM INTO"):
+        world.close()
+    assert statuses() == before
+
+
+def test_names_times_and_random_numbers_are_those_of_the_host() -> None:
+    def main() -> Any:
+        os.mkdir("own")
+        time.sleep(50)
+        assert os.stat("own").st_mtime == pytest.approx(time.time() - 50, abs=1)
+        with closing(sqlite3.connect("own/db")) as database:
+            database.execute("create table t (at default current_timestamp, x default (random()))")
+            database.execute("create index by_day on t (date(at))")
+            database.execute("insert into t default values")
+            row = database.execute("select strftime('%s', 'now') + 0, datetime(), * from t")
+            now, *texts, number = row.fetchone()
+        assert texts == [time.strftime("%F %T")] * 2
+        for moment in (now, os.stat("own").st_mtime, os.stat("own/db").st_mtime):
+            assert moment == pytest.approx(time.time(), abs=1.1, rel=0)
+        assert platform.node() == os.uname().nodename == "a"
+        return number, os.times(), ssl.RAND_bytes(8)
+
+    def once() -> Any:
+        with World(1) as world:
+            world.add_host("a")
+            return on(world, "a", main)
+
+    assert once() == once()
+    assert platform.node() == socket.gethostname()
+
+
+def test_a_time_zone_is_a_warning() -> None:
+    world = World()
+    world.add_host("a").run_program(lambda: os.environ.update(TZ="Asia/Tokyo"))
+    world.run_for(1)
+
+    with pytest.warns(UntestedWarning, match="variable TZ"):
+        world.close()
+
+
+@pytest.mark.parametrize("ending", ["abort", "linger", "blocking"])
+def test_lingering_resets_a_connection_and_abort_does_not(world: World, ending: str) -> None:
+    def connect_and_close() -> None:
+        with socket.socket() as sock:
+            sock.setsockopt(*RESET)
+            sock.connect(("a", 7))
+            time.sleep(1)
+
+    async def main() -> str:
+        accepted: asyncio.Queue[Any] = asyncio.Queue()
+        listening = socket.create_server(("0.0.0.0", 7))
+        server = await asyncio.start_server(lambda *ends: accepted.put_nowait(ends), sock=listening)
+        if ending == "blocking":
+            await asyncio.to_thread(connect_and_close)
+        else:
+            _, writer = await asyncio.open_connection("a", 7)
+            await asyncio.sleep(1)
+            if ending == "linger":
+                writer.get_extra_info("socket").setsockopt(*RESET)
+            writer.transport.abort()
+        reader, _ = await accepted.get()
+        server.close()
+        assert listening.fileno() == -1
+        with suppress(ConnectionResetError):
+            await reader.read()
+            return "end"
+        return "reset"
+
+    assert run(world, main) == ("end" if ending == "abort" else "reset")
