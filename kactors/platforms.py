@@ -42,6 +42,9 @@ AF_NETLINK: Final[int] = getattr(socket, "AF_NETLINK", 0)
 WRITING_FUNCTIONS: Final = ("write", "eventfd_write") if IS_LINUX else ("write",)
 """The functions of `os` that write to a descriptor."""
 
+KERNEL_FOLDERS: Final = ("/dev/", "/proc/", "/sys/")
+"""The beginnings of the paths that the kernel provides; macOS has only the first."""
+
 _PROC: Final = Path("/proc")
 _CGROUPS: Final = Path("/sys/fs/cgroup")
 _PR_SET_PDEATHSIG: Final = 1

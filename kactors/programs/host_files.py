@@ -28,6 +28,7 @@ from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from kactors.platforms import KERNEL_FOLDERS
 from kactors.programs.open_files import on_machine
 from kactors.storage.medium import Content
 from kactors.storage.mirror import Mirror
@@ -45,7 +46,6 @@ _IN_MKDTEMP: Final = "tmp????????/?*"
 _GIVEN: Final = frozenset({"/home/program", "/run", "/tmp", "/var/lib", "/var/log"})  # noqa: S108 - the host's
 """The folders that every host has, even if the machine lacks them."""
 _LINKS_MAX: Final = 40
-OF_KERNEL: Final = ("/dev/", "/proc/", "/sys/")
 
 _of_host: Final[weakref.WeakValueDictionary[int, HostFiles]] = weakref.WeakValueDictionary()
 """By the identity of the host, whose hooks keep its files alive."""
@@ -174,7 +174,7 @@ class HostFiles:
         if self.owns(path):
             link = self.mirror.file(path)
             return os.fsdecode(link.cache) if link is not None and link in self._links else ""
-        if path not in self._folders and not path.startswith(OF_KERNEL):
+        if path not in self._folders and not path.startswith(KERNEL_FOLDERS):
             with on_machine(), suppress(OSError):
                 mode = os.lstat(path).st_mode
                 if stat.S_ISLNK(mode):

@@ -11,7 +11,8 @@ from typing import Any, Final, NamedTuple
 
 from greenlet import GreenletExit
 
-from kactors.programs.host_files import OF_KERNEL, HostFiles, named
+from kactors.platforms import KERNEL_FOLDERS
+from kactors.programs.host_files import HostFiles, named
 from kactors.programs.open_files import OpenFiles, on_machine
 
 
@@ -41,7 +42,8 @@ class Call(NamedTuple):
             return ""
         absolute = spelled if spelled.startswith("/") else os.path.join(os.getcwd(), spelled)
         name = self.host.resolve(absolute, follow=follow)
-        return "" if name.startswith(OF_KERNEL) and not name.startswith("/dev/shm/") else name  # noqa: S108 - the host's
+        is_memory = name.startswith("/dev/shm/")  # noqa: S108 - the host's
+        return "" if name.startswith(KERNEL_FOLDERS) and not is_memory else name
 
     def to_read(self, path: Any, dir_fd: int | None = None, *, follow: bool = True) -> Any:
         """Return the real path that stands for a path; it is absolute if it differs."""
