@@ -268,6 +268,10 @@ class Cell:
         self._early.append((self.system.host.clock.monotonic_ns(), envelope))
         return ""
 
+    def is_awaited(self) -> bool:
+        """Return whether messages wait for the actor to start."""
+        return bool(self._early)
+
     def _refuse_early(self) -> None:
         early, self._early = self._early, []
         for _, envelope in early:

@@ -201,7 +201,7 @@ class OverloadedError(RequestError):
 
 @remote_error("kactors.actor-failed")
 class ActorFailedError(RequestError):
-    """The actor failed while it served the request."""
+    """The actor failed while it served the request, or a request of its own was refused."""
 
     address: str
     problem: str
@@ -231,6 +231,27 @@ class StreamBrokenError(RequestError):
         return f"the stream from {self.address} broke: {self.problem}"
 
 
+_NOT_EXECUTED: Final = (
+    NoSuchActorError,
+    NotRunningError,
+    UnhandledError,
+    UnreadableError,
+    MessageTooLargeError,
+    OverloadedError,
+)
+
+
+def as_own_error(address: str, error: Exception) -> Exception:
+    """Return the error with which a handler answers, given the one that it has raised.
+
+    The refusal of a request that the handler has made would tell its own client that nothing was
+    executed, although the handler has run.
+    """
+    if isinstance(error, _NOT_EXECUTED) and error.address != address:
+        return ActorFailedError(address, text_of(error))
+    return error
+
+
 def travels(error: BaseException) -> bool:
     """Return whether an error was declared with `kactors.wire.remote_error`."""
     try:
@@ -256,7 +277,10 @@ _ASYNCIO_REMEDY: Final = (
 
 def text_of(error: BaseException) -> str:
     """Return an error's class and text, on one line that can be encoded."""
-    message = " ".join(str(error).split())
+    try:
+        message = " ".join(str(error).split())
+    except Exception:  # noqa: BLE001 - a mistake in `__str__` must not hide the error itself
+        message = ""
     text = f"{type(error).__name__}: {message}" if message else type(error).__name__
     if any(sign in message for sign in _WITHOUT_ASYNCIO):
         text = f"{text[: TEXT_MAX // 2]} ({_ASYNCIO_REMEDY})"

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
+from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.actors.dispatch import AsyncMessages, BoundHandler, PlainMessages, QueuedRequest, bind
-from kactors.actors.errors import NotAliveError, OverloadedError, RequestError, leaves
+from kactors.actors.errors import HandlerError, NotAliveError, OverloadedError, RequestError, leaves
 from kactors.actors.handlers import handlers_of
 from kactors.actors.mailbox import Mailbox
 from kactors.actors.pending_reply import PendingReply
@@ -304,7 +305,7 @@ class Timer:
     def __init__(
         self,
         seconds: float,
-        function: Callable[..., None],
+        function: Callable[..., object],
         args: tuple[Any, ...],
         scope: CancelScope,
     ) -> None:
@@ -327,4 +328,10 @@ class Timer:
             await sleep(self._seconds)
         if self.active:
             self.active = False
-            self._function(*self._args)
+            result: object = self._function(*self._args)
+            if type(result) is CoroutineType:
+                result.close()
+                raise HandlerError(
+                    f"{result.__qualname__} is async, but a timer calls a plain function: use "
+                    "`self.after(seconds, self.start_soon, function)`"
+                )

@@ -6,20 +6,18 @@ import asyncio
 import signal
 from collections.abc import Awaitable, Callable
 from inspect import isawaitable
-from math import inf
 from types import TracebackType
 from typing import TYPE_CHECKING, Final, Self, TypeVar, TypeVarTuple
 
 import trio  # noqa: TID251 - live-only module
 
 from kactors.actors.asyncio_use import with_loop_if_needed
-from kactors.actors.cell import Cell, LifecycleListeners
+from kactors.actors.cell import LifecycleListeners
 from kactors.actors.errors import GaveUpError, PolicyError
 from kactors.actors.observation import Observer
 from kactors.actors.shutdown import shut_down
 from kactors.actors.stream_writer import StreamTiming
 from kactors.actors.system import System
-from kactors.actors.system_messages import SYSTEM
 from kactors.actors.world_host import Injectable, WorldHost
 from kactors.evidence.trace import Level, Recorder
 from kactors.runtime import current_time_ns, live
@@ -137,17 +135,10 @@ class LiveWorld:
         return await self.live.__aexit__(exc_type, exc, traceback)
 
     async def _shut_down(self) -> None:
-        systems = []
-        order: dict[Cell, float] = {}
-        for host in self.hosts.values():
-            if host.machine.up and not host.machine.paused:
-                systems.append(host.system)
-                numbers = host.deployment_numbers()
-                for name, cell in host.system.cells.items():
-                    if name != SYSTEM:
-                        order[cell] = numbers.get(name, inf)
-        if order:
-            await shut_down(systems, sorted(order, key=order.__getitem__), self._shutdown_seconds)
+        hosts = [
+            host for host in self.hosts.values() if host.machine.up and not host.machine.paused
+        ]
+        await shut_down(hosts, self._shutdown_seconds)
 
     async def wait_for_signal(self) -> signal.Signals:
         """Wait for SIGTERM or SIGINT, and return it; a second signal has its usual effect."""

@@ -9,9 +9,11 @@ from kactors.actors.errors import (
     ActorFailedError,
     ActorStoppedError,
     AnswerTooLargeError,
+    as_own_error,
     text_of,
     travels,
 )
+from kactors.actors.system_messages import SYSTEM
 from kactors.transport.envelope import Address, Envelope
 from kactors.wire import WireError, decode, encode
 
@@ -157,7 +159,7 @@ class DirectReply(PendingReply[Any]):
         if self not in life.owed:
             return
         if travels(error):
-            self.answer(error)
+            self.answer(as_own_error(str(life.address), error))
         else:
             self.answer(ActorFailedError(str(life.address), text_of(error)))
             life.fail(error)
@@ -175,12 +177,15 @@ class DirectReply(PendingReply[Any]):
 
 def encode_failure(address: Address, error: Exception) -> tuple[bytes, bool]:
     """Encode a handler's error; also return whether it is declared for the wire."""
+    note = ""
     if travels(error):
         try:
-            return encode(error), True
-        except WireError:
-            pass  # a field of it holds something else than declared
-    return encode(ActorFailedError(str(address), text_of(error))), False
+            # The system actor passes on refusals on purpose, for `Ref.enqueue`.
+            own = error if address.name == SYSTEM else as_own_error(str(address), error)
+            return encode(own), True
+        except WireError as problem:  # a field of it holds something else than declared
+            note = f" (it cannot be sent: {text_of(problem)})"
+    return encode(ActorFailedError(str(address), text_of(error) + note)), False
 
 
 def encode_stopped(address: Address) -> bytes:

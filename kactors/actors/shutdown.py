@@ -1,8 +1,9 @@
 """The orderly end of actors: stop accepting, finish what is in flight, stop in reverse order."""
 
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator
 from functools import partial
+from math import inf
 from operator import contains
 from typing import Final
 
@@ -10,6 +11,8 @@ from kactors.actors.cell import Cell
 from kactors.actors.life import Life
 from kactors.actors.logs import LOGGER
 from kactors.actors.system import System
+from kactors.actors.system_messages import SYSTEM
+from kactors.actors.world_host import WorldHost
 from kactors.runtime import current_time, move_on_after, sleep
 
 # Polling keeps all bookkeeping for a shutdown out of the path of each request.
@@ -18,27 +21,42 @@ _POLL_SECONDS: Final = 0.001
 _Tree = defaultdict[Cell | None, list[Cell]]
 
 
-async def shut_down(systems: Collection[System], cells: Sequence[Cell], seconds: float) -> None:
-    """Stop the actors of some hosts, and return within ``seconds``.
+async def shut_down(hosts: Collection[WorldHost], seconds: float) -> None:
+    """Stop the actors of some hosts, which continue to serve each other; return within ``seconds``.
 
     Work in flight gets at most half of the time, so that the rest is left for `Actor.on_stop`.
     One-way messages are accepted until their actor stops, because work in flight may need them.
-
-    Args:
-        systems: those of the hosts, which continue to serve each other.
-        cells: the actors to stop, in the order of their deployment or their start.
     """
-    names = {system.host.name for system in systems}
+    names = {host.name for host in hosts}
     deadline = current_time() + seconds / 2
-    for system in systems:
-        system.receiver.close_to_all_but(names)
     with move_on_after(seconds) as scope:
-        await sleep(_POLL_SECONDS)  # for what was sent last to arrive
-        await _wait_while([work for system in systems for work in _in_flight(system)], deadline)
-        await _stop_children(_by_parent(cells), None, deadline)
+        for host in hosts:
+            host.system.receiver.close_to_all_but(names)
+        await _wait_while([partial(_is_booting, host) for host in hosts], deadline)
+        if cells := _in_order_of_deployment(hosts):
+            await sleep(_POLL_SECONDS)  # for what was sent last to arrive
+            await _wait_while(
+                [work for host in hosts for work in _in_flight(host.system)], deadline
+            )
+            await _stop_children(_by_parent(cells), None, deadline)
     if scope.cancelled_caught:
-        left = ", ".join(str(cell.address) for cell in cells if cell.life is not None)
+        left = ", ".join(str(cell.address) for cell in _in_order_of_deployment(hosts))
         LOGGER.warning("the shutdown has taken %g s, so these are cancelled: %s", seconds, left)
+
+
+def _is_booting(host: WorldHost) -> bool:
+    return host.machine.up and not host.system.running and bool(host.deployment_numbers())
+
+
+def _in_order_of_deployment(hosts: Iterable[WorldHost]) -> list[Cell]:
+    """Return the actors of some hosts; children and others that were not deployed come last."""
+    order: dict[Cell, float] = {}
+    for host in hosts:
+        numbers = host.deployment_numbers()
+        for name, cell in host.system.cells.items():
+            if name != SYSTEM:
+                order[cell] = numbers.get(name, inf)
+    return sorted(order, key=order.__getitem__)
 
 
 def _in_flight(system: System) -> Iterator[Callable[[], bool]]:
@@ -46,6 +64,7 @@ def _in_flight(system: System) -> Iterator[Callable[[], bool]]:
     for peer in system.receiver.peers:
         yield from (partial(contains, peer.serving, number) for number in peer.serving)
     for cell in system.cells.values():
+        yield cell.is_awaited
         if (life := cell.life) is not None:
             yield from (partial(contains, life.owed, reply) for reply in life.owed)
             yield partial(_has_messages, life)
@@ -71,6 +90,7 @@ async def _stop_children(tree: _Tree, parent: Cell | None, deadline: float) -> N
 
 async def _stop(cell: Cell, tree: _Tree, deadline: float) -> None:
     """Let an actor finish its work until the deadline, and stop it and then its children."""
+    await _wait_while([cell.is_awaited], deadline)
     if (life := cell.life) is not None:
         life.stop_children = partial(_stop_children, tree, cell, deadline)
         cell.refuse_requests()

@@ -6,9 +6,11 @@ import pytest
 
 from kactors.actors import (
     Actor,
+    ActorFailedError,
     Address,
     AddressError,
     DeadlineExceededError,
+    HandlerError,
     LiveWorld,
     MailboxPolicy,
     NoSuchActorError,
@@ -17,6 +19,7 @@ from kactors.actors import (
     UnhandledError,
     World,
     handles,
+    serves,
 )
 from kactors.actors.requester import HostRequester
 from kactors.runtime import checkpoint, open_nursery, sleep
@@ -260,3 +263,52 @@ def test_a_sender_that_waits_for_room_learns_why_there_is_none():
         world.run_for(1)
 
         assert [actor.notes for actor in lives.actors] == [[], []]
+
+
+def test_the_refusal_of_a_handlers_own_request_does_not_say_that_the_handler_has_not_run():
+    class Relay(Actor):
+        @serves
+        async def relay(self, request: Ask) -> Answer:
+            return await self.request("b/nobody", request)
+
+    with small_world() as world:
+        lives = serve(world, Relay)
+        error = ask(world, Ask(1))
+        world.run_for(1)
+
+        assert isinstance(error, ActorFailedError)
+        assert "no actor is at b/nobody" in error.problem
+        assert len(lives) == 1
+
+
+def test_an_error_without_a_text_still_reaches_the_client():
+    class MuteError(Exception):
+        def __str__(self):
+            raise RuntimeError
+
+    class Clumsy(Actor):
+        @serves
+        def ask(self, _: Ask) -> Answer:
+            raise MuteError
+
+    with small_world() as world:
+        serve(world, Clumsy)
+
+        assert ask(world, Ask(1)).problem == "MuteError"
+
+
+@pytest.mark.parametrize("name", ["admit", "on_down"])
+def test_an_async_method_that_would_never_run_is_refused(name):
+    with pytest.raises(HandlerError, match=f"{name} is async"):
+        type("Guard", (Actor,), {name: Slow.note})
+
+
+def test_a_timer_refuses_an_async_function():
+    class Sleeper(Actor):
+        async def on_start(self):
+            self.after(0.1, self.on_stop)
+
+    with World() as world:
+        world.add_host("a").deploy(Sleeper, "sleeper")
+        with pytest.raises(HandlerError, match="on_stop is async"):
+            world.run_for(1)

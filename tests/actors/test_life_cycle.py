@@ -209,6 +209,25 @@ def test_children_stop_in_order_after_their_parent(run):
     assert events == [0, 1, 2, Answer(7)]
 
 
+def test_a_shutdown_waits_for_an_actor_to_start_if_it_has_messages(run):
+    events = []
+
+    class Late(Buffer):
+        async def on_start(self):
+            await sleep(0.3)
+
+    async def main():
+        async with LiveWorld() as world:
+            host = world.add_host("a")
+            host.deploy(Server, "server")
+            host.deploy(lambda: Late("a/server", events), "buffer")
+            host.system.ref("a/buffer").send(Note(1))
+
+    run(main)
+
+    assert events == [1, Answer(7)]
+
+
 def shut_down_under(run, requests, **options):
     """End a world while another one sends it requests at given times; return their outcomes."""
     hub, outcomes = MemoryHub(), {}

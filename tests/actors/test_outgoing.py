@@ -9,7 +9,6 @@ from kactors.actors import (
     ActorFailedError,
     Address,
     DeadlineExceededError,
-    NoSuchActorError,
     Request,
     RequestError,
     System,
@@ -349,7 +348,7 @@ class TestChains:
 
         assert last.last.cancelled == [1]
 
-    def test_an_error_of_the_last_comes_up_as_it_is(self) -> None:
+    def test_a_timeout_of_the_last_comes_up_as_it_is_but_a_refusal_does_not(self) -> None:
         class Impatient(Middle):
             timeout = 0.1
 
@@ -362,8 +361,8 @@ class TestChains:
 
         assert isinstance(late, DeadlineExceededError)
         assert late.address == "c/server"
-        assert isinstance(gone, NoSuchActorError)
-        assert gone.address == "c/server"
+        assert gone.problem.startswith("NoSuchActorError")  # which would claim that b has not run
+        assert gone.address == "b/server"
         assert len(middle) == 1
 
 
