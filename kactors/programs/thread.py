@@ -14,7 +14,6 @@ Global state of Python that belongs to a process or a thread is replaced at each
 from __future__ import annotations
 
 import asyncio
-import dis
 import signal
 import sys
 from collections.abc import Callable, Iterator
@@ -26,7 +25,7 @@ from greenlet import GreenletExit, getcurrent, greenlet
 from kactors.programs.blocked import watch
 from kactors.programs.current import current
 from kactors.runtime import Waiter, sleep, waiter
-from kactors.runtime.frames import awaiting, calling
+from kactors.runtime.frames import awaiting, calling, is_from_below_python, raising_module
 from kactors.runtime.sim.watchdog import StepTooLong
 
 if TYPE_CHECKING:
@@ -61,14 +60,9 @@ def swap_running(loop: asyncio.AbstractEventLoop | None, task: asyncio.Task[Any]
 
 def _is_ctrl_c(error: BaseException | None) -> TypeGuard[KeyboardInterrupt]:
     """Return whether an exception stems from a real signal, and not from a program's ``raise``."""
-    if not isinstance(error, KeyboardInterrupt) or (place := error.__traceback__) is None:
-        return False
-    while place.tb_next is not None:
-        place = place.tb_next
-    frame = place.tb_frame
-    return (
-        dis.opname[frame.f_code.co_code[place.tb_lasti]] != "RAISE_VARARGS"
-        or frame.f_globals.get("__name__", "").startswith(("kactors.", "trio."))  # their handlers
+    return isinstance(error, KeyboardInterrupt) and (
+        is_from_below_python(error)
+        or raising_module(error).startswith(("kactors.", "trio."))  # their handlers
         or _is_ctrl_c(error.__context__)
     )
 

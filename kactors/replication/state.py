@@ -8,7 +8,6 @@ not applied. Sessions change only through the log, so every replica decides alik
 Source: Ongaro's thesis on Raft, section 6.3.
 """
 
-import dis
 import errno
 import inspect
 from collections import OrderedDict
@@ -39,6 +38,7 @@ from kactors.replication.values import (
     pack_snapshot,
     unpack,
 )
+from kactors.runtime.frames import is_from_below_python
 from kactors.wire import Limits, WireError, decode, encode, message
 
 _PIECE_BYTES: Final = 256 * 1024
@@ -360,13 +360,9 @@ def _interrupts(error: BaseException) -> bool:
 
 def _disk_has_failed(error: BaseException) -> bool:
     """Return whether an error has come from a disk, and not from a ``raise`` statement."""
-    if not (isinstance(error, OSError) and error.errno in _DISK_ERRORS):
-        return False
-    origin = error.__traceback__
-    assert origin is not None, "the error was caught"
-    while origin.tb_next is not None:
-        origin = origin.tb_next
-    return dis.opname[origin.tb_frame.f_code.co_code[origin.tb_lasti]] != "RAISE_VARARGS"
+    return (
+        isinstance(error, OSError) and error.errno in _DISK_ERRORS and is_from_below_python(error)
+    )
 
 
 def _too_old(what: str, problem: WireError) -> GaveUpError:

@@ -1,9 +1,10 @@
-"""The source line at which code waits or runs: one of the user's, if there is one."""
+"""The source line at which code waits, runs or raises: one of the user's, if there is one."""
 
+import dis
 import linecache
 import sys
 from collections.abc import Iterator, Mapping, Sequence
-from types import FrameType
+from types import FrameType, TracebackType
 from typing import Any, Final
 
 _RUNTIMES: Final = ("kactors.runtime.", "trio.", "asyncio.")
@@ -68,3 +69,23 @@ def line_of(file: str, number: int, function: str) -> str:
 def where(coroutine: object) -> str:
     """Return the `place` at which a coroutine is suspended."""
     return place(list(awaiting(coroutine)))
+
+
+def _origin(error: BaseException) -> TracebackType | None:
+    origin = error.__traceback__
+    while origin is not None and origin.tb_next is not None:
+        origin = origin.tb_next
+    return origin
+
+
+def raising_module(error: BaseException) -> str:
+    """Return the name of the module in which an error was first raised; empty if it never was."""
+    origin = _origin(error)
+    return "" if origin is None else str(origin.tb_frame.f_globals.get("__name__"))
+
+
+def is_from_below_python(error: BaseException) -> bool:
+    """Return whether an error has come from a signal or from C, not from a ``raise`` statement."""
+    if (origin := _origin(error)) is None:
+        return False
+    return dis.opname[origin.tb_frame.f_code.co_code[origin.tb_lasti]] != "RAISE_VARARGS"
