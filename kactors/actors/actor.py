@@ -5,12 +5,10 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Coroutine
 from functools import cached_property, partial
-from inspect import iscoroutinefunction
 from typing import TYPE_CHECKING, Any, ClassVar, TypeVar
 
 from kactors.actors.asyncio_use import AsyncioUser
-from kactors.actors.errors import HandlerError
-from kactors.actors.handlers import check_reply_types
+from kactors.actors.handlers import check_hooks, check_reply_types
 from kactors.actors.logs import ActorLogger
 from kactors.actors.mailbox import MailboxPolicy
 from kactors.actors.reference import Ref, Target, as_address
@@ -52,12 +50,7 @@ class Actor(AsyncioUser):
     def __init_subclass__(cls, **options: Any) -> None:
         super().__init_subclass__(**options)
         check_reply_types(cls)
-        for name in ("admit", "on_down"):
-            if iscoroutinefunction(getattr(cls, name)):
-                raise HandlerError(
-                    f"{cls.__qualname__}.{name} is async, so it would never run: make it a plain "
-                    "method, and use `self.start_soon` for work that waits"
-                )
+        check_hooks(cls)
 
     @property
     def address(self) -> Address:

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from kactors.errors import KactorsError
+from kactors.runtime.frames import raising_module
 from kactors.wire import EncodeError, remote_error, tag_of
 
 TEXT_MAX: Final = 1000
@@ -245,11 +246,13 @@ def as_own_error(address: str, error: Exception) -> Exception:
     """Return the error with which a handler answers, given the one that it has raised.
 
     The refusal of a request that the handler has made would tell its own client that nothing was
-    executed, although the handler has run.
+    executed, although the handler has run. A refusal that the actor raises itself is left alone.
     """
-    if isinstance(error, _NOT_EXECUTED) and error.address != address:
-        return ActorFailedError(address, text_of(error))
-    return error
+    if not isinstance(error, _NOT_EXECUTED):
+        return error
+    module = raising_module(error)  # none if a callback has passed it to `PendingReply.refuse`
+    was_received = module.startswith("kactors.actors.") if module else error.address != address
+    return ActorFailedError(address, text_of(error)) if was_received else error
 
 
 def travels(error: BaseException) -> bool:

@@ -107,6 +107,17 @@ def check_reply_types(actor_class: type) -> None:
                 setattr(function, _CHECKED, True)
 
 
+def check_hooks(actor_class: type) -> None:
+    """Refuse an async method that is called as a plain one, unless it handles messages."""
+    for name in ("admit", "on_down"):
+        is_async = inspect.iscoroutinefunction(getattr(actor_class, name))
+        if is_async and _mark_of_method(actor_class, name) is None:
+            raise HandlerError(
+                f"{actor_class.__qualname__}.{name} is async, so it would never run: make it a "
+                "plain method, and use `self.start_soon` for work that waits"
+            )
+
+
 def handlers_of(actor_class: type) -> Mapping[type, Handler]:
     """Collect the handlers of an actor class and its bases, by message type.
 

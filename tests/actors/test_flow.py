@@ -15,6 +15,7 @@ from kactors.actors import (
     MailboxPolicy,
     NoSuchActorError,
     NotRunningError,
+    OverloadedError,
     RequestError,
     UnhandledError,
     World,
@@ -265,11 +266,16 @@ def test_a_sender_that_waits_for_room_learns_why_there_is_none():
         assert [actor.notes for actor in lives.actors] == [[], []]
 
 
-def test_the_refusal_of_a_handlers_own_request_does_not_say_that_the_handler_has_not_run():
+@pytest.mark.parametrize(
+    ("target", "problem"), [("b/nobody", "no actor is at b/nobody"), ("b/server", "no handler")]
+)
+def test_the_refusal_of_a_handlers_own_request_does_not_say_that_the_handler_has_not_run(
+    target, problem
+):
     class Relay(Actor):
         @serves
-        async def relay(self, request: Ask) -> Answer:
-            return await self.request("b/nobody", request)
+        async def relay(self, _: Ask) -> Answer:
+            return await self.request(target, SlowAsk(1, 0))
 
     with small_world() as world:
         lives = serve(world, Relay)
@@ -277,8 +283,19 @@ def test_the_refusal_of_a_handlers_own_request_does_not_say_that_the_handler_has
         world.run_for(1)
 
         assert isinstance(error, ActorFailedError)
-        assert "no actor is at b/nobody" in error.problem
+        assert problem in error.problem
         assert len(lives) == 1
+
+
+def test_a_refusal_that_an_actor_raises_itself_reaches_the_client():
+    class Busy(Server):
+        def admit(self, _request, _sender):
+            raise OverloadedError("the database", 5)
+
+    with small_world() as world:
+        serve(world, Busy)
+
+        assert isinstance(ask(world, Ask(1)), OverloadedError)
 
 
 def test_an_error_without_a_text_still_reaches_the_client():
@@ -300,7 +317,8 @@ def test_an_error_without_a_text_still_reaches_the_client():
 @pytest.mark.parametrize("name", ["admit", "on_down"])
 def test_an_async_method_that_would_never_run_is_refused(name):
     with pytest.raises(HandlerError, match=f"{name} is async"):
-        type("Guard", (Actor,), {name: Slow.note})
+        type("Guard", (Actor,), {name: Actor.on_stop})
+    type("Guard", (Actor,), {name: Slow.note})  # a handler of messages may have the name
 
 
 def test_a_timer_refuses_an_async_function():
