@@ -71,6 +71,7 @@ class Life:
         self._requests_max = actor.mailbox.requests_max
         self._nursery: Nursery | None = None
         self._started = False
+        self._stopping = False
         self._failing = False
         self._watching: dict[Address, CancelScope] = {}
         #: Calls a plain function as a task of this life would; see `Nursery.call`.
@@ -111,7 +112,7 @@ class Life:
         except BaseException as error:
             # Not for a failure, nor for a crash.
             cancelled = all(isinstance(cause, cancelled_class()) for cause in leaves(error))
-            if cancelled and self._started and not self.system.silent:
+            if cancelled and self._started and not self._stopping and not self.system.silent:
                 await self._run_on_stop()
             raise
         finally:
@@ -154,6 +155,7 @@ class Life:
                 self.call(bound.handle, message, sender)
 
     async def _run_on_stop(self) -> None:
+        self._stopping = True
         with move_on_after(STOP_GRACE, shield=True) as scope:
             await self.actor.on_stop()
         if scope.cancelled_caught:

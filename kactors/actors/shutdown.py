@@ -1,10 +1,10 @@
 """The orderly end of actors: stop accepting, finish what is in flight, stop in reverse order."""
 
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from functools import partial
 from math import inf
-from operator import contains
+from operator import contains, itemgetter
 from typing import Final
 
 from kactors.actors.cell import Cell
@@ -48,15 +48,15 @@ def _is_booting(host: WorldHost) -> bool:
     return host.machine.up and not host.system.running and bool(host.deployment_numbers())
 
 
-def _in_order_of_deployment(hosts: Iterable[WorldHost]) -> list[Cell]:
-    """Return the actors of some hosts; children and others that were not deployed come last."""
+def _in_order_of_deployment(hosts: Iterable[WorldHost]) -> dict[Cell, float]:
+    """Return the actors with the numbers of their deployments; infinity if they have none."""
     order: dict[Cell, float] = {}
     for host in hosts:
         numbers = host.deployment_numbers()
         for name, cell in host.system.cells.items():
             if name != SYSTEM:
                 order[cell] = numbers.get(name, inf)
-    return sorted(order, key=order.__getitem__)
+    return dict(sorted(order.items(), key=itemgetter(1)))
 
 
 def _in_flight(system: System) -> Iterator[Callable[[], bool]]:
@@ -74,10 +74,11 @@ def _has_messages(life: Life) -> bool:
     return life.is_running and not life.mailbox.idle
 
 
-def _by_parent(cells: Iterable[Cell]) -> _Tree:
+def _by_parent(cells: Mapping[Cell, float]) -> _Tree:
     tree: _Tree = defaultdict(list)
-    for cell in cells:
-        tree[cell.system.cells.get(cell.address.name.rpartition("/")[0])].append(cell)
+    for cell, number in cells.items():
+        parent = cell.system.cells.get(cell.address.name.rpartition("/")[0])
+        tree[parent if number == inf else None].append(cell)
     return tree
 
 

@@ -209,6 +209,42 @@ def test_children_stop_in_order_after_their_parent(run):
     assert events == [0, 1, 2, Answer(7)]
 
 
+def test_a_deadline_while_children_stop_does_not_repeat_on_stop(run):
+    stopped = []
+
+    class Slow(Actor):
+        async def on_start(self):
+            if self.name == "parent":
+                self.spawn(Slow, "child")
+
+        async def on_stop(self):
+            stopped.append(self.name)
+            await sleep(2)
+
+    async def main():
+        async with LiveWorld(shutdown_seconds=3) as world:
+            world.add_host("a").deploy(Slow, "parent")
+            await sleep(0.1)
+
+    run(main)
+
+    assert stopped == ["parent", "parent/child"]
+
+
+def test_a_deployed_actor_is_no_child_whatever_its_name(run):
+    events = []
+
+    async def main():
+        async with LiveWorld() as world:
+            host = world.add_host("a")
+            host.deploy(Server, "shop")
+            host.deploy(lambda: Buffer("a/shop", events), "shop/buffer")
+
+    run(main)
+
+    assert events == [Answer(7)]
+
+
 def test_a_shutdown_waits_for_an_actor_to_start_if_it_has_messages(run):
     events = []
 
