@@ -197,10 +197,10 @@ def _settled(measure: Measure) -> float:
 
 
 def _cpu_ns(function: Callable[[], object], calls: int) -> int:
-    started_ns = time.thread_time_ns()
+    started = cpu_seconds()
     for _ in range(calls):
         function()
-    return time.thread_time_ns() - started_ns
+    return round(1e9 * (cpu_seconds() - started))
 
 
 def _number(value: float | None) -> str:

@@ -147,13 +147,15 @@ class LiveWorld:
                 return signal.Signals(await anext(signals))
         loop = asyncio.get_running_loop()
         arrived: asyncio.Queue[signal.Signals] = asyncio.Queue()
+        before = {number: signal.getsignal(number) for number in _SIGNALS}
         for number in _SIGNALS:
             loop.add_signal_handler(number, arrived.put_nowait, number)
         try:
             return await arrived.get()
         finally:
-            for number in _SIGNALS:
+            for number, handler in before.items():
                 loop.remove_signal_handler(number)
+                signal.signal(number, handler or signal.SIG_DFL)
 
     def inject(self, faults: Injectable[InjectorT]) -> InjectorT:
         """Inject faults as `World.inject` does; the world must be made with ``faults=True``."""
