@@ -18,9 +18,9 @@ Failures?", ATC 2020). A write may also be *lost* (the disk reports success anyw
 
 from collections.abc import Iterator, Sequence
 from typing import Final
-from zlib import compress, decompress
 
 import attrs
+from zstandard import compress, decompress
 
 from kactors.storage.disk_faults import Chance
 from kactors.wire import maker
