@@ -193,7 +193,7 @@ class Api:
         converter = self._new_converter(resource, resource.conversion)
         return answer_in(resource, await answer_converted(converter, request, dispatch))
 
-    async def plan(self, user: User, requests: Sequence[ApiRequest]) -> list[Planned | None]:
+    async def plan(self, requests: Sequence[ApiRequest]) -> list[Planned | None]:
         """Prepare several create requests of one kind and namespace, to be written together.
 
         Returns:
@@ -201,6 +201,7 @@ class Api:
             itself, for example because it will be refused.
         """
         first = requests[0]
+        user = await self.user_of(first)
         self.authorizer.check(attributes_of(user, first.verb, first))
         resource = self._resource(first)
         check_verb(resource, first.verb, first.subresource)

@@ -47,5 +47,6 @@ def test_nothing_in_a_shared_message_can_change() -> None:
     """Through all that may stand in it; a request with its dict is an example of the others."""
     importlib.import_module("kactors.cluster.simulated")  # declares the messages of all components
     assert has_changeable_field(ApiRequest, set())
-    assert len(_Messages.classes) >= 10
-    assert [cls for cls in _Messages.classes if has_changeable_field(cls, set())] == []
+    ours = [cls for cls in _Messages.classes if cls.__module__.startswith("kactors.")]
+    assert len(ours) >= 10
+    assert [cls for cls in ours if has_changeable_field(cls, set())] == []

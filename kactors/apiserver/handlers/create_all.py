@@ -59,10 +59,10 @@ async def _create_together(api: Api, requests: Sequence[ApiRequest]) -> list[Api
     """
     done: list[ApiResponse | None] = [None] * len(requests)
     try:
-        user = await api.user_of(requests[0])
-        planned = await api.plan(user, requests)
+        planned = await api.plan(requests)
         if not any(planned):
             return done
+        user = await api.user_of(requests[0])  # again, since the token may have ended meanwhile
     except ApiError:
         return done  # nothing was written: each request alone meets the same error
     places = [index for index, plan in enumerate(planned) if plan is not None]
