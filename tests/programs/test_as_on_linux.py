@@ -302,3 +302,19 @@ def test_lingering_resets_a_connection_and_abort_does_not(world: World, ending: 
         return "reset"
 
     assert run(world, main) == ("end" if ending == "abort" else "reset")
+
+
+def test_the_cleanup_of_a_killed_server_leaves_the_tests_signal_handlers_alone() -> None:
+    async def serve() -> None:  # as uvicorn does
+        before = signal.signal(signal.SIGINT, signal.SIG_IGN)
+        try:
+            await asyncio.Event().wait()
+        finally:
+            signal.signal(signal.SIGINT, before)
+
+    handler = signal.getsignal(signal.SIGINT)
+    with World() as world:
+        world.add_host("a").run_program(lambda: asyncio.run(serve()))
+        world.run_for(1)
+
+    assert signal.getsignal(signal.SIGINT) is handler

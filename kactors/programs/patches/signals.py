@@ -5,12 +5,14 @@ import io
 import os
 import signal
 from collections.abc import Callable, Iterator
-from functools import partial
+from functools import partial, wraps
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.errors import NotSimulated
-from kactors.programs.patches.replacing import Replacement, replacements_in
+from kactors.programs.open_files import ending
+from kactors.programs.patches.in_place import copy_of
+from kactors.programs.patches.replacing import Replacement, for_programs, replacements_in
 from kactors.programs.surviving_files import note_open
 
 if TYPE_CHECKING:
@@ -98,6 +100,20 @@ def _unregister_at_exit(thread: "ProgramThread", function: Callable[..., Any]) -
     known[:] = [handler for handler in known if getattr(handler, "func", None) != function]
 
 
+def _unless_killed(original: Any, simulated: Callable[..., Any]) -> Any:
+    """Dispatch as `for_programs` does, but ignore the finalizers of a process that is killed.
+
+    They run outside of its threads. uvicorn's would install its earlier handlers in the test.
+    """
+    original = copy_of(original)
+
+    @wraps(original)
+    def outside(*arguments: Any, **options: Any) -> Any:
+        return original(*arguments, **options) if ending.files is None else signal.SIG_DFL
+
+    return for_programs(outside, simulated)
+
+
 def replacements() -> Iterator[Replacement]:
     """Yield replacements for signals, open files and exit functions."""
     yield from replacements_in(
@@ -112,6 +128,7 @@ def replacements() -> Iterator[Replacement]:
             "alarm": _refuse_timer,
             "setitimer": _refuse_timer,
         },
+        _unless_killed,
     )
     yield from replacements_in(
         os,
@@ -121,6 +138,7 @@ def replacements() -> Iterator[Replacement]:
             "_exit": _exit,
             "abort": _simulated_abort,
         },
+        _unless_killed,
     )
     yield from replacements_in(io, {"open": _simulated_open})
     looks = {name: _at_real_path(getattr(os.path, name)) for name in ("exists", "isfile")}

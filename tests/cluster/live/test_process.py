@@ -48,7 +48,7 @@ def run_host(directory: Path, lives: "Lives", reboot_seconds: float | None) -> s
 
     async def story() -> str | None:
         with LiveDisk(directory) as disk:
-            async with LiveWorld() as world:
+            async with LiveWorld(on_give_up=lambda *_: trio.sleep_forever()) as world:
                 hosts = Hosts(world, lives.said.append, reboot_seconds)
                 policy = RestartPolicy(intensity=0)
                 plan = HostPlan("n1", "", (ActorPlan("weak", lives.begin, policy),))
