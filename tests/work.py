@@ -4,6 +4,7 @@ import sys
 import time  # noqa: TID251 - the unit is measured in processor time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from contextvars import Context
 from typing import Any
 
 _UNIT_STEPS = 1_000_000
@@ -28,18 +29,23 @@ def lines_executed(function: Callable[[], object]) -> int:
     return lines
 
 
+def _cpu_seconds() -> float:
+    """Return the real processor time, also within a simulation."""
+    return Context().run(time.process_time)
+
+
 @contextmanager
 def costs_less_than(units: float, label: str) -> Iterator[None]:
     """Fail if the block takes more processor time than so many million steps of a loop.
 
     This is for work that is done in C, where lines cannot be counted.
     """
-    began = time.process_time()
+    began = _cpu_seconds()
     yield
-    ended = time.process_time()
+    ended = _cpu_seconds()
     # While a simulation's watchdog is armed, this clock moves in ticks of some milliseconds.
     steps = 0
-    while (loop_s := time.process_time() - ended) < _LOOP_SECONDS:
+    while (loop_s := _cpu_seconds() - ended) < _LOOP_SECONDS:
         for _ in range(_UNIT_STEPS // 10):
             steps += 1
     cost = (ended - began) / (loop_s * _UNIT_STEPS / steps)
