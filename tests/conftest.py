@@ -135,6 +135,14 @@ def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
     return True
 
 
+@pytest.fixture(scope="module", autouse=True)
+def _worlds_are_closed() -> Generator[None, None, None]:
+    """Fail the module that leaves garbage collection off, and not some later one."""
+    collecting = gc.isenabled()
+    yield
+    assert gc.isenabled() or not collecting, "a world with programs or asyncio was not closed"
+
+
 @pytest.fixture
 def young_garbage_only(monkeypatch: pytest.MonkeyPatch) -> None:
     """Spare benchmarks their full collections, which take a second each in a process of pytest."""

@@ -143,9 +143,10 @@ def test_an_error_that_is_no_exception_is_an_answer_too(error: type[BaseExceptio
             raise error
 
     group = Group(machine=Raises)
-    with pytest.raises(CommandFailed, match=f"Raises.apply raised {error.__name__}"):
-        group.apply("line")
-    assert group.query() == []
+    with group.world:
+        with pytest.raises(CommandFailed, match=f"Raises.apply raised {error.__name__}"):
+            group.apply("line")
+        assert group.query() == []
 
 
 def test_a_command_that_is_too_large_is_refused_with_advice_that_can_be_followed() -> None:
