@@ -346,7 +346,7 @@ class Batcher(Actor):
     def __init__(self, steps: list[Any]) -> None:
         self.steps = steps
         self.loop = asyncio.get_running_loop()
-        self.queue: asyncio.Queue[int] = asyncio.Queue()
+        self.queue: asyncio.Queue[int | str] = asyncio.Queue()
 
     async def on_start(self) -> None:
         self.start_soon(self.drain)
@@ -359,7 +359,7 @@ class Batcher(Actor):
     def note(self, note: Note) -> None:
         assert asyncio.get_running_loop() is self.loop
         self.queue.put_nowait(note.number)
-        self.loop.call_later(0.001, self.steps.append, "later")
+        self.loop.call_later(0.001, self.queue.put_nowait, "later")
 
     async def on_stop(self) -> None:
         await asyncio.sleep(0.001)

@@ -134,6 +134,9 @@ def test_without_a_terminal_a_foreign_cluster_needs_the_flag(foreign, monkeypatc
 
 
 def test_a_second_default_scheduler_is_refused(foreign):
+    # A cluster is ready before its scheduler holds the Lease. After it has bound pods, it does.
+    assert run(*SMALL, f"--kubeconfig={foreign}", "--yes").exit_code == 0
+
     result = run(*SMALL, f"--kubeconfig={foreign}", "--yes", f"--scheduler={POLLING}")
 
     assert result.exit_code == 1
