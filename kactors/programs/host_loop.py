@@ -139,6 +139,8 @@ class _HostRuntime(AsyncioRuntime):
     def __init__(self, process: _ActorProcess) -> None:
         super().__init__(process.loop, follow_hosts=False)
         self.batch = process.host.kernel.batch
+        # A timer of our own would make a host seem busy after its last wait has ended.
+        self.call_later = self.timers.start_on_loop
         self._process = process
 
     def new_task(

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from kactors.runtime.aio.nursery import AsyncioNursery
 from kactors.runtime.aio.scope import AsyncioCancelScope
 from kactors.runtime.aio.task import UNINTERRUPTIBLE, TaskState
+from kactors.runtime.aio.timers import Timers
 from kactors.runtime.aio.waiter import AsyncioWaiter
 from kactors.runtime.batch import Batch
 from kactors.runtime.clock import NANOSECONDS
@@ -27,8 +28,6 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-_CENTURY_SECONDS = 100 * 365 * 86_400.0
-
 
 class AsyncioRuntime:
     """Implements the runtime interface for all tasks of a loop, whoever has created them.
@@ -40,6 +39,7 @@ class AsyncioRuntime:
     Attributes:
         dead: whether the loop's simulated host has crashed; then every wait raises.
         now: returns the loop's time in seconds.
+        call_later: calls a function after at least some seconds of the loop's time.
         live_host: returns the live host whose clock and pauses apply to the caller.
     """
 
@@ -47,9 +47,10 @@ class AsyncioRuntime:
         self.loop = loop
         self.batch = Batch()
         self.dead = False
-        # uvloop's clock and timers count whole milliseconds.
-        self._coarse = not isinstance(loop, asyncio.BaseEventLoop)
-        self.now: Callable[[], float] = time.monotonic if self._coarse else loop.time
+        coarse = not isinstance(loop, asyncio.BaseEventLoop)  # uvloop's clock counts milliseconds
+        self.now: Callable[[], float] = time.monotonic if coarse else loop.time
+        self.timers = Timers(loop, self.now)
+        self.call_later = self.timers.start
         self.live_host: Callable[[], LiveHost | None] = (
             partial(LIVE_HOST.get, None) if follow_hosts else lambda: None
         )
@@ -104,16 +105,6 @@ class AsyncioRuntime:
     def call(self, function: Callable[..., T], *args: Any) -> T:
         """Call a plain function as the loop would; the caller need not run on the loop."""
         return function(*args)
-
-    def call_later(self, seconds: float, callback: Callable[[], object]) -> asyncio.Handle:
-        """Call a function after at least ``seconds`` of the loop's time."""
-        # The methods of the class, so that the timer does not end with an actor; see `leftovers`.
-        loop = self.loop
-        if not self._coarse:
-            return type(loop).call_at(loop, loop.time() + seconds, callback)
-        if seconds > 0:
-            seconds = (math.ceil(min(seconds, _CENTURY_SECONDS) * 1000) + 1) / 1000
-        return type(loop).call_later(loop, seconds, callback)
 
     def seconds_until(self, deadline: float, host: LiveHost | None) -> float:
         """Return the loop's time until a host's monotonic clock shows ``deadline``."""

@@ -16,6 +16,7 @@ from kactors.runtime.aio.task import MESSAGE, TaskState
 
 if TYPE_CHECKING:
     from kactors.runtime.aio.runtime import AsyncioRuntime
+    from kactors.runtime.aio.timers import Timer
 
 
 class AsyncioCancelScope:
@@ -54,7 +55,7 @@ class AsyncioCancelScope:
         self._deadline = _require_number(deadline)
         self._shield = shield
         self._cancel_called = self._left = self.cancelled = self.cancelled_caught = False
-        self._timer: asyncio.Handle | None = None
+        self._timer: Timer | None = None
         self._notified_before = False
         self._native_before = self._requests_before = 0
         self.parent: AsyncioCancelScope | None = None

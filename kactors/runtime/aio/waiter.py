@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from kactors.runtime.aio.runtime import AsyncioRuntime
+    from kactors.runtime.aio.timers import Timer
 
 _NOTHING = object()
 _GIVEN_UP = object()
@@ -24,7 +25,7 @@ class AsyncioWaiter:
         self._runtime = runtime
         self._value: Any = _NOTHING
         self._future: asyncio.Future[None] | None = None
-        self._timer: asyncio.Handle | None = None
+        self._timer: Timer | None = None
         self._timed = False
 
     def wake(self, value: Any) -> bool:
