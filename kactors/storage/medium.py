@@ -179,7 +179,9 @@ class Content:
         """Compress all whole blocks; nothing may be pending."""
         packed = len(self._cache) // BLOCK_BYTES * BLOCK_BYTES
         for begin in range(0, packed, BLOCK_BYTES):
-            self._blocks.append(compress(self._cache[begin : begin + BLOCK_BYTES], 1))
+            block = compress(self._cache[begin : begin + BLOCK_BYTES], 1)
+            # A copy, because the library's result keeps as much memory as the input has.
+            self._blocks.append(bytes(memoryview(block)))
         del self._cache[:packed]
         self._base += packed
         self._unpacked_bytes = 0

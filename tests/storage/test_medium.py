@@ -1,5 +1,6 @@
 """The parts of a simulated file that reach the medium, and those that do not."""
 
+import tracemalloc
 from unittest.mock import patch
 
 from hypothesis import given
@@ -254,6 +255,20 @@ def test_a_large_file_is_compressed_as_it_grows() -> None:
         content.crash(EveryChoice(), torn=True)
         content.rest()
         assert compress.call_count == content.size // medium.BLOCK_BYTES
+
+
+def test_a_compressed_file_takes_less_memory() -> None:
+    content = Content()
+    tracemalloc.start()
+    try:
+        content.write(0, b"A" * 4 * medium.BLOCK_BYTES)
+        content.settle(content.last_number)
+        content.rest()
+        held, _ = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+
+    assert held < medium.BLOCK_BYTES
 
 
 def test_a_file_that_changes_within_is_not_compressed_again_at_once() -> None:
