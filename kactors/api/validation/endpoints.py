@@ -5,7 +5,6 @@ pkg/apis/discovery/validation/validation.go.
 """
 
 from collections.abc import Sequence
-from functools import lru_cache
 from typing import Final
 
 from kactors.api.field_errors import FieldError, invalid, required, too_many
@@ -33,7 +32,8 @@ def _require_addresses(subset: Object, path: str) -> list[FieldError]:
     return [required(path, "must specify `addresses` or `notReadyAddresses`")]
 
 
-_POINT: Final = k8s.table(
+# Each update repeats all addresses, of which few have changed.
+_POINT: Final = k8s.remembered(
     k8s.text("ip", validate_address),
     k8s.optional("hostname", k8s.DNS_LABEL),
     k8s.pointer("nodeName", k8s.DNS_SUBDOMAIN),
@@ -110,13 +110,8 @@ def validate_endpoint_slice_update(new: Object, old: Object) -> list[FieldError]
     return errors + _SAME_ADDRESS_TYPE(new, old=old)
 
 
-@lru_cache(maxsize=8192)  # each update of a slice repeats all of its addresses
-def _is_address(text: str, kind: str) -> bool:
-    return not _check_address(text, "", kind)
-
-
 def _check_addresses(texts: Sequence[str], path: str, kind: str) -> list[FieldError]:
-    return [error for index, text in enumerate(texts) if not _is_address(text, kind)
+    return [error for index, text in enumerate(texts)
             for error in _check_address(text, f"{path}[{index}]", kind)]  # fmt: skip
 
 
@@ -164,13 +159,14 @@ _HINT_NAMES: Final = {
     "forZones": k8s.items(k8s.text("name", k8s.unique(), k8s.LABEL_VALUE)),
     "forNodes": k8s.items(k8s.text("name", k8s.unique(), k8s.DNS_SUBDOMAIN)),
 }
-_ENDPOINT: Final = k8s.table(
+_ENDPOINT: Final = k8s.remembered(
     k8s.generated(k8s.required("addresses", detail="must contain at least 1 address")),
     k8s.optional("addresses", k8s.max_items(100), k8s.using(_check_addresses, "address_type")),
     k8s.pointer("nodeName", k8s.DNS_SUBDOMAIN),
     k8s.optional("deprecatedTopology", k8s.max_items(16), validate_labels),
     k8s.pointer("hostname", k8s.DNS_LABEL),
     k8s.optional("hints", _check_hints),
+    wanted=["address_type"],
 )
 _SLICE_PORT: Final = k8s.table(
     k8s.optional("name", k8s.DNS_LABEL),

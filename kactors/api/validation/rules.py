@@ -24,7 +24,8 @@ from functools import lru_cache, partial
 from typing import Any, Final, TypeAlias
 
 from kactors.api import field_errors, names
-from kactors.api.features import validated_with
+from kactors.api.codec import Memo
+from kactors.api.features import VALIDATED_MINOR, validated_with
 from kactors.api.field_errors import FieldError, invalid
 from kactors.api.objects import Object, field
 
@@ -35,6 +36,7 @@ _Apply: TypeAlias = Callable[[Any, str, _Options, list[FieldError]], None]
 _Test: TypeAlias = Callable[[Any], object]
 _Step: TypeAlias = tuple[str, _Test | None, _Apply]
 _MAX_PLANS: Final = 256
+_MAX_REMEMBERED: Final = 8192
 _SEEN: Final = "values seen in the innermost list"
 
 
@@ -284,6 +286,21 @@ def using(function: Callable[..., Iterable[FieldError]], *wanted: str) -> Rule:
         errors += function(value, path, *map(options.get, wanted))
 
     return Rule(call_with_options if wanted else call_without_options)
+
+
+def remembered(*checks: Check, wanted: Sequence[str] = ()) -> Rule:
+    """Skip a value that was valid before; the rules may use no options but the ``wanted`` ones."""
+    check = table(*checks).apply
+    valid = Memo[bool](_MAX_REMEMBERED)
+
+    def check_if_new(value: Any, path: str, options: _Options, errors: list[FieldError]) -> None:
+        key = valid.key_of((value, VALIDATED_MINOR.get(), *map(options.get, wanted)))
+        if not valid.get(key):
+            count = len(errors)
+            check(value, path, options, errors)
+            valid.put(key, len(errors) == count)
+
+    return Rule(check_if_new)
 
 
 # Lists.

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from kactors.api.errors import Invalid
+from kactors.api.features import VALIDATED_MINOR
 from kactors.api.registry import REGISTRY
 from kactors.api.schema import definition
 from kactors.api.validation import rules as k8s
@@ -59,6 +60,27 @@ def test_options_reach_nested_rules() -> None:
     rule = k8s.struct("a", k8s.items_of("b", k8s.unless("lenient", REFUSED)))
     assert texts(rule, {"a": {"b": [1]}}) == ["spec.a.b[0]: Invalid value: 1: no"]
     assert texts(rule, {"a": {"b": [1]}}, lenient=True) == []
+
+
+def test_a_valid_value_is_remembered_for_its_options_and_release() -> None:
+    checked = []
+    rule = k8s.remembered(
+        k8s.using(lambda value, _path: checked.append(value) or []),
+        k8s.unless("lenient", REFUSED),
+        wanted=["lenient"],
+    )
+    for _ in range(2):
+        assert texts(rule, 1, lenient=True) == []
+    assert checked == [1]
+
+    for _ in range(2):
+        assert texts(rule, 1) == ["spec: Invalid value: 1: no"]
+    token = VALIDATED_MINOR.set(30)
+    try:
+        assert texts(rule, 1, lenient=True) == []
+    finally:
+        VALIDATED_MINOR.reset(token)
+    assert checked == [1] * 4
 
 
 def unknown_rows(source: str) -> list[set[str]]:
