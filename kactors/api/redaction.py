@@ -55,6 +55,7 @@ _JOINED: Final = re.compile(r"([^:=]*+)([:=])(.+)")
 _URL_PASSWORD: Final = re.compile(r"://[^:/@]*:([^/@]+)@")
 _IN_NAMES: Final = f"{ascii_lowercase}{digits}-"
 _NAME_MAX: Final = 253
+_LEAF: Final = (str, bytes, int, float)
 
 Replacement = Callable[[str, str, Any], Any]
 """Takes the path, the name and a sensitive value; returns what is shown instead."""
@@ -81,14 +82,15 @@ def redacted(value: Any, path: str = "", replace: Replacement = lambda *_: REDAC
 
 def _copied(value: Any, path: str, name: str, replace: Replacement) -> Any:
     """Return a copy of a value in which ``replace`` has been applied to each text and number."""
+    if isinstance(value, _LEAF):
+        return replace(path, name, value) if value != "" else value
     if isinstance(value, list | tuple):
         # The items of a list that is no field, such as the operations of a patch, keep its path.
         inner = f"{path}[]" if "." in path else path
         items = [_copied(item, inner, name, replace) for item in value]
         return items if isinstance(value, list) else tuple(items)
     if not isinstance(value, Mapping):
-        is_leaf = isinstance(value, str | bytes | int | float) and value != ""
-        return replace(path, name, value) if is_leaf else value
+        return value
     if "op" in value and "value" in value and isinstance(pointer := value.get("path"), str):
         inner = path + re.sub(r"/(?:\d+|-)(?=/|$)", "[]", pointer).replace("/", ".")
         return {**value, "value": _copied(value["value"], inner, inner.rpartition(".")[2], replace)}
