@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kactors.actors.actor import Actor
 from kactors.actors.errors import StreamBrokenError
-from kactors.actors.handlers import Handler, HandlerKind
+from kactors.actors.handlers import Handler, HandlerKind, is_handler
 from kactors.actors.peers import Peer
 from kactors.actors.pending_reply import DirectReply, PendingReply, encode_failure, encode_stopped
 from kactors.actors.stream_writer import StreamKey, StreamWriter
@@ -62,7 +62,8 @@ class BoundHandler(ABC):
         self.name = handler.method
         self.method: Callable[..., Any] = getattr(life.actor, handler.method)
         self.wants_sender = handler.wants_sender
-        overridden = type(life.actor).admit is not Actor.admit
+        actor_class = type(life.actor)
+        overridden = actor_class.admit is not Actor.admit and not is_handler(actor_class, "admit")
         self._admit = life.actor.admit if overridden else None
 
     @property

@@ -111,11 +111,16 @@ def check_hooks(actor_class: type) -> None:
     """Refuse an async method that is called as a plain one, unless it handles messages."""
     for name in ("admit", "on_down"):
         is_async = inspect.iscoroutinefunction(getattr(actor_class, name))
-        if is_async and _mark_of_method(actor_class, name) is None:
+        if is_async and not is_handler(actor_class, name):
             raise HandlerError(
                 f"{actor_class.__qualname__}.{name} is async, so it would never run: make it a "
                 "plain method, and use `self.start_soon` for work that waits"
             )
+
+
+def is_handler(actor_class: type, name: str) -> bool:
+    """Return whether a method handles messages, whatever else its name may mean."""
+    return _mark_of_method(actor_class, name) is not None
 
 
 def handlers_of(actor_class: type) -> Mapping[type, Handler]:

@@ -321,6 +321,22 @@ def test_an_async_method_that_would_never_run_is_refused(name):
     type("Guard", (Actor,), {name: Slow.note})  # a handler of messages may have the name
 
 
+def test_a_handler_named_admit_is_not_asked_to_admit_requests():
+    class Door(Actor):
+        @handles
+        def admit(self, _: Note) -> None:
+            pass
+
+        @serves
+        def ask(self, _: Ask) -> Answer:
+            return Answer(7)
+
+    with small_world() as world:
+        serve(world, Door)
+
+        assert ask(world, Ask(1)) == Answer(7)
+
+
 def test_a_timer_refuses_an_async_function():
     class Sleeper(Actor):
         async def on_start(self):
