@@ -141,7 +141,10 @@ class LiveWorld:
         await shut_down(hosts, self._shutdown_seconds)
 
     async def wait_for_signal(self) -> signal.Signals:
-        """Wait for SIGTERM or SIGINT, and return it; a second signal has its usual effect."""
+        """Wait for SIGTERM or SIGINT, and return it; a second signal has its usual effect.
+
+        On asyncio, this removes what ``loop.add_signal_handler`` has set for these signals.
+        """
         if self.live.backend is trio_backend():
             with trio.open_signal_receiver(*_SIGNALS) as signals:
                 return signal.Signals(await anext(signals))
@@ -155,7 +158,9 @@ class LiveWorld:
         finally:
             for number, handler in before.items():
                 loop.remove_signal_handler(number)
-                signal.signal(number, handler or signal.SIG_DFL)
+                # The loop's own handler would now ignore the signal.
+                if not str(getattr(handler, "__module__", "")).startswith(("asyncio.", "uvloop.")):
+                    signal.signal(number, handler or signal.SIG_DFL)
 
     def inject(self, faults: Injectable[InjectorT]) -> InjectorT:
         """Inject faults as `World.inject` does; the world must be made with ``faults=True``."""

@@ -1,5 +1,6 @@
 """A live process ends in order, and never stays alive without a host."""
 
+import asyncio
 import os
 import signal
 
@@ -341,3 +342,15 @@ def test_a_signal_ends_the_wait_for_it(run, number):
 
     run(main, jumping=False)
     assert signal.getsignal(signal.SIGTERM) == signal.SIG_DFL
+
+
+def test_a_second_signal_is_not_ignored_if_the_loop_had_a_handler_for_it():
+    async def main():
+        loop = asyncio.get_running_loop()
+        loop.add_signal_handler(signal.SIGTERM, print)
+        async with LiveWorld() as world:
+            loop.call_soon(os.kill, os.getpid(), signal.SIGTERM)
+            await world.wait_for_signal()
+            return signal.getsignal(signal.SIGTERM)
+
+    assert run_on_loop("asyncio", main, jumping=False) == signal.SIG_DFL
