@@ -159,7 +159,8 @@ class DirectReply(PendingReply[Any]):
         if self not in life.owed:
             return
         if travels(error):
-            self.answer(as_own_error(str(life.address), error))
+            # Without its traceback, as if it had been encoded: the next actor has not raised it.
+            self.answer(as_own_error(str(life.address), error).with_traceback(None))
         else:
             self.answer(ActorFailedError(str(life.address), text_of(error)))
             life.fail(error)

@@ -1,5 +1,7 @@
 """Requests within one live host that are handed over without bytes."""
 
+import pytest
+
 from kactors.actors.actor import Actor
 from kactors.actors.errors import ActorFailedError, NoSuchActorError, OverloadedError, RequestError
 from kactors.actors.handlers import serves_later
@@ -80,5 +82,29 @@ def test_a_direct_request_is_served_as_any_other() -> None:
             await until(lambda: len(answers) == 3)
             assert type(answers.pop()) is NoSuchActorError
             assert host.system.pending == 0
+
+    run_chosen(main)
+
+
+@both_loops
+def test_a_refusal_that_a_relay_passes_on_does_not_say_that_the_relay_has_not_run() -> None:
+    class Busy(Actor):
+        @serves_later
+        def double(self, _request: Double, _reply: PendingReply[Doubled]) -> None:
+            raise OverloadedError(str(SERVER), 5)
+
+    class Relay(Actor):
+        @serves_later
+        def double(self, request: Double, reply: PendingReply[Doubled]) -> None:
+            self.request_later(SERVER, request, reply.refuse, directly=True)
+
+    async def main() -> None:
+        async with LiveWorld(seed=1) as world:
+            host = world.add_host("a")
+            host.deploy(Busy, "server")
+            host.deploy(Relay, "relay")
+            await until(lambda: runs(world, "a/server") and runs(world, "a/relay"))
+            with pytest.raises(ActorFailedError):
+                await host.system.ref("a/relay").request(Double(1))
 
     run_chosen(main)
