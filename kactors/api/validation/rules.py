@@ -298,7 +298,8 @@ def remembered(*checks: Check, wanted: Sequence[str] = ()) -> Rule:
         if not valid.get(key):
             count = len(errors)
             check(value, path, options, errors)
-            valid.put(key, len(errors) == count)
+            if len(errors) == count:
+                valid.put(key, True)
 
     return Rule(check_if_new)
 

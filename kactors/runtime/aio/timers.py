@@ -2,7 +2,8 @@
 
 Each request has a timeout at both ends. Putting those into the loop's heap and taking them out
 again would take a fifth of the time of a request. So a long timer first waits in a dictionary, and
-the loop gets only those that are still there a moment later.
+the loop gets only those that are still there a moment later. If the loop is blocked until one of
+them is overdue, it may come before other overdue timers that were due earlier.
 """
 
 import asyncio
