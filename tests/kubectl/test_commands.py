@@ -179,13 +179,16 @@ def test_watches_of_commands_see_changes(kubectl: Program) -> None:
         watching.communicate()
 
 
-def test_what_changes_nothing_or_cannot_be(kubectl: Program) -> None:
+def test_what_changes_nothing_or_cannot_be(kubectl: Program, namespace: str) -> None:
     """Nodes that are open already or not there, an editor that changes nothing, no such pod."""
     assert "already uncordoned" in kubectl("uncordon", "n1")
     for command in ("cordon", "uncordon", "drain"):
         assert "not found" in kubectl.refused(command, "nothing")
-    forced = ("--ignore-daemonsets", "--force", "--delete-emptydir-data")
-    assert "drained" in kubectl("drain", "n1", "--dry-run=server", *forced)
+    label = f"test={namespace}"  # the pods of other tests may have budgets, or be gone soon
+    kubectl("run", "p", "--image=web", "-l", label, '--overrides={"spec": {"nodeName": "n1"}}')
+    dry = ("--dry-run=server", "--force", f"--pod-selector={label}")
+    assert "evicting pod" in kubectl("drain", "n1", *dry)
+    assert not kubectl("get", "pod", "p", "-o", "jsonpath={.metadata.deletionTimestamp}")
     idle = Program(kubectl.path, {**kubectl.environment, "KUBE_EDITOR": "true"}, kubectl.options)
     assert "no changes made" in idle.run("edit", "cm", "kube-root-ca.crt").stderr
     assert "not found" in kubectl.refused("port-forward", "pod/nothing", "0:80")

@@ -110,13 +110,17 @@ def test_run_and_attach(kubectl: Program) -> None:
     assert "NotFound" in kubectl.refused("get", "pod", "two")
 
 
-def test_nodes(kubectl: Program) -> None:
+def test_nodes(kubectl: Program, namespace: str) -> None:
     """Closed, emptied, marked and opened again."""
     assert len(kubectl("get", "nodes", "-o", "name").split()) == 2
     assert "InternalIP" in kubectl("describe", "node", "n2")
     kubectl("cordon", "n2")
     assert "SchedulingDisabled" in kubectl("get", "node", "n2")
-    kubectl("drain", "n2", "--ignore-daemonsets", "--force", f"--timeout={PATIENCE}s")
+    # Only a pod of this test, because other tests use the cluster at the same time.
+    label = f"test={namespace}"
+    kubectl("run", "p", "--image=web", "-l", label, '--overrides={"spec": {"nodeName": "n2"}}')
+    kubectl("drain", "n2", "--force", "--grace-period=1", f"--pod-selector={label}")
+    assert "NotFound" in kubectl.refused("get", "pod", "p")
     kubectl("uncordon", "n2")
     kubectl("taint", "node", "n2", "a=b:PreferNoSchedule")
     assert json.loads(kubectl("get", "node", "n2", "-o", "json"))["spec"]["taints"]
