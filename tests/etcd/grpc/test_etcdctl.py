@@ -72,7 +72,7 @@ def test_a_member_is_added_by_its_place_alone_and_promoted(tmp_path: Path) -> No
         members.start("joining")
         find = "etcdctl member list | grep joining | cut -d, -f1"
         typed = [
-            "until etcdctl member list | grep joining; do sleep 0.2; done",
+            "until etcdctl member list | grep ' started, joining'; do sleep 0.2; done",
             f"until etcdctl member promote $({find}); do sleep 0.2; done",
             "etcdctl put a 1",
             f"ETCDCTL_ENDPOINTS={members.clients['joining']} etcdctl get a",
