@@ -29,6 +29,7 @@ import attrs
 import msgpack
 import trio  # noqa: TID251 - the live transports run on trio
 
+from benchmarks.raft_load.clusters import free_endpoints
 from benchmarks.report import Measure, Row, command, compare, cpu_ns_per_call
 from benchmarks.transport_requests import our_requests, request_rows
 from kactors.runtime import live, open_nursery
@@ -93,7 +94,7 @@ async def ends(kind: str, world: World) -> AsyncIterator[tuple[End, End]]:
             for end in pair:
                 await end.transport.start(end.deliver, nursery)
         else:
-            book = {host: _free_endpoint(kind, host, world) for host in ("a", "b")}
+            book = _free_endpoints(kind, world)
             a, b = (_stream_transport(kind, host, world, book[host]) for host in ("a", "b"))
             pair = End(a), End(b)
             for end in pair:
@@ -114,11 +115,10 @@ def _stream_transport(
     return TcpTransport(host=host, incarnation=1, listen=listen, peers={}, tls=tls)
 
 
-def _free_endpoint(kind: str, host: str, world: World) -> str:
+def _free_endpoints(kind: str, world: World) -> dict[str, str]:
     if kind == "unix":
-        return f"unix:{world.directory}/{host}"
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        return f"127.0.0.1:{free.getsockname()[1]}"
+        return {host: f"unix:{world.directory}/{host}" for host in "ab"}
+    return dict(zip("ab", free_endpoints(2), strict=True))
 
 
 async def our_round_trips(kind: str, world: World, count: int) -> float:
@@ -366,7 +366,7 @@ def actor_rows(kind: str, world: World, *, quick: bool) -> Iterator[Row]:
         if kind == "memory":
             hub = MemoryHub()
             return hub.transport("a"), hub.transport("b")
-        book = {host: _free_endpoint(kind, host, world) for host in ("a", "b")}
+        book = _free_endpoints(kind, world)
         a, b = (_stream_transport(kind, host, world, book[host]) for host in ("a", "b"))
         a.set_peer("b", book["b"])
         b.set_peer("a", book["a"])

@@ -72,12 +72,17 @@ def test_no_context_variable_reaches_another_host_request_or_the_test(kind: str)
         def note(self, _: Note) -> None:
             look()
 
+    async def until_seen(count: int) -> None:
+        with fail_after(30):
+            while len(seen) < count:
+                await sleep(0.001)
+
     async def main(system: Any, world: Any) -> str:
         USER.set("caller")
-        await sleep(0.01)
+        await until_seen(2)
         world.hosts["a"].deploy(Desk, "desk")
         world.hosts["b"].machine.restart()
-        await sleep(0.02)
+        await until_seen(6)
         for host in "abab":
             system.ref(f"{host}/desk").send(Note(1))
             await system.ref(f"{host}/desk").request(Ask(1))
