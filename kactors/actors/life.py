@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kactors.actors.dispatch import AsyncMessages, BoundHandler, PlainMessages, QueuedRequest, bind
 from kactors.actors.errors import HandlerError, NotAliveError, OverloadedError, RequestError, leaves
-from kactors.actors.handlers import handlers_of
+from kactors.actors.handlers import handlers_of, is_handler
 from kactors.actors.mailbox import Mailbox
 from kactors.actors.pending_reply import PendingReply
 from kactors.actors.system_messages import SYSTEM, WatchActor
@@ -265,6 +265,11 @@ class Life:
             reason = await self._end_of(target)
         if self._watching.get(target) is scope:
             del self._watching[target]
+            if is_handler(type(self.actor), "on_down"):
+                raise HandlerError(
+                    f"{type(self.actor).__qualname__}.on_down handles messages, so it cannot be "
+                    f"told about the end of {target}, which the actor watches: rename it"
+                )
             self.actor.on_down(target, reason)
 
     async def _end_of(self, target: Address) -> str:

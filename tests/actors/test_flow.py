@@ -337,6 +337,21 @@ def test_a_handler_named_admit_is_not_asked_to_admit_requests():
         assert ask(world, Ask(1)) == Answer(7)
 
 
+def test_a_handler_named_on_down_is_not_told_about_a_watched_actor():
+    class Lift(Actor):
+        async def on_start(self):
+            self.watch(Address("a", "nobody"))
+
+        @handles
+        def on_down(self, _: Note) -> None:
+            pass
+
+    with World() as world:
+        world.add_host("a").deploy(Lift, "lift")
+        with pytest.raises(HandlerError, match=r"Lift.on_down handles messages.*rename it"):
+            world.run_for(1)
+
+
 def test_a_timer_refuses_an_async_function():
     class Sleeper(Actor):
         async def on_start(self):
