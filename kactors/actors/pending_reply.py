@@ -156,14 +156,12 @@ class DirectReply(PendingReply[Any]):
     def refuse(self, error: Exception) -> None:
         """Reply with an error; an undeclared error also makes the actor fail."""
         life = self._life
-        if self not in life.owed:
-            return
-        if travels(error):
-            # Without its traceback, as if it had been encoded: the next actor has not raised it.
-            self.answer(as_own_error(str(life.address), error).with_traceback(None))
-        else:
-            self.answer(ActorFailedError(str(life.address), text_of(error)))
-            life.fail(error)
+        if self in life.owed:
+            # Errors are encoded even here: the requester must get one that it has not raised.
+            payload, declared = encode_failure(life.address, error)
+            self.answer(decode(payload))
+            if not declared:
+                life.fail(error)
 
     def stop(self) -> None:
         """Reply with the error that the actor has stopped."""

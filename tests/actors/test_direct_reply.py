@@ -108,3 +108,29 @@ def test_a_refusal_that_a_relay_passes_on_does_not_say_that_the_relay_has_not_ru
                 await host.system.ref("a/relay").request(Double(1))
 
     run_chosen(main)
+
+
+@both_loops
+def test_a_direct_refusal_leaves_the_error_of_the_server_as_it_is() -> None:
+    raised: list[Exception] = []
+    answers: list[object] = []
+
+    class Busy(Actor):
+        @serves_later
+        def double(self, _request: Double, _reply: PendingReply[Doubled]) -> None:
+            raised.append(OverloadedError(str(SERVER), 5))
+            raise raised[0]
+
+    async def main() -> None:
+        async with LiveWorld(seed=1) as world:
+            host = world.add_host("a")
+            host.deploy(Busy, "server")
+            host.deploy(Actor, "caller")
+            await until(lambda: runs(world, "a/server") and runs(world, "a/caller"))
+            caller = host.system.cells["caller"].actor
+            caller.request_later(SERVER, Double(1), answers.append, directly=True)
+
+    run_chosen(main)
+
+    assert [type(answer) for answer in answers] == [OverloadedError]
+    assert raised[0].__traceback__ is not None
