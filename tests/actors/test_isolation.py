@@ -15,9 +15,10 @@ import uvloop
 from aiohttp import web
 
 from kactors.actors import Actor, LiveWorld, World, handles, serves
-from kactors.runtime import fail_after, sleep
+from kactors.runtime import sleep
 from kactors.transport.streams import network_of
 from tests.actors.cast import Answer, Ask, Note, SlowAsk
+from tests.actors.test_sender import until
 
 USER: ContextVar[str] = ContextVar("USER", default="nobody")
 
@@ -72,17 +73,12 @@ def test_no_context_variable_reaches_another_host_request_or_the_test(kind: str)
         def note(self, _: Note) -> None:
             look()
 
-    async def until_seen(count: int) -> None:
-        with fail_after(30):
-            while len(seen) < count:
-                await sleep(0.001)
-
     async def main(system: Any, world: Any) -> str:
         USER.set("caller")
-        await until_seen(2)
+        await until(lambda: len(seen) >= 2)
         world.hosts["a"].deploy(Desk, "desk")
         world.hosts["b"].machine.restart()
-        await until_seen(6)
+        await until(lambda: len(seen) >= 6)
         for host in "abab":
             system.ref(f"{host}/desk").send(Note(1))
             await system.ref(f"{host}/desk").request(Ask(1))
@@ -99,12 +95,6 @@ def test_no_context_variable_reaches_another_host_request_or_the_test(kind: str)
 
 
 LOOPS = pytest.mark.parametrize("kind", ["simulated loop", "asyncio", "uvloop"])
-
-
-async def until(condition: Callable[[], object]) -> None:
-    async with asyncio.timeout(30):
-        while not condition():
-            await asyncio.sleep(0.005)
 
 
 @LOOPS
@@ -212,9 +202,7 @@ def test_a_listener_for_byte_streams_ends_with_the_life_too(kind: str) -> None:
 
     async def main(_: Any, world: Any) -> None:
         world.hosts["client"].deploy(Listens, "listens")
-        with fail_after(10):
-            while len(ports) < 3:
-                await sleep(0.005)
+        await until(lambda: len(ports) >= 3)
 
     run_in(kind, lambda _: None, main)
 
