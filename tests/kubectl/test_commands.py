@@ -186,8 +186,10 @@ def test_what_changes_nothing_or_cannot_be(kubectl: Program, namespace: str) -> 
         assert "not found" in kubectl.refused(command, "nothing")
     label = f"test={namespace}"  # the pods of other tests may have budgets, or be gone soon
     kubectl("run", "p", "--image=web", "-l", label, '--overrides={"spec": {"nodeName": "n1"}}')
-    dry = ("--dry-run=server", "--force", f"--pod-selector={label}")
-    assert "evicting pod" in kubectl("drain", "n1", *dry)
+    forced = ("--ignore-daemonsets", "--force", "--delete-emptydir-data")
+    output = kubectl("drain", "n1", "--dry-run=server", f"--pod-selector={label}", *forced)
+    assert "evicting pod" in output
+    assert "drained" in output
     assert not kubectl("get", "pod", "p", "-o", "jsonpath={.metadata.deletionTimestamp}")
     idle = Program(kubectl.path, {**kubectl.environment, "KUBE_EDITOR": "true"}, kubectl.options)
     assert "no changes made" in idle.run("edit", "cm", "kube-root-ca.crt").stderr

@@ -119,7 +119,8 @@ def test_nodes(kubectl: Program, namespace: str) -> None:
     # Only a pod of this test, because other tests use the cluster at the same time.
     label = f"test={namespace}"
     kubectl("run", "p", "--image=web", "-l", label, '--overrides={"spec": {"nodeName": "n2"}}')
-    kubectl("drain", "n2", "--force", "--grace-period=1", f"--pod-selector={label}")
+    forced = ("--ignore-daemonsets", "--force", "--grace-period=1")
+    kubectl("drain", "n2", f"--pod-selector={label}", f"--timeout={PATIENCE}s", *forced)
     assert "NotFound" in kubectl.refused("get", "pod", "p")
     kubectl("uncordon", "n2")
     kubectl("taint", "node", "n2", "a=b:PreferNoSchedule")
