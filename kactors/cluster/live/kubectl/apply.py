@@ -7,6 +7,7 @@ from kactors.api.errors import AlreadyExists, Conflict, NotFound
 from kactors.api.meta import name_of, namespace_of, uid_of
 from kactors.api.objects import Object
 from kactors.api.patch.three_way import create_three_way_patch, last_applied, with_last_applied
+from kactors.api.redaction import Redactor
 from kactors.api.resource import Resource
 from kactors.client.errors import OutcomeUnknown, WatchBroken
 from kactors.client.resource_client import ResourceClient
@@ -33,13 +34,16 @@ def client_of(client: Client, resource: Resource) -> ResourceClient:
     return client.resource(GroupVersionResource.of(resource))
 
 
-async def apply_manifest(client: Client, manifest: Manifest, *, overwrite: bool = True) -> str:
+async def apply_manifest(
+    client: Client, manifest: Manifest, *, overwrite: bool = True, redactor: Redactor | None = None
+) -> str:
     """Create or update one object; return whether it was created, changed or unchanged.
 
     It may be repeated, so a request with an unknown outcome is retried.
 
     Args:
         overwrite: whether to replace fields that others have changed since the last apply.
+        redactor: learns the values of the stored object, which a refusal may quote.
 
     Raises:
         PatchConflict: others have changed the same fields, and overwriting is not permitted.
@@ -56,6 +60,8 @@ async def apply_manifest(client: Client, manifest: Manifest, *, overwrite: bool 
             except NotFound:
                 await objects.create(wanted, field_validation="Strict")
                 return CREATED
+            if redactor is not None:
+                redactor.add(current)
             done = await _patch_existing(objects, wanted, current, manifest, overwrite=overwrite)
         except (AlreadyExists, Conflict, OutcomeUnknown) as problem:
             unknown = unknown or isinstance(problem, OutcomeUnknown)

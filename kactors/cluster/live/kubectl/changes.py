@@ -34,10 +34,11 @@ async def apply_files(
         terminal.error(str(left_out))
     succeeded = not unknown
     for manifest in manifests:
+        redactor = Redactor(manifest.obj)
         try:
-            done = await apply_manifest(client, manifest, overwrite=overwrite)
+            done = await apply_manifest(client, manifest, overwrite=overwrite, redactor=redactor)
         except (ApiError, ClientError, PatchConflict) as problem:
-            terminal.error(f"{manifest.location}: {Redactor(manifest.obj).mask(refusal(problem))}")
+            terminal.error(f"{manifest.location}: {redactor.mask(refusal(problem))}")
             succeeded = False
         else:
             terminal.line(f"{manifest.label} {done}")

@@ -1,5 +1,6 @@
 """Objects become as manifests say, in a cluster; and go again."""
 
+import json
 from collections.abc import Iterator
 from itertools import count
 
@@ -11,7 +12,9 @@ from kactors.api.registry import REGISTRY
 from kactors.client.rest import Client
 from kactors.client.watch import WatchEvent
 from kactors.cluster.live.kubectl.apply import apply_manifest, delete_object, follow, until_gone
+from kactors.cluster.live.kubectl.changes import apply_files
 from kactors.cluster.live.kubectl.manifests import Manifest
+from kactors.cluster.live.kubectl.terminal import Terminal
 from kactors.cluster.manifests import apply
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import Topology
@@ -185,3 +188,21 @@ def test_deleted_objects_go(cluster: SimulatedCluster) -> None:
             await delete_object(maps, "gone", "default")
 
     cluster.call(story)
+
+
+def test_a_refused_update_shows_neither_the_old_nor_the_new_password(cluster, tmp_path):
+    file, errors = tmp_path / "pod.json", []
+    terminal = Terminal(lambda _: None, errors.append)
+
+    async def story(client):
+        for password in ("hunter1", "hunter2"):
+            container = {"name": "c", "image": "web", "env": [{"name": "KEY", "value": password}]}
+            pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "login"}}
+            file.write_text(json.dumps({**pod, "spec": {"containers": [container]}}))
+            await apply_files(client, terminal, (str(file),), "default", overwrite=True)
+
+    cluster.call(story)
+
+    [error] = errors
+    assert "<redacted" in error
+    assert "hunter" not in error
