@@ -44,6 +44,7 @@ def run(main: Callable[[], Any], **options: Any) -> tuple[Any, str]:
     digest = Digest()
     with SimulatedCluster(Topology(masters=1, pools=()), seed=1, digest=digest) as cluster:
         cluster.world.run_for(20.0)
+        cluster.world.reseed(2)  # as runs do that share the start of a cluster
         found = cluster.run_program(program, name="asking", in_cluster=True, **options)
         cluster.world.run_until(lambda: bool(found.exits), timeout=100.0)
         assert [ending.error for ending in found.exits] == [None]
