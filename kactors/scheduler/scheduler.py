@@ -275,17 +275,15 @@ class Scheduler(Actor):
         self._informers = {"pods": pods, "nodes": nodes}
         for kind, resource in VIEWED.items():
             self._informers[kind] = informers.informer(resource)
-        for kind, informer in self._informers.items():
-            informer.add_handler(_Handler(kind, self._changed))
         profiles = self._context.scheduler.profiles
         if any(
             plugin.name == "GangScheduling"
             for profile in profiles
             for plugin in profile.multi_point
         ):
-            # A custom kind: if it is not installed, there is nothing to wait for.
-            groups = informers.informer(POD_GROUPS)
-            groups.add_handler(_Handler("PodGroup", self._changed))
+            self._informers["PodGroup"] = informers.informer(POD_GROUPS)
+        for kind, informer in self._informers.items():
+            informer.add_handler(_Handler(kind, self._changed))
 
     def _observe_storage(self) -> None:
         """Start to watch volumes and devices, and wait for their lists."""
@@ -345,8 +343,9 @@ class Scheduler(Actor):
             # Upstream waits for all its informers. After an outage of the apiservers each backs
             # off by itself, and the slowest of the many decides when the scheduler can lead.
             self._observe_storage()
-        for informer in tuple(self._informers.values()):  # a pod with volumes adds more
-            await informer.wait_for_sync()
+        for kind, informer in tuple(self._informers.items()):  # a pod with volumes adds more
+            if kind != "PodGroup":  # a custom kind, which may not be installed
+                await informer.wait_for_sync()
         while True:
             if self._elector is None:
                 await self._work()

@@ -9,9 +9,12 @@ from kactors.api.objects import Object
 from kactors.apiserver.authentication.user import KUBE_SCHEDULER, component_user
 from kactors.client.config import ClientConfig
 from kactors.client.leader_election import LeaderElectionConfig
+from kactors.cluster import SimulatedCluster
+from kactors.cluster.topology import NodePool, Topology
+from kactors.faults import At, For, StopActor
 from kactors.runtime import current_time, sleep, stream
 from kactors.scheduler.cluster_view import ClusterView
-from kactors.scheduler.config import SchedulerConfig
+from kactors.scheduler.config import DEFAULT_PLUGINS, PluginChoice, Profile, SchedulerConfig
 from kactors.scheduler.scheduler import (
     STORAGE,
     VIEWED,
@@ -205,6 +208,51 @@ def test_the_other_replica_takes_over() -> None:
 
     with with_schedulers(2) as cluster:
         cluster.run(story)
+
+
+def test_a_scheduler_knows_the_pod_groups_in_its_second_term() -> None:
+    gangs = Profile(multi_point=(*DEFAULT_PLUGINS, PluginChoice("GangScheduling")))
+    knobs = {"timing.quick": True, "scheduler.profiles": (gangs,)}
+    schema = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
+    version = {"name": "v1alpha1", "served": True, "storage": True}
+    definition = {
+        "apiVersion": "apiextensions.k8s.io/v1",
+        "kind": "CustomResourceDefinition",
+        "metadata": {"name": "podgroups.scheduling.x-k8s.io"},
+        "spec": {
+            "group": "scheduling.x-k8s.io",
+            "scope": "Namespaced",
+            "names": {"plural": "podgroups", "kind": "PodGroup"},
+            "versions": [{**version, "schema": {"openAPIV3Schema": schema}}],
+        },
+    }
+    rights = {
+        "apiVersion": "rbac.authorization.k8s.io/v1",
+        "kind": "ClusterRoleBinding",
+        "metadata": {"name": "gangs"},
+        "roleRef": {"kind": "ClusterRole", "name": "cluster-admin"},
+        "subjects": [{"kind": "User", "name": KUBE_SCHEDULER}],
+    }
+    group = {
+        "apiVersion": "scheduling.x-k8s.io/v1alpha1",
+        "kind": "PodGroup",
+        "metadata": {"name": "gang"},
+        "spec": {"minMember": 1},
+    }
+    with SimulatedCluster(Topology(masters=1, pools=(NodePool(count=1),), knobs=knobs)) as cluster:
+        cluster.wait_until_ready()
+        cluster.apply(definition, rights, group)
+        cluster.world.run_for(70)
+        cluster.world.inject(StopActor("m1/etcd", start=At(0), end=For(30)))
+        cluster.world.run_for(90)
+        [(_, scheduler)] = cluster.observer.of_kind(Scheduler)
+        assert scheduler._terms == 2
+
+        cluster.apply(pod("member", labels={"scheduling.x-k8s.io/pod-group": "gang"}))
+        cluster.world.run_for(10)
+
+        [member] = cluster.observer.objects("pods", "default")
+        assert member["spec"].get("nodeName")
 
 
 def test_a_scheduler_that_was_stopped_does_not_lead() -> None:
