@@ -3,7 +3,6 @@
 import shlex
 import sys
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from types import FrameType
@@ -14,13 +13,11 @@ import attrs
 from kactors.api.errors import ApiError, NotFound, UnknownKind
 from kactors.api.meta import labels_of
 from kactors.api.objects import Object, deep_copy
-from kactors.api.redaction import Redactor
 from kactors.api.registry import REGISTRY
 from kactors.client.errors import ClientError, OutcomeUnknown
 from kactors.client.resources import GroupVersionResource
 from kactors.client.rest import Client
 from kactors.cluster.clients import user_of
-from kactors.cluster.custom_controllers import CustomController
 from kactors.errors import KactorsError
 from kactors.evidence.verdict import Coverage
 from kactors.faults.fault import Fault
@@ -115,6 +112,7 @@ class Cluster:
         self._programs: list[Any] = []
         self._goals: list[GoalChecker] = []
         self._chaos_ends_s: float | None = None
+        self._unchecked_s = 0.0
         aim = aim or Aim()
         chance = aim.chance(replay.seed) if options.storm == CONTROLLER else replay.seed
         self.chance_seed = chance
@@ -152,7 +150,9 @@ class Cluster:
         try:
             return self._call_with_retries(lambda: self.simulated.apply(*objects))
         except (ApiError, ClientError) as problem:
-            problem.args = (Redactor(objects).mask(str(problem)),)
+            redactor = self._environment.redactor  # the error may also quote the stored object
+            redactor.add(objects)
+            problem.args = (redactor.mask(str(problem)),)
             raise problem.with_traceback(None) from None
 
     def images(self, *paths: str | Path) -> None:
@@ -181,13 +181,18 @@ class Cluster:
         scope = namespace if served.namespaced else ""
         self._wait_a_while()
         self.timeline.add(f"deleted: {resource}/{name}")
+        may_be_deleted = False
 
         async def once(client: Client) -> None:
+            nonlocal may_be_deleted
             try:
                 await client.resource(objects).delete(name, scope)
             except OutcomeUnknown:
-                with suppress(NotFound):
-                    await client.resource(objects).delete(name, scope)
+                may_be_deleted = True
+                raise
+            except NotFound:
+                if not may_be_deleted:
+                    raise
 
         self._call_with_retries(lambda: self.simulated.call(once))
 
@@ -238,9 +243,7 @@ class Cluster:
 
     def run_controller(self, controller: Any, **options: Any) -> tuple[str, ...]:
         """Start a controller derived from `kactors.client.Controller`; return its hosts' names."""
-        if not isinstance(controller, CustomController):
-            controller = CustomController(controller, **options)
-        hosts = self.simulated.run_controller(controller)
+        hosts = self.simulated.run_controller(controller, **options)
         for host in hosts:
             self._watch(Writer(host, over_http=False))
         return hosts
@@ -269,9 +272,9 @@ class Cluster:
         """
         __tracebackhide__ = True
         for _ in range(int(seconds)):
-            self._run_one_second()
+            self._advance(1.0)
         if seconds % 1:
-            self.simulated.world.run_for(seconds % 1)
+            self._advance(seconds % 1)
 
     def settle(self, timeout: float = _TIMEOUT_S, *, quiet: float = _QUIET_S) -> None:
         """Wait until this part's faults have ended and the cluster has settled.
@@ -294,7 +297,7 @@ class Cluster:
         __tracebackhide__ = True
         chaos_ends_s = self._begin_part()
         while self._environment.clock.now_s < chaos_ends_s:
-            self._run_one_second()
+            self._advance(1.0)
         self._chaos_ends_s = None
         self.faults.heal_drawn()
         now_ns = self.simulated.world.simulation.kernel.now_ns
@@ -303,7 +306,7 @@ class Cluster:
         left_s, faults_left_s = int(timeout), _FAULTS_LAST_S
         while left_s > 0:
             fault = self.faults.waits_for(now_ns)
-            self._run_one_second()
+            self._advance(1.0)
             self.check_programs()
             # Time under a fault does not count against the timeout, which is for the recovery.
             if fault and faults_left_s:
@@ -422,13 +425,19 @@ class Cluster:
 
     # -- inside ------------------------------------------------------------------------------
 
-    def _run_one_second(self) -> None:
+    def _advance(self, seconds: float) -> None:
+        """Let at most a second pass; check goals and oracles when a whole one has passed."""
         __tracebackhide__ = True
         environment = self._environment
+        self._unchecked_s += seconds
         with environment.bugs_found():
-            view = environment.second()
-            for checker in self._goals:
-                checker.look(view)
+            with environment.logs.capturing():
+                environment.world.run_for(seconds)
+            if self._unchecked_s >= 1:
+                self._unchecked_s = 0.0
+                view = environment.look()
+                for checker in self._goals:
+                    checker.look(view)
         if environment.violations:
             first = environment.violations[0]
             logs = (line for tail in first.logs for line in tail.text_lines())
