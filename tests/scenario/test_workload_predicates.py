@@ -77,3 +77,22 @@ def test_a_workload_is_found_whatever_its_kind() -> None:
     assert missing(Ready("db"), daemonsets=[daemon]) == "2 of 3 pods of db are ready"
     assert "no workload db" in missing(Ready("db"))
     assert "no StatefulSet db" in missing(Ready("db", kind="statefulsets"), daemonsets=[daemon])
+
+
+def test_a_daemon_set_is_not_ready_before_its_controller_has_seen_it() -> None:
+    new = {"metadata": {"name": "agent", "generation": 1}, "status": {"desiredNumberScheduled": 0}}
+    seen = {**new, "status": {"desiredNumberScheduled": 0, "observedGeneration": 1}}
+    assert "has not seen" in missing(Ready("agent"), daemonsets=[new])
+    assert missing(Ready("agent"), daemonsets=[seen]) == ""
+
+
+@pytest.mark.parametrize(("app", "holds"), [("web", True), ("api", False)])
+def test_only_pods_that_match_the_expressions_of_a_selector_count(app: str, holds: bool) -> None:
+    selector = {"matchExpressions": [{"key": "app", "operator": "In", "values": ["web"]}]}
+    web = {"metadata": {"name": "web"}, "spec": {"selector": selector}}
+    ready = {
+        "metadata": {"name": "one", "labels": {"app": app}},
+        "spec": {"containers": [{"image": "v2"}]},
+        "status": {"conditions": [{"type": "Ready", "status": "True"}]},
+    }
+    assert (missing(Ready("web", image="v2"), deployments=[web], pods=[ready]) == "") is holds

@@ -11,6 +11,7 @@ from typing import ClassVar, Final
 
 import attrs
 
+from kactors.api.labels import LabelSelector
 from kactors.api.meta import is_being_deleted, is_true, labels_of, name_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.faults.checks import as_call
@@ -145,10 +146,12 @@ class Ready(Predicate):
                 return f"there is no workload {self.name} in namespace {self.namespace}"
             return f"there is no {thing(self.kind, self.namespace, self.name)}"
         wanted = self.replicas
-        if wanted is None:
-            name = "desiredNumberScheduled" if kind == "daemonsets" else "replicas"
-            part = "status" if kind == "daemonsets" else "spec"
-            wanted = int(field(workload, part, name, default=1))
+        if wanted is None and kind == "daemonsets":
+            wanted = int(field(workload, "status", "desiredNumberScheduled", default=1))
+            if not wanted and not field(workload, "status", "observedGeneration"):
+                return f"the DaemonSet controller has not seen {self.name} yet"
+        elif wanted is None:
+            wanted = int(field(workload, "spec", "replicas", default=1))
         ready = (
             self._ready_count_of_image(view, workload)
             if self.image
@@ -170,11 +173,11 @@ class Ready(Predicate):
 
     def _unready(self, view: View, workload: Object) -> str:
         """Return a pod that is not ready, with the reason; empty if it is unknown."""
-        wanted: dict[str, str] = field(workload, "spec", "selector", "matchLabels", default={})
-        if view.records is None or not wanted:
+        selector = self._selector(workload)
+        if view.records is None or selector.everything:
             return ""
         for pod in view.truth.in_namespace("pods", self.namespace):
-            if wanted.items() <= labels_of(pod).items() and not is_true(pod, "Ready"):
+            if selector.matches(labels_of(pod)) and not is_true(pod, "Ready"):
                 return state_of(view.records, pod)
         return not_created(view.records, self.namespace, self.name)
 
@@ -186,17 +189,21 @@ class Ready(Predicate):
         return self.kind, None
 
     @staticmethod
+    def _selector(workload: Object) -> LabelSelector:
+        return LabelSelector.from_object(field(workload, "spec", "selector", default={}))
+
+    @staticmethod
     def _ready_count(kind: str, workload: Object) -> int:
         name = "numberReady" if kind == "daemonsets" else "readyReplicas"
         return int(field(workload, "status", name, default=0))
 
     def _ready_count_of_image(self, view: View, workload: Object) -> int:
-        wanted: dict[str, str] = field(workload, "spec", "selector", "matchLabels", default={})
+        selector = self._selector(workload)
         return sum(
             is_true(pod, "Ready")
             and not is_being_deleted(pod)
             and pod["spec"]["containers"][0]["image"] == self.image
-            and wanted.items() <= labels_of(pod).items()
+            and selector.matches(labels_of(pod))
             for pod in view.truth.in_namespace("pods", self.namespace)
         )
 
