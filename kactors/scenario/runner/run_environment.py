@@ -254,8 +254,8 @@ class RunEnvironment:
         self._open.enter_context(self.cluster)
         return self
 
-    def __exit__(self, *_: object) -> None:
-        self._open.close()
+    def __exit__(self, *exception: Any) -> None:
+        self._open.__exit__(*exception)
 
     @property
     def workload(self) -> tuple[Object, ...]:
