@@ -13,8 +13,8 @@ grace period, which may be shortened but always counts from the beginning. When 
 the final status is reported, sandbox and volumes are removed, and the pod may be deleted.
 
 A kubelet learns what containers do by listing them once a second (the PLEG). So an exit is seen at
-the next relist, and the outcome of an iteration is in the status only with the next one. Each phase
-of the termination waits for a relist, too.
+the next relist, and the outcome of an iteration is in the status only with the next one. The exit
+of a container that is being stopped is seen at once, but the pod's deletion waits for a relist.
 
 Source: kubernetes pkg/kubelet/pod_workers.go, kubelet.go (SyncPod, SyncTerminatingPod,
 SyncTerminatedPod).
