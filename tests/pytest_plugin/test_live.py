@@ -2,6 +2,10 @@
 
 import pytest
 
+from kactors.errors import KactorsError
+
+PASSWORDS = ("hunter1", "hunter2")
+
 
 @pytest.mark.slow
 @pytest.mark.live
@@ -18,3 +22,18 @@ def test_a_program_finds_a_live_cluster_by_its_kubeconfig(cluster, tmp_path):
     assert (tmp_path / "program.sh.log").read_text().split() == ["alive"] * running.lives
     cluster.delete("configmap", "one")
     assert cluster.get("cm", "one") is None
+
+
+@pytest.mark.slow
+@pytest.mark.live
+@pytest.mark.kactors(live=True, nodes=0)
+def test_a_refused_update_shows_neither_the_old_nor_the_new_password(cluster):
+    def pod(password):
+        container = {"name": "c", "image": "web", "env": [{"name": "KEY", "value": password}]}
+        spec = {"containers": [container]}
+        return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "login"}, "spec": spec}
+
+    with pytest.raises(KactorsError, match="may not change") as raised:
+        cluster.apply(*map(pod, PASSWORDS))
+
+    assert "hunter" not in str(raised.getrepr(funcargs=True, truncate_args=False))

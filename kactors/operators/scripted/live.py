@@ -16,7 +16,7 @@ import sys
 import tempfile
 import time  # noqa: TID251 - live only
 from collections.abc import Generator, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, Final
 from urllib.error import HTTPError, URLError
@@ -27,6 +27,7 @@ import attrs
 from kactors import platforms
 from kactors.api.meta import is_true, labels_of
 from kactors.api.objects import Object
+from kactors.api.redaction import Redactor
 from kactors.errors import KactorsError
 from kactors.operators.manifests import read_manifests
 from kactors.operators.scripted.cluster import NotSettled
@@ -95,11 +96,13 @@ class LiveCluster:
 
     def apply(self, *manifests: str | Path | Object) -> list[Object]:
         """Create or update objects from files or dicts."""
+        __tracebackhide__ = True  # pytest prints the arguments of each frame, and so the Secrets
         objects = [obj for source in manifests for obj in read_manifests(source, self._folder)]
         return [self._apply_with_retries(obj) for obj in objects]
 
     def _apply_with_retries(self, manifest: Object) -> Object:
         """Apply a manifest; retry while the definition of its custom resource is not served yet."""
+        __tracebackhide__ = True
         until = time.monotonic() + 10.0
         while True:
             try:
@@ -297,17 +300,26 @@ class LiveApi:
                 return json.loads(answer.read())
         except HTTPError as problem:
             text = problem.read().decode(errors="replace")
+            with suppress(ValueError, KeyError):
+                text = "{reason}: {message}".format_map(json.loads(text))
             raise KactorsError(f"{method} {path}: {problem.code} {text}") from problem
         except (URLError, TimeoutError) as problem:
             raise KactorsError(f"{method} {path}: {problem}") from problem
 
     def apply(self, manifest: Object) -> Object:
         """Create or update an object from a manifest."""
+        __tracebackhide__ = True
         resource = self._discover_kind(manifest["apiVersion"], manifest["kind"])
         metadata = manifest["metadata"]
-        path = self._collection_path(resource, metadata.get("namespace", "default"))
-        query = "?fieldManager=test&force=true"
-        applied: Object = self.call("PATCH", f"{path}/{metadata['name']}{query}", manifest)
+        collection = self._collection_path(resource, metadata.get("namespace", "default"))
+        path = f"{collection}/{metadata['name']}"
+        try:
+            applied: Object = self.call("PATCH", f"{path}?fieldManager=test&force=true", manifest)
+        except KactorsError as problem:
+            redactor = Redactor(manifest)
+            with suppress(KactorsError):  # the error may also quote the stored object
+                redactor.add(self.call("GET", path))
+            raise KactorsError(redactor.mask(str(problem))) from None
         return applied
 
     def delete(self, word: str, name: str, namespace: str) -> None:
