@@ -12,6 +12,7 @@ from kactors.operators.scripted import prepared
 from kactors.operators.scripted.cluster import Cluster, Violated
 from kactors.operators.scripted.options import Options
 from kactors.operators.scripted.schedule import Replay
+from kactors.runtime.clock import NANOSECONDS
 from kactors.scenario import Always, Gone
 from kactors.transport.link import LinkRule
 
@@ -37,12 +38,23 @@ def error_of(kind, function, *arguments):
     return ""
 
 
-@pytest.mark.parametrize("step", [0.1, 0.5, 1])
-def test_goals_are_checked_however_short_the_steps_are(run, step):
+@pytest.mark.parametrize("step", [0.1, 0.9, 1, 1.9])
+def test_there_is_one_check_a_second_however_long_the_steps_are(run, step):
+    def story(cluster):
+        samples = cluster._environment.timeline.samples
+        before = len(samples)
+        for _ in range(10):
+            cluster.run_for(step)
+        return len(samples) - before
+
+    assert run(story) == round(10 * step)
+
+
+def test_goals_are_checked_also_between_short_steps(run):
     def story(cluster):
         cluster.require(Always("no settings", Gone("configmaps", "settings", "default")))
         cluster.apply(SETTINGS)
-        return error_of(Violated, lambda: [cluster.run_for(step) for _ in range(int(3 / step))])
+        return error_of(Violated, lambda: [cluster.run_for(0.5) for _ in range(4)])
 
     assert "settings" in run(story)
 
@@ -79,7 +91,7 @@ def test_a_deletion_succeeds_although_its_answers_are_lost_for_long(run):
         world = cluster.simulated.world
         rules, kernel = world.network.rules, world.simulation.kernel
         rules.set("answers", ["m1", "m2", "m3"], "admin", LinkRule(cut=True))
-        kernel.call_at(kernel.now_ns + 100 * 10**9, rules.clear, "answers")
+        kernel.call_at(kernel.now_ns + 100 * NANOSECONDS, rules.clear, "answers")
         return [error_of(NotFound, cluster.delete, "configmaps", "settings") for _ in range(2)]
 
     assert run(story) == ["", 'configmaps "settings" not found']

@@ -31,6 +31,7 @@ from kactors.operators.scripted.schedule import Aim, Replay
 from kactors.operators.scripted.settling import Settling
 from kactors.operators.scripted.text_timeline import TextTimeline
 from kactors.programs.endings import ends_at_every_start
+from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.random import stream
 from kactors.scenario.assertions.goals import Goal
 from kactors.scenario.runner.coverage import coverage_of
@@ -112,7 +113,7 @@ class Cluster:
         self._programs: list[Any] = []
         self._goals: list[GoalChecker] = []
         self._chaos_ends_s: float | None = None
-        self._unchecked_s = 0.0
+        self._unchecked_ns = 0
         aim = aim or Aim()
         chance = aim.chance(replay.seed) if options.storm == CONTROLLER else replay.seed
         self.chance_seed = chance
@@ -429,12 +430,12 @@ class Cluster:
         """Let at most a second pass; check goals and oracles when a whole one has passed."""
         __tracebackhide__ = True
         environment = self._environment
-        self._unchecked_s += seconds
+        self._unchecked_ns += round(seconds * NANOSECONDS)
         with environment.bugs_found():
             with environment.logs.capturing():
                 environment.world.run_for(seconds)
-            if self._unchecked_s >= 1:
-                self._unchecked_s = 0.0
+            if self._unchecked_ns >= NANOSECONDS:
+                self._unchecked_ns -= NANOSECONDS
                 view = environment.look()
                 for checker in self._goals:
                     checker.look(view)
