@@ -84,15 +84,25 @@ def test_a_daemon_set_is_not_ready_before_its_controller_has_seen_it() -> None:
     seen = {**new, "status": {"desiredNumberScheduled": 0, "observedGeneration": 1}}
     assert "has not seen" in missing(Ready("agent"), daemonsets=[new])
     assert missing(Ready("agent"), daemonsets=[seen]) == ""
+    changed = {**seen, "metadata": {"name": "agent", "generation": 2}}
+    assert "has not seen" in missing(Ready("agent"), daemonsets=[changed])
 
 
 @pytest.mark.parametrize(("app", "holds"), [("web", True), ("api", False)])
-def test_only_pods_that_match_the_expressions_of_a_selector_count(app: str, holds: bool) -> None:
-    selector = {"matchExpressions": [{"key": "app", "operator": "In", "values": ["web"]}]}
-    web = {"metadata": {"name": "web"}, "spec": {"selector": selector}}
+@pytest.mark.parametrize(
+    ("kind", "selector"),
+    [
+        ("Deployment", {"matchExpressions": [{"key": "app", "operator": "In", "values": ["web"]}]}),
+        ("ReplicationController", {"app": "web"}),
+    ],
+)
+def test_only_pods_that_match_the_selector_count(kind, selector, app, holds):
+    resource = f"{kind.lower()}s"
+    web = {"kind": kind, "metadata": {"name": "web"}, "spec": {"selector": selector}}
     ready = {
         "metadata": {"name": "one", "labels": {"app": app}},
         "spec": {"containers": [{"image": "v2"}]},
         "status": {"conditions": [{"type": "Ready", "status": "True"}]},
     }
-    assert (missing(Ready("web", image="v2"), deployments=[web], pods=[ready]) == "") is holds
+    text = missing(Ready("web", kind=resource, image="v2"), pods=[ready], **{resource: [web]})
+    assert (text == "") is holds

@@ -12,7 +12,7 @@ from typing import ClassVar, Final
 import attrs
 
 from kactors.api.labels import LabelSelector
-from kactors.api.meta import is_being_deleted, is_true, labels_of, name_of, uid_of
+from kactors.api.meta import generation_of, is_being_deleted, is_true, labels_of, name_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.faults.checks import as_call
 from kactors.scenario.runner.known_objects import WORKLOADS, did_you_mean
@@ -148,7 +148,8 @@ class Ready(Predicate):
         wanted = self.replicas
         if wanted is None and kind == "daemonsets":
             wanted = int(field(workload, "status", "desiredNumberScheduled", default=1))
-            if not wanted and not field(workload, "status", "observedGeneration"):
+            observed = field(workload, "status", "observedGeneration", default=0)
+            if not wanted and observed < generation_of(workload):
                 return f"the DaemonSet controller has not seen {self.name} yet"
         elif wanted is None:
             wanted = int(field(workload, "spec", "replicas", default=1))
@@ -190,7 +191,10 @@ class Ready(Predicate):
 
     @staticmethod
     def _selector(workload: Object) -> LabelSelector:
-        return LabelSelector.from_object(field(workload, "spec", "selector", default={}))
+        selector = field(workload, "spec", "selector", default={})
+        if workload.get("kind") == "ReplicationController":
+            return LabelSelector.from_labels(selector)
+        return LabelSelector.from_object(selector)
 
     @staticmethod
     def _ready_count(kind: str, workload: Object) -> int:
