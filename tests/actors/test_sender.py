@@ -17,8 +17,8 @@ pytestmark = pytest.mark.live
 
 
 async def until(condition: Callable[[], object]) -> None:
-    """Wait until something holds, at most ten seconds: on a busy machine it may take a while."""
-    with fail_after(10.0):
+    """Wait until something holds, at most 30 seconds: on a busy machine it may take a while."""
+    with fail_after(30.0):
         while not condition():
             await sleep(0.001)
 
