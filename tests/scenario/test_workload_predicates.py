@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kactors.api.objects import Object
-from kactors.scenario import Predicate, Ready, RolloutFailed, Waiting
+from kactors.scenario import Predicate, Ready, RolloutFailed, Undecided, Waiting
 
 
 class Truth:
@@ -79,13 +79,16 @@ def test_a_workload_is_found_whatever_its_kind() -> None:
     assert "no StatefulSet db" in missing(Ready("db", kind="statefulsets"), daemonsets=[daemon])
 
 
-def test_a_daemon_set_is_not_ready_before_its_controller_has_seen_it() -> None:
-    new = {"metadata": {"name": "agent", "generation": 1}, "status": {"desiredNumberScheduled": 0}}
-    seen = {**new, "status": {"desiredNumberScheduled": 0, "observedGeneration": 1}}
-    assert "has not seen" in missing(Ready("agent"), daemonsets=[new])
-    assert missing(Ready("agent"), daemonsets=[seen]) == ""
-    changed = {**seen, "metadata": {"name": "agent", "generation": 2}}
-    assert "has not seen" in missing(Ready("agent"), daemonsets=[changed])
+@pytest.mark.parametrize("pods", [0, 1])
+def test_a_daemon_set_is_undecided_until_its_controller_has_seen_its_spec(pods):
+    def agent(**observed):
+        status = {"desiredNumberScheduled": pods, "numberReady": pods, **observed}
+        daemon_set = {"metadata": {"name": "agent", "generation": 2}, "status": status}
+        return missing(Ready("agent"), daemonsets=[daemon_set])
+
+    assert isinstance(agent(), Undecided)
+    assert isinstance(agent(observedGeneration=1), Undecided)
+    assert agent(observedGeneration=2) == ""
 
 
 @pytest.mark.parametrize(("app", "holds"), [("web", True), ("api", False)])

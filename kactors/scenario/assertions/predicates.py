@@ -145,12 +145,11 @@ class Ready(Predicate):
             if self.kind == WORKLOADS[0]:
                 return f"there is no workload {self.name} in namespace {self.namespace}"
             return f"there is no {thing(self.kind, self.namespace, self.name)}"
-        wanted = self.replicas
+        wanted, if_enough = self.replicas, ""
         if wanted is None and kind == "daemonsets":
             wanted = int(field(workload, "status", "desiredNumberScheduled", default=1))
-            observed = field(workload, "status", "observedGeneration", default=0)
-            if not wanted and observed < generation_of(workload):
-                return f"the DaemonSet controller has not seen {self.name} yet"
+            if field(workload, "status", "observedGeneration", default=0) < generation_of(workload):
+                if_enough = Undecided(f"the status of {self.name} is older than its spec")
         elif wanted is None:
             wanted = int(field(workload, "spec", "replicas", default=1))
         ready = (
@@ -159,7 +158,7 @@ class Ready(Predicate):
             else self._ready_count(kind, workload)
         )
         if ready >= wanted:
-            return ""
+            return if_enough
         image = f" with image {self.image}" if self.image else ""
         why = self._unready(view, workload)
         return f"{ready} of {wanted} pods of {self.name} are ready{image}{why and f'; {why}'}"
