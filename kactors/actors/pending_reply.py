@@ -153,19 +153,9 @@ class DirectReply(PendingReply[Any]):
             if self._pending.pop(self._number, None) is not None:
                 self._take(answer)
 
-    def refuse(self, error: Exception) -> None:
-        """Reply with an error; an undeclared error also makes the actor fail."""
-        life = self._life
-        if self in life.owed:
-            # Errors are encoded even here: the requester must get one that it has not raised.
-            payload, declared = encode_failure(life.address, error)
-            self.answer(decode(payload))
-            if not declared:
-                life.fail(error)
-
-    def stop(self) -> None:
-        """Reply with the error that the actor has stopped."""
-        self.answer(ActorStoppedError(str(self._life.address)))
+    def _send_failure(self, payload: bytes) -> None:
+        # Errors are encoded even here: the requester must get one that it has not raised.
+        self.answer(decode(payload))
 
     def wake(self, answer: Envelope | None, /) -> bool:
         """Accept an error that did not come from the serving actor."""
