@@ -432,8 +432,7 @@ class Cluster:
         environment = self._environment
         self._unchecked_ns += round(seconds * NANOSECONDS)
         with environment.bugs_found():
-            with environment.logs.capturing():
-                environment.world.run_for(seconds)
+            environment.run_for(seconds)
             if self._unchecked_ns >= NANOSECONDS:
                 self._unchecked_ns -= NANOSECONDS
                 view = environment.look()

@@ -381,9 +381,13 @@ class RunEnvironment:
         Args:
             healed: the failed hosts to restart; all by default.
         """
-        with self.logs.capturing():
-            self.world.run_for(1.0)
+        self.run_for(1.0)
         return self.look(healed)
+
+    def run_for(self, seconds: float) -> None:
+        """Run the cluster and record what its programs print, without checking anything."""
+        with self.logs.capturing():
+            self.world.run_for(seconds)
 
     def look(self, healed: Sequence[str] | None = None) -> View:
         """Run the oracles and the sampler; for the arguments see `second`."""
