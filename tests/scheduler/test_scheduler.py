@@ -24,6 +24,7 @@ from kactors.scheduler.scheduler import (
     SchedulerReport,
 )
 from tests.apiserver.cluster import AUTHORITY, Api, Cluster, service_account
+from tests.apiserver.policy.rules import cluster_role_binding, user_subject
 from tests.scheduler import making
 
 
@@ -226,13 +227,7 @@ def test_a_scheduler_knows_the_pod_groups_in_its_second_term() -> None:
             "versions": [{**version, "schema": {"openAPIV3Schema": schema}}],
         },
     }
-    rights = {
-        "apiVersion": "rbac.authorization.k8s.io/v1",
-        "kind": "ClusterRoleBinding",
-        "metadata": {"name": "gangs"},
-        "roleRef": {"kind": "ClusterRole", "name": "cluster-admin"},
-        "subjects": [{"kind": "User", "name": KUBE_SCHEDULER}],
-    }
+    rights = cluster_role_binding("cluster-admin", user_subject(KUBE_SCHEDULER), name="gangs")
     group = {
         "apiVersion": "scheduling.x-k8s.io/v1alpha1",
         "kind": "PodGroup",
