@@ -50,7 +50,7 @@ def test_there_is_one_check_a_second_however_long_the_steps_are(run, step):
     assert run(story) == round(10 * step)
 
 
-def test_goals_are_checked_also_between_short_steps(run):
+def test_goals_are_checked_even_if_the_steps_are_short(run):
     def story(cluster):
         cluster.require(Always("no settings", Gone("configmaps", "settings", "default")))
         cluster.apply(SETTINGS)
