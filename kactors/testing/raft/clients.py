@@ -5,24 +5,36 @@ Every number is written only once, which makes the history easy to check; see
 """
 
 from collections.abc import Sequence
+from enum import StrEnum
 from itertools import count
 from typing import TYPE_CHECKING, Any
 
 import attrs
 
 from kactors.checking.actions import Get, Put
+from kactors.checking.linearizability import UNDECIDED, Verdict, check
 from kactors.checking.operation import Operation
 from kactors.testing.raft import requests
+from kactors.testing.raft.answers import Answer, answer_in
 from kactors.testing.raft.dice import Dice, mix
 from kactors.testing.raft.machine import REGISTERS, StateMachine, command, number_of
 from kactors.testing.raft.protocol import Capability
 from kactors.testing.raft.rules import Rule
+from kactors.testing.raft.traits import Trait
 
 if TYPE_CHECKING:
     from kactors.testing.raft.process import Process
     from kactors.testing.raft.world import World
 
 _MS = 1_000_000
+
+
+class Guarantee(StrEnum):
+    """What the answers to clients guarantee; the values are readable descriptions."""
+
+    CONFIRMED_SURVIVES = "a write that was confirmed to its client is not lost"
+    REFUSED_IS_ABSENT = "a write that was refused is never committed"
+    LINEARIZABLE = "linearizability: each request takes effect between its call and its answer"
 
 
 @attrs.define
@@ -34,6 +46,8 @@ class _Write:
     return_ns: int | None = None
     return_sequence: int | None = None
     index: int = 0
+    answer: Answer | None = None
+    is_repeated: bool = False
 
 
 @attrs.define
@@ -62,6 +76,9 @@ class Clients:
         self._sequence = count(1)
         self._writes: dict[int, _Write] = {}
         self._reads: dict[int, _Read] = {}
+        #: Confirmed writes that are not committed yet, in the order of their answers.
+        self._promised: dict[int, _Write] = {}
+        self._has_values = False
         self.acknowledged = 0
         self.served = 0
         self.active = bool(world.knobs.load_ms)
@@ -106,11 +123,15 @@ class Clients:
         self._number += 1
         number = self._number
         process.do(self._propose_write, process, number)
-        return number if number in self._writes else None
+        write = self._writes.get(number)
+        return None if write is None or write.answer is Answer.REFUSED else number
 
     def _propose_write(self, process: "Process", number: int) -> None:
-        if requests.propose(process, command(number, self._world.knobs.payload_bytes)):
-            self._writes[number] = self._new_write(process)
+        # Recorded first, because the member may answer before it returns.
+        write = self._writes[number] = self._new_write(process)
+        data = command(number, self._world.knobs.payload_bytes)
+        if not requests.propose(process, data) and write.answer is None:
+            del self._writes[number]
 
     def _new_write(self, process: "Process") -> _Write:
         return _Write(process.member, self._world.now_ns, next(self._sequence), not process.leads)
@@ -150,18 +171,73 @@ class Clients:
 
     def applied(self, member: int, data: bytes, index: int = 0) -> None:
         """Record an applied command, and answer the client that waits for it."""
-        write = self._writes.get(number_of(data))
+        number = number_of(data)
+        write = self._writes.get(number)
         if write is None:
-            text = f"applied command {number_of(data)} as entry {index}, which had been refused"
+            text = f"applied command {number} as entry {index}, which had been refused"
             self._world.rulebook.report(Rule.AT_MOST_ONCE, member, text)
             return
-        write.index = write.index or index
-        if index != write.index and not write.is_forwarded:
-            text = f"applied command {number_of(data)} twice, as entries {write.index} and {index}"
-            self._world.rulebook.report(Rule.AT_MOST_ONCE, member, text)
-        if write.member == member and write.return_ns is None:
+        if not write.index:
+            write.index = index
+            if self._promised or write.answer is Answer.REFUSED:
+                self._check_answers(number, write)
+        elif index != write.index:
+            write.is_repeated = True
+            if not write.is_forwarded:
+                text = f"applied command {number} twice, as entries {write.index} and {index}"
+                self._world.rulebook.report(Rule.AT_MOST_ONCE, member, text)
+        if write.member == member:
+            self._acknowledge(write)
+
+    def _acknowledge(self, write: _Write) -> None:
+        if write.return_ns is None:
             write.return_ns, write.return_sequence = self._world.now_ns, next(self._sequence)
             self.acknowledged += 1
+
+    def told(self, number: int, result: Any, *, at_once: bool = False) -> None:
+        """Record the result or the exception that the client of a write has received."""
+        world, write = self._world, self._writes.get(number)
+        answer = answer_in(result, at_once=at_once)
+        if answer is None:
+            world.limits[
+                f"answers of the type {type(result).__name__} were not understood, so they were "
+                "not checked: answer a committed command with True"
+            ] = None
+        if write is None or write.answer is not None or answer in (None, Answer.UNKNOWN):
+            return
+        write.answer = answer
+        world.note(
+            write.member, "answer", f"tells its client that command {number} is {answer.value}"
+        )
+        if answer is Answer.CONFIRMED:
+            self._acknowledge(write)
+            if not write.index:
+                self._promised[number] = write
+        elif write.index:
+            self._check_answers(number, write)
+
+    def _check_answers(self, number: int, write: _Write) -> None:
+        """Compare a committed write with what its client, and those before it, were told."""
+        observer = self._world.observer
+        if write.answer is Answer.REFUSED:
+            text = (
+                f"Member {write.member} refused command {number}, but it was committed as entry "
+                f"{write.index}."
+            )
+            observer.note(Guarantee.REFUSED_IS_ABSENT, text, write.member)
+            return
+        self._promised.pop(number, None)
+        # An early answer alone loses nothing. But once a command that was sent after the answer is
+        # committed, the confirmed one cannot precede it any more.
+        for lost, earlier in self._promised.items():
+            if (earlier.return_sequence or 0) < write.call_sequence:
+                text = (
+                    f"Member {earlier.member} confirmed command {lost} to its client, but the "
+                    f"committed log lacks it: command {number}, which was sent after that answer, "
+                    f"is entry {write.index}."
+                )
+                observer.note(Guarantee.CONFIRMED_SURVIVES, text, earlier.member)
+            return
 
     def answered(self, member: int, context: Any, index: int, machine: StateMachine) -> None:
         """Answer a read from ``machine``."""
@@ -169,9 +245,44 @@ class Clients:
         if read is None or read.return_ns is not None:
             return
         self._world.observer.answered(member, index, read.known)
+        self._serve(read, machine.registers[read.register])
+
+    def returned(self, number: int, value: int) -> None:
+        """Record the value that a read has returned from the member's own state machine."""
+        self._has_values = True
+        self._serve(self._reads[number], value)
+
+    def _serve(self, read: _Read, value: int) -> None:
         read.return_ns, read.return_sequence = self._world.now_ns, next(self._sequence)
-        read.value = machine.registers[read.register]
+        read.value = value
         self.served += 1
+
+    def check_history(self) -> None:
+        """Check the values of reads; those from the harness's state machine are checked already.
+
+        Raises:
+            Broken: the history is not linearizable.
+        """
+        if not self._has_values:
+            return
+        # Raft alone may commit a command twice, if a message that carries it is repeated.
+        repeated = {number for number, write in self._writes.items() if write.is_repeated}
+        seen = {read.value for read in self._reads.values()}
+        history = [
+            operation
+            for operation in self.history()
+            if (operation.result if isinstance(operation.action, Get) else operation.action.value)  # type: ignore[union-attr]
+            not in repeated
+            and (not operation.unknown or operation.action.value in seen)  # type: ignore[union-attr]
+        ]
+        result = check(history)
+        if result.verdict is Verdict.UNKNOWN:
+            self._world.limits[UNDECIDED] = None
+        if result.failure is not None:
+            failure = result.failure
+            text = f"Clients saw {failure.symptom or 'an impossible result'}: {failure}."
+            self._world.observer.note(Guarantee.LINEARIZABLE, text, 0)
+            self._world.check()
 
     def is_acknowledged(self, number: int) -> bool:
         """Return whether a write was acknowledged."""
@@ -181,10 +292,12 @@ class Clients:
     def readers(self, processes: Sequence["Process"]) -> list["Process"]:
         """Return the members that have to accept a read once the faults have ended.
 
-        Requests that were lost on their way to the leader may have used up a follower's limit.
+        Only ``Trait.READ_INDEX`` promises reads at followers. Even then, requests that were lost on
+        their way to the leader may have used up a follower's limit.
         """
         is_limited = self._world.knobs.pending_reads < len(self._reads) + len(processes)
-        return [process for process in processes if process.leads or not is_limited]
+        is_leader_only = is_limited or Trait.READ_INDEX not in self._world.rulebook.traits
+        return [process for process in processes if process.leads or not is_leader_only]
 
     def was_accepted(self, number: int) -> bool:
         """Return whether a member has accepted a read."""
@@ -207,6 +320,7 @@ class Clients:
                 return_sequence=write.return_sequence,
             )
             for number, write in self._writes.items()
+            if write.answer is not Answer.REFUSED
         ]
         reads = [
             Operation(

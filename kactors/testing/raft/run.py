@@ -37,6 +37,7 @@ class RaftOutcome:
         terms: the newest term that had a leader.
         probes: the abstract states that were reached, each with the count 1.
         history: the history of the clients, if requested.
+        limits: sentences about what the run could not check.
     """
 
     schedule: Schedule
@@ -50,6 +51,7 @@ class RaftOutcome:
     terms: int
     history: tuple[Operation, ...] = ()
     probes: dict[str, int] = attrs.field(factory=dict)
+    limits: tuple[str, ...] = ()
 
     @property
     def virtual_s(self) -> float:
@@ -86,17 +88,18 @@ def run(
         observe = compared(observe)
     tested = implementation_of(implementation)
     liveness = schedule.calm is not Calm.NONE
-    world = World(
-        tested, schedule.knobs, schedule.seed, recorder=recorder, observe=observe, liveness=liveness
-    )
     violation: Violation | None = None
-    try:
-        _run_chaos_phase(world, schedule)
-        if liveness and not run_progress_phase(world, schedule.calm):
-            run_recovery_phase(world, schedule.calm)
-    except Broken as broken:
-        violation = broken.violation
-        world.note(violation.member, "violation", str(violation))
+    with World.open(
+        tested, schedule.knobs, schedule.seed, recorder=recorder, observe=observe, liveness=liveness
+    ) as world:
+        try:
+            _run_chaos_phase(world, schedule)
+            if liveness and not run_progress_phase(world, schedule.calm):
+                run_recovery_phase(world, schedule.calm)
+            world.clients.check_history()
+        except Broken as broken:
+            violation = broken.violation
+            world.note(violation.member, "violation", str(violation))
     world.count_effects()
     clients = world.clients
     return RaftOutcome(
@@ -111,6 +114,7 @@ def run(
         terms=max(world.observer.leaders, default=0),
         history=tuple(clients.history()) if with_history else (),
         probes=world.coverage.states,
+        limits=tuple(world.limits),
     )
 
 

@@ -63,6 +63,8 @@ def _describe_happening(happening: RecordedStep, implementation: Implementation)
             return f"{member}     {describe_view(detail)}"
         case "rewritten":
             return f"{member}     removes {_entries_text(detail)} from its log"
+        case "answer":
+            return f"{member}     {detail}"
         case "start":
             return f"{member}     start {detail}".rstrip()
         case "stop":  # not in that word, which is the name of another fault

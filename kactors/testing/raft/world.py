@@ -6,7 +6,8 @@ controlled by a schedule (`kactors.testing.raft.run`) or step by step.
 
 import heapq
 from collections.abc import Callable
-from typing import Any, Final
+from contextlib import closing
+from typing import Any, Final, Self
 
 from kactors.checking.raft_invariants import RaftObserver, Violation
 from kactors.search.cpu_limit import EndlessLoop
@@ -56,6 +57,7 @@ class World:
         wiped: members that lost their disk and are not voters again yet.
         resting: the faults have ended, and no further one begins.
         steps: events so far.
+        limits: sentences about what the run could not check, which become warnings.
     """
 
     def __init__(
@@ -78,6 +80,7 @@ class World:
         self.coverage = Coverage()
         self.now_ns = 0
         self.steps = 0
+        self.limits: dict[str, None] = {}
         self._heap: list[tuple[int, int, Callable[..., None], tuple[Any, ...]]] = []
         self._asked = 0
         self.sync_ns = knobs.sync_ms * _MS
@@ -97,6 +100,18 @@ class World:
         for member in voters:
             storage = implementation.bootstrap(member, voters)
             self.processes[member] = Process(self, member, storage, joining=False)
+
+    @classmethod
+    def open(
+        cls, implementation: Implementation, knobs: Knobs, seed: int, **options: Any
+    ) -> closing[Self]:
+        """Return the world that an implementation needs, as a context manager."""
+        return closing(
+            getattr(implementation, "world_class", cls)(implementation, knobs, seed, **options)
+        )
+
+    def close(self) -> None:
+        """Release what the members have used; members without I/O use nothing."""
 
     def begin(self) -> None:
         """Start all members and clients."""

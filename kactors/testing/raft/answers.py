@@ -1,0 +1,45 @@
+"""What a client is told about its command, and how the harness reads that from a result."""
+
+from enum import Enum
+from typing import Any, Final
+
+from kactors.errors import KactorsError
+from kactors.testing.raft.class_adapter.names import field
+
+_FLAGS: Final = ("success", "ok", "committed", "status", "result")
+_CONFIRMING: Final = ("ok", "success", "committed", "applied", "done")
+
+
+class Refused(KactorsError):
+    """The answer that a command was not accepted, and so must never be committed."""
+
+
+class Answer(Enum):
+    """The outcome of a command, as its client knows it."""
+
+    CONFIRMED = "confirmed"
+    REFUSED = "refused"
+    #: A timeout or an error: the command may or may not be committed.
+    UNKNOWN = "unknown"
+
+
+def answer_in(result: Any, *, at_once: bool = False) -> Answer | None:
+    """Return the answer that a result or an exception stands for; None if that is unclear.
+
+    False is a refusal only if it comes at once. Later it often means that a leader has lost its
+    office, and the next one may still commit the command.
+
+    Example:
+        >>> answer_in({"success": True}).name, answer_in(False).name, answer_in(17)
+        ('CONFIRMED', 'UNKNOWN', None)
+    """
+    if result is Refused or isinstance(result, Refused):
+        return Answer.REFUSED
+    if result is None or isinstance(result, BaseException):
+        return Answer.UNKNOWN
+    flag = field(result, _FLAGS, result)
+    if flag is False:
+        return Answer.REFUSED if at_once else Answer.UNKNOWN
+    if flag is True or (isinstance(flag, str) and flag.lower() in _CONFIRMING):
+        return Answer.CONFIRMED
+    return None
