@@ -13,6 +13,8 @@ import attrs
 from kactors.testing.raft.knobs import Knobs
 from kactors.testing.raft.process import Process
 from kactors.testing.raft.protocol import Implementation
+from kactors.testing.raft.run import RaftOutcome, run
+from kactors.testing.raft.schedule import Schedule, fitted
 from kactors.testing.raft.world import STOPPED, Broken, World
 
 _MS: Final = 1_000_000
@@ -205,6 +207,11 @@ def check_adapter(implementation: Implementation) -> str | None:
 
 
 def _adapter_problems(implementation: Implementation) -> Iterator[str]:
+    if hasattr(implementation, "world_class"):
+        first, second = (_quiet_run(implementation, 3) for _ in range(2))
+        if first.digest != second.digest:
+            yield "two runs with the same seed differ"
+        return
     for members, steps in _SCRIPTS:
         problem = _run_script(implementation, members, steps)
         if problem is not None:
@@ -257,4 +264,10 @@ def _digest(implementation: Implementation) -> tuple[int, int]:
 
 def elects_alone(implementation: Implementation) -> bool:
     """Return whether a cluster of one member elects a leader; some implementations need two."""
+    if hasattr(implementation, "world_class"):
+        return _quiet_run(implementation, 1).violation is None
     return _run_script(implementation, 1, _check_writes) is None
+
+
+def _quiet_run(implementation: Implementation, members: int) -> RaftOutcome:
+    return run(fitted(Schedule(Knobs(members=members), seed=1), implementation), implementation)

@@ -253,6 +253,15 @@ class Schedule:
         return "\n".join((*lines, ")"))
 
 
+def fitted(schedule: Schedule, implementation: object) -> Schedule:
+    """Return a schedule that was just drawn, as the implementation's method ``fit`` adapts it.
+
+    An implementation with its own timers scales the times, and leaves out impossible faults.
+    """
+    fit = getattr(implementation, "fit", None)
+    return schedule if fit is None else fit(schedule)
+
+
 @attrs.define(eq=False)
 class Effect:
     """A fault that has begun.

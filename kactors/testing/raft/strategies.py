@@ -18,7 +18,7 @@ from kactors.testing.raft.aimed_storm import aimed_storm
 from kactors.testing.raft.load import implementation_of
 from kactors.testing.raft.ours import OURS
 from kactors.testing.raft.protocol import Implementation
-from kactors.testing.raft.schedule import Schedule
+from kactors.testing.raft.schedule import Schedule, fitted
 from kactors.testing.raft.storm import storm
 from kactors.testing.raft.traits import traits_of
 
@@ -56,5 +56,5 @@ def raft_schedules(draw: st.DrawFn, implementation: Implementation | type[Any] =
     """Return a strategy for schedules, which shrink to few faults in a small cluster."""
     tested, rng = implementation_of(implementation), _DrawnRng(draw)
     if rng.below(2):
-        return aimed_storm(rng, tested.capabilities, traits_of(tested))
-    return storm(rng, tested.capabilities)
+        return fitted(aimed_storm(rng, tested.capabilities, traits_of(tested)), tested)
+    return fitted(storm(rng, tested.capabilities), tested)

@@ -19,7 +19,7 @@ from kactors.testing.raft.load import implementation_of, load_implementation
 from kactors.testing.raft.ours import OURS
 from kactors.testing.raft.protocol import Implementation
 from kactors.testing.raft.run import RaftOutcome, run
-from kactors.testing.raft.schedule import Calm, Fault, Kind, Schedule, Tally, Target
+from kactors.testing.raft.schedule import Calm, Fault, Kind, Schedule, Tally, Target, fitted
 from kactors.testing.raft.specification import with_specification
 from kactors.testing.raft.storm import storm
 from kactors.testing.raft.traits import traits_of
@@ -154,8 +154,10 @@ def nth_schedule(
     """Return schedule ``number`` of the search with ``seed``."""
     tested, dice = implementation_of(implementation), Dice(seed, 0x40A7, number)
     if scope.aims(number):
-        return scope.limit(aimed_storm(dice, tested.capabilities, traits_of(tested)))
-    return scope.limit(storm(dice, tested.capabilities))
+        drawn = aimed_storm(dice, tested.capabilities, traits_of(tested))
+    else:
+        drawn = storm(dice, tested.capabilities)
+    return scope.limit(fitted(drawn, tested))
 
 
 def hunt(
