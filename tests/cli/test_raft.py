@@ -66,7 +66,7 @@ def test_a_hunt_lists_the_states_that_it_never_reached(tmp_path: Path) -> None:
     assert body["states"]["leader, voter, in the latest term"] == 2
     assert never == [name for name, count in body["states"].items() if not count]
     assert "candidate, incoming voter, several terms behind" in never
-    assert f"States reached: {72 - len(never)} of 72. Never reached:" in result.stdout
+    assert f"States reached: {116 - len(never)} of 116. Never reached:" in result.stdout
     assert "\n  candidate, incoming voter: in the latest term, one term behind" in result.stdout
     assert not any("state" in warning for warning in body["warnings"])
 

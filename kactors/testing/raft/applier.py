@@ -93,4 +93,5 @@ class Applier:
         process = self._process
         if Capability.SNAPSHOTS in process.world.implementation.capabilities:
             self._compacted_at = process.machine.index
+            process.world.coverage.snapshots.took(process.member, process.machine.index)
             process.core.compact(process.machine.index, process.machine.save(), keep)

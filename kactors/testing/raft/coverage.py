@@ -2,7 +2,7 @@
 
 A state is a member's role, its place in its own configuration, and one circumstance, such as
 ``leader, outgoing voter, transferring``. There are few of them, so that a hunt can list those that
-it never reached.
+it never reached. `kactors.testing.raft.snapshot_coverage` adds the states around snapshots.
 """
 
 from enum import StrEnum
@@ -12,6 +12,7 @@ from typing import Final
 from kactors.checking.raft_view import MemberView, Role
 from kactors.testing.raft.protocol import Capability
 from kactors.testing.raft.schedule import Moment
+from kactors.testing.raft.snapshot_coverage import SnapshotCoverage, snapshot_states
 
 
 class Place(StrEnum):
@@ -60,10 +61,16 @@ _ROLE_MOMENTS: Final = {Role.CANDIDATE: Moment.CAMPAIGN, Role.LEADER: Moment.ELE
 
 
 @cache
-def possible_states(capabilities: frozenset[Capability]) -> tuple[str, ...]:
-    """Return the names of all states that an implementation with these capabilities can be in."""
+def possible_states(
+    capabilities: frozenset[Capability], *, has_meanings: bool = True
+) -> tuple[str, ...]:
+    """Return the names of all states that an implementation with these capabilities can be in.
+
+    Args:
+        has_meanings: whether the implementation tells what its messages mean.
+    """
     places = tuple(Place) if Capability.MEMBERSHIP in capabilities else (Place.VOTER,)
-    return tuple(
+    states = (
         _name(role, place, circumstance)
         for role in Role
         for place in places
@@ -72,6 +79,7 @@ def possible_states(capabilities: frozenset[Capability]) -> tuple[str, ...]:
         if role in _ROLES.get(circumstance, Role)
         and (circumstance not in _NEEDS or _NEEDS[circumstance] in capabilities)
     )
+    return (*states, *snapshot_states(capabilities, has_meanings=has_meanings))
 
 
 @cache
@@ -89,6 +97,15 @@ def _place(member: int, view: MemberView) -> Place:
     return Place.LEARNER if member in view.learners else Place.OUTSIDE
 
 
+def _kind_of(message: object) -> str:
+    """Return a text that contains the name of a message: that of its class, or its strings."""
+    if isinstance(message, dict):
+        message = tuple(message.values())
+    if type(message) is tuple:
+        return " ".join(part for part in message if isinstance(part, str))
+    return type(message).__name__
+
+
 class Coverage:
     """Watches the members of one run.
 
@@ -97,6 +114,7 @@ class Coverage:
         awaited: the moment that the next fault waits for; None when it has come.
         term: the highest term so far.
         involved: the member to which the last awaited moment has happened.
+        snapshots: watches the states around snapshots.
     """
 
     def __init__(self) -> None:
@@ -105,6 +123,7 @@ class Coverage:
         self.involved: int | None = None
         self._views: dict[int, MemberView] = {}
         self.term = 0
+        self.snapshots = SnapshotCoverage(self.states)
 
     @property
     def is_waiting(self) -> bool:
@@ -122,18 +141,51 @@ class Coverage:
         if name not in self.states:
             self.states[name] = 1
             self.moment(Moment.NEW_STATE, member)
+        if circumstance is Circumstance.RESTARTED:
+            self.snapshots.restarted(member, view)
         if circumstance in _MOMENTS and view.role is Role.FOLLOWER:
             self.moment(_MOMENTS[circumstance], member)
+
+    def snapshot_part(self, member: int, sender: int, index: int, view: MemberView) -> None:
+        """Record a member's view after a part of its leader's snapshot at ``index``."""
+        before = self._views[member]
+        if index > view.commit_index or view.first_index > before.first_index:
+            self._note_transfer(member, sender)
+        else:
+            self.snapshots.received_late(index, before)
+
+    def received(self, member: int, sender: int, message: object) -> None:
+        """Record a message of unknown meaning, which may be a part of a snapshot by its name."""
+        leader = self._views.get(sender)
+        if (
+            leader is not None
+            and leader.first_index > self._views[member].commit_index + 1
+            and leader.role is Role.LEADER
+            and "snap" in _kind_of(message).lower()
+        ):
+            self._note_transfer(member, sender)
+
+    def _note_transfer(self, member: int, sender: int) -> None:
+        self.snapshots.received(member, sender)
+        for party in (sender, member):
+            if party in self._views:
+                self.note(party, self._views[party], Circumstance.SNAPSHOT)
 
     def stopped(self, member: int) -> None:
         """Record that a member is in no state any more."""
         self._views.pop(member, None)
+        self.snapshots.stopped(member)
 
     def stepped(self, member: int, view: MemberView) -> None:
         """Record a change of a member's view."""
         before = self._views.get(member, view)
         is_new = member not in self._views
         self._views[member] = view
+        snapshots = self.snapshots
+        if view.first_index > before.first_index:
+            self._note_compaction(member, before, view)
+        elif snapshots.senders or member in snapshots.empty_logs:
+            snapshots.stepped(member, before, view)
         if self.awaited is not None:
             self._note_moments(member, before, view)
         if view.term > self.term:
@@ -142,6 +194,16 @@ class Coverage:
                 self._note_term(other, its_view)
         elif is_new or view[:2] != before[:2] or view[7:10] != before[7:10]:
             self._note_term(member, view)
+
+    def _note_compaction(self, member: int, before: MemberView, view: MemberView) -> None:
+        if self.snapshots.is_installation(member, before, view):
+            # A transfer whose messages were not recognized shows only now.
+            if member not in self.snapshots.senders:
+                for sender, its_view in self._views.items():
+                    if its_view.role is Role.LEADER and its_view.term == view.term:
+                        self._note_transfer(member, sender)
+            self.moment(Moment.INSTALLATION, member)
+        self.snapshots.stepped(member, before, view)
 
     def _note_term(self, member: int, view: MemberView) -> None:
         gaps = (Circumstance.CURRENT, Circumstance.BEHIND, Circumstance.FAR_BEHIND)
@@ -156,5 +218,3 @@ class Coverage:
             self.moment(Moment.COMMIT, member)
         if view[7:10] != before[7:10]:
             self.moment(Moment.CONFIGURATION, member)
-        if view.first_index > before.last_index + 1:
-            self.moment(Moment.INSTALLATION, member)

@@ -16,6 +16,7 @@ from kactors.testing.raft.load import load_implementation
 from kactors.testing.raft.protocol import Capability
 from kactors.testing.raft.schedule import Kind
 from kactors.testing.raft.source import RaftSource
+from kactors.testing.raft.traits import traits_of
 
 
 def conclude(
@@ -28,7 +29,9 @@ def conclude(
     scope = source.scope
     tests_all = not (source.implementation or scope.specification or scope.faults)
     body = as_json(campaign, runner, runs, explanation, tests_all=tests_all)
-    body |= states_json(campaign, load_implementation(source.implementation).capabilities)
+    tested = load_implementation(source.implementation)
+    has_meanings = bool(traits_of(tested)) and hasattr(tested, "meaning")
+    body |= states_json(campaign, tested.capabilities, has_meanings=has_meanings)
     campaign.faults = {Kind(kind).label: counts for kind, counts in campaign.faults.items()}
     unplanned = (kind for kind in scope.faults if not body["faults"][kind.value]["armed"])
     silent = (*map(Kind, body["never_felt"]), *unplanned)
@@ -77,9 +80,12 @@ def as_json(
     }
 
 
-def states_json(campaign: Campaign, capabilities: frozenset[Capability]) -> dict[str, Any]:
+def states_json(
+    campaign: Campaign, capabilities: frozenset[Capability], *, has_meanings: bool = True
+) -> dict[str, Any]:
     """Return the fields of ``--json`` about the abstract states that the schedules have reached."""
-    states = {name: campaign.probes.get(name, 0) for name in possible_states(capabilities)}
+    names = possible_states(capabilities, has_meanings=has_meanings)
+    states = {name: campaign.probes.get(name, 0) for name in names}
     never = [name for name, schedules in states.items() if not schedules]
     return {"states": states, "states_never_reached": never}
 

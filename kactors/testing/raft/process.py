@@ -14,7 +14,7 @@ from kactors.testing.raft.applier import Applier
 from kactors.testing.raft.coverage import Circumstance
 from kactors.testing.raft.dice import Dice, mix
 from kactors.testing.raft.machine import StateMachine
-from kactors.testing.raft.protocol import Output, Seat, Storage
+from kactors.testing.raft.protocol import Capability, Output, Seat, Storage
 from kactors.testing.raft.rules import MemberRules
 from kactors.testing.raft.schedule import Effect, Kind, Moment
 from kactors.testing.raft.traits import Trait
@@ -78,6 +78,7 @@ class Process:
         self._applies_early = world.knobs.apply_early and (
             Trait.APPLIES_EARLY in world.rulebook.traits
         )
+        self._has_snapshots = Capability.SNAPSHOTS in world.implementation.capabilities
         self.machine = StateMachine()
         self.checkpoint = StateMachine()
         self._forget()
@@ -153,7 +154,7 @@ class Process:
 
     def _start_rules(self, view: MemberView) -> None:
         world, member = self.world, self.member
-        on_snapshot = partial(self.note, Circumstance.SNAPSHOT)
+        on_snapshot = partial(world.coverage.snapshot_part, member)
         self.rules = MemberRules(world.rulebook, member, self.core, self.storage, view, on_snapshot)
         lease_ns = world.rulebook.leases_until_ns.get(member, 0) - world.now_ns
         self.rules.elections.lease_ticks = lease_ns // (world.knobs.tick_ms * _MS)
@@ -340,6 +341,8 @@ class Process:
             if self.rules is not None:
                 self._latest_view = view = self.core.view()
                 self.rules.received(source, message, view)
+            elif self._has_snapshots:
+                self.world.coverage.received(self.member, source, message)
 
     def _drain(self, boot: int) -> None:
         """Process the member's outputs, unless it has restarted meanwhile."""

@@ -27,7 +27,7 @@ class MemberRules:
     taken all outputs, which `drained` reports.
 
     Args:
-        on_snapshot: called when the member sends or receives a part of a snapshot.
+        on_snapshot: called with the sender, the index and the view after each part of a snapshot.
 
     Attributes:
         elections, disk: the rules of its elections and of its disk.
@@ -41,7 +41,7 @@ class MemberRules:
         log: LogView,
         storage: Storage,
         view: MemberView,
-        on_snapshot: Callable[[], None],
+        on_snapshot: Callable[[int, int, MemberView], None],
     ) -> None:
         assert book.meaning is not None, "the rules need the meanings of messages"
         self._book = book
@@ -192,8 +192,8 @@ class MemberRules:
             commit_index = message.commit_index if message.commit_index <= view.last_index else 0
         elif type(message) is meanings.Append:
             commit_index = self._note_append(leader, message, before)
-        else:
-            self._on_snapshot()
+        elif type(message) is meanings.SnapshotPart:
+            self._on_snapshot(leader, message.index, view)
         if view.commit_index < commit_index:
             text = f"did not commit entry {commit_index} when its leader said that it is committed"
             self._report(Rule.FOLLOWS, text)
@@ -298,8 +298,6 @@ class MemberRules:
             self._book.read_requests.add(key)
         elif self.leadership is not None and message.term == view.term:
             self.leadership.sent(to, message)
-            if type(message) is meanings.SnapshotPart:
-                self._on_snapshot()
 
     def _check_reply(self, leader: int, reply: Meaning) -> None:
         is_current = reply.term == self._view.term
