@@ -67,6 +67,8 @@ _TARGETS: Final = (
     Target.MOST_BEHIND,
 )
 _ELECTION_MOMENTS: Final = (Moment.ELECTION, Moment.VOTE, Moment.CAMPAIGN, Moment.COMMIT)
+#: One of this many aimed storms is only about snapshots, if the implementation has them.
+_SNAPSHOT_STORMS: Final = 6
 
 
 def aimed_storm(
@@ -75,7 +77,8 @@ def aimed_storm(
     """Return a random schedule whose faults are triggered by events of the protocol."""
     knobs = _draw_knobs(rng, capabilities)
     timeout_ms = knobs.election_ticks * knobs.tick_ms
-    episodes = _Episodes(rng, offered_kinds(capabilities, traits), knobs)
+    offered = offered_kinds(capabilities, traits)
+    episodes = _Episodes(rng, offered, knobs)
     episodes.prepare_members()
     choices = [episodes.elect, episodes.lag, episodes.request]
     if Capability.MEMBERSHIP in capabilities:
@@ -86,7 +89,7 @@ def aimed_storm(
         choices.append(episodes.lag)
     for _ in range(1 + rng.below(5)):
         random_choice(rng, choices)()
-    return Schedule(
+    schedule = Schedule(
         knobs=knobs,
         faults=tuple(episodes.faults),
         calm=random_choice(rng, (Calm.ALL, Calm.QUORUM, Calm.QUORUM, Calm.QUORUM)),
@@ -94,6 +97,28 @@ def aimed_storm(
         wind_down_ms=random_choice(rng, (0, 0, timeout_ms // 10, 2 * timeout_ms)),
         seed=rng.below(1 << 32),
     )
+    if Capability.SNAPSHOTS in capabilities and rng.below(_SNAPSHOT_STORMS) == _SNAPSHOT_STORMS - 1:
+        return _around_snapshots(rng, schedule, offered)
+    return schedule
+
+
+def _around_snapshots(rng: Rng, schedule: Schedule, offered: Sequence[Kind]) -> Schedule:
+    """Return the schedule with other faults, which leave a member nothing but a snapshot.
+
+    A client's next entry would end that state, so these faults need settings of their own.
+    """
+    knobs = attrs.evolve(
+        schedule.knobs,
+        members=random_choice(rng, (3, 3, 5)),
+        latency_ms=min(schedule.knobs.latency_ms, 10),
+        sync_ms=min(schedule.knobs.sync_ms, 60),
+        load_ms=0,
+    )
+    episodes = _Episodes(rng, offered, knobs)
+    episodes.prepare_members()
+    episodes.install()
+    episodes.rely_on_snapshot()
+    return attrs.evolve(schedule, knobs=knobs, faults=tuple(episodes.faults))
 
 
 def _draw_knobs(rng: Rng, capabilities: frozenset[Capability]) -> Knobs:
@@ -175,7 +200,7 @@ class _Episodes:
             when = random_choice(rng, (*moments, Moment.NEW_STATE))
             way, after_ms = rng.below(6), 0
             if way >= 3:
-                self._add((Kind.DROP,), Target.INVOLVED, span_ms=0, pick=0, when=when)
+                self._drop_at(when)
                 when = None
             if way in (2, 3):
                 self._add(_POWER_LOSSES, Target.INVOLVED, when=when)
@@ -249,6 +274,62 @@ class _Episodes:
         self._add((Kind.CHANGE,), pick=0)
         self._members += 1
         self._strike((Moment.SNAPSHOT, Moment.SNAPSHOT, Moment.INSTALLATION))
+
+    def install(self) -> None:
+        """Let a member install a snapshot of the leader's whole log, and involve that member."""
+        rng, timeout_ms = self._rng, self._timeout_ms
+        outage_ms = 20 * timeout_ms  # until it is healed
+        is_leader = rng.below(2) == 1
+        kind = Kind.ISOLATE_PAIR if self._members >= 5 else Kind.ISOLATE
+        target = Target.LEADER if is_leader else Target.MOST_BEHIND
+        self._add((kind,), target, timeout_ms // 4, span_ms=outage_ms, when=Moment.STEADY)
+        if is_leader:  # its entries conflict with the snapshot, and reach beyond it
+            if rng.below(2):
+                self._add(_CHANGES)
+            self._add((Kind.BURST,), pick=1)
+            self._drop_at(Moment.ELECTION)
+        if not is_leader or rng.below(2):
+            self._add((Kind.BURST,), pick=0, when=Moment.STEADY)
+        for _ in range(random_choice(rng, (0, 1, 1, 2))):
+            # A learner comes or is promoted, which leaves the absent member its vote.
+            pick = random_choice(rng, (0, 1, _STAYS_JOINT, _STAYS_JOINT + 1, None))
+            self._add((Kind.CHANGE,), pick=pick, when=Moment.STEADY)
+        self._add((Kind.COMPACT,), after_ms=timeout_ms // 4, pick=0, when=Moment.STEADY)
+        # A learner that has joined may need the snapshot, too, and is served first.
+        self._add((Kind.HEAL,), after_ms=timeout_ms // 2, span_ms=0, pick=0)
+        if kind is Kind.ISOLATE_PAIR:  # one of the two will need the snapshot from the other
+            self._add((Kind.ISOLATE,), Target.MOST_BEHIND, span_ms=outage_ms)
+        self._drop_at(Moment.INSTALLATION)
+
+    def rely_on_snapshot(self) -> None:
+        """Let the involved member restart, fall behind again, vote or lead, before any entry."""
+        rng, timeout_ms = self._rng, self._timeout_ms
+        soon_ms = timeout_ms // 4
+        if rng.below(4) == 3:
+            self._add((Kind.ISOLATE,), Target.INVOLVED, span_ms=2 * timeout_ms)
+            self._add((Kind.BURST,), pick=0)
+            self._add((Kind.COMPACT,), after_ms=timeout_ms, pick=0)
+            self._drop_at(Moment.INSTALLATION)
+            self._add((Kind.REPLAY,), Target.INVOLVED, pick=2 * rng.below(24))
+        if rng.below(3):
+            after_ms = random_choice(rng, (soon_ms, soon_ms, 0))
+            self._add((Kind.BOUNCE,), Target.INVOLVED, after_ms)
+        way = rng.below(4)
+        if way < 2 and Kind.TRANSFER in self._offered:
+            self._add((Kind.TRANSFER,), Target.INVOLVED, soon_ms)
+        else:
+            self._add((Kind.LONG_BOUNCE,), Target.LEADER, soon_ms, span_ms=4 * timeout_ms)
+            if way < 3:  # it campaigns first, when the others no longer protect their leader
+                self._add((Kind.CLOCK_JUMP,), Target.INVOLVED, timeout_ms, pick=1)
+        self._add((Kind.HEAL,), span_ms=0, pick=0, when=Moment.ELECTION)
+        if rng.below(2):
+            self._add((Kind.CHANGE,), pick=0, when=Moment.STEADY)
+        if rng.below(2):
+            self._strike((Moment.SNAPSHOT, Moment.COMMIT, None))
+
+    def _drop_at(self, moment: Moment | None) -> None:
+        """Wait for a moment, and lose the messages with which its member would tell the others."""
+        self._add((Kind.DROP,), Target.INVOLVED, span_ms=0, pick=0, when=moment)
 
     def transfer(self) -> None:
         """Transfer leadership to a member that may be slow, around changes of the members."""

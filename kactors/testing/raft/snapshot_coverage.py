@@ -110,7 +110,7 @@ class SnapshotCoverage:
         """Return whether a step has replaced entries by a snapshot of another member."""
         # A member can commit entries and compact them in one step.
         own = max(before.commit_index, self._taken.get(member, 0))
-        return view.first_index > min(own, before.last_index) + 1
+        return view.first_index > own + 1
 
     def received(self, member: int, sender: int) -> None:
         """Record that a member gets a part of a snapshot that it needs."""
@@ -129,6 +129,7 @@ class SnapshotCoverage:
 
     def stopped(self, member: int) -> None:
         """Record that a member has stopped."""
+        self._taken.pop(member, None)
         if member in self.senders.values():
             self._states[Interruption.SENDER_STOPS.value] = 1
 

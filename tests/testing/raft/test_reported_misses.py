@@ -55,7 +55,7 @@ def entries_are_applied_before_they_are_written(patch):
 
 CASES = [
     (snapshot_keeps_a_dead_change, Rule.CONFIGURATION, 471),
-    (outgoing_voter_ignores_its_own_vote, Rule.COUNTS_VOTES, 1),
+    (outgoing_voter_ignores_its_own_vote, Rule.COUNTS_VOTES, 15),
     (leader_votes_against_itself, Rule.PROTECTS, 11),
     (entries_are_applied_before_they_are_written, Rule.APPLIES_DURABLE, 1),
 ]

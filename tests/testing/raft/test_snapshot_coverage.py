@@ -2,9 +2,22 @@
 
 from types import SimpleNamespace
 
+import attrs
 import pytest
 
-from kactors.testing.raft import OURS, Capability, Fault, Kind, Knobs, Moment, Target
+from kactors.testing.raft import (
+    AIMED,
+    OURS,
+    Calm,
+    Capability,
+    Fault,
+    Kind,
+    Knobs,
+    Moment,
+    Target,
+    nth_schedule,
+    run,
+)
 from kactors.testing.raft.coverage import possible_states
 from kactors.testing.raft.injector import Injector
 from kactors.testing.raft.world import World
@@ -111,3 +124,13 @@ def test_only_states_that_can_be_observed_are_listed():
 
     assert "snapshot installed, then elected" in states
     assert not [state for state in states if "joint" in state or "not needed" in state]
+
+
+@with_and_without_traits
+def test_aimed_storms_elect_a_member_that_has_restarted_with_only_a_snapshot(implementation):
+    wanted = "snapshot installed over conflicting entries, then restarted and elected"
+    schedules = (nth_schedule(0, number, implementation, AIMED) for number in range(1, 400, 2))
+    aimed = (each for each in schedules if Moment.INSTALLATION in {f.when for f in each.faults})
+    outcomes = (run(attrs.evolve(each, calm=Calm.NONE), implementation) for each in aimed)
+
+    assert any(wanted in outcome.probes for outcome in outcomes)
