@@ -129,7 +129,7 @@ class RaftObserver:
     def started(self, member: int, view: MemberView, log: LogView, disk: DurableState) -> None:
         """Record that a member has started with the state on ``disk``."""
         self._disks[member] = disk
-        floor = self._durable.get(member, (0, None, 0))[0]
+        floor = self._durable.get(member, (view.term,))[0]
         if view.term < floor:
             self.note(
                 Invariant.MONOTONE_TERM,
@@ -176,7 +176,7 @@ class RaftObserver:
                 f"The term of member {member} went back from {before.term} to {view.term}.",
                 member,
             )
-        elif view.term == before.term and before.vote not in (None, view.vote):
+        elif view.term == before.term and self._breaks_vote(view.term, before.vote, view.vote):
             self.note(
                 Invariant.VOTE_ONCE,
                 _double_vote_message(member, view.term, before.vote, view.vote),
@@ -196,6 +196,16 @@ class RaftObserver:
             self._lives[member] = self._lives.get(member, 0) + 1
             self._check_release(member, view, log)
         seen.view = view
+
+    def _breaks_vote(self, term: int, first: int | None, then: int | None) -> bool:
+        """Return whether a change of a member's vote within a term can lead to a second leader.
+
+        A vote for a loser may be cleared, or replaced by the winner, whose majority stays intact.
+        """
+        if first in (None, then):
+            return False
+        leader = self.leaders.get(term, first)
+        return leader == first or then not in (None, leader)
 
     def _check_log(self, member: int, seen: _Seen, view: MemberView, log: LogView) -> None:
         terms, before = seen.terms, seen.view
@@ -387,7 +397,7 @@ class RaftObserver:
                     f"Member {member} saved term {term} after term {before[0]}.",
                     member,
                 )
-            elif term == before[0] and before[1] not in (None, vote):
+            elif term == before[0] and self._breaks_vote(term, before[1], vote):
                 self.note(
                     Invariant.VOTE_ONCE,
                     _double_vote_message(member, term, before[1], vote),

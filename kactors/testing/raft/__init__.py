@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 from kactors.exports import export_on_demand
 from kactors.testing.raft.aimed_storm import aimed_storm as aimed_storm
 from kactors.testing.raft.answers import Refused as Refused
+from kactors.testing.raft.class_adapter import ClassRaft as ClassRaft
 from kactors.testing.raft.errors import HarnessError as HarnessError
 from kactors.testing.raft.errors import InvalidSchedule as InvalidSchedule
 from kactors.testing.raft.knobs import Knobs as Knobs

@@ -1,10 +1,10 @@
 """What a client is told about its command, and how the harness reads that from a result."""
 
+from collections.abc import Mapping
 from enum import Enum
 from typing import Any, Final
 
 from kactors.errors import KactorsError
-from kactors.testing.raft.class_adapter.names import field
 
 _FLAGS: Final = ("success", "ok", "committed", "status", "result")
 _CONFIRMING: Final = ("ok", "success", "committed", "applied", "done")
@@ -37,7 +37,10 @@ def answer_in(result: Any, *, at_once: bool = False) -> Answer | None:
         return Answer.REFUSED
     if result is None or isinstance(result, BaseException):
         return Answer.UNKNOWN
-    flag = field(result, _FLAGS, result)
+    if isinstance(result, Mapping):
+        flag = next((result[name] for name in _FLAGS if name in result), result)
+    else:
+        flag = next((getattr(result, name) for name in _FLAGS if hasattr(result, name)), result)
     if flag is False:
         return Answer.REFUSED if at_once else Answer.UNKNOWN
     if flag is True or (isinstance(flag, str) and flag.lower() in _CONFIRMING):

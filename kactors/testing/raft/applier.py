@@ -1,10 +1,13 @@
-"""The part of a member's driver that applies entries, answers reads and takes snapshots."""
+"""The part of a member's driver that applies entries, answers clients and takes snapshots."""
 
 from collections import deque
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from kactors.checking.raft_view import holds
-from kactors.testing.raft.machine import StateMachine
+from kactors.testing.raft.clients import Guarantee
+from kactors.testing.raft.machine import StateMachine, number_of
+from kactors.testing.raft.pending import Pending
 from kactors.testing.raft.protocol import Capability, Output
 from kactors.testing.raft.rules import Rule
 from kactors.testing.raft.traits import Trait
@@ -18,11 +21,13 @@ class Applier:
 
     Attributes:
         queue: the outputs that wait for a slow state machine.
+        pending: the futures that the member has returned; None before the first.
     """
 
     def __init__(self, process: "Process") -> None:
         self._process = process
         self.queue: deque[Output] = deque()
+        self.pending: Pending | None = None
         self._compacted_at = 0
         #: (index, context) of reads whose index is not applied yet.
         self._reads: list[tuple[int, Any]] = []
@@ -58,6 +63,53 @@ class Applier:
             self._reads.append((index, context))
         if self._reads:
             self._answer_reads()
+        for request, result in output.answers:
+            self._send_answer(request, result)
+
+    def await_answer(self, data: bytes, future: Any) -> None:
+        """Tell the client of a command the outcome of a future, once it has one."""
+        if self.pending is None:
+            self.pending = Pending()
+        self.pending.watch(future, partial(self._send_answer, data))
+
+    def _send_answer(self, request: Any, result: Any) -> None:
+        # In a step of its own, so that the observer has seen what the present one commits.
+        self._process.world.after(0, self._deliver_answer, request, result)
+
+    def _deliver_answer(self, request: Any, result: Any) -> None:
+        process, world = self._process, self._process.world
+        if process.applier is not self:
+            return  # the member has crashed
+        if isinstance(request, bytes):
+            if request:
+                world.clients.told(number_of(request), result)
+        elif (index := self._index_read(result)) is not None:
+            world.clients.answered(process.member, request, index, process.machine)
+        world.check()
+
+    def _index_read(self, result: Any) -> int | None:
+        """Return the latest index whose state explains the result of a read; None for a failure."""
+        observer, member = self._process.world.observer, self._process.member
+        if type(result) is int:
+            if result <= observer.highest:
+                return result
+            seen = f"entry {result}"
+        elif isinstance(result, bytes):
+            # Entries without a command leave the state as it is.
+            latest = observer.highest
+            for index in range(latest, 0, -1):
+                _, payload = observer.decided(index) or (0, b"")
+                if payload and payload == result:
+                    return latest
+                latest = index - 1 if payload else latest
+            if not result:
+                return latest
+            seen = f"the command {result.strip()!r}"
+        else:
+            return None
+        text = f"Member {member} answered a read with {seen}, which is not committed."
+        observer.note(Guarantee.LINEARIZABLE, text, member)
+        return None
 
     def _apply_entries(self, output: Output) -> None:
         process, world, machine = self._process, self._process.world, self._process.machine

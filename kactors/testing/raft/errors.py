@@ -9,3 +9,11 @@ class HarnessError(KactorsError):
 
 class InvalidSchedule(HarnessError, ValueError):
     """A schedule has invalid settings."""
+
+
+class StepCrash(Exception):
+    """A planned power failure between two steps of the driver."""
+
+
+class TornWrite(StepCrash):
+    """A planned power failure during a write of several records."""

@@ -1,8 +1,11 @@
 """Injects the faults of a schedule: selects the targets, and begins and ends each fault.
 
 `Injector.inject` returns whether the fault was injected. It is not if there is no suitable target,
-or if the cluster cannot be expected to survive it (the loss of a second disk, a fast clock while
-leases are used).
+or if the cluster cannot be expected to survive it (the loss of a second disk, a stop while leases
+are counted in ticks).
+
+Steps of the clock move the wall clock, never the monotonic one. Unless leases depend on ticks, they
+also rush the ticks or hold them up, as in a driver whose timers follow the wall clock.
 """
 
 from collections.abc import Callable, Iterable
@@ -20,6 +23,8 @@ if TYPE_CHECKING:
     from kactors.testing.raft.world import World
 
 _MS = 1_000_000
+#: A wall clock is set back by these multiples of a fault's span; real steps are often long.
+_STEPS_BACK = (1, 60, 10)
 
 
 class Injector:
@@ -29,6 +34,9 @@ class Injector:
         self.world = world
         self.operator = Operator(world)
         self._present_leader = self._former_leader = 0
+        tested = world.implementation
+        self._has_leases = world.knobs.lease_reads or getattr(tested, "always_leases", False)
+        self._may_stop = not self._has_leases or getattr(tested, "monotonic_leases", False)
 
     def inject(self, fault: Fault) -> bool:
         """Begin ``fault``; return whether that was possible."""
@@ -171,8 +179,8 @@ class Injector:
         return True
 
     def pause(self, fault: Fault, effect: Effect, process: Process) -> bool:
-        """Pause a process; leases depend on its timers running first afterwards."""
-        if fault.kind is Kind.STOP and self.world.knobs.lease_reads:
+        """Pause a process; a lease that counts ticks needs its timers to run first afterwards."""
+        if fault.kind is Kind.STOP and not self._may_stop:
             return False
         process.pauses.append(effect)
         self.world.after(fault.span_ms * _MS, process.resume, effect)
@@ -184,30 +192,35 @@ class Injector:
         """Change the clock rate: by up to a third, or slightly if leases depend on it."""
         normal = self.world.knobs.tick_ms * _MS
         percent = (150, 67, 120, 80)[fault.pick % 4]
-        if self.world.knobs.lease_reads:
+        if self._has_leases:
             percent = (101, 99)[fault.pick % 2]
         process.tick_ns = normal * percent // 100
+        process.clocks.drift(percent)
         effect.felt = True
         self.world.after(fault.span_ms * _MS, self._tick_normally, process)
         return True
 
     def _tick_normally(self, process: Process) -> None:
         process.tick_ns = self.world.knobs.tick_ms * _MS
+        process.clocks.drift(100)
 
     def rush(self, fault: Fault, effect: Effect, process: Process) -> bool:
-        """Advance a clock by an election timeout or two, unless leases depend on it."""
-        if process.pauses or self.world.knobs.lease_reads:
+        """Set a wall clock ahead by an election timeout or two."""
+        if process.pauses:
             return False
-        effect.felt = True
-        process.rush(self.world.knobs.election_ticks * (1 + fault.pick % 2))
+        ticks = self.world.knobs.election_ticks * (1 + fault.pick % 2)
+        process.clocks.step(ticks * self.world.knobs.tick_ms * _MS, effect)
+        if not self._has_leases:
+            effect.felt = True
+            process.rush(ticks)
         return True
 
     def clock_back(self, fault: Fault, effect: Effect, process: Process) -> bool:
-        """Set a clock back by the span of the fault, unless leases depend on it."""
-        if self.world.knobs.lease_reads:
-            return False
-        effect.felt = fault.span_ms >= self.world.knobs.tick_ms
-        process.ticks_from_ns = self.world.now_ns + fault.span_ms * _MS
+        """Set a wall clock back by the span of the fault, or by a multiple of it."""
+        process.clocks.step(-fault.span_ms * _MS * _STEPS_BACK[fault.pick % 3], effect)
+        if not self._has_leases:
+            effect.felt = fault.span_ms >= self.world.knobs.tick_ms
+            process.ticks_from_ns = self.world.now_ns + fault.span_ms * _MS
         return True
 
     def slow_disk(self, fault: Fault, effect: Effect, process: Process) -> bool:

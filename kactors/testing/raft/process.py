@@ -11,8 +11,10 @@ from typing import TYPE_CHECKING, Any
 
 from kactors.checking.raft_view import MemberView, Role, Vote
 from kactors.testing.raft.applier import Applier
+from kactors.testing.raft.clocks import Clocks
 from kactors.testing.raft.coverage import Circumstance
 from kactors.testing.raft.dice import Dice, mix
+from kactors.testing.raft.errors import StepCrash, TornWrite
 from kactors.testing.raft.machine import StateMachine
 from kactors.testing.raft.protocol import Capability, Output, Seat, Storage
 from kactors.testing.raft.rules import MemberRules
@@ -23,14 +25,6 @@ if TYPE_CHECKING:
     from kactors.testing.raft.world import World
 
 _MS = 1_000_000
-
-
-class StepCrash(Exception):
-    """A planned power failure between two steps of the driver."""
-
-
-class TornWrite(StepCrash):
-    """A planned power failure during a write of several records."""
 
 
 class Process:
@@ -71,6 +65,7 @@ class Process:
         self.tear = 0
         self.fuse_effect: Effect | None = None
         self.tick_ns = world.knobs.tick_ms * _MS
+        self.clocks = Clocks(world)
         self.slowness = 1
         self.disk_effects: list[Effect] = []
         self.stalled_until_ns = self.ticks_from_ns = self.sync_done_ns = 0
@@ -81,6 +76,7 @@ class Process:
         self._has_snapshots = Capability.SNAPSHOTS in world.implementation.capabilities
         self.machine = StateMachine()
         self.checkpoint = StateMachine()
+        world.limits.update(dict.fromkeys(getattr(world.implementation, "limits", ())))
         self._forget()
 
     def _forget(self) -> None:
@@ -96,7 +92,7 @@ class Process:
         self._written = 0
         self._syncing = 0
         self._syncs = 0
-        self._applier = Applier(self)
+        self.applier = Applier(self)
         self._missed_ticks = 0
         self._backlog: list[tuple[Callable[..., object], tuple[Any, ...]]] = []
         self._draining = False
@@ -119,6 +115,7 @@ class Process:
             return
         world, knobs = self.world, self.world.knobs
         self.boot += 1
+        self.clocks.restart()
         snapshot = self.storage.snapshot
         self.machine = StateMachine.load(*snapshot) if snapshot is not None else StateMachine()
         if self.checkpoint.index > self.machine.index:
@@ -133,7 +130,9 @@ class Process:
             applied_index=self.machine.index,
             joining=self.joining,
             observe=world.observe,
-            power=self._write_by_itself,
+            power=partial(self._write_by_itself, self.applier),
+            monotonic_ns=self.clocks.monotonic_ns,
+            wall_ns=self.clocks.wall_ns,
         )
         try:
             self.core = world.implementation.start(seat)
@@ -215,6 +214,7 @@ class Process:
         """End all faults of the process, its clock and its disk."""
         self.fuse = self.tear = 0
         self.tick_ns = self.world.knobs.tick_ms * _MS
+        self.clocks.heal()
         self.slowness = 1
         self.stalled_until_ns = self.ticks_from_ns = 0
         self.writes_fail = False
@@ -307,7 +307,7 @@ class Process:
             if view != self.view:
                 self._note_view(view)
             if is_drained and self.rules is not None:
-                applied = None if self._applier.queue else self.machine.index
+                applied = None if self.applier.queue else self.machine.index
                 self.rules.drained(is_written=not self.pipeline, applied_index=applied)
             if world.recorder is not None:
                 lost = world.observer.rewritten(self.member)
@@ -357,6 +357,8 @@ class Process:
         while output is not None:
             self._handle_output(output)
             output = core.output()
+        if self.applier.pending is not None:
+            self.applier.pending.poll()
 
     # The contract
 
@@ -367,8 +369,8 @@ class Process:
         for to, message in output.messages_now:
             self._send_message(to, message)
         if self._applies_early and output.committed and self._is_next_to_apply(output):
-            self._applier.add(output)
-            output = output._replace(committed=(), reads=())
+            self.applier.add(output)
+            output = output._replace(committed=(), reads=(), answers=())
         if self.fuse:
             self.count_down_to_crash()
         slow = self.world.sync_ns or self.slowness > 1 or self.stalled_until_ns
@@ -428,8 +430,8 @@ class Process:
             if self.fuse:
                 self.count_down_to_crash()
             self._send_message(to, message)
-        if output.committed or output.reads or output.snapshot is not None:
-            self._applier.add(output)
+        if output.committed or output.reads or output.answers or output.snapshot is not None:
+            self.applier.add(output)
 
     def _write_records(self, output: Output) -> None:
         if not output.sync:
@@ -468,8 +470,10 @@ class Process:
         if to in world.processes:
             world.transmit(self.member, to, self.view.term if self.view else 0, message)
 
-    def _write_by_itself(self, messages: Sequence[tuple[int, Any]]) -> None:
+    def _write_by_itself(self, life: Applier, messages: Sequence[tuple[int, Any]]) -> None:
         """Cut the power before a write by the member itself, if that is planned."""
+        if life is not self.applier:
+            raise GeneratorExit  # a coroutine from before a crash is being collected
         if self.writes_fail:
             raise StepCrash
         if self.fuse == 1:
@@ -486,4 +490,4 @@ class Process:
 
     def compact(self, keep: int) -> None:
         """Create a snapshot of the state machine, and compact the log."""
-        self._applier.compact(keep)
+        self.applier.compact(keep)

@@ -22,7 +22,12 @@ from kactors.testing.raft.configurations import has_quorum, members_of
 from kactors.testing.raft.dice import Dice
 from kactors.testing.raft.process import Process
 from kactors.testing.raft.protocol import Capability, Change, Members
-from kactors.testing.raft.recovery_phase import compare_configurations, end_slowness, report
+from kactors.testing.raft.recovery_phase import (
+    compare_configurations,
+    end_slowness,
+    open_term,
+    report,
+)
 from kactors.testing.raft.schedule import Calm, Effect, Kind
 from kactors.testing.raft.traits import Trait
 
@@ -249,11 +254,8 @@ class ProgressPhase:
             return all(process.machine.index == last_index for process in self._members(leader))
 
         def commit_older_entries() -> bool:
-            # By the paper, a new leader need not append an entry of its term by itself.
-            leader = self._leader()
-            view = None if leader is None or self._is_prompt else leader.view
-            if leader is not None and view is not None and view.last_term < view.term:
-                self._world.clients.write(leader)
+            if not self._is_prompt:
+                open_term(self._world, self._leader())
             return True
 
         problem = "did not all apply their leader's log"
@@ -289,6 +291,8 @@ class ProgressPhase:
 
         def read() -> bool:
             leader = self._leader()
+            if not self._is_prompt:
+                open_term(self._world, leader)
             if leader is not None:
                 batches.append(list(map(clients.read, clients.readers(self._members(leader)))))
             return leader is not None and all(map(clients.was_accepted, batches[-1]))

@@ -12,8 +12,8 @@ the member has, and does for each, in this order:
    time, and a crash keeps only the first few of them (what was not synced may be lost, too);
    then call ``persisted(number)``;
 2. send ``messages``;
-3. restore ``snapshot`` if there is one, apply ``committed``, answer ``reads``, and call
-   ``applied(index)``.
+3. restore ``snapshot`` if there is one, apply ``committed``, answer ``reads``, call
+   ``applied(index)``, and pass ``answers`` on to the clients.
 
 A member may have several outputs under way; each step is done in the order of the outputs.
 After a crash the harness calls `Implementation.start` with the same storage. Nothing but the
@@ -81,6 +81,9 @@ class Output(NamedTuple):
         snapshot: ``(index, data)``: the new state of the state machine.
         reads: ``(context, index)``: reads that may be answered once ``index`` is applied.
         reads_dropped: the contexts of reads that will not be answered; for ``Trait.READ_INDEX``.
+        answers: ``(command, result)``: what the client of a command is told. True confirms it,
+            `Refused` promises that it is never committed, and False leaves that open. For a read,
+            ``(context, result)``, with the index or the last command of the state that was read.
     """
 
     number: int
@@ -92,6 +95,7 @@ class Output(NamedTuple):
     committed: tuple[Command, ...] = ()
     reads: tuple[tuple[Any, int], ...] = ()
     reads_dropped: tuple[Any, ...] = ()
+    answers: tuple[tuple[Any, Any], ...] = ()
 
 
 @attrs.frozen
@@ -156,6 +160,8 @@ class Seat:
         observe: called with each trace event, by implementations that write traces.
         power: called by members that write to their disk themselves, before each write, with the
             messages that were sent before it; the harness may cut the power at that point.
+        monotonic_ns: returns the time since this start. It may drift, but never jumps.
+        wall_ns: returns the time since 1970, which faults set ahead and back.
     """
 
     member: int
@@ -167,6 +173,8 @@ class Seat:
     joining: bool = False
     observe: Callable[[Any], None] | None = None
     power: Callable[[Sequence[tuple[int, Any]]], None] | None = None
+    monotonic_ns: Callable[[], int] = int
+    wall_ns: Callable[[], int] = int
 
 
 class Member(LogView, Protocol):
@@ -178,8 +186,11 @@ class Member(LogView, Protocol):
     def receive(self, sender: int, message: Any) -> None:
         """Process a message, which may be delayed, repeated, or from before a restart."""
 
-    def propose(self, data: bytes) -> bool:
-        """Propose a command; return whether it was accepted. Accepted ones may still be lost."""
+    def propose(self, data: bytes) -> Any:
+        """Propose a command; return whether it was accepted. Accepted ones may still be lost.
+
+        It may also return `Refused`, or a future for a result as in `Output.answers`.
+        """
 
     def output(self) -> Output | None:
         """Return the next output, ``None`` if there is none."""
@@ -276,10 +287,15 @@ class Adapter(ABC):
     Attributes:
         name: the name of the implementation in failures.
         capabilities: the features that it supports in addition to elections and replication.
+        always_leases: whether reads may rely on a lease even without ``Knobs.lease_reads``.
+        monotonic_leases: whether leases are measured by `Seat.monotonic_ns`. Unlike a count of
+            ticks, they then have to hold when the process is stopped for a while.
     """
 
     name: str = "the Raft under test"
     capabilities: frozenset[Capability] = frozenset()
+    always_leases: bool = False
+    monotonic_leases: bool = False
 
     @abstractmethod
     def new_disk(self, member: int) -> Storage:

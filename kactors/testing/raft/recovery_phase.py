@@ -72,6 +72,15 @@ def report(world: "World", goal: str, problem: str) -> None:
     world.check()
 
 
+def open_term(world: "World", leader: "Process | None") -> None:
+    """Send a write to a leader that has no entry of its term.
+
+    By the paper, it need not append one by itself, but it commits and reads only after one.
+    """
+    if leader is not None and leader.view is not None and leader.view.last_term < leader.view.term:
+        world.clients.write(leader)
+
+
 def compare_configurations(world: "World", processes: Sequence["Process"]) -> None:
     """Check that members which have applied all entries have the same configuration."""
     views = [(process.member, process.view) for process in processes if process.view is not None]
@@ -98,7 +107,7 @@ class RecoveryPhase:
         self.offered = world.implementation.capabilities
         self.calm = calm if self._may_be_partial(calm) else Calm.ALL
         self._probes: list[int] = []
-        self._asked: list[int] = []
+        self._asked: list[list[int]] = []
 
     def _may_be_partial(self, calm: Calm) -> bool:
         """Return whether the cluster must recover even if only a majority is healed."""
@@ -242,9 +251,7 @@ class RecoveryPhase:
             return False
         view = leader.view
         if view.commit_index < view.last_index and view.last_term < view.term:
-            # By the paper, entries of earlier terms are committed only with one of the leader's
-            # own term, and a new leader need not append one by itself.
-            self.world.clients.write(leader)
+            open_term(self.world, leader)
             return False
         machines = [process.machine for process in self.world.running]
         last = view.last_index
@@ -271,11 +278,12 @@ class RecoveryPhase:
 
     def read(self) -> bool:
         """Send a read to every member; return whether all were answered."""
-        clients = self.world.clients
-        asked = self._asked
-        if asked and all(clients.is_served(number) for number in asked):
+        world, clients = self.world, self.world.clients
+        # Earlier ones count: some leaders confirm reads with their next heartbeat only.
+        if any(asked and all(map(clients.is_served, asked)) for asked in self._asked):
             return True
-        self._asked = [clients.read(process) for process in clients.readers(self.world.running)]
+        open_term(world, world.leader())
+        self._asked.append([clients.read(process) for process in clients.readers(world.running)])
         return False
 
     def hand_over(self) -> None:

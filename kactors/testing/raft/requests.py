@@ -6,7 +6,10 @@ Each function is an action for `kactors.testing.raft.process.Process.do`.
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
+from kactors.testing.raft.answers import Answer, Refused, answer_in
 from kactors.testing.raft.coverage import Circumstance
+from kactors.testing.raft.machine import number_of
+from kactors.testing.raft.pending import is_deferred, is_future, outcome_of
 from kactors.testing.raft.protocol import Change
 
 if TYPE_CHECKING:
@@ -15,7 +18,22 @@ if TYPE_CHECKING:
 
 def propose(process: "Process", data: bytes) -> bool:
     """Propose a command; return whether it was accepted."""
-    return _proposed(process, len(data), accepted=process.core.propose(data))
+    result = process.core.propose(data)
+    accepted = result if isinstance(result, bool) else _is_accepted(process, data, result)
+    return _proposed(process, len(data), accepted=accepted)
+
+
+def _is_accepted(process: "Process", data: bytes, result: Any) -> bool:
+    """Pass on the answer that a result is or will be; return whether the command was accepted."""
+    if is_future(result) and result.done():
+        result = outcome_of(result)
+    elif is_deferred(result):
+        process.applier.await_answer(data, result)
+        return True
+    elif result is not Refused and not isinstance(result, Refused):
+        return bool(result)
+    process.world.clients.told(number_of(data), result, at_once=True)
+    return answer_in(result) is Answer.CONFIRMED
 
 
 def propose_many(process: "Process", commands: Sequence[bytes]) -> bool:

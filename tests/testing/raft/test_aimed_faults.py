@@ -82,9 +82,8 @@ def test_waiting_input_races_with_timers_only_after_a_stop(kind, outcomes, monke
     assert is_tick_first == outcomes
 
 
-@pytest.mark.parametrize("kind", [Kind.STOP, Kind.CLOCK_BACK])
-def test_faults_that_leases_cannot_survive_are_not_injected_with_leases(kind):
-    assert not Injector(world_of(lease_reads=True)).inject(Fault(kind, span_ms=500))
+def test_a_process_whose_lease_counts_ticks_is_not_stopped():
+    assert not Injector(world_of(lease_reads=True)).inject(Fault(Kind.STOP, span_ms=500))
 
 
 @pytest.mark.parametrize(("members", "left"), [(3, 1), (4, 1), (5, 2)])

@@ -232,12 +232,11 @@ def test_an_endless_loop_is_interrupted() -> None:
             while self.state == "leader":
                 pass
 
-    implementation = ClassRaft(Endless)
     with (
         pytest.raises(EndlessLoop, match=r"is there an endless loop\? \(in test_class_adapter.py:"),
         endless_loops_end(0.5),
     ):
-        check_adapter(implementation)
+        check_adapter(ClassRaft(Endless))
 
 
 def test_a_disk_takes_state_in_many_forms() -> None:

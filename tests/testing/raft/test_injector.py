@@ -82,13 +82,6 @@ def test_a_second_disk_is_not_lost_before_the_first_is_back() -> None:
     assert injector.inject(Fault(Kind.LOSE_DISK, Target.LEADER, span_ms=500))
 
 
-def test_clocks_are_left_alone_where_leases_trust_them() -> None:
-    """A jump of the clock is beyond what lease reads promise to survive."""
-    world = world_of(lease_reads=True)
-
-    assert not Injector(world).inject(Fault(Kind.CLOCK_JUMP, pick=1))
-
-
 def test_a_change_waits_for_a_leader() -> None:
     """The operator's change is proposed when there is a leader."""
     world = world_of()

@@ -84,7 +84,7 @@ def test_a_missed_goal_is_reported_long_before_80_timeouts(
 def test_a_member_that_does_not_catch_up_is_reported(monkeypatch):
     world = world_of()
     follower = next(process for process in world.running if not process.leads)
-    monkeypatch.setattr(follower._applier, "add", refuse)
+    monkeypatch.setattr(follower.applier, "add", refuse)
     monkeypatch.setattr(follower.core, "applied", refuse)
     world.clients.write(world.leader())
     phase = ProgressPhase(world, world.running)

@@ -4,7 +4,15 @@ import inspect
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from kactors.testing.raft.class_adapter.names import METHODS, UnknownShape, members_of, snake_case
+from kactors.testing.raft.class_adapter.disk import ImmediateResult
+from kactors.testing.raft.class_adapter.names import (
+    CLIENT_PARAMETERS,
+    METHODS,
+    READ,
+    UnknownShape,
+    members_of,
+    snake_case,
+)
 
 Known = Mapping[str, Any]
 
@@ -56,8 +64,13 @@ _SENDERS: Final = (
     "from_node", "peer_id",
 )  # fmt: skip
 #: The allowed numbers of required arguments of each method.
-_COUNTS: Final = {"tick": (0, 1), "receive": (1, 2), "propose": (1, 1)}
-_SIGNATURES: Final = {"tick": "()", "receive": "(sender, message)", "propose": "(command)"}
+_COUNTS: Final = {"tick": (0, 1), "receive": (1, 2), "propose": (1, 1), "read": (0, 0)}
+_SIGNATURES: Final = {
+    "tick": "()",
+    "receive": "(sender, message)",
+    "propose": "(command)",
+    "read": "() or (callback)",
+}
 
 
 class Config(list[int]):
@@ -72,6 +85,29 @@ class Config(list[int]):
         if meaning is None or meaning not in self._known:
             raise AttributeError(f"kactors gives no setting {name!r}: use a default for it")
         return self._known[meaning]
+
+
+class Sender:
+    """A callback for outgoing messages, which accepts ``(to, message)``."""
+
+    def __init__(self, keep: Callable[..., None]) -> None:
+        self._keep = keep
+
+    def __call__(self, *message: Any) -> ImmediateResult:
+        """Send a message."""
+        self._keep(message)
+        return ImmediateResult()
+
+    send = send_message = send_to = __call__
+
+
+class Ignored:
+    """A callback without effect, because the harness applies committed entries itself."""
+
+    def __call__(self, *_: Any) -> None:
+        """Do nothing."""
+
+    apply = __call__
 
 
 def known_arguments(function: Callable[..., Any], known: Known, owner: str) -> dict[str, Any]:
@@ -105,7 +141,7 @@ def known_arguments(function: Callable[..., Any], known: Known, owner: str) -> d
 
 
 def find_method(raft: Any, kind: str) -> Callable[..., Any] | None:
-    """Return the method for ticks, messages or commands; None if there is none.
+    """Return the method for ticks, messages, commands or reads; None if there is none.
 
     If several known names exist, the one with matching parameters is returned.
 
@@ -115,11 +151,14 @@ def find_method(raft: Any, kind: str) -> Callable[..., Any] | None:
     members = members_of(type(raft))
     least, most = _COUNTS[kind]
     misfit = None
-    for name in METHODS[kind]:
+    for name in METHODS.get(kind, READ):
         method = getattr(raft, members[name], None) if name in members else None
         if not callable(method):
             continue
-        count = len(required(method))
+        names = required(method)
+        if kind in {"propose", "read"}:
+            names = [name for name in names if snake_case(name) not in CLIENT_PARAMETERS]
+        count = len(names)
         if least <= count <= most:
             return method  # type: ignore[no-any-return]
         misfit = misfit or f"{method.__qualname__} takes {count} arguments"

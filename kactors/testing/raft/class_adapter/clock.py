@@ -2,7 +2,7 @@
 
 A class either counts the calls of ``tick()``, or gets the time or the elapsed time as an argument,
 or reads the machine's clock, which is replaced in its module. The unit of time is unknown: it is
-derived from the time that a member waits before its first election.
+derived from the time that a follower waits for its leader; see `calibration`.
 """
 
 import sys
@@ -12,7 +12,7 @@ from collections.abc import Callable
 from enum import StrEnum
 from math import floor, log10
 from types import ModuleType
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 import attrs
 
@@ -71,26 +71,34 @@ class TickStep:
         return calls * self.step if self.step >= 1 else round(calls * self.step, 12)
 
 
+class _Running(Protocol):
+    """A member, as its clocks see it."""
+
+    def time_s(self, *, is_wall: bool) -> float:
+        """Return the time of the wall clock or of the monotonic one."""
+
+
 class _Clock:
-    """The clock that classes read: virtual time within a run, real time otherwise.
+    """The clocks that classes read: virtual time within a run, real time otherwise.
 
     Attributes:
-        now_s: virtual time; None while no member runs.
+        member: the member that runs, if any.
     """
 
     def __init__(self) -> None:
-        self.now_s: float | None = None
+        self.member: _Running | None = None
         self.was_read = False
 
     def read(self, real: Callable[[], Any]) -> Callable[[], Any]:
         """Return a replacement for a function that returns the time."""
-        in_ns = real.__name__.endswith("_ns")
+        in_ns, is_wall = real.__name__.endswith("_ns"), real.__name__.startswith("time")
 
         def read() -> Any:
-            if self.now_s is None:
+            if self.member is None:
                 return real()
             self.was_read = True
-            return int(self.now_s * 1e9) if in_ns else self.now_s
+            now_s = self.member.time_s(is_wall=is_wall)
+            return int(now_s * 1e9) if in_ns else now_s
 
         return read
 
@@ -98,7 +106,7 @@ class _Clock:
         """Return a replacement that raises an error, for a function that members cannot use."""
 
         def refuse(*arguments: Any, **named: Any) -> Any:
-            if self.now_s is None:
+            if self.member is None:
                 return real(*arguments, **named)
             raise UnknownShape(sentence)
 

@@ -22,6 +22,8 @@ from kactors.testing.raft.class_adapter.names import (
 )
 
 _TERM: Final = ("term", "t")
+#: The numbers of clients and requests begin here, so that none is taken for a term or a member.
+FIRST_TICKET: Final = 1 << 40
 
 
 @attrs.frozen
@@ -52,7 +54,7 @@ class LogReader:
         if not 0 < index <= self.last_index(log):
             return None
         entry = log[index - 1 + self.first]
-        return _term_of(entry, index), _command_of(entry)
+        return _term_of(entry, index), command_of(entry)
 
 
 def _term_of(entry: Any, index: int) -> int:
@@ -67,15 +69,16 @@ def _term_of(entry: Any, index: int) -> int:
     if isinstance(term, int):
         return term
     if is_sequence(entry):
-        numbers = [part for part in entry if isinstance(part, int)]
-        if len(numbers) == 2 and numbers[0] == index:
+        numbers = [part for part in entry if isinstance(part, int) and part < FIRST_TICKET]
+        has_client = any(type(part) is int and part >= FIRST_TICKET for part in entry)
+        if len(numbers) == 2 and numbers[0] == index and not has_client:
             return numbers[1]
         if numbers:
             return numbers[0]
     raise UnknownShape(f"the log entry {entry!r} has no term: use (term, command)")
 
 
-def _command_of(entry: Any) -> bytes:
+def command_of(entry: Any) -> bytes:
     """Return the command of an entry; empty for a new leader's entry."""
     if isinstance(entry, bytes):
         return entry
@@ -87,7 +90,7 @@ def _command_of(entry: Any) -> bytes:
         parts = vars(entry).values()
     else:
         parts = [getattr(entry, name, None) for name in getattr(type(entry), "__slots__", ())]
-    return next((command for part in parts if (command := _command_of(part))), b"")
+    return next((command for part in parts if (command := command_of(part))), b"")
 
 
 _INITIAL: Final[Mapping[str, Any]] = {"term": 0, "vote": None, "log": ()}
@@ -97,6 +100,8 @@ _KEYS: Final = {name: key for key, names in (("term", TERM), ("vote", VOTE), ("l
 
 def vote_of(vote: Any) -> int | None:
     """Return the member in a vote; None for any notation of no vote."""
+    if isinstance(vote, str) and vote.isdecimal():
+        vote = int(vote)
     return vote if isinstance(vote, int) and vote > 0 else None
 
 
@@ -113,22 +118,26 @@ class ClassStorage:
     Attributes:
         saved: the value that the last call has saved; None if there is none.
         values: the term, the vote and the log in what was saved.
+        named: those of them that were ever recognized in a saved value.
         version: the number of saved values.
     """
 
     snapshot = None
     commit_index = 0
 
-    def __init__(self, reader: LogReader) -> None:
+    def __init__(self, reader: LogReader, first_term: int = 0) -> None:
         self.reader = reader
+        self._first_term = first_term
         self.saved: Any = None
         self.values: dict[str, Any] = {}
+        self.named: set[str] = set()
         self.version = 0
 
     @property
     def term(self) -> int:
         """The term on disk."""
-        return int(self.values.get("term") or 0)
+        term = self.values.get("term")
+        return self._first_term if term is None else int(term)
 
     @property
     def vote(self) -> int | None:
@@ -176,9 +185,10 @@ class Disk:
         whole: Any = named if named and not state else state[0] if len(state) == 1 else state
         storage.saved = _copied(whole)
         parts = _term_vote_and_log(whole)
-        if not _INITIAL.keys() <= {*parts, *storage.values}:
+        storage.named.update(parts)
+        if unnamed := _INITIAL.keys() - storage.named:
             # It is in a form of the class's own: then it is what the class has in memory.
-            parts = {**self._present(), **parts}
+            parts |= {key: value for key, value in self._present().items() if key in unnamed}
         if "log" in parts:
             parts["log"] = list(parts["log"])
         storage.values.update(parts)

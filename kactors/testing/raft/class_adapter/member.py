@@ -1,17 +1,21 @@
 """One member: an object of the class under test, driven and observed by the harness."""
 
+import asyncio
 import pickle
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
 from inspect import iscoroutine
-from operator import attrgetter
 from types import GeneratorType
 from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 
 from kactors.checking.raft_view import MemberView, Role
+from kactors.testing.raft.answers import Answer, Refused, answer_in
 from kactors.testing.raft.class_adapter.arguments import (
     Config,
+    Ignored,
+    Sender,
     find_method,
     known_arguments,
     required,
@@ -21,21 +25,32 @@ from kactors.testing.raft.class_adapter.clock import CLOCK, TimeSource
 from kactors.testing.raft.class_adapter.disk import (
     ClassStorage,
     Disk,
-    ImmediateResult,
     LogReader,
     vote_of,
 )
 from kactors.testing.raft.class_adapter.handlers import Handlers
 from kactors.testing.raft.class_adapter.names import (
-    ATTRIBUTES,
-    LOG,
-    OUTBOX,
     UnknownShape,
     field,
+    getters,
     is_sequence,
     members_of,
+    outbox_of,
     role_of,
 )
+from kactors.testing.raft.class_adapter.replies import (
+    NO_EVENT_LOOP,
+    ClientMethod,
+    FutureLoop,
+    Request,
+    position_in,
+    request_in,
+    request_of,
+    result_in,
+)
+from kactors.testing.raft.clocks import EPOCH_NS
+from kactors.testing.raft.errors import HarnessError, StepCrash
+from kactors.testing.raft.pending import NO_ANSWERS, Pending, is_deferred
 from kactors.testing.raft.protocol import Command, Output, Seat
 
 if TYPE_CHECKING:
@@ -45,28 +60,6 @@ if TYPE_CHECKING:
 _RECIPIENT: Final = ("to", "dst", "dest", "target", "recipient", "receiver", "to_id", "destination")
 _TO_SAVE: Final = ("save", "to_save", "persist", "hard_state", "state")
 _TO_SEND: Final = ("send", "to_send", "messages", "msgs", "outbox", "out")
-
-
-class _Sender:
-    """A callback for outgoing messages, which accepts ``(to, message)``."""
-
-    def __init__(self, keep: Callable[..., None]) -> None:
-        self._keep = keep
-
-    def __call__(self, *message: Any) -> ImmediateResult:
-        self._keep(message)
-        return ImmediateResult()
-
-    send = send_message = send_to = __call__
-
-
-class _Ignored:
-    """A callback without effect, because the harness applies committed entries itself."""
-
-    def __call__(self, *_: Any) -> None:
-        """Do nothing."""
-
-    apply = __call__
 
 
 @attrs.frozen
@@ -109,6 +102,9 @@ class ClassMember:
     Args:
         shape: the detected properties of the class.
         seat: the arguments from the harness.
+
+    Attributes:
+        now: the time of the latest tick, in the unit of the class.
     """
 
     def __init__(self, shape: "ClassRaft", seat: Seat) -> None:
@@ -122,9 +118,15 @@ class ClassMember:
         self._outgoing: list[tuple[int, bytes]] = []
         self._number = 0
         self._applied = seat.applied_index
-        self._raft: Any = None
+        self.raft: Any = None
         self._calls = 0
-        self._now: float = 0
+        self.now: float = 0
+        self._seat = seat
+        self._loop = FutureLoop()
+        self._pending = Pending()
+        self._answers: list[tuple[Request, Any]] = []
+        #: The highest commit index so far, and the latest applied index of the class.
+        self._committed = self._last_applied = -1
         self._to_itself: list[bytes] = []
         #: The sender of the message that is handled: a message that is returned is the answer.
         self._asked_by: int | None = None
@@ -145,38 +147,58 @@ class ClassMember:
             "rng": shape.random(seat),
             "seed": seat.chance(0, seat.boot).below(1 << 32),
             "now": 0,
-            "send": _Sender(self._send_one),
-            "apply": _Ignored(),
+            "send": Sender(self._send_one),
+            "apply": Ignored(),
             "election": seat.knobs.election_ticks,
             "heartbeat": seat.knobs.heartbeat_ticks,
         }
         known["config"] = Config(known)
-        self._raft = raft = self._call(shape.made, **known_arguments(shape.made, known, shape.name))
-        self._get = _getters(raft)
+        self.raft = raft = self._call(shape.made, **known_arguments(shape.made, known, shape.name))
+        self._get = getters(raft)
         self._log = self._get["log"]
-        self._outbox = _outbox_of(raft)
+        self._outbox = outbox_of(raft)
         self._ready = _Ready.of(raft)
         tick, propose = find_method(raft, "tick"), find_method(raft, "propose")
         assert tick is not None, "the class was looked at before"
         assert propose is not None, "the class was looked at before"
-        self.tick_method, self._propose = tick, propose
+        self.tick_method, self._propose = tick, ClientMethod(propose)
+        read = find_method(raft, "read") if shape.has_reads else None
+        self._read = None if read is None else ClientMethod(read)
         self._receive = find_method(raft, "receive") or Handlers(raft)
         self._sender_first = takes_sender_first(self._receive)
 
     def _call(self, method: Callable[..., Any], *arguments: Any, **named: Any) -> Any:
         """Call a method of the class, with its clocks set to virtual time."""
-        CLOCK.now_s = self._now
+        CLOCK.member, outer, loop = self, asyncio._get_running_loop(), self._loop
+        asyncio._set_running_loop(loop)  # type: ignore[arg-type]
         try:
             result = method(*arguments, **named)
-            return _result_of(result) if iscoroutine(result) else result
+            result = _result_of(result) if iscoroutine(result) else result
+            if isinstance(result, GeneratorType):
+                result = list(result)
+            while loop.callbacks:
+                callback, given = loop.callbacks.popleft()
+                callback(*given)
+            return result
         finally:
-            CLOCK.now_s = None
+            CLOCK.member = None
+            asyncio._set_running_loop(outer)
+
+    def time_s(self, *, is_wall: bool) -> float:
+        """Return the time of the wall clock or of the monotonic one, in the unit of the class."""
+        seat, shape = self._seat, self._shape
+        per_ns = self._pace.step * self._pace.calls / (seat.knobs.tick_ms * 1e6)
+        # A lease needs a clock that also runs between ticks, and while the process is stopped.
+        now = seat.monotonic_ns() * per_ns if shape.monotonic_leases else self.now
+        if is_wall and shape.has_wall_clock:
+            now += (seat.wall_ns() - EPOCH_NS - seat.monotonic_ns()) * per_ns + EPOCH_NS / 1e9
+        return now
 
     def _state_in_memory(self) -> dict[str, Any]:
         """Return the state in memory; empty before the constructor is done."""
-        if self._raft is None:
+        if self.raft is None:
             return {}
-        return {key: self._get[key](self._raft) for key in ("term", "vote", "log")}
+        return {key: self._get[key](self.raft) for key in ("term", "vote", "log")}
 
     # What the harness calls
 
@@ -189,7 +211,7 @@ class ClassMember:
 
     def tick_at(self, now: float, source: TimeSource) -> None:
         """Advance the class's time to a given value."""
-        elapsed, self._now = now - self._now, now
+        elapsed, self.now = now - self.now, now
         match source:
             case TimeSource.NOW:
                 self._handle_result(self._call(self.tick_method, now))
@@ -210,22 +232,87 @@ class ClassMember:
             self._handle_result(self._call(self._receive, decoded, sender))
         self._asked_by = None
 
-    def propose(self, data: bytes) -> bool:
-        """Propose a command; return whether the leader has appended it."""
-        before = len(self._log(self._raft))
+    def propose(self, data: bytes) -> bool | Refused:
+        """Propose a command; return whether it was accepted, or that it was refused."""
+        sent, told = len(self._outgoing), len(self._answers)
+        led = self.view().role is Role.LEADER
         try:
-            self._handle_result(self._call(self._propose, data))
-        except Exception:
-            if self.view().role is Role.LEADER:
+            returned = self._ask(self._propose, data)
+        except (StepCrash, HarnessError):
+            raise
+        except Exception as problem:
+            if led and not isinstance(problem, Refused):
                 raise
-            return False  # it refuses by raising, as some do
-        return self.view().role is Role.LEADER and len(self._log(self._raft)) > before
+            return Refused()  # it refuses by raising, as some do
+        replies = [result for request, result in self._answers[told:] if _is_same(request, data)]
+        answers = {answer_in(reply, at_once=True) for reply in replies}
+        if Answer.CONFIRMED in answers:
+            return True
+        if Answer.REFUSED in {*answers, answer_in(result_in(returned), at_once=True)}:
+            return Refused()
+        # A leader may append later, in a batch, and a follower may forward.
+        return led or len(self._outgoing) > sent
+
+    def read(self, context: int) -> bool:
+        """Request a read; return whether it may be answered."""
+        assert self._read is not None, "reads are offered only if there is a method"
+        try:
+            self._ask(self._read, context)
+        except Exception as problem:
+            is_refusal = isinstance(problem, AssertionError) and self.view().role is not Role.LEADER
+            if isinstance(problem, NO_ANSWERS) and not is_refusal:
+                raise
+            return False
+        return True
+
+    def _ask(self, method: ClientMethod, request: Request) -> Any:
+        """Make a request, and wait for its answer; return what is not that answer."""
+        tell = partial(self._tell, request)
+        at_once: list[Any] = []
+        has_returned = False
+
+        def finish(result: Any) -> None:
+            (tell if has_returned else at_once.append)(result)
+
+        def begin() -> None:
+            result = method(request, tell)
+            if iscoroutine(result):
+                self._pending.watch(result, finish)
+                result = at_once.pop() if at_once else None
+                if isinstance(result, Exception):
+                    raise result
+            parts = result if type(result) is tuple else (result,)
+            if deferred := [part for part in parts if is_deferred(part)]:
+                self._pending.watch(deferred[0], tell)
+                result = None
+            at_once.append(list(result) if isinstance(result, GeneratorType) else result)
+
+        self._call(begin)
+        has_returned, result = True, at_once[0]
+        if isinstance(request, int) and not method.replies_apart:
+            tell(result)
+            result = None
+        is_verdict = type(result) is tuple and any(isinstance(part, bool) for part in result)
+        self._handle_result(None if is_verdict else result)
+        return result
+
+    def _tell(self, request: Request, reply: Any) -> None:
+        """Keep an answer for the next output."""
+        if isinstance(request, bytes):
+            self._answers.append((request, result_in(reply)))
+        elif (position := position_in(reply, self._shape.base)) is not None:
+            self._answers.append((request, position))
+
+    @property
+    def has_messages(self) -> bool:
+        """Whether the next output has messages."""
+        return bool(self._outgoing)
 
     def output(self) -> Output | None:
         """Return the messages and committed entries; None if there are none."""
         commit = min(self._commit_index(), self.last_index)
         saved = self._saved != self._storage.version
-        if not (self._outgoing or saved or commit > self._applied):
+        if not (self._outgoing or saved or self._answers or commit > self._applied):
             return None
         committed = []
         for index in range(self._applied + 1, commit + 1):
@@ -234,6 +321,7 @@ class ClassMember:
             committed.append(Command(index, *entry))
         messages, self._outgoing = tuple(self._outgoing), []
         self._saved, self._applied = self._storage.version, max(self._applied, commit)
+        answers, self._answers = tuple(self._answers), []
         self._number += 1
         return Output(
             self._number,
@@ -241,6 +329,7 @@ class ClassMember:
             sync=saved,
             messages=messages,
             committed=tuple(committed),
+            answers=answers,
         )
 
     def persisted(self, number: int) -> None:
@@ -252,18 +341,26 @@ class ClassMember:
     @property
     def last_index(self) -> int:
         """The last entry of the log in memory."""
-        return self._reader.last_index(self._log(self._raft))
+        return self._reader.last_index(self._log(self.raft))
 
     def entry(self, index: int) -> tuple[int, Any] | None:
         """Return the term and the command of an entry, None if it is not there."""
-        return self._reader.entry(self._log(self._raft), index)
+        return self._reader.entry(self._log(self.raft), index)
 
     def _commit_index(self) -> int:
-        return int(self._get["commit"](self._raft)) + self._shape.base
+        commit = int(self._get["commit"](self.raft)) + self._shape.base
+        # By Figure 2, a short append lowers a follower's commit index. That does no harm if the
+        # class keeps its own count of what it has applied, so only then is it overlooked.
+        applied = self._get["applied"](self.raft) if "applied" in self._get else None
+        if type(applied) is int:
+            if applied >= self._last_applied:
+                commit = max(commit, self._committed)
+            self._committed, self._last_applied = commit, applied
+        return commit
 
     def view(self) -> MemberView:
         """Return the member's state for the checks."""
-        raft, get = self._raft, self._get
+        raft, get = self.raft, self._get
         log = self._log(raft)
         last = self._reader.last_index(log)
         role = get["role"](raft)
@@ -284,12 +381,12 @@ class ClassMember:
 
     def _handle_result(self, result: Any) -> None:
         """Process the result of a method, and the messages in its outbox."""
-        if isinstance(result, GeneratorType):
-            result = list(result)
         if result is not None and not isinstance(result, bool | int | str | bytes):
             self._take_parts(result)
+        if self._pending:
+            self._call(self._pending.poll)
         if self._outbox is not None:
-            box = getattr(self._raft, self._outbox)
+            box = getattr(self.raft, self._outbox)
             if box:
                 self._send_all(list(box))
                 box.clear()
@@ -305,6 +402,9 @@ class ClassMember:
             self._send_one((self._asked_by, result))
             return
         if is_sequence(result):
+            if self._is_addressed(result) and result[0] not in self._members:
+                self._send_one(result)  # a reply to a client
+                return
             if all(isinstance(part, bool | int) for part in result):
                 return  # the index and the term of a command, or nothing
             if len(result) == 2 and is_sequence(result[1]) and not self._is_addressed(result[0]):
@@ -328,15 +428,18 @@ class ClassMember:
     def _is_answer(self, result: Any) -> bool:
         """Return whether a value is a message without a receiver, as an answer."""
         if is_sequence(result):
-            return bool(result) and isinstance(result[0], str)
+            return bool(result) and isinstance(result[0], str) and result[0] != "client"
         has_parts = field(result, (*_TO_SAVE, *_TO_SEND), None) is not None
         return not has_parts and not self._is_addressed(result)
 
     def _is_addressed(self, message: Any) -> bool:
         """Return whether a value is a message with its receiver."""
         if is_sequence(message):
-            return len(message) == 2 and message[0] in self._members
-        return field(message, _RECIPIENT, None) in self._members
+            return len(message) == 2 and self._is_recipient(message[0])
+        return self._is_recipient(field(message, _RECIPIENT, None))
+
+    def _is_recipient(self, to: Any) -> bool:
+        return to in self._members or to == "client" or request_of(to) is not None
 
     def _send_all(self, messages: Iterable[Any]) -> None:
         for message in messages:
@@ -349,13 +452,16 @@ class ClassMember:
             UnknownShape: the message has no receiver.
         """
         to, message = None, addressed
-        if is_sequence(addressed) and len(addressed) == 2 and addressed[0] in self._members:
+        if is_sequence(addressed) and len(addressed) == 2 and self._is_recipient(addressed[0]):
             to, message = addressed
         elif is_sequence(addressed) and len(addressed) == 1:
             message = addressed[0]
         if to is None:
             to = field(message, _RECIPIENT, None)
         if to not in self._members:
+            if (request := request_of(to) or request_in(message)) is not None:
+                self._tell(request, message)
+                return
             raise UnknownShape(
                 f"the message {addressed!r} names no member: use (member, message), where the "
                 f"members are {', '.join(map(str, self._members))}"
@@ -377,63 +483,11 @@ def _result_of(coroutine: Any) -> Any:
         coroutine.send(None)
     except StopIteration as done:
         return done.value
-    except RuntimeError as problem:
-        if "event loop" not in str(problem):
-            raise
     finally:
         coroutine.close()
-    raise UnknownShape(
-        f"{name}() waits for asyncio, but no event loop runs: let each method return at once, and "
-        "let tick() do what timers and tasks do"
-    )
+    raise UnknownShape(f"{name}() {NO_EVENT_LOOP}; only commands and reads may wait")
 
 
-def _getters(raft: Any) -> dict[str, Callable[[Any], Any]]:
-    """Return functions that read the role, term, vote, commit index and log.
-
-    Raises:
-        UnknownShape: an attribute is missing; the message names it and the existing ones.
-    """
-    names = members_of(raft)
-    paths = {
-        key: names[name]
-        for key, known in ATTRIBUTES.items()
-        for name in reversed(known)
-        if name in names and not callable(getattr(raft, names[name]))
-    }
-    log = getattr(raft, paths["log"], None) if "log" in paths else None
-    if log is not None and not is_sequence(log):
-        # An object of its own, which may know the commit index, too.
-        inner = members_of(log)
-        entries = [inner[name] for name in (*LOG, "items") if name in inner]
-        entries = [name for name in entries if is_sequence(getattr(log, name))]
-        if not entries:
-            kind = type(log).__name__
-            raise UnknownShape(f"the log is a {kind}: use a list of (term, command)")
-        for key, known in ATTRIBUTES.items():
-            if key not in paths and (name := next((n for n in known if n in inner), None)):
-                paths[key] = f"{paths['log']}.{inner[name]}"
-        paths["log"] = f"{paths['log']}.{entries[0]}"
-    if missing := [known[0] for key, known in ATTRIBUTES.items() if key not in paths]:
-        others = [
-            name
-            for name in names.values()
-            if name not in paths.values() and not callable(getattr(raft, name))
-        ]
-        raise UnknownShape(
-            f"{type(raft).__name__} has no attribute like {', '.join(missing)}; found "
-            f"{', '.join(sorted(others)) or 'no other'}. Rename the one that is meant, or add it "
-            "as a property"
-        )
-    return {key: attrgetter(path) for key, path in paths.items()}
-
-
-def _outbox_of(raft: Any) -> str | None:
-    """Return the name of the list with outgoing messages; None if there is none."""
-    names = members_of(raft)
-    for name in OUTBOX:
-        box = getattr(raft, names[name], None) if name in names else None
-        is_list = isinstance(box, Iterable) and not isinstance(box, Mapping)
-        if is_list and callable(getattr(box, "clear", None)):
-            return names[name]
-    return None
+def _is_same(request: Request, data: bytes) -> bool:
+    """Return whether a request is for this command, which may be padded."""
+    return isinstance(request, bytes) and request.strip() == data.strip()

@@ -4,8 +4,9 @@ Names are compared in snake case: ``clientRequest`` and ``ClientRequest`` are ``
 """
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cache
+from operator import attrgetter
 from typing import Any, Final
 
 from kactors.checking.raft_view import Role
@@ -29,6 +30,25 @@ METHODS: Final[Mapping[str, Names]] = {
         "client_command", "add_command", "append_entry", "replicate", "start",
     ),
 }  # fmt: skip
+#: The optional method for reads.
+READ: Final[Names] = (
+    "read", "client_read", "linearizable_read", "read_index", "query", "on_client_read",
+    "handle_client_read",
+)  # fmt: skip
+REQUEST_ID: Final[Names] = (
+    "request_id", "req_id", "rid", "command_id", "client", "client_id", "client_address",
+    "client_addr", "reply_to",
+)  # fmt: skip
+_CALLBACK: Final[Names] = (
+    "callback", "cb", "on_done", "done", "reply", "respond", "on_reply", "on_result", "on_commit",
+    "on_committed", "on_complete", "resolve",
+)  # fmt: skip
+#: The parameters that a method for commands or reads may have in order to reply, by meaning.
+CLIENT_PARAMETERS: Final[Mapping[str, str]] = {
+    **dict.fromkeys(REQUEST_ID, "ticket"),
+    **dict.fromkeys(_CALLBACK, "callback"),
+    **dict.fromkeys(("seq", "sequence", "seq_num", "sequence_num", "serial"), "sequence"),
+}
 #: The attributes that the properties of Raft are checked against.
 ROLE: Final[Names] = ("role", "state", "status", "server_state", "node_state", "raft_state", "mode")
 TERM: Final[Names] = ("term", "current_term")
@@ -38,6 +58,7 @@ LOG: Final[Names] = ("log", "entries", "raft_log", "log_entries")
 ATTRIBUTES: Final[Mapping[str, Names]] = {
     "role": ROLE, "term": TERM, "vote": VOTE, "commit": COMMIT_INDEX, "log": LOG,
 }  # fmt: skip
+LAST_APPLIED: Final[Names] = ("last_applied", "applied_index", "last_applied_index")
 OUTBOX: Final[Names] = ("outbox", "outgoing", "out", "messages", "msgs", "to_send", "sent")
 #: Beginnings of the names of methods that handle one kind of message.
 HANDLERS: Final = re.compile(r"(?:on|handle|receive|recv|process)_(.+)")
@@ -149,9 +170,66 @@ def role_of(value: Any) -> Role:
     for role in _ROLES:
         if role.value in text.lower():
             return role
+    if "prevot" in text.lower().replace("_", "").replace("-", ""):
+        return Role.CANDIDATE
     raise UnknownShape(f"{value!r} is not a role: use 'follower', 'candidate' and 'leader'")
 
 
 def is_sequence(value: Any) -> bool:
     """Return whether a value is a sequence, but not a string."""
     return isinstance(value, Sequence) and not isinstance(value, str | bytes)
+
+
+def getters(raft: Any) -> dict[str, Callable[[Any], Any]]:
+    """Return functions that read the role, term, vote, commit index, log and applied index.
+
+    The last is optional.
+
+    Raises:
+        UnknownShape: an attribute is missing; the message names it and the existing ones.
+    """
+    names = members_of(raft)
+    paths = {
+        key: names[name]
+        for key, known in ATTRIBUTES.items()
+        for name in reversed(known)
+        if name in names and not callable(getattr(raft, names[name]))
+    }
+    log = getattr(raft, paths["log"], None) if "log" in paths else None
+    if log is not None and not is_sequence(log):
+        # An object of its own, which may know the commit index, too.
+        inner = members_of(log)
+        entries = [inner[name] for name in (*LOG, "items") if name in inner]
+        entries = [name for name in entries if is_sequence(getattr(log, name))]
+        if not entries:
+            kind = type(log).__name__
+            raise UnknownShape(f"the log is a {kind}: use a list of (term, command)")
+        for key, known in ATTRIBUTES.items():
+            if key not in paths and (name := next((n for n in known if n in inner), None)):
+                paths[key] = f"{paths['log']}.{inner[name]}"
+        paths["log"] = f"{paths['log']}.{entries[0]}"
+    if missing := [known[0] for key, known in ATTRIBUTES.items() if key not in paths]:
+        others = [
+            name
+            for name in names.values()
+            if name not in paths.values() and not callable(getattr(raft, name))
+        ]
+        raise UnknownShape(
+            f"{type(raft).__name__} has no attribute like {', '.join(missing)}; found "
+            f"{', '.join(sorted(others)) or 'no other'}. Rename the one that is meant, or add it "
+            "as a property"
+        )
+    if applied := next((names[name] for name in LAST_APPLIED if name in names), None):
+        paths["applied"] = applied
+    return {key: attrgetter(path) for key, path in paths.items()}
+
+
+def outbox_of(raft: Any) -> str | None:
+    """Return the name of the list with outgoing messages; None if there is none."""
+    names = members_of(raft)
+    for name in OUTBOX:
+        box = getattr(raft, names[name], None) if name in names else None
+        is_list = isinstance(box, Iterable) and not isinstance(box, Mapping)
+        if is_list and callable(getattr(box, "clear", None)):
+            return names[name]
+    return None
