@@ -64,6 +64,18 @@ def _sizes(
     )
 
 
+def _known(
+    context: click.Context, parameter: click.Parameter, value: tuple[str, ...]
+) -> tuple[str, ...]:
+    """Return the texts of known failures, if none is empty."""
+    from kactors.testing.raft.schedule import known_texts
+
+    try:
+        return known_texts(value)
+    except ValueError as problem:
+        raise click.BadParameter(str(problem), context, parameter) from None
+
+
 implementation_option: Final = click.option(
     "--implementation",
     callback=_importable,
@@ -81,6 +93,14 @@ only_option: Final = click.option(
     "--only",
     type=click.Choice(["safety"]),
     help="Check only safety, and not that the cluster recovers after the faults.  [default: both]",
+)
+known_option: Final = click.option(
+    "--known",
+    metavar="TEXT",
+    multiple=True,
+    callback=_known,
+    help="Count a failure and go on with its run, if TEXT is a part of the violated rule, or of "
+    "the name, message or place of the exception. May be repeated.",
 )
 spec_option: Final = click.option(
     "--spec",
@@ -111,6 +131,7 @@ def raft() -> None:
 @implementation_option
 @members_option
 @only_option
+@known_option
 @spec_option
 @search_options(2000, earlier={RUNS: ["--schedules"], MAX_TIME: ["--time-limit"]})
 @shrink_option()
@@ -122,6 +143,7 @@ def hunt_command(
     implementation: str,
     members: tuple[int, ...],
     only: str | None,
+    known: tuple[str, ...],
     pages: Path,
     search: Search,
     *,
@@ -134,6 +156,8 @@ def hunt_command(
     Each run takes a cluster through power losses, lost messages, partitions, slow disks and wrong
     clocks in virtual time, and checks the safety of Raft after every step. Then the cluster, or
     only a quorum of it, is healed, and has to elect a leader and commit again.
+
+    An --implementation first gets a few checks without faults, or with one restart.
 
     A failure is saved in --replays at once, and then shrunk. Its diagram goes there too if
     --replays is given, and otherwise to the working directory. Ctrl-C ends the hunt and reports
@@ -152,18 +176,18 @@ def hunt_command(
     """
     from kactors.search.subject_hunt import UNLIMITED, SubjectHunt, failures_text
     from kactors.testing.raft import hunt_report
-    from kactors.testing.raft.source import BrokenImplementation, RaftSource, working_sizes
+    from kactors.testing.raft.adapter_check import BrokenImplementation
+    from kactors.testing.raft.source import RaftSource
 
     runner, runs = search.runner, search.runs_wanted
-    try:
-        if implementation:
-            members = working_sizes(implementation, members, runner.display.say)
-    except BrokenImplementation as problem:
-        raise click.UsageError(str(problem)) from None
-    scope = _scope(implementation, members, only, search.faults, specification, aimed=True)
+    scope = _scope(implementation, members, only, search.faults, specification, known, aimed=True)
     # Earlier releases had no --replays, and their users look for the diagram where it was.
     pages = search.replays if is_given("replays") and not is_given("pages") else pages
     source = RaftSource(implementation, scope, pages)
+    try:
+        failed_check = source.failed_check() if implementation else None
+    except BrokenImplementation as problem:
+        raise click.UsageError(str(problem)) from None
 
     def announce(failed: FailedSchedule) -> None:
         source.document(failed, search.seed)
@@ -173,7 +197,7 @@ def hunt_command(
     campaign, failed = SubjectHunt(
         source=source, runner=runner, files=search.files, seed=search.seed, shrinks=shrink,
         keep_going=keep_going, on_found=announce,
-    ).run(runs)  # fmt: skip
+    ).run(runs, failed_check)  # fmt: skip
     explanation = "" if failed is None else source.document(failed, search.seed)
     body, judgement = hunt_report.conclude(source, campaign, runner, runs or UNLIMITED, explanation)
     if failed is None:
@@ -193,6 +217,7 @@ def _scope(
     only: str | None,
     faults: tuple[str, ...],
     specification: bool,
+    known: tuple[str, ...],
     *,
     aimed: bool,
 ) -> Scope:
@@ -202,7 +227,7 @@ def _scope(
     from kactors.testing.raft.subject import Scope
 
     kinds = kinds_named(faults, load_implementation(implementation))
-    return Scope(members, only == "safety", specification, aimed, kinds)
+    return Scope(members, only == "safety", specification, aimed, kinds, known)
 
 
 @raft.command("replay")
@@ -211,12 +236,18 @@ def _scope(
 @implementation_option
 @members_option
 @only_option
+@known_option
 @spec_option
 @fault_option(default_text="all")
 @click.option(
     "--aimed",
     is_flag=True,
     help="Draw odd numbers as a hunt does, with faults that are aimed at rare moments.",
+)
+@click.option(
+    "--check",
+    is_flag=True,
+    help="NUMBER is that of one of the first checks, which come before the schedules of a hunt.",
 )
 @click.option(
     "--trace",
@@ -234,11 +265,13 @@ def replay(
     implementation: str,
     members: tuple[int, ...],
     only: str | None,
+    known: tuple[str, ...],
     faults: tuple[str, ...],
     trace: IO[str] | None,
     *,
     specification: bool,
     aimed: bool,
+    check: bool,
     shrink: bool,
     pages: Path,
 ) -> None:
@@ -258,15 +291,20 @@ def replay(
     from kactors.raft.trace import ndjson
     from kactors.search.runner import Runner
     from kactors.search.subject_hunt import shrink_in_time
+    from kactors.testing.raft.adapter_check import first_checks, working_sizes
     from kactors.testing.raft.run import run
     from kactors.testing.raft.source import RaftSource
     from kactors.testing.raft.specification import unknown_to_the_specification
     from kactors.testing.raft.subject import RaftSubject
 
     with search_errors():
-        scope = _scope(implementation, members, only, faults, specification, aimed=aimed)
+        scope = _scope(implementation, members, only, faults, specification, known, aimed=aimed)
     subject = RaftSubject(implementation, scope)
-    schedule = subject.draw(seed, number)
+    if check:
+        checks = len(first_checks(working_sizes(subject.implementation, members)))
+        if not 1 <= number <= checks:
+            raise click.UsageError(f"--check: the first checks have the numbers 1 to {checks}")
+    schedule = subject.draw(seed, -number if check else number)
 
     lines: list[str] = []
 
@@ -282,4 +320,6 @@ def replay(
     if shrink and outcome.violation is not None:
         schedule, outcome = shrink_in_time(Runner(display=Terminal()), subject, outcome)
     echo(RaftSource(implementation, scope, pages).explain(schedule, outcome).text)
+    for sentence in outcome.limits if outcome.violation is None else ():
+        echo(f"warning: {sentence}", err=True)
     context.exit(0 if outcome.violation is None else 1)

@@ -71,7 +71,9 @@ class SubjectHunt:
     def __attrs_post_init__(self) -> None:
         self.subject = self.source.subject()
 
-    def run(self, runs: int | None) -> tuple[Campaign, FailedSchedule | None]:
+    def run(
+        self, runs: int | None, failed_check: tuple[int, Any] | None = None
+    ) -> tuple[Campaign, FailedSchedule | None]:
         """Run schedules until one fails and all before it have passed; then shrink that one.
 
         With `keep_going`, all schedules are run, and one is shrunk for each different failure. The
@@ -79,6 +81,8 @@ class SubjectHunt:
 
         Args:
             runs: the number of schedules; None to go on until the time is over.
+            failed_check: the negative number and the outcome of a schedule that has failed before
+                the series; it counts as the first run.
 
         Raises:
             EndlessLoop: a schedule never ends.
@@ -107,10 +111,16 @@ class SubjectHunt:
             for first in range(0, total, size)
             for end in (min(first + size, total),)
         )
-        runner.make_runs(
-            run_schedules, groups, add_run, kind=Run, total=total, at_once=self._save_at_once,
-            options=self.source.fingerprint(), preload=self.source.modules(),
-        )  # fmt: skip
+        is_over = False
+        if failed_check is not None:
+            check = run_of(subject, *failed_check)
+            self.on_found(self._save(check.seed, check.outcome.schedule, check.outcome))
+            is_over = add_run(check)
+        if not is_over:
+            runner.make_runs(
+                run_schedules, groups, add_run, kind=Run, total=total, at_once=self._save_at_once,
+                options=self.source.fingerprint(), preload=self.source.modules(),
+            )  # fmt: skip
         campaign.complete = runner.complete
         failed = [self._conclude(failure) for failure in campaign.failures.values()]
         return campaign, failed[0] if failed else None

@@ -141,14 +141,14 @@ class Mine(MinimalRaft):
     assert result.exit_code == 1
     assert "then forgot its vote" in result.stdout.splitlines()[0]
     assert "mine violates this rule: a member votes for one candidate" in result.stdout
-    number = re.search(r"kactors raft replay (\d+) --seed 0 --implementation raft_of_mine:Mine",
-                       result.stdout)  # fmt: skip
-    assert number is not None
-    again = run("replay", number[1], "--no-shrink", *mine)
+    command = re.search(r"kactors raft (replay \d+ --seed 0 --implementation raft_of_mine:Mine.*)",
+                        result.stdout)  # fmt: skip
+    assert command is not None
+    again = run(*command[1].split())
     assert "mine violates this rule: a member votes for one candidate" in again.stdout
     (page,), (text,) = tmp_path.glob("*.html"), tmp_path.glob("*.txt")
     assert page.stem == text.stem
-    assert number[0] in text.read_text()
+    assert command[0] in text.read_text()
 
 
 @pytest.mark.parametrize(

@@ -20,6 +20,7 @@ from kactors.testing.raft.answers import Refused as Refused
 from kactors.testing.raft.class_adapter import ClassRaft as ClassRaft
 from kactors.testing.raft.errors import HarnessError as HarnessError
 from kactors.testing.raft.errors import InvalidSchedule as InvalidSchedule
+from kactors.testing.raft.errors import NotChecked as NotChecked
 from kactors.testing.raft.knobs import Knobs as Knobs
 from kactors.testing.raft.ours import OURS as OURS
 from kactors.testing.raft.protocol import Adapter as Adapter
@@ -45,6 +46,7 @@ from kactors.testing.raft.schedule import Target as Target
 from kactors.testing.raft.storm import storm as storm
 from kactors.testing.raft.subject import AIMED as AIMED
 from kactors.testing.raft.subject import Hunt as Hunt
+from kactors.testing.raft.subject import Scope as Scope
 from kactors.testing.raft.subject import hunt as hunt
 from kactors.testing.raft.subject import nth_schedule as nth_schedule
 from kactors.testing.raft.subject import shrink as shrink

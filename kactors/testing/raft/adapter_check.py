@@ -1,273 +1,106 @@
-"""Tests without faults, which distinguish a wrong adapter from a wrong protocol.
+"""The first checks of an implementation: ordinary schedules with no faults, or with one restart.
 
-If an implementation of Raft cannot elect a leader, commit a write or restart without any fault, its
-adapter is probably wrong. Each script consists of a cluster, a few steps, and one check.
+They come before a hunt, because a mistake in an adapter or in the basic protocol is easiest to
+understand in them.
 """
 
-from collections.abc import Callable, Iterator
-from contextlib import suppress
+from collections.abc import Iterable
 from typing import Final
 
-import attrs
-
+from kactors.errors import KactorsError
+from kactors.testing.raft.class_adapter import UnknownShape
+from kactors.testing.raft.errors import HarnessError
 from kactors.testing.raft.knobs import Knobs
-from kactors.testing.raft.process import Process
+from kactors.testing.raft.ours import OURS
 from kactors.testing.raft.protocol import Implementation
+from kactors.testing.raft.recovery_phase import Goal
 from kactors.testing.raft.run import RaftOutcome, run
-from kactors.testing.raft.schedule import Schedule, fitted
-from kactors.testing.raft.world import STOPPED, Broken, World
+from kactors.testing.raft.schedule import Calm, Fault, Kind, Schedule, Target, fitted
+from kactors.testing.raft.world import STOPPED
 
-_MS: Final = 1_000_000
-#: Virtual time for each step, in election timeouts.
-_PATIENCE: Final = 40
-
-
-class _Failed(Exception):
-    """A test has failed; the message names the problem."""
-
-
-@attrs.frozen
-class _Script:
-    """A cluster with the steps of all tests."""
-
-    world: World
-
-    def wait(self, reached: Callable[[], bool], problem: str) -> None:
-        """Run until a condition holds."""
-        knobs = self.world.knobs
-        timeout_ns = knobs.election_ticks * knobs.tick_ms * _MS
-        for _ in range(4 * _PATIENCE):
-            if reached():
-                return
-            self.world.run_for(timeout_ns // 4)
-        raise _Failed(f"{problem} within {_PATIENCE} election timeouts")
-
-    def leader(self) -> Process:
-        """Wait for a leader that all members follow, and return it."""
-        world = self.world
-
-        def agreed() -> bool:
-            """Return whether all running members agree on the leader's term."""
-            leader = world.leader()
-            if leader is None or leader.view is None:
-                return False
-            term = leader.view.term
-            return all(
-                process.view is not None and process.view.term == term for process in world.running
-            )
-
-        self.wait(agreed, "no leader is elected")
-        leader = world.leader()
-        assert leader is not None, "it was there"
-        return leader
-
-    def write(self) -> None:
-        """Propose a command, and wait until all members have applied it."""
-        leader = self.leader()
-        number = self.world.clients.write(leader)
-        if number is None:
-            raise _Failed(f"propose() of member {leader.member}, the leader, takes no command")
-        self.wait(
-            lambda: self.world.clients.is_acknowledged(number),
-            "a write that the leader has accepted is not committed and applied",
-        )
-        index = leader.machine.index
-        for process in self.world.running:
-            self.wait(
-                lambda process=process: process.machine.index >= index,  # type: ignore[misc]
-                f"member {process.member} does not learn of a committed write",
-            )
-
-    def restart(self, process: Process) -> None:
-        """Restart a member, and check that it has the saved state."""
-        before = process.view
-        process.crash(power=True)
-        process.start()
-        after = process.view
-        assert before is not None, "it ran"
-        assert after is not None, "it runs"
-        for name, old, new in (
-            ("term", before.term, after.term),
-            ("log", before.last_index, after.last_index),
-        ):
-            if new < old:
-                raise _Failed(
-                    f"after a restart the {name} of member {process.member} is {new}, not {old}: "
-                    "it was not saved, or is not read again"
-                )
-
-
-def _check_election(script: _Script) -> None:
-    script.leader()
-
-
-def _check_writes(script: _Script) -> None:
-    script.write()
-    script.write()
-
-
-def _check_follower_refuses(script: _Script) -> None:
-    leader = script.leader()
-    follower = next(process for process in script.world.running if process is not leader)
-    number = script.world.clients.write(follower)
-    script.world.run_for(1000 * _MS)
-    if number is not None and not script.world.clients.is_acknowledged(number):
-        raise _Failed(
-            f"propose() of member {follower.member}, a follower, takes a command and loses it: "
-            "return False"
-        )
-
-
-def _check_log_is_readable(script: _Script) -> None:
-    script.write()
-    for process in script.world.running:
-        view = process.view
-        assert view is not None, "it runs"
-        entry = process.core.entry(view.last_index)
-        if entry is None or entry[0] != view.last_term:
-            raise _Failed(
-                f"the view of member {process.member} ends with entry {view.last_index} of term "
-                f"{view.last_term}, but entry({view.last_index}) is {entry}"
-            )
-
-
-def _check_state_is_saved(script: _Script) -> None:
-    script.write()
-    for process in script.world.running:
-        view, disk = process.view, process.storage
-        assert view is not None, "it runs"
-        held = (disk.term, disk.last_index)
-        if held != (view.term, view.last_index):
-            raise _Failed(
-                f"the disk of member {process.member} holds term {held[0]} and {held[1]} entries, "
-                f"its memory term {view.term} and {view.last_index} entries: not everything is "
-                "saved"
-            )
-
-
-def _check_follower_restart(script: _Script) -> None:
-    script.write()
-    leader = script.leader()
-    script.restart(next(process for process in script.world.running if process is not leader))
-    script.write()
-
-
-def _check_leader_restart(script: _Script) -> None:
-    script.write()
-    script.restart(script.leader())
-    script.write()
-
-
-def _check_restart_of_all(script: _Script) -> None:
-    script.write()
-    for process in list(script.world.running):
-        script.restart(process)
-    script.write()
-
-
-def _check_survives_leader_crash(script: _Script) -> None:
-    script.write()
-    script.leader().crash(power=True)
-    script.write()
-
-
-#: Each with the size of its cluster.
-_SCRIPTS: Final[tuple[tuple[int, Callable[[_Script], None]], ...]] = (
-    (3, _check_election),
-    (3, _check_writes),
-    (3, _check_follower_refuses),
-    (3, _check_log_is_readable),
-    (3, _check_state_is_saved),
-    (3, _check_follower_restart),
-    (3, _check_leader_restart),
-    (3, _check_restart_of_all),
-    (3, _check_survives_leader_crash),
-    (2, _check_writes),
-    (5, _check_writes),
+_SIZES: Final = tuple(range(1, 8))
+#: The harness raises these in a member's step if it does not know how to drive that member.
+_NOT_DRIVEN: Final = tuple(STOPPED + error.__name__ for error in (HarnessError, UnknownShape))
+#: By the identity of each implementation, which is kept so that no other one gets that identity.
+_ALONE: Final[dict[int, tuple[Implementation, bool]]] = {}
+NOT_REPEATABLE: Final = (
+    "two runs with the same seed differ, so no failure could be replayed: take the time and random "
+    "numbers only from the harness, keep no state outside of a member, and do not iterate over sets"
 )
 
 
-_WITH_CRASHES: Final = (
-    _check_follower_restart,
-    _check_leader_restart,
-    _check_restart_of_all,
-    _check_survives_leader_crash,
-)
+class BrokenImplementation(KactorsError):
+    """An implementation cannot be driven at all, or not repeatably."""
 
 
-def check_adapter(implementation: Implementation) -> str | None:
-    """Test an implementation without faults; return the first problem, or None."""
-    problem = next(_adapter_problems(implementation), None)
-    if problem is None:
-        return None
-    return (
-        f"{implementation.name} does not work without faults, so its adapter or the basic protocol "
-        f"is wrong: {problem}"
+def first_checks(sizes: tuple[int, ...] = ()) -> tuple[Schedule, ...]:
+    """Return the schedules of the checks, in clusters of the given sizes; by default of any."""
+    usual, *others = (
+        Knobs(members=min(sizes or _SIZES, key=lambda size: abs(size - wanted)))
+        for wanted in (3, 2, 5)
     )
+    restarts = (Fault(Kind.BOUNCE, Target.MOST_BEHIND), Fault(Kind.BOUNCE), Fault(Kind.BOUNCE_ALL))
+    schedules = (
+        Schedule(usual, seed=1),
+        *(Schedule(usual, (fault,), seed=1) for fault in restarts),
+        Schedule(usual, calm=Calm.MAJORITY, seed=1),
+        *(Schedule(knobs, seed=1) for knobs in others),
+    )
+    return tuple(dict.fromkeys(schedules))
 
 
-def _adapter_problems(implementation: Implementation) -> Iterator[str]:
-    if hasattr(implementation, "world_class"):
-        first, second = (_quiet_run(implementation, 3) for _ in range(2))
-        if first.digest != second.digest:
-            yield "two runs with the same seed differ"
-        return
-    for members, steps in _SCRIPTS:
-        problem = _run_script(implementation, members, steps)
-        if problem is not None:
-            yield f"in a cluster of {members}, {problem}"
-    if _digest(implementation) != _digest(implementation):
-        yield (
-            "two runs with the same seed differ: take the time from tick() and the random number "
-            "generator from the arguments, and do not iterate over sets"
-        )
+def check_adapter(
+    implementation: Implementation, schedules: Iterable[Schedule] | None = None
+) -> RaftOutcome | None:
+    """Run the first checks; return the outcome of the first that fails, or None.
 
+    Args:
+        schedules: the checks, as they were drawn for a hunt; by default `first_checks`.
 
-def _run_script(
-    implementation: Implementation, members: int, steps: Callable[[_Script], None]
-) -> str | None:
-    world = World(implementation, Knobs(members=members, load_ms=0), seed=1)
-    try:
-        world.begin()
-        steps(_Script(world))
-    except _Failed as problem:
-        return str(problem)
-    except Broken as broken:
-        if unsaved := _error_if_nothing_is_saved(world):
-            return unsaved
-        # The rules of declared traits find real bugs even without faults, and a hunt shows them.
-        if world.rulebook.traits:
-            return None
-        # Crashes reveal bugs of protocols, too: a hunt explains those better.
-        is_finding = steps in _WITH_CRASHES and not broken.violation.invariant.startswith(STOPPED)
-        return None if is_finding else str(broken)
+    Raises:
+        BrokenImplementation: the implementation cannot be driven, or its runs do not repeat.
+    """
+    if schedules is None:
+        schedules = (fitted(schedule, implementation) for schedule in first_checks())
+    for index, schedule in enumerate(schedules):
+        outcome = run(schedule, implementation)
+        violation = outcome.violation
+        if violation is not None and violation.invariant in _NOT_DRIVEN:
+            raise BrokenImplementation(f"{implementation.name} cannot be tested: {violation.text}")
+        is_compared = index == 0 or violation is not None
+        if is_compared and run(schedule, implementation).digest != outcome.digest:
+            raise BrokenImplementation(f"{implementation.name} cannot be tested: {NOT_REPEATABLE}")
+        if violation is not None:
+            return outcome
     return None
 
 
-def _error_if_nothing_is_saved(world: World) -> str:
-    """Return an error if a member saves nothing; empty otherwise."""
-    for process in world.running:
-        if process.view is not None and process.view.term > process.storage.term == 0:
-            term = process.view.term
-            return f"member {process.member} is in term {term}, and has saved nothing on its disk"
-    return ""
-
-
-def _digest(implementation: Implementation) -> tuple[int, int]:
-    """Return a fingerprint of a run without faults."""
-    world = World(implementation, Knobs(members=3, load_ms=0), seed=1)
-    with suppress(Broken):  # left to the hunt
-        world.begin()
-        _Script(world).write()
-    return world.network.fingerprint, world.steps
-
-
 def elects_alone(implementation: Implementation) -> bool:
-    """Return whether a cluster of one member elects a leader; some implementations need two."""
-    if hasattr(implementation, "world_class"):
-        return _quiet_run(implementation, 1).violation is None
-    return _run_script(implementation, 1, _check_writes) is None
+    """Return whether a cluster of one member commits writes; some implementations need two."""
+    if id(implementation) not in _ALONE:
+        schedule = fitted(Schedule(Knobs(members=1), seed=1), implementation)
+        violation = run(schedule, implementation).violation
+        # Any other violation is a bug, which a hunt has to report.
+        fails = violation is not None and violation.invariant.startswith((STOPPED, Goal.SERVES))
+        _ALONE[id(implementation)] = implementation, not fails
+    return _ALONE[id(implementation)][1]
 
 
-def _quiet_run(implementation: Implementation, members: int) -> RaftOutcome:
-    return run(fitted(Schedule(Knobs(members=members), seed=1), implementation), implementation)
+def working_sizes(implementation: Implementation, sizes: tuple[int, ...] = ()) -> tuple[int, ...]:
+    """Return the cluster sizes without 1, if the implementation cannot work alone.
+
+    Args:
+        sizes: the sizes to test; empty for all. If that is only 1, its failure is the result.
+    """
+    wanted = sizes or _SIZES
+    if implementation is OURS or 1 not in wanted or len(wanted) == 1:
+        return sizes
+    return sizes if elects_alone(implementation) else tuple(size for size in wanted if size > 1)
+
+
+def untested_sizes(implementation: Implementation, sizes: tuple[int, ...] = ()) -> list[str]:
+    """Return a warning if `working_sizes` leaves out a size."""
+    if working_sizes(implementation, sizes) == sizes:
+        return []
+    name = implementation.name
+    return [f"{name} does not work as a cluster of one member, so only larger clusters are tested"]

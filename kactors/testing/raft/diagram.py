@@ -178,18 +178,27 @@ _COLOURS = 8
 _HEIGHT = {Role.LEADER: 22, Role.CANDIDATE: 14, Role.FOLLOWER: 8}
 
 
-def draw(recorder: Recorder, implementation: Implementation, *, title: str, schedule: str) -> str:
+def draw(
+    recorder: Recorder,
+    implementation: Implementation,
+    *,
+    title: str,
+    schedule: str,
+    details: Sequence[str] = (),
+) -> str:
     """Return the HTML page.
 
     Args:
         implementation: describes the messages.
         title: the violation.
         schedule: the Python code that reproduces the failure.
+        details: paragraphs that explain it, such as a traceback.
     """
     layout = lay_out(recorder, MOST_DRAWN)
     left_out = f"{layout.left_out:,} earlier events are not drawn. " if layout.left_out else ""
     body = _BODY.substitute(
         title=escape(title),
+        details="".join(f"<pre>{escape(paragraph)}</pre>\n" for paragraph in details),
         name=escape(implementation.name),
         left_out=left_out,
         names=_draw_member_names(layout),
@@ -318,7 +327,7 @@ line.violation { stroke: var(--bad); stroke-width: 2; }
 circle.violation { stroke: var(--bad); stroke-width: 3; fill: none; }
 """
 _BODY = Template("""<h1>$title</h1>
-<p>$name. ${left_out}Time runs to the right and is not to scale: order is kept, silence is
+$details<p>$name. ${left_out}Time runs to the right and is not to scale: order is kept, silence is
 shortened. The colour of a lane is the term; leaders are tall, candidates hatched; ✕ is downtime.
 Bold lines are votes granted, dashed stubs are messages that never arrived. The red line is where
 the property broke. Point at anything to read it.</p>

@@ -7,6 +7,10 @@ class HarnessError(KactorsError):
     """Base of errors in the use of the harness; a bug in Raft raises `PropertyBroken`."""
 
 
+class NotChecked(UserWarning):
+    """A test has passed, but something was not checked or was ignored."""
+
+
 class InvalidSchedule(HarnessError, ValueError):
     """A schedule has invalid settings."""
 

@@ -11,11 +11,14 @@ from kactors.faults.injector import Counts
 from kactors.search.campaign import Campaign
 from kactors.search.runner import Runner
 from kactors.search.subject_hunt import untested_faults, verdict_text
+from kactors.testing.raft.adapter_check import untested_sizes
 from kactors.testing.raft.coverage import possible_states
 from kactors.testing.raft.load import load_implementation
 from kactors.testing.raft.protocol import Capability
+from kactors.testing.raft.run import KNOWN
 from kactors.testing.raft.schedule import Kind
 from kactors.testing.raft.source import RaftSource
+from kactors.testing.raft.subject import unmatched
 from kactors.testing.raft.traits import traits_of
 
 
@@ -36,7 +39,17 @@ def conclude(
     unplanned = (kind for kind in scope.faults if not body["faults"][kind.value]["armed"])
     silent = (*map(Kind, body["never_felt"]), *unplanned)
     labels = [kind.label for kind in silent if source.can_affect(kind)]
-    return body, runner.judge(campaign, untested_faults(campaign, labels))
+    body["known"] = {text: campaign.probes.get(KNOWN + text, 0) for text in scope.known}
+    warnings = [*untested_faults(campaign, labels), *unmatched(scope.known, body["known"])]
+    if any(result.seed >= 0 for result in campaign.results):  # and not only a failed first check
+        warnings += untested_sizes(load_implementation(source.implementation), scope.members)
+    if source.implementation and not body["acknowledged"]:
+        # A cluster that does nothing is safe, and its liveness may have been left out.
+        campaign.coverage = {
+            name: attrs.evolve(coverage, idle="no write was ever committed")
+            for name, coverage in campaign.coverage.items()
+        }
+    return body, runner.judge(campaign, warnings)
 
 
 def as_json(
@@ -120,6 +133,10 @@ def as_text(body: dict[str, Any], explanation: str, judgement: Judgement) -> str
     )
     lines.append(
         f"Client requests answered: {body['acknowledged']:,} writes, {body['served']:,} reads"
+    )
+    lines.extend(
+        f"Ignored as known in {count:,} of {body['schedules']:,} schedules: {text}"
+        for text, count in body["known"].items()
     )
     lines.append(f"{'FAULT':22}{'PLANNED':>9}{'INJECTED':>10}{'EFFECTIVE':>11}")
     lines.extend(

@@ -34,6 +34,7 @@ from typing import Any, NamedTuple, Protocol
 import attrs
 
 from kactors.checking.raft_view import DurableState, LogView, MemberView, Promise
+from kactors.testing.raft.descriptions import describe_message
 from kactors.testing.raft.knobs import Knobs
 from kactors.testing.raft.meanings import Meaning
 from kactors.testing.raft.traits import Trait
@@ -320,5 +321,5 @@ class Adapter(ABC):
         return ()
 
     def describe(self, message: Any) -> str:
-        """Return the parts of a tuple, or the ``repr`` of another message."""
-        return " ".join(map(str, message)) if type(message) is tuple else repr(message)
+        """Return a message by its ``__str__`` or ``__repr__``, or else by its fields."""
+        return describe_message(message)

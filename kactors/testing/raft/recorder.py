@@ -33,13 +33,18 @@ class Recorder:
     Attributes:
         happenings: oldest first.
         dropped: the number of discarded events.
+        views: the latest state of each running member.
+        traceback: that of the exception which has ended the run; empty if none has.
+        unsaved: the members that had begun a term, and saved nothing, when the run failed.
     """
 
     def __init__(self, limit: int = 20_000) -> None:
         self.happenings: deque[RecordedStep] = deque(maxlen=limit)
         self.dropped = 0
+        self.traceback = ""
+        self.unsaved: list[int] = []
         self._sent = 0
-        self._views: dict[int, Any] = {}
+        self.views: dict[int, Any] = {}
         #: Messages by identity: alive as long as this recorder is, so identities are unique.
         self._alive: dict[tuple[int, int, int], tuple[Any, int]] = {}
 
@@ -63,7 +68,7 @@ class Recorder:
     def event(self, at_ns: int, member: int, kind: str, text: Any) -> None:
         """Record another event."""
         if kind == "stop":
-            self._views.pop(member, None)
+            self.views.pop(member, None)
         self._append_happening(RecordedStep(at_ns, kind, member, detail=text))
 
     def viewed(self, at_ns: int, member: int, view: Any, rewritten: range = range(0)) -> None:
@@ -71,10 +76,10 @@ class Recorder:
 
         The last change of its log has removed or replaced the entries in ``rewritten``.
         """
-        before = self._views.get(member)
+        before = self.views.get(member)
         if before == view:
             return
-        self._views[member] = view
+        self.views[member] = view
         has_new_log = before is not None and before[5:7] != view[5:7]
         if rewritten and has_new_log:
             self._append_happening(RecordedStep(at_ns, "rewritten", member, detail=rewritten))

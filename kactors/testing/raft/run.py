@@ -1,6 +1,7 @@
 """Runs one schedule, from the first election to the recovery."""
 
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
 
 import attrs
@@ -17,11 +18,13 @@ from kactors.testing.raft.recorder import Recorder
 from kactors.testing.raft.recovery_phase import run_recovery_phase
 from kactors.testing.raft.schedule import Calm, Schedule, Tally
 from kactors.testing.raft.specification import compared
-from kactors.testing.raft.world import Broken, World
+from kactors.testing.raft.world import Broken, Ignored, World
 
 _MS = 1_000_000
 #: Election timeouts for which a fault waits for its moment.
 _WAIT_TIMEOUTS = 3
+#: The prefix of the probes by which a campaign counts the runs with each known failure.
+KNOWN = "known failure: "
 
 
 @attrs.frozen(eq=False)
@@ -38,6 +41,7 @@ class RaftOutcome:
         probes: the abstract states that were reached, each with the count 1.
         history: the history of the clients, if requested.
         limits: sentences about what the run could not check.
+        ignored: 1 for each text of `Schedule.known` that has matched a failure.
     """
 
     schedule: Schedule
@@ -52,6 +56,7 @@ class RaftOutcome:
     history: tuple[Operation, ...] = ()
     probes: dict[str, int] = attrs.field(factory=dict)
     limits: tuple[str, ...] = ()
+    ignored: dict[str, int] = attrs.field(factory=dict)
 
     @property
     def virtual_s(self) -> float:
@@ -92,10 +97,12 @@ def run(
     with World.open(
         tested, schedule.knobs, schedule.seed, recorder=recorder, observe=observe, liveness=liveness
     ) as world:
+        world.known = schedule.known
         try:
-            _run_chaos_phase(world, schedule)
-            if liveness and not run_progress_phase(world, schedule.calm):
-                run_recovery_phase(world, schedule.calm)
+            with suppress(Ignored):
+                _run_chaos_phase(world, schedule)
+                if liveness and not run_progress_phase(world, schedule.calm):
+                    run_recovery_phase(world, schedule.calm)
             world.clients.check_history()
         except Broken as broken:
             violation = broken.violation
@@ -113,8 +120,9 @@ def run(
         served=clients.served,
         terms=max(world.observer.leaders, default=0),
         history=tuple(clients.history()) if with_history else (),
-        probes=world.coverage.states,
+        probes=world.coverage.states | {KNOWN + text: 1 for text in world.ignored},
         limits=tuple(world.limits),
+        ignored=world.ignored,
     )
 
 

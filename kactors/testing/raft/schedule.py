@@ -5,10 +5,12 @@ roles (the leader, the member that is furthest behind), because numbers would me
 after an earlier fault is removed.
 """
 
+from collections.abc import Iterable
 from enum import Enum
 
 import attrs
 
+from kactors.testing.raft.errors import InvalidSchedule
 from kactors.testing.raft.knobs import Knobs, short_repr
 
 
@@ -212,6 +214,20 @@ class Fault:
         return short_repr(self)
 
 
+def known_texts(texts: Iterable[str]) -> tuple[str, ...]:
+    """Return the texts of known failures without repetitions; a string is one text.
+
+    Raises:
+        InvalidSchedule: a text is empty.
+    """
+    unique = (texts,) if isinstance(texts, str) else tuple(dict.fromkeys(texts))
+    if not all(text.strip() for text in unique):
+        raise InvalidSchedule(
+            "an empty text would match every failure: give a part of a rule, or an exception's name"
+        )
+    return unique
+
+
 @attrs.frozen(repr=False)
 class Schedule:
     """The settings and faults of a run.
@@ -222,6 +238,8 @@ class Schedule:
         seed: the seed for everything that the schedule does not specify: delays, losses and
             timeouts.
         specification: compare each step with etcd/raft's TLA+ specification, too.
+        known: texts of failures that do not fail the run. Each is a part of a violated rule, or of
+            the name, the message or the place of an exception.
     """
 
     knobs: Knobs = attrs.field(factory=Knobs)
@@ -231,6 +249,7 @@ class Schedule:
     wind_down_ms: int = 1000
     seed: int = 0
     specification: bool = False
+    known: tuple[str, ...] = attrs.field(default=(), converter=known_texts)
 
     @property
     def chaos_ms(self) -> int:
@@ -248,8 +267,10 @@ class Schedule:
             lines.append(f"    knobs={self.knobs!r},")
         if self.faults:
             lines.append(f"    faults=(\n{faults}    ),")
-        rest = attrs.evolve(self, knobs=Knobs(), faults=())
+        rest = attrs.evolve(self, knobs=Knobs(), faults=(), known=())
         lines.extend(f"    {part}," for part in short_repr(rest)[9:-1].split(", ") if part)
+        if self.known:
+            lines.append(f"    known={self.known!r},")
         return "\n".join((*lines, ")"))
 
 

@@ -10,13 +10,17 @@ from typing import Any, Final, Self
 import attrs
 import cattrs
 
-from kactors.errors import KactorsError
 from kactors.safe_output import replace_file
 from kactors.search.cpu_limit import EndlessLoop, endless_loops_end
 from kactors.search.replay_file import Explanation, SavedFailure, SubjectSource
 from kactors.search.subject_hunt import FailedSchedule
 from kactors.search.user_code import import_from
-from kactors.testing.raft.adapter_check import check_adapter, elects_alone
+from kactors.testing.raft.adapter_check import (
+    BrokenImplementation,
+    check_adapter,
+    first_checks,
+    working_sizes,
+)
 from kactors.testing.raft.class_adapter import ClassRaft
 from kactors.testing.raft.load import load_implementation
 from kactors.testing.raft.run import RaftOutcome
@@ -24,13 +28,12 @@ from kactors.testing.raft.schedule import Kind, Schedule
 from kactors.testing.raft.subject import EVERYTHING, RaftSubject, Scope
 from kactors.testing.raft.survive import explain
 
-_SIZES: Final = tuple(range(1, 8))
-#: CPU seconds for the scripts without faults, which take less than one.
-_CHECK_LIMIT_S: Final = 30.0
-
-
-class BrokenImplementation(KactorsError):
-    """An implementation fails even without faults."""
+#: CPU seconds for the first checks, which usually take less than one.
+_CHECK_LIMIT_S: Final = 60.0
+_CHECK_FAILED: Final = (
+    "This is one of the first checks, which have no fault but a restart, so the mistake is "
+    "probably in the basic protocol, or in how the implementation is connected."
+)
 
 
 @attrs.frozen
@@ -63,8 +66,12 @@ class RaftSource(SubjectSource):
         return Path(file).read_text(encoding="utf-8", errors="replace") if file else ""
 
     def fields_of(self, schedule: Schedule) -> dict[str, Any]:
-        """Return the name of the implementation, and the schedule."""
-        return {"implementation": self.implementation, "schedule": cattrs.unstructure(schedule)}
+        """Return the name of the implementation, the schedule, and the sizes for shrinking."""
+        plain = cattrs.unstructure(schedule)
+        if not schedule.known:
+            del plain["known"]  # so that earlier releases open the file
+        sizes = {"members": self.scope.members} if self.scope.members else {}
+        return {"implementation": self.implementation, **sizes, "schedule": plain}
 
     @classmethod
     def from_saved(cls, saved: SavedFailure, scratch: Path) -> tuple[Self, Schedule]:
@@ -75,7 +82,25 @@ class RaftSource(SubjectSource):
         load_implementation(implementation)
         converter = cattrs.Converter(detailed_validation=False, forbid_extra_keys=True)
         schedule = converter.structure(saved.fields["schedule"], Schedule)
-        return cls(implementation, pages=saved.path.parent), schedule
+        scope = Scope(members=converter.structure(saved.fields.get("members", ()), tuple[int, ...]))
+        return cls(implementation, scope, saved.path.parent), schedule
+
+    def failed_check(self) -> tuple[int, RaftOutcome] | None:
+        """Run the first checks; return the negative number and the outcome of one that fails.
+
+        Raises:
+            BrokenImplementation: the implementation cannot be driven, or its runs do not repeat.
+        """
+        subject = RaftSubject(self.implementation, self.scope)
+        tested = subject.implementation
+        try:
+            with endless_loops_end(_CHECK_LIMIT_S):
+                count = len(first_checks(working_sizes(tested, self.scope.members)))
+                checks = [subject.draw(0, -1 - index) for index in range(count)]
+                outcome = check_adapter(tested, dict.fromkeys(checks))
+        except EndlessLoop as endless:
+            raise BrokenImplementation(f"{tested.name} cannot be tested: {endless}") from None
+        return None if outcome is None else (-1 - checks.index(outcome.schedule), outcome)
 
     def explain(self, schedule: Schedule, outcome: RaftOutcome) -> Explanation:
         """Return the transcript of a failure, and draw its diagram in `pages`."""
@@ -90,7 +115,8 @@ class RaftSource(SubjectSource):
         """Write the diagram of a hunt's failure and a text beside it; return that text."""
         tested = load_implementation(self.implementation)
         failure = explain(failed.schedule, tested, pages=self.pages)
-        lines = [str(failure), "", *[f"Again: {failed.command}"] * bool(failed.command)]
+        lines = [str(failure), "", *[_CHECK_FAILED] * (failed.number < 0)]
+        lines += [f"Again: {failed.command}"] * bool(failed.command)
         lines += [f"The whole schedule again: {self.command_of(seed, failed.number)} --no-shrink"]
         text = "\n".join(lines)
         if failure.page is not None:
@@ -100,7 +126,8 @@ class RaftSource(SubjectSource):
 
     def command_of(self, seed: int, number: int) -> str:
         """Return the command that draws and runs one schedule of a hunt."""
-        scope, words = self.scope, ["kactors", "raft", "replay", str(number), "--seed", str(seed)]
+        scope = self.scope
+        words = ["kactors", "raft", "replay", str(abs(number)), "--seed", str(seed)]
         if self.implementation:
             words += ["--implementation", self.implementation]
         if scope.members:
@@ -108,6 +135,7 @@ class RaftSource(SubjectSource):
         if scope.faults:
             words += ["--fault", ",".join(kind.label for kind in scope.faults)]
         words += ["--only", "safety"] * scope.safety_only + ["--aimed"] * scope.aims(number)
+        words += ["--check"] * (number < 0) + [f"--known={text}" for text in scope.known]
         return join(words + ["--spec"] * scope.specification)
 
     def can_affect(self, kind: Kind) -> bool:
@@ -115,33 +143,3 @@ class RaftSource(SubjectSource):
         # A plain class saves its whole state as one record, so none of its writes can be torn.
         is_plain = isinstance(load_implementation(self.implementation), ClassRaft)
         return not (is_plain and kind is Kind.TORN_WRITE)
-
-
-def working_sizes(
-    implementation: str, members: tuple[int, ...], say: Callable[[str], object]
-) -> tuple[int, ...]:
-    """Return those of the cluster sizes in which an implementation works without faults.
-
-    Args:
-        members: the sizes to test; empty for all.
-        say: told if a size is left out.
-
-    Raises:
-        BrokenImplementation: it fails even without faults.
-    """
-    tested = load_implementation(implementation)
-    try:
-        with endless_loops_end(_CHECK_LIMIT_S):
-            problem = check_adapter(tested)
-    except EndlessLoop as endless:
-        problem = f"{tested.name} does not work without faults: {endless}"
-    if problem:
-        raise BrokenImplementation(problem)
-    if 1 not in (members or _SIZES) or elects_alone(tested):
-        return members
-    problem = f"{tested.name} does not work as a cluster of one member"
-    larger = tuple(size for size in members or _SIZES if size > 1)
-    if not larger:
-        raise BrokenImplementation(problem)
-    say(f"{problem}, so only larger clusters are tested")
-    return larger

@@ -9,18 +9,25 @@ runs did not find what these rules find in ten. Use it as any other::
     TestMyRaft = MyRaft.TestCase
 """
 
-from typing import ClassVar
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack
+from typing import Any, ClassVar
 
+import attrs
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule
 
+from kactors.testing.raft.adapter_check import untested_sizes
 from kactors.testing.raft.injector import Injector
 from kactors.testing.raft.knobs import Knobs
+from kactors.testing.raft.load import implementation_of
 from kactors.testing.raft.ours import OURS
 from kactors.testing.raft.protocol import Capability, Implementation
 from kactors.testing.raft.recovery_phase import run_recovery_phase
-from kactors.testing.raft.schedule import Calm, Fault, Kind, Target
-from kactors.testing.raft.world import Broken, World
+from kactors.testing.raft.schedule import Calm, Fault, Kind, Schedule, Target, fitted
+from kactors.testing.raft.subject import Scope
+from kactors.testing.raft.survive import NoViolation, explain, warn_of
+from kactors.testing.raft.world import Broken, Ignored, World
 
 _MS = 1_000_000
 _TIMEOUT_MS = 1000
@@ -32,17 +39,27 @@ _PICKS = st.integers(0, 23)
 class RaftMachine(RuleBasedStateMachine):
     """A cluster that hypothesis controls step by step, with checks after every step."""
 
-    #: The Raft to test.
-    implementation: ClassVar[Implementation] = OURS
+    #: The Raft to test: an adapter, or a plain class.
+    implementation: ClassVar[Implementation | type[Any]] = OURS
+    #: The cluster sizes; by default all in which the implementation works.
+    sizes: ClassVar[tuple[int, ...]] = ()
+    #: Texts of failures to ignore; see `Schedule.known`.
+    known: ClassVar[Sequence[str]] = ()
 
     def __init__(self) -> None:
         super().__init__()
         self.world: World
         self.injector: Injector
+        #: The steps so far, with which `survives` repeats the run.
+        self.schedule = Schedule()
         self.broken = False
+        self._tested = implementation_of(type(self).implementation)
+        self._scope = Scope(members=tuple(self.sizes), known=self.known)
+        self._knobs = Knobs()
+        self._opened = ExitStack()
 
     @initialize(
-        members=st.sampled_from([3, 5, 4, 2]),
+        members=st.sampled_from([3, 5, 4, 2, 7, 1]),
         batch=st.sampled_from([1, 2, 1024]),
         latency_ms=st.sampled_from([1, 50, 300]),
         sync_ms=st.sampled_from([0, 5, 100]),
@@ -59,7 +76,7 @@ class RaftMachine(RuleBasedStateMachine):
         seed: int,
     ) -> None:
         """Start a cluster and let it elect a leader."""
-        knobs = Knobs(
+        self._knobs = Knobs(
             members=members,
             append_entries=batch,
             latency_ms=latency_ms,
@@ -67,25 +84,52 @@ class RaftMachine(RuleBasedStateMachine):
             pre_vote=pre_vote,
             check_quorum=pre_vote,
         )
-        self.world = World(self.implementation, knobs, seed)
+        drawn = Schedule(self._knobs, warm_up_ms=3 * _TIMEOUT_MS, seed=seed)
+        self.schedule = attrs.evolve(self._scope.prepare(drawn, self._tested), wind_down_ms=0)
+        self.world = self._opened.enter_context(World.open(self._tested, self.schedule.knobs, seed))
+        self.world.known = self.schedule.known
         self.injector = Injector(self.world)
-        self.world.begin()
-        self._run_for_ms(3 * _TIMEOUT_MS)
+        self._step(self.world.begin)
+        self._step(self.world.run_for, self.schedule.warm_up_ms * _MS)
+
+    def _step(self, action: Callable[..., object], *arguments: Any) -> None:
+        """Execute an action, unless the run has ended.
+
+        Raises:
+            PropertyBroken: a property does not hold.
+        """
+        if self.broken:
+            return
+        try:
+            action(*arguments)
+            self.world.check()
+        except Ignored:
+            self.broken = True
+        except Broken as broken:
+            self.broken = True
+            self._opened.close()
+            try:
+                failure = explain(self.schedule, self._tested)
+            except NoViolation:
+                # The rules of a subclass may have done what no schedule holds.
+                raise broken from None
+            raise (failure if failure.violation == broken.violation else broken) from None
 
     def _run_for_ms(self, span_ms: int) -> None:
-        try:
-            self.world.run_for(span_ms * _MS)
-        except Broken:
-            self.broken = True
-            raise
+        span_ms = fitted(Schedule(self._knobs, wind_down_ms=span_ms), self._tested).wind_down_ms
+        waited_ms = self.schedule.wind_down_ms + span_ms
+        self.schedule = attrs.evolve(self.schedule, wind_down_ms=waited_ms)
+        self._step(self.world.run_for, span_ms * _MS)
 
     def _inject_fault(self, kind: Kind, target: Target, span_ms: int, pick: int) -> None:
-        try:
-            self.injector.inject(Fault(kind, target, span_ms=span_ms, pick=pick))
-            self.world.check()
-        except Broken:
-            self.broken = True
-            raise
+        drawn = Schedule(self._knobs, (Fault(kind, target, span_ms=span_ms, pick=pick),))
+        for possible in fitted(drawn, self._tested).faults:
+            fault = attrs.evolve(possible, after_ms=self.schedule.wind_down_ms)
+            faults = (*self.schedule.faults, fault)
+            self.schedule = attrs.evolve(self.schedule, faults=faults, wind_down_ms=0)
+            self._step(self.injector.inject, fault)
+            # As in the run of a schedule, what is due at once precedes the next fault.
+            self._step(self.world.run_for, 0)
 
     @rule(span_ms=_SPANS_MS)
     def wait(self, span_ms: int) -> None:
@@ -145,7 +189,7 @@ class RaftMachine(RuleBasedStateMachine):
         """Disturb a member's disk, process or clock."""
         self._inject_fault(kind, whom, span_ms, pick)
 
-    @precondition(lambda self: Capability.MEMBERSHIP in self.implementation.capabilities)
+    @precondition(lambda self: Capability.MEMBERSHIP in self._tested.capabilities)
     @rule(pick=st.integers(0, 191))
     def change(self, pick: int) -> None:
         """Change the members."""
@@ -158,5 +202,9 @@ class RaftMachine(RuleBasedStateMachine):
 
     def teardown(self) -> None:
         """End the faults, and check that the cluster becomes available."""
-        if hasattr(self, "world") and not self.broken:
-            run_recovery_phase(self.world, Calm.ALL)
+        if not hasattr(self, "world"):
+            return
+        with self._opened:
+            self._step(run_recovery_phase, self.world, Calm.ALL)
+            self._step(self.world.clients.check_history)
+        warn_of((*untested_sizes(self._tested, self._scope.members), *self.world.limits))

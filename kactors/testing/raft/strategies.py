@@ -14,12 +14,15 @@ import attrs
 from hypothesis import HealthCheck, Phase, settings
 from hypothesis import strategies as st
 
+from kactors.testing.raft.adapter_check import untested_sizes
 from kactors.testing.raft.aimed_storm import aimed_storm
 from kactors.testing.raft.load import implementation_of
 from kactors.testing.raft.ours import OURS
 from kactors.testing.raft.protocol import Implementation
-from kactors.testing.raft.schedule import Schedule, fitted
+from kactors.testing.raft.schedule import Schedule
 from kactors.testing.raft.storm import storm
+from kactors.testing.raft.subject import EVERYTHING, Scope
+from kactors.testing.raft.survive import warn_of
 from kactors.testing.raft.traits import traits_of
 
 #: Hypothesis rejects slow draws, but here a draw is worth seconds of time.
@@ -51,10 +54,24 @@ class _DrawnRng:
         return self.draw(st.integers(0, bound - 1)) if bound > 1 else 0
 
 
-@st.composite
-def raft_schedules(draw: st.DrawFn, implementation: Implementation | type[Any] = OURS) -> Schedule:
-    """Return a strategy for schedules, which shrink to few faults in a small cluster."""
-    tested, rng = implementation_of(implementation), _DrawnRng(draw)
-    if rng.below(2):
-        return fitted(aimed_storm(rng, tested.capabilities, traits_of(tested)), tested)
-    return fitted(storm(rng, tested.capabilities), tested)
+def raft_schedules(
+    implementation: Implementation | type[Any] = OURS, scope: Scope = EVERYTHING
+) -> st.SearchStrategy[Schedule]:
+    """Return a strategy for schedules, which shrink to few faults in a small cluster.
+
+    Args:
+        implementation: the Raft to test: an adapter, or a plain class.
+        scope: the restrictions for the schedules, such as the cluster sizes.
+    """
+    tested = implementation_of(implementation)
+    # This runs the implementation once, which must not happen while hypothesis draws.
+    warn_of(untested_sizes(tested, scope.members))
+
+    @st.composite
+    def schedules(draw: st.DrawFn) -> Schedule:
+        rng = _DrawnRng(draw)
+        if rng.below(2) and not scope.specification:
+            return scope.prepare(aimed_storm(rng, tested.capabilities, traits_of(tested)), tested)
+        return scope.prepare(storm(rng, tested.capabilities), tested)
+
+    return schedules()

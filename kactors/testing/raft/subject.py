@@ -1,6 +1,7 @@
 """Raft implementations as subjects of `kactors.search`."""
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from copy import copy
 from functools import partial
 from typing import Any, Final, Self
@@ -9,19 +10,31 @@ import attrs
 
 from kactors import search
 from kactors.search import Hunt as AnyHunt
-from kactors.search import Subject, explore, plainer
+from kactors.search import Subject, explore
 from kactors.search.signatures import refined
+from kactors.testing.raft.adapter_check import first_checks, untested_sizes, working_sizes
 from kactors.testing.raft.aimed_storm import aimed_storm
 from kactors.testing.raft.dice import Dice
+from kactors.testing.raft.errors import InvalidSchedule
 from kactors.testing.raft.fault_choice import kinds_named, with_only_kinds
 from kactors.testing.raft.knobs import Knobs
 from kactors.testing.raft.load import implementation_of, load_implementation
 from kactors.testing.raft.ours import OURS
 from kactors.testing.raft.protocol import Implementation
 from kactors.testing.raft.run import RaftOutcome, run
-from kactors.testing.raft.schedule import Calm, Fault, Kind, Schedule, Tally, Target, fitted
+from kactors.testing.raft.schedule import (
+    Calm,
+    Fault,
+    Kind,
+    Schedule,
+    Tally,
+    Target,
+    fitted,
+    known_texts,
+)
 from kactors.testing.raft.specification import with_specification
 from kactors.testing.raft.storm import storm
+from kactors.testing.raft.survive import warn_of
 from kactors.testing.raft.traits import traits_of
 
 _MILD: Final = Knobs()
@@ -39,6 +52,7 @@ class Scope:
         aimed: odd numbers are aimed storms, as in ``kactors raft hunt``. This is not the default,
             so that the numbers in users' tests and replay commands keep their schedules.
         faults: the only kinds of faults; empty for all. See `kactors.testing.raft.fault_choice`.
+        known: texts of failures to ignore; see `Schedule.known`.
     """
 
     members: tuple[int, ...] = ()
@@ -46,11 +60,12 @@ class Scope:
     specification: bool = False
     aimed: bool = False
     faults: tuple[Kind, ...] = ()
+    known: tuple[str, ...] = attrs.field(default=(), converter=known_texts)
 
     def aims(self, number: int) -> bool:
         """Return whether schedule ``number`` is an aimed storm."""
         # These are mostly about what the specification lacks: changes, hints and snapshots.
-        return self.aimed and number % 2 == 1 and not self.specification
+        return self.aimed and number > 0 and number % 2 == 1 and not self.specification
 
     def limit(self, schedule: Schedule) -> Schedule:
         """Return the schedule with an allowed size, and without a recovery phase if requested."""
@@ -61,13 +76,24 @@ class Scope:
             schedule = with_only_kinds(schedule, self.faults)
         if self.specification:
             schedule = with_specification(schedule)
+        if self.known:
+            schedule = attrs.evolve(schedule, known=self.known)
         return attrs.evolve(schedule, calm=Calm.NONE) if self.safety_only else schedule
+
+    def prepare(self, drawn: Schedule, implementation: Implementation) -> Schedule:
+        """Return a schedule that was just drawn, as it suits the implementation and this scope."""
+        working = attrs.evolve(self, members=working_sizes(implementation, self.members))
+        return working.limit(fitted(drawn, implementation))
 
 
 #: All schedules that storms draw.
 EVERYTHING: Final = Scope()
 #: Alternates between random and event-triggered faults, which finds the most bugs.
 AIMED: Final = Scope(aimed=True)
+
+
+def _unique(sentences: Iterable[str]) -> tuple[str, ...]:
+    return tuple(dict.fromkeys(sentences))
 
 
 @attrs.define
@@ -77,6 +103,8 @@ class Hunt(AnyHunt[RaftOutcome]):
     Attributes:
         virtual_ns, steps, acknowledged, served: sums over all runs.
         tally: the counts of all faults.
+        ignored: the number of runs with each known failure.
+        limits: sentences about what the runs could not check.
     """
 
     virtual_ns: int = 0
@@ -84,6 +112,8 @@ class Hunt(AnyHunt[RaftOutcome]):
     acknowledged: int = 0
     served: int = 0
     tally: Tally = attrs.field(factory=Tally)
+    ignored: dict[str, int] = attrs.field(factory=dict)
+    limits: tuple[str, ...] = attrs.field(default=(), converter=_unique)
 
 
 class RaftSubject(Subject[Schedule, RaftOutcome]):
@@ -110,7 +140,7 @@ class RaftSubject(Subject[Schedule, RaftOutcome]):
         self.name = self.implementation.name
         self.scope = scope
         self.parts = (_removable_faults,)
-        self.simpler = (_with_milder_settings, _with_simpler_faults, _with_shorter_times)
+        self.simpler = (self._with_milder_settings, _with_simpler_faults, _with_shorter_times)
 
     def draw(self, seed: int, number: int) -> Schedule:
         """Return schedule ``number`` of the series ``seed``."""
@@ -137,12 +167,33 @@ class RaftSubject(Subject[Schedule, RaftOutcome]):
         unusual = sum(value != mild for value, mild in pairs)
         return len(schedule.faults), schedule.knobs.members, unusual, schedule.chaos_ms // 1000
 
+    def can_shrink(self, outcome: RaftOutcome) -> bool:
+        """Return whether a schedule has a fault, or a setting besides its size."""
+        knobs, mild = outcome.schedule.knobs, fitted(Schedule(), self.implementation).knobs
+        return bool(outcome.schedule.faults) or knobs != attrs.evolve(mild, members=knobs.members)
+
     def quicker(self, outcome: RaftOutcome) -> Callable[[Schedule], Schedule]:
         """Return a function that removes the recovery phase, if the failure does not need it."""
         short = partial(attrs.evolve, calm=Calm.NONE)
         if self.signature(self.run(short(outcome.schedule))) == self.signature(outcome):
             return short
         return super().quicker(outcome)
+
+    def _with_milder_settings(self, schedule: Schedule) -> Iterator[Schedule]:
+        """Yield schedules whose settings are closer to the defaults, in the sizes of the scope."""
+        knobs, mild = schedule.knobs, fitted(Schedule(), self.implementation).knobs
+        sizes = working_sizes(self.implementation, self.scope.members)
+        candidates = [attrs.evolve(mild, members=knobs.members)]
+        for name, value in attrs.asdict(mild).items():
+            with suppress(InvalidSchedule):  # some settings go only together
+                candidates.append(attrs.evolve(knobs, **{name: value}))
+        candidates += (attrs.evolve(knobs, members=size) for size in range(1, knobs.members))
+        for candidate in candidates:
+            is_allowed = not sizes or candidate.members in (*sizes, knobs.members)
+            if is_allowed and candidate != knobs:
+                milder = attrs.evolve(schedule, knobs=candidate)
+                # The defaults have features that the specification lacks, so it would object.
+                yield with_specification(milder) if schedule.specification else milder
 
 
 def nth_schedule(
@@ -151,13 +202,15 @@ def nth_schedule(
     implementation: Implementation | type[Any] = OURS,
     scope: Scope = EVERYTHING,
 ) -> Schedule:
-    """Return schedule ``number`` of the search with ``seed``."""
+    """Return schedule ``number`` of the search with ``seed``; -1 is the first of the checks."""
     tested, dice = implementation_of(implementation), Dice(seed, 0x40A7, number)
-    if scope.aims(number):
+    if number < 0:
+        drawn = first_checks(working_sizes(tested, scope.members))[-number - 1]
+    elif scope.aims(number):
         drawn = aimed_storm(dice, tested.capabilities, traits_of(tested))
     else:
         drawn = storm(dice, tested.capabilities)
-    return scope.limit(fitted(drawn, tested))
+    return scope.prepare(drawn, tested)
 
 
 def hunt(
@@ -165,16 +218,36 @@ def hunt(
     numbers: Iterable[int],
     implementation: Implementation | type[Any] = OURS,
     scope: Scope = EVERYTHING,
+    *,
+    known: Iterable[str] = (),
 ) -> Hunt:
     """Run schedules until one violates a property.
+
+    What the runs could not check becomes a warning of the category `NotChecked`.
 
     Args:
         seed: the seed of the series of schedules.
         numbers: the numbers of the schedules, for instance ``range(1000)``.
         implementation: the Raft to test: an adapter, or a plain class.
         scope: the restrictions for the schedules.
+        known: texts of failures to ignore; see `Schedule.known`.
     """
-    return explore(RaftSubject(implementation, scope), seed, numbers, Hunt())
+    scope = attrs.evolve(scope, known=(*scope.known, *known_texts(known)))
+    subject = RaftSubject(implementation, scope)
+    result = explore(subject, seed, numbers, Hunt())
+    result.limits += (
+        *untested_sizes(subject.implementation, scope.members),
+        *unmatched(scope.known, result.ignored),
+    )
+    warn_of(result.limits)
+    return result
+
+
+def unmatched(known: Iterable[str], ignored: Mapping[str, int]) -> list[str]:
+    """Return a warning for each text of a known failure that no run has had."""
+    return [
+        f"no failure matched the known text {text!r}" for text in known if not ignored.get(text)
+    ]
 
 
 def shrink(
@@ -183,6 +256,7 @@ def shrink(
     *,
     runs: int | None = None,
     progress: Callable[[Schedule], None] | None = None,
+    scope: Scope = EVERYTHING,
 ) -> Schedule:
     """Return the smallest schedule with the same violation; ``schedule`` itself if it has none.
 
@@ -191,8 +265,9 @@ def shrink(
         implementation: the Raft implementation.
         runs: the maximum number of schedules to try; None for no limit.
         progress: called after each try with the smallest schedule so far.
+        scope: that of the hunt, whose cluster sizes are kept.
     """
-    subject = RaftSubject(implementation)
+    subject = RaftSubject(implementation, scope)
     outcome = subject.run(schedule)
     if outcome.violation is None:
         return schedule
@@ -218,17 +293,6 @@ def _with_only(schedule: Schedule, places: tuple[int, ...]) -> Schedule:
             faults.append(attrs.evolve(fault, after_ms=waited))
             waited = 0
     return attrs.evolve(schedule, faults=tuple(faults), wind_down_ms=schedule.wind_down_ms + waited)
-
-
-def _with_milder_settings(schedule: Schedule) -> Iterator[Schedule]:
-    """Yield schedules whose settings are closer to the defaults."""
-    knobs = schedule.knobs
-    mildest = attrs.evolve(schedule, knobs=attrs.evolve(_MILD, members=knobs.members))
-    for milder in (mildest, *plainer("knobs")(schedule)):
-        # The defaults have features that the specification lacks, so it would object to any run.
-        yield with_specification(milder) if schedule.specification else milder
-    for members in range(1, knobs.members):
-        yield attrs.evolve(schedule, knobs=attrs.evolve(knobs, members=members))
 
 
 def _with_simpler_faults(schedule: Schedule) -> Iterator[Schedule]:

@@ -1,21 +1,30 @@
 """`survives` runs a schedule, and raises an explanation if a property is violated."""
 
 import tempfile
+import warnings
 import zlib
+from collections.abc import Iterable
 from pathlib import Path
+from shlex import quote
 from typing import Any
+
+import attrs
 
 from kactors.checking.raft_invariants import Violation
 from kactors.safe_output import replace_file
+from kactors.search.signatures import refined
+from kactors.testing.raft.adapter_check import NOT_REPEATABLE
+from kactors.testing.raft.diagnosis import hint, repetitions
 from kactors.testing.raft.diagram import draw
+from kactors.testing.raft.errors import HarnessError, NotChecked
 from kactors.testing.raft.load import implementation_of
 from kactors.testing.raft.ours import OURS
 from kactors.testing.raft.protocol import Implementation
 from kactors.testing.raft.recorder import Recorder
 from kactors.testing.raft.run import RaftOutcome, run
-from kactors.testing.raft.schedule import Schedule
+from kactors.testing.raft.schedule import Schedule, known_texts
 from kactors.testing.raft.transcript import transcript
-from kactors.testing.raft.world import STOPPED
+from kactors.testing.raft.world import STOPPED, STORM, is_stuck
 
 
 class PropertyBroken(AssertionError):
@@ -36,26 +45,42 @@ class PropertyBroken(AssertionError):
         self.page = page
 
 
+class NoViolation(HarnessError, AssertionError):
+    """A schedule that is to be explained does not fail."""
+
+
 def survives(
     schedule: Schedule,
     implementation: Implementation | type[Any] = OURS,
     *,
     pages: Path | None = None,
+    known: Iterable[str] = (),
 ) -> RaftOutcome:
     """Run ``schedule``, and return its outcome; raise `PropertyBroken` on a violation.
+
+    What the run could not check becomes a warning of the category `NotChecked`.
 
     Args:
         schedule: the faults and settings.
         implementation: the Raft to test: an adapter, or a plain class.
         pages: the directory for the diagram of a failure; by default that for temporary files.
+        known: texts of failures to ignore, besides those in `Schedule.known`.
 
     Raises:
         PropertyBroken: a property does not hold.
     """
+    schedule = attrs.evolve(schedule, known=(*schedule.known, *known_texts(known)))
     outcome = run(schedule, implementation)
     if outcome.violation is not None:
         raise explain(schedule, implementation, pages=pages)
+    warn_of(outcome.limits)
     return outcome
+
+
+def warn_of(limits: Iterable[str]) -> None:
+    """Warn the caller of the calling function of what was not checked."""
+    for sentence in limits:
+        warnings.warn(sentence, NotChecked, stacklevel=3)
 
 
 def explain(
@@ -64,15 +89,25 @@ def explain(
     *,
     pages: Path | None = None,
 ) -> PropertyBroken:
-    """Repeat a failing schedule; return the exception with an explanation."""
+    """Repeat a failing schedule; return the exception with an explanation.
+
+    Raises:
+        NoViolation: the schedule does not fail.
+    """
     implementation = implementation_of(implementation)
     recorder = Recorder()
     outcome = run(schedule, implementation, recorder=recorder)
     violation = outcome.violation
-    assert violation is not None, f"this schedule breaks nothing:\n{schedule}"
+    if violation is None:
+        raise NoViolation(
+            f"this schedule breaks nothing. If it did before, {NOT_REPEATABLE}.\n{schedule}"
+        )
+    details = _details(recorder, implementation, outcome, violation)
     page: Path | None
     page = (pages or Path(tempfile.gettempdir())) / _file_name(implementation, violation)
-    drawing = draw(recorder, implementation, title=str(violation), schedule=str(schedule))
+    drawing = draw(
+        recorder, implementation, title=str(violation), schedule=str(schedule), details=details
+    )
     try:
         page.parent.mkdir(parents=True, exist_ok=True)
         replace_file(page, drawing)
@@ -81,16 +116,35 @@ def explain(
         # The finding is worth more than its picture.
         drawn = f"The run cannot be drawn in {page.parent}: {problem.strerror}"
         page = None
+    paragraphs = "".join(f"{paragraph}\n\n" for paragraph in details)
+    name = refined(violation.invariant.removeprefix(STOPPED), violation.place)
     text = (
         f"{violation.text}\n"
         f"{headline(implementation.name, violation)} "
-        f"It happened after {outcome.virtual_ns / 1e9:.3f} s.\n\n"
+        f"It happened after {outcome.virtual_ns / 1e9:.3f} s, in step {outcome.steps:,}.\n\n"
+        f"{paragraphs}"
         f"The schedule, as Python for a test:\n{schedule}\n"
         f"To run it: {_code_to_reproduce(implementation)}, with names from kactors.testing.raft\n\n"
         f"The last events:\n{transcript(recorder, implementation)}\n\n"
+        f"To look for other failures, pass --known {quote(name)}, or known=[{name!r}] in Python.\n"
         f"{drawn}"
     )
     return PropertyBroken(text, schedule, violation, page)
+
+
+def _details(
+    recorder: Recorder, implementation: Implementation, outcome: RaftOutcome, violation: Violation
+) -> list[str]:
+    """Return the paragraphs that help to understand a violation."""
+    stuck = is_stuck(violation)
+    likely = hint(recorder, outcome.schedule, is_stuck=stuck and violation.invariant != STORM)
+    paragraphs = (
+        recorder.traceback,
+        repetitions(recorder, implementation) if stuck else "",
+        f"Hint: {likely}" if likely and not recorder.traceback else "",
+        "\n".join(f"Warning: {sentence}." for sentence in outcome.limits),
+    )
+    return list(filter(None, paragraphs))
 
 
 def _code_to_reproduce(implementation: Implementation) -> str:

@@ -11,10 +11,11 @@ from typing import Any, Final, Self
 
 from kactors.checking.raft_invariants import RaftObserver, Violation
 from kactors.search.cpu_limit import EndlessLoop
-from kactors.search.signatures import place_of
+from kactors.search.signatures import place_of, refined
 from kactors.search.user_code import located
 from kactors.testing.raft.clients import Clients
 from kactors.testing.raft.coverage import Coverage
+from kactors.testing.raft.descriptions import describe_exception
 from kactors.testing.raft.errors import HarnessError
 from kactors.testing.raft.knobs import Knobs
 from kactors.testing.raft.network import Network
@@ -27,6 +28,10 @@ from kactors.testing.raft.schedule import Effect, Moment, Tally
 _MS = 1_000_000
 #: The invariant that a member breaks by raising an exception, whose name follows.
 STOPPED: Final = "no member stops by itself: "
+#: The rule against a run that gets nowhere, because its members are busy with messages.
+STORM: Final = "liveness: an exchange of messages comes to an end"
+#: Messages within an election timeout that are a storm.
+_STORM_MESSAGES: Final = 100_000
 
 
 class Broken(Exception):
@@ -39,6 +44,10 @@ class Broken(Exception):
     def __init__(self, violation: Violation) -> None:
         super().__init__(str(violation))
         self.violation = violation
+
+
+class Ignored(Broken):
+    """Ends a goal or the run without a failure, because it cannot go on after a known one."""
 
 
 class World:
@@ -58,6 +67,8 @@ class World:
         resting: the faults have ended, and no further one begins.
         steps: events so far.
         limits: sentences about what the run could not check, which become warnings.
+        known: the texts of failures to ignore; see `Schedule.known`.
+        ignored: 1 for each of those texts that has matched.
     """
 
     def __init__(
@@ -81,6 +92,11 @@ class World:
         self.now_ns = 0
         self.steps = 0
         self.limits: dict[str, None] = {}
+        self.known: tuple[str, ...] = ()
+        self.ignored: dict[str, int] = {}
+        self._last_ignored: Violation | None = None
+        self._timeout_ns = knobs.election_ticks * knobs.tick_ms * _MS
+        self._storm_at, self._storm_since_ns = _STORM_MESSAGES, 0
         self._heap: list[tuple[int, int, Callable[..., None], tuple[Any, ...]]] = []
         self._asked = 0
         self.sync_ns = knobs.sync_ms * _MS
@@ -184,6 +200,15 @@ class World:
         if self.recorder is not None:
             self.recorder.sent(self.now_ns, source, target, term, message)
         self.network.send(self.now_ns, source, target, term, message)
+        if self.network.sent >= self._storm_at:
+            self._check_for_storm()
+
+    def _check_for_storm(self) -> None:
+        span_ns = self.now_ns - self._storm_since_ns
+        self._storm_at, self._storm_since_ns = self.network.sent + _STORM_MESSAGES, self.now_ns
+        if span_ns <= self._timeout_ns:
+            when = f"within {span_ns / 1e9:.3f} s" if span_ns else "at one instant"
+            self.observer.note(STORM, f"The members sent {_STORM_MESSAGES:,} messages {when}.", 0)
 
     def _deliver_at(self, at_ns: int, source: int, target: int, message: Any) -> None:
         self._asked += 1
@@ -208,31 +233,75 @@ class World:
         Raises:
             Broken: a property is violated.
         """
+        observer, rulebook = self.observer, self.rulebook
         # A violation of safety in the same step is the more important one.
-        if self.rulebook.broken is not None and self.observer.broken is None:
-            self.observer.broken = self.rulebook.broken
-        if self.observer.broken is not None:
-            raise Broken(self.observer.broken)
+        while (violation := observer.broken or rulebook.broken) is not None:
+            if not self._ignores(violation):
+                observer.broken = violation
+                if self.recorder is not None:
+                    self.recorder.unsaved = self._unsaved()
+                raise Broken(violation)
+            if violation is observer.broken:
+                observer.broken = None
+            else:
+                rulebook.broken = None
+            if is_stuck(violation):
+                raise Ignored(violation)
+
+    def _ignores(self, violation: Violation) -> bool:
+        """Return whether a violation is a known one, and count it if so."""
+        name = refined(violation.invariant, violation.place)
+        if name.startswith(STOPPED):
+            name += f" {violation.text}"
+        matches = [text for text in self.known if text.casefold() in name.casefold()]
+        for text in matches:
+            self.ignored[text] = 1
+            self.limits[
+                f"failures that match {text!r} were ignored as known; a later failure of the same "
+                "run may be a consequence"
+            ] = None
+        if matches and violation != self._last_ignored:
+            self._last_ignored = violation
+            self.note(violation.member, "ignored", f"Ignored as known: {violation.text}")
+        return bool(matches)
+
+    def _unsaved(self) -> list[int]:
+        """Return the members that are in a term, while their disks have none."""
+        if hasattr(self.implementation, "world_class"):  # its disks cannot be read
+            return []
+        return [
+            process.member
+            for process in self.running
+            if _term_of(process) > 0 >= process.storage.term and not process.storage.last_index
+        ]
 
     def stopped_by(self, member: int, problem: Exception) -> None:
-        """End the run because a member raised an exception.
+        """End the run because a member raised an exception; after a known one, restart it.
 
         Raises:
-            Broken: always.
+            Broken: the exception is not a known one.
         """
         if isinstance(problem, Broken):
-            raise problem
+            raise Ignored(problem.violation) if self._ignores(problem.violation) else problem
         self.check()  # a rule that was broken earlier in this step names the cause
         kind = type(problem).__name__
         text = (
             f"{problem}."
             if isinstance(problem, HarnessError)
-            else f"Member {member} raised {kind}: {located(problem)}."
+            else f"Member {member} raised {kind}: {' '.join(located(problem).split())}."
         )
         # An endless loop is interrupted at any of its lines.
         place = "" if isinstance(problem, EndlessLoop) else place_of(problem, lambda _file: True)
         self.observer.note(f"{STOPPED}{kind}", text, member, place)
-        self.check()
+        try:
+            self.check()
+        except Broken:
+            if self.recorder is not None:
+                self.recorder.traceback = describe_exception(problem)
+            raise
+        process = self.processes[member]
+        process.crash(power=False)
+        self.after(self._timeout_ns // 2, process.start)
 
     def note(self, member: int, kind: str, text: str) -> None:
         """Record an event that is not a message."""
@@ -266,6 +335,11 @@ class World:
             if process.leads and (best is None or _term_of(process) > _term_of(best)):
                 best = process
         return best
+
+
+def is_stuck(violation: Violation) -> bool:
+    """Return whether a violation is that the cluster as a whole gets nowhere."""
+    return not violation.member and violation.invariant.startswith("liveness")
 
 
 def _term_of(process: Process) -> int:

@@ -4,14 +4,15 @@
 
 import time  # noqa: TID251 - read by a class under test
 from collections.abc import Callable
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from kactors.search.cpu_limit import EndlessLoop, endless_loops_end
-from kactors.testing.raft import hunt
-from kactors.testing.raft.adapter_check import check_adapter, elects_alone
+from kactors.testing.raft import explain, hunt
+from kactors.testing.raft.adapter_check import BrokenImplementation, check_adapter, elects_alone
 from kactors.testing.raft.class_adapter import ClassRaft, UnknownShape
 from kactors.testing.raft.class_adapter.disk import ClassStorage, Disk, LogReader
 from kactors.testing.raft.class_adapter.names import role_of
@@ -185,11 +186,11 @@ def _restores_no_log(self: Any) -> None:
 @pytest.mark.parametrize(
     ("methods", "sentence"),
     [
-        ({"save": lambda self: None}, "and has saved nothing on its disk"),
-        ({"wait": _restores_no_log}, "after a restart the log of member"),
+        ({"save": lambda self: None}, "has saved nothing on its disk"),
+        ({"wait": _restores_no_log}, "After a restart the last entry of member"),
         ({"tick": lambda self: None}, "starts no election in 20,000 ticks"),
-        ({"on_vote": lambda self, *_: None}, "no leader is elected within 40 election timeouts"),
-        ({"count_copies": lambda self: None}, "is not committed and applied"),
+        ({"on_vote": lambda self, *_: None}, "No leader was ever elected"),
+        ({"count_copies": lambda self: None}, "commit index never advances"),
         ({"on_append": lambda self, *_: 1 // 0}, "ZeroDivisionError"),
         ({"receive": lambda self: None}, "takes 0 arguments: use (sender, message)"),
         ({"__init__": lambda self, peers, quorum: None}, "needs the argument 'quorum'"),
@@ -200,16 +201,18 @@ def _restores_no_log(self: Any) -> None:
     ],
 )
 def test_a_mistake_in_the_basics_is_told_in_a_sentence(
-    methods: dict[str, Any], sentence: str
+    methods: dict[str, Any], sentence: str, tmp_path: Path
 ) -> None:
     try:
-        told = check_adapter(ClassRaft(_changed(**methods)))
-    except UnknownShape as problem:
+        implementation = ClassRaft(_changed(**methods))
+        outcome = check_adapter(implementation)
+    except (UnknownShape, BrokenImplementation) as problem:
         told = str(problem)
+    else:
+        assert outcome is not None
+        told = str(explain(outcome.schedule, implementation, pages=tmp_path))
 
-    assert told is not None
     assert sentence in told
-    assert "\n" not in told
 
 
 def test_a_class_that_asks_the_clock_for_chance_is_told_apart() -> None:
@@ -220,7 +223,8 @@ def test_a_class_that_asks_the_clock_for_chance_is_told_apart() -> None:
         def wait(self) -> None:
             self.patience = 10 + next(runs) % 11
 
-    assert "two runs with the same seed differ" in str(check_adapter(ClassRaft(Chancy)))
+    with pytest.raises(BrokenImplementation, match="two runs with the same seed differ"):
+        check_adapter(ClassRaft(Chancy))
 
 
 def test_an_endless_loop_is_interrupted() -> None:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kactors.testing.raft import Kind, Target
+from kactors.testing.raft import Kind, PropertyBroken, Target
 from kactors.testing.raft.stateful import RaftMachine
 from kactors.testing.raft.world import Broken
 from tests.mutants.planted import raft_mutant
@@ -51,7 +51,7 @@ def test_what_breaks_in_a_step_breaks_the_step() -> None:
             machine.crash(Kind.LONG_BOUNCE, Target.LEADER, 100, 0)
             machine.wait(1000)
 
-    with MUTANT.apply(), pytest.raises(Broken, match="votes for one candidate"):
+    with MUTANT.apply(), pytest.raises(PropertyBroken, match="votes for one candidate"):
         crash_often()
 
     assert machine.broken

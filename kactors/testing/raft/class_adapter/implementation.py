@@ -160,7 +160,7 @@ class ClassRaft(Adapter):
         return ClassMember(self, seat)
 
     def describe(self, message: Any) -> str:
-        """Return the ``repr`` of a message."""
+        """Return the description of a pickled message."""
         return super().describe(pickle.loads(message))  # noqa: S301 - pickled by a member
 
 
