@@ -13,6 +13,7 @@ Tolerance Technique for Partial Network Partitioning, OSDI 2020.
 """
 
 from collections.abc import Callable
+from contextlib import suppress
 from enum import StrEnum
 from typing import TYPE_CHECKING, Final
 
@@ -30,6 +31,7 @@ from kactors.testing.raft.recovery_phase import (
 )
 from kactors.testing.raft.schedule import Calm, Effect, Kind
 from kactors.testing.raft.traits import Trait
+from kactors.testing.raft.world import Ignored
 
 if TYPE_CHECKING:
     from kactors.testing.raft.world import World
@@ -151,14 +153,17 @@ class ProgressPhase:
         self._wait(Progress.ELECTS, lambda: self._leader() is not None, "elected no leader")
         if self._is_prompt:
             self._catch_up()
-            self._read()
+            with suppress(Ignored):  # no later goal depends on reads or transfers
+                self._read()
         self._write(self._leaders)
         self._catch_up()
         if not self._is_prompt:
-            self._read()
+            with suppress(Ignored):
+                self._read()
         if Capability.TRANSFER in self._offered:
-            self._outlive_heir()
-            self._transfer()
+            with suppress(Ignored):
+                self._outlive_heir()
+                self._transfer()
         if self._world.rulebook.history is not None:
             self._change_members()
         if self._is_prompt and self._world.knobs.forward:

@@ -14,6 +14,7 @@ that Raft's safety properties permit (raft.md, mutants 19 to 24, 29 and 37).
 """
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from enum import StrEnum
 from itertools import pairwise
 from typing import TYPE_CHECKING
@@ -27,6 +28,7 @@ from kactors.testing.raft.operator import Operator
 from kactors.testing.raft.protocol import Capability, Change
 from kactors.testing.raft.schedule import Calm, Effect, Kind
 from kactors.testing.raft.transcript import describe_view
+from kactors.testing.raft.world import Ignored
 
 if TYPE_CHECKING:
     from kactors.testing.raft.process import Process
@@ -375,11 +377,14 @@ def run_recovery_phase(world: "World", calm: Calm) -> None:
     phase.wait(Goal.CONVERGES, phase.converged, phase.not_converged)
     if Capability.MEMBERSHIP in phase.offered:
         compare_configurations(world, world.running)
+    # No later goal depends on these two, so a known failure ends only the goal.
     if Capability.READS in phase.offered:
-        phase.wait(Goal.READS, phase.read, lambda: "reads are not answered")
+        with suppress(Ignored):
+            phase.wait(Goal.READS, phase.read, lambda: "reads are not answered")
     if Capability.TRANSFER in phase.offered:
-        phase.outlive_heir()
-        phase.hand_over()
+        with suppress(Ignored):
+            phase.outlive_heir()
+            phase.hand_over()
     phase.wait(Goal.CONVERGES, phase.converged, phase.not_converged)
     if phase.hears_in_time():
         phase.rests()
