@@ -295,7 +295,8 @@ class _Episodes:
             pick = random_choice(rng, (0, 1, _STAYS_JOINT, _STAYS_JOINT + 1, None))
             self._add((Kind.CHANGE,), pick=pick, when=Moment.STEADY)
         self._add((Kind.COMPACT,), after_ms=timeout_ms // 4, pick=0, when=Moment.STEADY)
-        # A learner that has joined may need the snapshot, too, and is served first.
+        if rng.below(2):
+            self._add((Kind.COMPACT,), Target.MOST_AHEAD, pick=0)
         self._add((Kind.HEAL,), after_ms=timeout_ms // 2, span_ms=0, pick=0)
         if kind is Kind.ISOLATE_PAIR:  # one of the two will need the snapshot from the other
             self._add((Kind.ISOLATE,), Target.MOST_BEHIND, span_ms=outage_ms)
@@ -313,7 +314,7 @@ class _Episodes:
             self._add((Kind.REPLAY,), Target.INVOLVED, pick=2 * rng.below(24))
         if rng.below(3):
             after_ms = random_choice(rng, (soon_ms, soon_ms, 0))
-            self._add((Kind.BOUNCE,), Target.INVOLVED, after_ms)
+            self._add((Kind.BOUNCE, Kind.BOUNCE, Kind.BOUNCE_ALL), Target.INVOLVED, after_ms)
         way = rng.below(4)
         if way < 2 and Kind.TRANSFER in self._offered:
             self._add((Kind.TRANSFER,), Target.INVOLVED, soon_ms)
