@@ -83,8 +83,9 @@ def _exchanges(
         source, target = link
         if len(commonest[link]) < _OFTEN:
             continue
-        answers = commonest.get((target, source)) if (target, source) in arrived else None
-        result = f"got {_counted(answers)}" if answers else "got no answer"
+        answers = commonest.get((target, source), []) if (target, source) in arrived else []
+        rare = "hardly any answer" if answers else "no answer"
+        result = f"got {_counted(answers) if len(answers) >= _OFTEN else rare}"
         sentences.setdefault(
             frozenset(link),
             f"Member {source} has sent member {target} {_counted(commonest[link])}, and "
@@ -97,7 +98,7 @@ def _counted(texts: Sequence[str]) -> str:
     last = texts[-1] if len(texts[-1]) <= _MESSAGE_MAX else f"{texts[-1][:_MESSAGE_MAX]}..."
     if len(set(texts)) > 1:
         return f"{len(texts):,} messages like `{last}`"
-    return f"`{last}` {len(texts):,} times" if len(texts) > 1 else f"`{last}` once"
+    return f"`{last}` {len(texts):,} times"
 
 
 def hint(recorder: Recorder, schedule: Schedule, *, is_stuck: bool) -> str:

@@ -16,6 +16,7 @@ from kactors.search.replay_file import Explanation, SavedFailure, SubjectSource
 from kactors.search.subject_hunt import FailedSchedule
 from kactors.search.user_code import import_from
 from kactors.testing.raft.adapter_check import (
+    NOT_REPEATABLE,
     BrokenImplementation,
     check_adapter,
     first_checks,
@@ -26,10 +27,11 @@ from kactors.testing.raft.load import load_implementation
 from kactors.testing.raft.run import RaftOutcome
 from kactors.testing.raft.schedule import Kind, Schedule
 from kactors.testing.raft.subject import EVERYTHING, RaftSubject, Scope
-from kactors.testing.raft.survive import explain
+from kactors.testing.raft.survive import NoViolation, explain
 
 #: CPU seconds for the first checks, which usually take less than one.
 _CHECK_LIMIT_S: Final = 60.0
+_NOT_REPEATED: Final = f"This failure did not happen again: {NOT_REPEATABLE}."
 _CHECK_FAILED: Final = (
     "This is one of the first checks, which have no fault but a restart, so the mistake is "
     "probably in the basic protocol, or in how the implementation is connected."
@@ -107,14 +109,20 @@ class RaftSource(SubjectSource):
         if outcome.violation is None:
             length = f"{outcome.virtual_s:.3f} s of virtual time, {outcome.steps:,} steps"
             return Explanation(f"No violation in {length}.\n{schedule}")
-        failure = explain(schedule, load_implementation(self.implementation), pages=self.pages)
+        try:
+            failure = explain(schedule, load_implementation(self.implementation), pages=self.pages)
+        except NoViolation:
+            return Explanation(f"{outcome.violation}\n{_NOT_REPEATED}")
         page = "" if failure.page is None else failure.page.read_text(encoding="utf-8")
         return Explanation(str(failure), page)
 
     def document(self, failed: FailedSchedule, seed: int) -> str:
         """Write the diagram of a hunt's failure and a text beside it; return that text."""
         tested = load_implementation(self.implementation)
-        failure = explain(failed.schedule, tested, pages=self.pages)
+        try:
+            failure = explain(failed.schedule, tested, pages=self.pages)
+        except NoViolation:
+            return f"{failed.outcome.violation}\n{_NOT_REPEATED}"
         lines = [str(failure), "", *[_CHECK_FAILED] * (failed.number < 0)]
         lines += [f"Again: {failed.command}"] * bool(failed.command)
         lines += [f"The whole schedule again: {self.command_of(seed, failed.number)} --no-shrink"]

@@ -10,7 +10,7 @@ runs did not find what these rules find in ten. Use it as any other::
 """
 
 from collections.abc import Callable, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from typing import Any, ClassVar
 
 import attrs
@@ -103,17 +103,19 @@ class RaftMachine(RuleBasedStateMachine):
         try:
             action(*arguments)
             self.world.check()
-        except Ignored:
-            self.broken = True
-        except Broken as broken:
-            self.broken = True
-            self._opened.close()
-            try:
-                failure = explain(self.schedule, self._tested)
-            except NoViolation:
-                # The rules of a subclass may have done what no schedule holds.
-                raise broken from None
-            raise (failure if failure.violation == broken.violation else broken) from None
+        except Broken as problem:
+            self.broken, broken = True, problem
+        else:
+            return
+        if isinstance(broken, Ignored):
+            return
+        self._opened.close()
+        # Outside of the handler, whose exception would become a part of the member's traceback.
+        with suppress(NoViolation):
+            failure = explain(self.schedule, self._tested)
+            if failure.violation == broken.violation:
+                raise failure
+        raise broken  # the rules of a subclass may have done what no schedule holds
 
     def _run_for_ms(self, span_ms: int) -> None:
         span_ms = fitted(Schedule(self._knobs, wind_down_ms=span_ms), self._tested).wind_down_ms

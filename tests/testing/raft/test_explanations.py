@@ -140,6 +140,26 @@ def test_a_hunt_can_keep_going_after_a_failed_first_check() -> None:
     assert body["schedules"] == 3
 
 
+class Fickle(Plain):  # type: ignore[misc]
+    """Fails only once in a process, and not in the first checks."""
+
+    has_failed = False
+
+    def on_append(self, sender: int, term: int, *rest: Any) -> None:
+        """Raise in the first late term."""
+        if term > 4 and not Fickle.has_failed:
+            Fickle.has_failed = True
+            raise KeyError(term)
+        super().on_append(sender, term, *rest)
+
+
+def test_a_failure_that_does_not_repeat_is_reported_as_such() -> None:
+    status, body = hunted(Fickle, "--no-shrink")
+
+    assert status == 1
+    assert "This failure did not happen again" in body["explanation"]
+
+
 def test_a_cluster_that_commits_nothing_does_not_pass_for_safe() -> None:
     status, body = hunted(Uncounted, "--only", "safety", "--members", "3", "--runs", "2")
 
@@ -342,6 +362,9 @@ def test_the_state_machine_explains_a_failure_with_a_schedule_that_repeats_it() 
         machine.wait(4000)
 
     assert run(failure.value.schedule, Forgetful).violation == failure.value.violation
+    with pytest.raises(PropertyBroken) as raised:
+        begun(Raising)
+    assert str(raised.value).count("KeyError: ") == 1
     known = begun(Raising, known=["ValueError"])
     with pytest.warns(NotChecked, match="ignored as known"):
         known.teardown()
