@@ -69,6 +69,8 @@ _TARGETS: Final = (
 _ELECTION_MOMENTS: Final = (Moment.ELECTION, Moment.VOTE, Moment.CAMPAIGN, Moment.COMMIT)
 #: One of this many aimed storms is only about snapshots, if the implementation has them.
 _SNAPSHOT_STORMS: Final = 6
+#: One of this many aimed storms with leases is only about the clock of a lease.
+_LEASE_STORMS: Final = 6
 
 
 def aimed_storm(
@@ -99,6 +101,10 @@ def aimed_storm(
     )
     if Capability.SNAPSHOTS in capabilities and rng.below(_SNAPSHOT_STORMS) == _SNAPSHOT_STORMS - 1:
         return _around_snapshots(rng, schedule, offered)
+    if knobs.lease_reads and rng.below(_LEASE_STORMS) == _LEASE_STORMS - 1:
+        episodes = _Episodes(rng, offered, knobs)
+        episodes.outlast_lease()
+        return attrs.evolve(schedule, faults=tuple(episodes.faults))
     return schedule
 
 
@@ -232,6 +238,18 @@ class _Episodes:
         self._strike(_ELECTION_MOMENTS)
         if timeouts > 4:  # a long outage shows many campaigns of one member
             self._add((Kind.HEAL,), after_ms=timeouts * self._timeout_ms, span_ms=0, pick=0)
+
+    def outlast_lease(self) -> None:
+        """Disturb the time of a leader that has a lease, replace it, and read from it."""
+        rng, outage_ms = self._rng, 8 * self._timeout_ms
+        self._add((Kind.BURST,), after_ms=self._timeout_ms, pick=0, when=Moment.STEADY)
+        self._add((Kind.READS,), when=Moment.STEADY)
+        self._add((Kind.ISOLATE,), after_ms=4 * self._latency_ms, span_ms=outage_ms)
+        kind = random_choice(rng, (Kind.CLOCK_BACK, Kind.CLOCK_BACK, Kind.STOP))
+        self._add((kind,), span_ms=outage_ms // 2)
+        self._add((Kind.BURST,), after_ms=self._timeout_ms // 2, pick=0, when=Moment.ELECTION)
+        for _ in range(4):
+            self._add((Kind.READS,), after_ms=self._timeout_ms // 2)
 
     def lag(self) -> None:
         """Let a member miss requests and a compaction, and strike while it catches up."""
