@@ -294,7 +294,7 @@ class ParallelDisk(Node):
 
 #: Classes and adapters, each of which has to pass every schedule.
 LEGAL_RAFTS: tuple[Any, ...] = (
-    PreVote, CheckQuorum, Sticky, TermMinusOne, TermOne, Patient, VotesForLeader,
+    PreVote, CheckQuorum, Sticky, TermMinusOne, TermOne, Eager, Patient, VotesForLeader,
     LoserClearsVote, TextVotes, NoEmptyEntry, Forwarding, Batching, Pipelining, Sentinel, FromZero,
     LiteralCommit, SavedCommit, adapter(ParallelDisk), WallTimeouts, Answering, Awaiting,
     CallingBack, Replying, NumberedReplies, ReadsThroughLog, MonotonicLease,

@@ -5,7 +5,7 @@ import time  # noqa: TID251 - read by a class under test
 import pytest
 
 from kactors.checking.raft_invariants import Invariant
-from kactors.testing.raft import Fault, Kind, Knobs, Schedule, run
+from kactors.testing.raft import AIMED, Fault, Kind, Knobs, Schedule, hunt, run
 from kactors.testing.raft.injector import Injector
 from kactors.testing.raft.world import World
 from tests.testing.raft.serving_rafts import READS, Leasing, MonotonicLease, adapter
@@ -90,3 +90,10 @@ def test_only_a_lease_on_the_monotonic_clock_survives_a_stop():
         outcome = run(found.schedule, right)
         assert outcome.violation is None
         assert outcome.tally.counts[Kind.STOP].felt
+
+
+def test_a_hunt_aims_at_the_clock_of_a_lease():
+    found = hunt(0, range(1, 300, 2), adapter(WallLeasing, capabilities=READS), AIMED).found
+
+    assert found.violation.invariant == Invariant.LINEARIZABLE_READ
+    assert run(found.schedule, MONOTONIC).violation is None
