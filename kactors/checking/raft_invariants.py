@@ -124,6 +124,15 @@ class RaftObserver:
         """Return the indexes that the last change of a member's log removed or replaced."""
         return self._rewritten.get(member, range(0))
 
+    def forget_logs(self) -> None:
+        """Forget all entries, because later views will have empty logs."""
+        self._decided.clear()
+        self.highest, self._latest = 0, None
+        for member, seen in self._seen.items():
+            self._seen[member] = _Seen(
+                seen.view._replace(commit_index=0, last_index=0, last_term=0)
+            )
+
     # Lives
 
     def started(self, member: int, view: MemberView, log: LogView, disk: DurableState) -> None:

@@ -32,6 +32,8 @@ MODULES: Final[Mapping[str, str]] = {
     "node.messages": "api.kubelet_requests",
     "node.proxy.affinity": "node.proxy.routing",
     "node.proxy.tracker": "node.kube_proxy",
+    "programs.native.datagrams": "programs.datagrams",
+    "programs.native.name_server": "programs.name_server",
     "pytest_plugin.cluster": "operators.scripted.cluster",
     "pytest_plugin.failed_calls": "operators.failed_calls",
     "pytest_plugin.injected_faults": "operators.scripted.injected_faults",

@@ -12,7 +12,7 @@ import traceback
 import warnings
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any, Final, NoReturn
+from typing import TYPE_CHECKING, Any, Final, NoReturn, Protocol
 
 from greenlet import GreenletExit
 
@@ -35,6 +35,22 @@ if TYPE_CHECKING:
 
 _HARMLESS: Final = frozenset({signal.SIGCHLD, signal.SIGCONT, signal.SIGURG, signal.SIGWINCH})
 """Signals that do nothing unless they are handled."""
+
+
+class ProcessObserver(Protocol):
+    """A harness that watches a process from within.
+
+    Attributes:
+        timer_slack: the seconds that any timer of the process takes at least.
+    """
+
+    timer_slack: float
+
+    def stepped(self) -> None:
+        """Look at the process, whose loop has made a step or whose thread waits or ends."""
+
+    def failed(self, error: BaseException) -> None:
+        """Take note of an exception that has ended a thread, a task or a callback."""
 
 
 class ProcessGlobals:
@@ -115,6 +131,7 @@ class Process:
         wires: the sockets of code that blocks or polls.
         at_exit: the functions that it has registered with `atexit`.
         own_threads: the threads that its code has started, by their `threading.Thread`.
+        observer: the harness that watches it, if there is one.
     """
 
     def __init__(
@@ -144,6 +161,7 @@ class Process:
         self._endpoints: dict[Endpoint, None] = {}
         self.backlogs: dict[Backlog, None] = {}
         self._hashes = 0
+        self.observer: ProcessObserver | None = None
 
     def __repr__(self) -> str:
         return f"<program {self.name!r} on {self.host.name}, life {self.life}>"
@@ -161,6 +179,11 @@ class Process:
         """Return a reproducible hash for an object that would otherwise use its address."""
         self._hashes += 1
         return self._hashes
+
+    def failed(self, error: BaseException) -> None:
+        """Tell the observer of an exception that the program does not handle."""
+        if self.observer is not None and not self.dead:
+            self.observer.failed(error)
 
     # -- what it has open ----------------------------------------------------------------
 

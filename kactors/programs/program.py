@@ -205,8 +205,12 @@ def make_program(
     environment: Mapping[str, str],
     restart_after: float | None,
     files: Mapping[str, str],
+    own_modules: bool = False,
 ) -> Program | NativeProgram:
     """Return a program for a host, without starting it; for the arguments see `run_program`.
+
+    Args:
+        own_modules: whether a function imports its own copies of modules, as a command does.
 
     Raises:
         ProgramError: as `run_program`.
@@ -226,7 +230,7 @@ def make_program(
         main = program
     patches.install()
     file_patches.install()
-    script = isinstance(program, str)
+    script = own_modules or isinstance(program, str)
     return Program(
         host, name, main, arguments, environment, restart_after, script=script, files=files
     )

@@ -48,7 +48,12 @@ def resolve(
     Raises:
         socket.gaierror: the name is unknown, or has no address of this family.
     """
-    del type, proto
+    del proto
+    protocol = (
+        (socket.SOCK_DGRAM, socket.IPPROTO_UDP)
+        if type == socket.SOCK_DGRAM
+        else (socket.SOCK_STREAM, socket.IPPROTO_TCP)
+    )
     if isinstance(host, bytes):
         host = host.decode()
     if isinstance(port, str | bytes):
@@ -58,7 +63,7 @@ def resolve(
         wildcard, loopback = _OWN[family == socket.AF_INET6]
         host = wildcard if flags & socket.AI_PASSIVE else loopback
     infos = [
-        (kind, socket.SOCK_STREAM, socket.IPPROTO_TCP, "", socket_address(address, port or 0))
+        (kind, *protocol, "", socket_address(address, port or 0))
         for address in addresses_of(process, host)
         for kind in (family_of(address),)
         if family in {socket.AF_UNSPEC, kind}

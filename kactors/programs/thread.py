@@ -101,6 +101,8 @@ class ProgramThread:
     def _run_function(self) -> None:
         try:
             self.result = self._function()
+            if self.process.observer is not None and not self.process.dead:
+                self.process.observer.stepped()
         except GreenletExit:
             pass
         except BaseException as error:  # noqa: BLE001 - whoever waits for the result decides
@@ -238,6 +240,10 @@ class ProgramThread:
         process = self.process
         if process.dead:
             raise GreenletExit
+        if process.observer is not None:
+            process.observer.stepped()
+            if seconds is not None:
+                seconds = max(seconds, process.observer.timer_slack)
         parent = self._greenlet.parent
         assert parent is not None, "a greenlet that runs was switched to from another one"
         self._deaf = deaf

@@ -12,18 +12,21 @@ virtual time until something has happened in the network, and tries again.
 from __future__ import annotations
 
 import _socket
+import errno
 import os
 import socket
 import ssl
 from collections import deque
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 from weakref import WeakSet
 
-from kactors.programs.resolver import peer_address, socket_address
+from kactors.programs.datagrams import Datagram, Datagrams, DatagramSocket
+from kactors.programs.resolver import addresses_of, peer_address, socket_address
 from kactors.programs.transport import system_error
 from kactors.transport.streams.sim.endpoint import Backlog
+from kactors.transport.streams.sim.ports import EVERY, LOCAL, Binding, is_loopback
 
 if TYPE_CHECKING:
     from kactors.programs.process import Process
@@ -33,6 +36,9 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 _BYTES: Final = 65_536
+_DATAGRAM_BYTES_MAX: Final = 65_507
+_DATAGRAMS_QUEUED_MAX: Final = 256
+"""About as many small datagrams as the default receive buffer of Linux holds."""
 _AGAIN: Final = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
 
 
@@ -144,9 +150,23 @@ class Wire(_Pair):
     def close(self) -> None:
         """Close the connection, after what the program has written."""
         self.send()
-        self.process.disowns(self.endpoint)
-        self.endpoint.close()
+        with suppress(OSError):
+            while self._out and (data := self.inner.recv(_BYTES)):
+                self._out += data
         super().close()
+        self.process.disowns(self.endpoint)  # it outlives the process, too
+        self._linger()
+
+    def _linger(self) -> None:
+        """Send what did not fit into the peer's window before the close, as a kernel does."""
+        endpoint = self.endpoint
+        if endpoint.sending and not endpoint.unread:
+            self._out = self._out[endpoint.push(self._out) :]
+            if self._out:
+                endpoint.changed = self._linger
+                return
+        self.process.disowns(endpoint)
+        endpoint.close()
 
     def check(self) -> None:
         """Raise the error that has broken the connection, once all earlier data has been read."""
@@ -195,6 +215,68 @@ class ListeningWire(_Pair):
         super().close()
 
 
+class DatagramWire(_Pair):
+    """A UDP socket; it is readable while a datagram waits.
+
+    Raises:
+        OSError: the port is in use.
+    """
+
+    def __init__(self, process: Process, descriptor: int, address: Any) -> None:
+        host, stack = address[0], process.stack
+        self._datagrams = Datagrams.of(stack.network)
+        self._binding = Binding(
+            LOCAL if is_loopback(host) else EVERY,
+            address[1] or stack.free_port(),
+            receiver=DatagramSocket(self._arrive),
+        )
+        if not self._datagrams.bind(stack, self._binding):
+            raise OSError(errno.EADDRINUSE, os.strerror(errno.EADDRINUSE))
+        super().__init__(process, descriptor)
+        self._host = addresses_of(process, host or "0.0.0.0")[0]  # noqa: S104 - simulated
+        self._queue: deque[Datagram] = deque()
+
+    @property
+    def names(self) -> tuple[Any, Any]:
+        """The socket's address, and that of its peer if it is connected."""
+        return socket_address(self._host, self._binding.port), self._binding.peer
+
+    def connect(self, address: Any) -> None:
+        """Send to one address by default, and receive only from it."""
+        self._binding.peer = addresses_of(self.process, address[0])[0], address[1]
+
+    def send_to(self, data: Any, address: Any = None) -> int:
+        """Send a datagram; return its size."""
+        address, data = address or self._binding.peer, bytes(data)
+        if address is None or len(data) > _DATAGRAM_BYTES_MAX:
+            number = errno.EDESTADDRREQ if address is None else errno.EMSGSIZE
+            raise OSError(number, os.strerror(number))
+        host = addresses_of(self.process, address[0])[0]
+        self._datagrams.send(self.process.stack, self._binding.port, host, address[1], data)
+        return len(data)
+
+    def _arrive(self, datagram: Datagram) -> None:
+        if len(self._queue) < _DATAGRAMS_QUEUED_MAX:
+            if not self._queue:
+                self.inner.send(b"+")
+            self._queue.append(datagram)
+            self.process.wires.changed()
+
+    def receive(self, size: int) -> tuple[bytes, Any]:
+        """Return the next datagram, cut to a size, and its sender."""
+        if not self._queue:
+            raise BlockingIOError
+        datagram = self._queue.popleft()
+        if not self._queue:
+            os.read(self.descriptor, 1)
+        return datagram.data[:size], socket_address(*datagram.sender)
+
+    def close(self) -> None:
+        """Release the port."""
+        self._datagrams.unbind(self.process.stack, self._binding)
+        super().close()
+
+
 class Wires:
     """The simulated sockets of a process."""
 
@@ -206,6 +288,12 @@ class Wires:
     def of(self, sock: Any) -> None:
         """Remember a socket object, to close it at the end of the process."""
         self._sockets.add(sock)
+
+    def of_datagrams(self, process: Process, sock: Any, address: Any = ("", 0)) -> DatagramWire:
+        """Return the wire of a UDP socket, which is bound first if it has none."""
+        wire: DatagramWire | None = self.find(sock.fileno())
+        self.of(sock)
+        return wire or DatagramWire(process, sock.fileno(), address)
 
     def add(self, wire: Any) -> None:
         """Register a simulated socket under its descriptor."""
@@ -234,6 +322,15 @@ class Wires:
         for thread in self._waiting:
             thread.wake()
 
+    @contextmanager
+    def waking(self, thread: Any) -> Iterator[None]:
+        """Wake a thread whenever a socket changes."""
+        self._waiting[thread] = None
+        try:
+            yield
+        finally:
+            self._waiting.pop(thread, None)
+
     def pump(self) -> None:
         """Move bytes on all sockets."""
         for wire in tuple(self._wires.values()):
@@ -242,7 +339,7 @@ class Wires:
     def end(self) -> None:
         """Forget all sockets, without closing their connections: the process does that."""
         for wire in self._wires.values():
-            wire.inner.close()
+            (wire if isinstance(wire, DatagramWire) else wire.inner).close()
         self._wires.clear()
         for sock in tuple(self._sockets):
             _socket.socket.close(sock)
@@ -258,8 +355,7 @@ class Wires:
         """
         process = thread.process
         deadline = None if timeout is None else process.monotonic() + timeout
-        self._waiting[thread] = None
-        try:
+        with self.waking(thread):
             while True:
                 wire.pump()
                 try:
@@ -276,5 +372,3 @@ class Wires:
                 if left is not None and left <= 0:
                     raise TimeoutError("timed out")
                 thread.wait(left)
-        finally:
-            self._waiting.pop(thread, None)

@@ -22,11 +22,15 @@ class Mirror:
 
     Args:
         now_ns: returns true time.
+
+    Attributes:
+        syncs: the number of syncs that are under way.
     """
 
     def __init__(self, disk: SimDisk, now_ns: Callable[[], int]) -> None:
         self._disk = disk
         self._now_ns = now_ns
+        self.syncs = 0
         self._unsynced: deque[tuple[int, Content | str, int]] = deque()
         self._named: dict[Content, tuple[str, int]] = {}
 
@@ -79,7 +83,11 @@ class Mirror:
         took_ns = disk._latency.draw_ns(DiskOperation.SYNC, size_bytes, disk._random_for("latency"))
         if took_ns:
             disk.felt["slow"] += disk.faults.slowdown > 1
-            sleep(took_ns * disk.faults.slowdown / 1e9)
+            self.syncs += 1
+            try:
+                sleep(took_ns * disk.faults.slowdown / 1e9)
+            finally:
+                self.syncs -= 1
 
     # -- changes -------------------------------------------------------------------------
 

@@ -22,10 +22,10 @@ from kactors.transport.memory import MemoryHub
 from tests.programs.running import run
 
 
-def send_datagram() -> None:
-    """Use UDP."""
+def receive_ancillary_data() -> None:
+    """Use `recvmsg`."""
     with socket.socket(type=socket.SOCK_DGRAM) as ours:
-        ours.sendto(b"hello", ("b", 53))
+        ours.recvmsg(1)
 
 
 def connect_locally() -> None:
@@ -37,8 +37,8 @@ def connect_locally() -> None:
 @pytest.mark.parametrize(
     ("action", "advice"),
     [
-        (send_datagram, "use a protocol over TCP"),
-        (connect_locally, "only TCP is simulated"),
+        (receive_ancillary_data, "use `recv` or `recvfrom`"),
+        (connect_locally, "only TCP and UDP are simulated"),
         (lambda: subprocess.run(["true"], check=False), "run_program"),
         (lambda: os.system("true"), "run_program"),
         (lambda: os.fork(), "run_program"),  # noqa: PLW0108 - replaced later
@@ -61,10 +61,9 @@ def test_a_program_cannot_leave(world: World, action: Callable[[], Any], advice:
     ("call", "advice"),
     [
         (lambda loop: loop.add_reader(0, print), "use streams"),
-        (lambda loop: loop.create_datagram_endpoint(asyncio.DatagramProtocol), "only TCP"),
         (lambda loop: loop.create_unix_connection(asyncio.Protocol, "x"), "only TCP"),
         (lambda loop: loop.subprocess_exec(asyncio.SubprocessProtocol, "true"), "run_program"),
-        (lambda loop: loop.sock_recv(None, 1), "use streams"),
+        (lambda loop: loop.connect_read_pipe(asyncio.Protocol, None), "use streams"),
     ],
 )
 def test_a_loop_says_what_it_has_not(world: World, call: Callable[[Any], Any], advice: str) -> None:

@@ -4,7 +4,7 @@ In the order of reading:
 
 * `program`: what `WorldHost.run_program` starts for an executable; `process`: one life of it;
   `container`: the same in a container;
-* `sockets`, `connections` and `datagrams`: its sockets on the simulated network;
+* `sockets` and `connections`: its sockets on the simulated network;
 * `installation`: the machine's files that it needs; `machine_disk`, `disk` and `mounts`: its host's
   files; `keeper`: their namespaces; `journal`: the same again for copies of a run;
 * `supervisor`: the messages with the tracer, which is in C, in the folder ``supervisor``, and

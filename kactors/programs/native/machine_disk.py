@@ -13,7 +13,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors import platforms
-from kactors.programs.native.disk import NAMESERVER, HostFolder, Sandbox
+from kactors.programs.name_server import NAMESERVER
+from kactors.programs.native.disk import HostFolder, Sandbox
 from kactors.programs.native.mounts import Mount
 
 if TYPE_CHECKING:

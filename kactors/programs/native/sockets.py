@@ -11,15 +11,15 @@ from struct import Struct
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from weakref import WeakKeyDictionary
 
-from kactors.programs.native.addresses import ADDRESS_SIZE, Address, pack_address, unpack_address
-from kactors.programs.native.connections import Connection
-from kactors.programs.native.datagrams import (
+from kactors.programs.datagrams import (
     Datagram,
     Datagrams,
     DatagramSocket,
     is_broadcast,
     is_multicast,
 )
+from kactors.programs.native.addresses import ADDRESS_SIZE, Address, pack_address, unpack_address
+from kactors.programs.native.connections import Connection
 from kactors.programs.native.supervisor import FromTracer, Message, ToTracer
 from kactors.transport.streams.base import AddressInUse
 from kactors.transport.streams.sim.endpoint import Backlog

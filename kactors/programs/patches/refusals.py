@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from kactors.programs.thread import ProgramThread
 
 
-_DATAGRAMS: Final = "only TCP is simulated: use a protocol over TCP"
+_NO_RECVMSG: Final = "ancillary data is not simulated: use `recv` or `recvfrom`"
 _THREADS: Final = "a real thread would run outside of the simulated world: use `threading.Thread`"
 _PROCESSES: Final = (
     "a real process would run outside of the simulated world: use threads or a single worker, or "
@@ -56,8 +56,7 @@ def _refuse_functions(
 
 def replacements() -> Iterator[Replacement]:
     """Yield replacements that raise `NotSimulated`."""
-    names = ("sendto", "recvfrom", "recvfrom_into", "recvmsg")
-    yield from _refuse_functions(socket.socket, "socket.", names, _DATAGRAMS)
+    yield from _refuse_functions(socket.socket, "socket.", ("recvmsg",), _NO_RECVMSG)
     yield from _refuse_functions(subprocess.Popen, "subprocess.Popen.", ("__init__",), _PROCESSES)
     processes = ("system", "fork", "forkpty", "posix_spawn", "posix_spawnp", "execv", "execve")
     yield from _refuse_functions(os, "os.", processes, _PROCESSES)
@@ -70,6 +69,7 @@ def replacements() -> Iterator[Replacement]:
         (threading.Thread, ("start",)),
         (threading.Condition, ("wait",)),
         (socket.socket, ("connect", "connect_ex", "bind", "listen", "accept")),
+        (socket.socket, ("sendto", "recvfrom", "recvfrom_into")),
         (socket, lookups),
         (select, ("select",)),
         (selectors.DefaultSelector, ("select",)),

@@ -33,7 +33,8 @@ def _start_thread(thread: "ProgramThread", new: Any) -> None:
             raise
         except SystemExit:
             pass
-        except BaseException:  # noqa: BLE001 - reported as Python does
+        except BaseException as error:  # noqa: BLE001 - reported as Python does
+            process.failed(error)
             arguments = threading.ExceptHookArgs([*sys.exc_info(), new])
             threading.excepthook(arguments)
 

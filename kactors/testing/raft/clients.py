@@ -4,7 +4,7 @@ Every number is written only once, which makes the history easy to check; see
 `kactors.checking.linearizability`.
 """
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from enum import StrEnum
 from itertools import count
 from typing import TYPE_CHECKING, Any
@@ -267,14 +267,12 @@ class Clients:
             return
         # Raft alone may commit a command twice, if a message that carries it is repeated.
         repeated = {number for number, write in self._writes.items() if write.is_repeated}
+        # A write without an answer explains nothing unless it was read, and slows down the search.
         seen = {read.value for read in self._reads.values()}
-        history = [
-            operation
-            for operation in self.history()
-            if (operation.result if isinstance(operation.action, Get) else operation.action.value)  # type: ignore[union-attr]
-            not in repeated
-            and (not operation.unknown or operation.action.value in seen)  # type: ignore[union-attr]
-        ]
+        unseen = {
+            number for number, write in self._writes.items() if write.return_ns is None
+        } - seen
+        history = self.history(without=repeated | unseen)
         result = check(history)
         if result.verdict is Verdict.UNKNOWN:
             self._world.limits[UNDECIDED] = None
@@ -288,6 +286,11 @@ class Clients:
         """Return whether a write was acknowledged."""
         write = self._writes.get(number)
         return write is not None and write.return_ns is not None
+
+    def is_done(self, number: int | None) -> bool:
+        """Return whether a write was acknowledged, or is committed."""
+        write = self._writes.get(number or 0)
+        return write is not None and bool(write.index or write.return_ns is not None)
 
     def readers(self, processes: Sequence["Process"]) -> list["Process"]:
         """Return the members that have to accept a read once the faults have ended.
@@ -308,8 +311,8 @@ class Clients:
         read = self._reads.get(number)
         return read is not None and read.return_ns is not None
 
-    def history(self) -> list[Operation]:
-        """Return the operations of all clients; unwritten registers are absent."""
+    def history(self, without: Container[int] = ()) -> list[Operation]:
+        """Return the operations of all clients, except on some values; None was never written."""
         writes = [
             Operation(
                 client=f"writer-{number}",
@@ -320,7 +323,7 @@ class Clients:
                 return_sequence=write.return_sequence,
             )
             for number, write in self._writes.items()
-            if write.answer is not Answer.REFUSED
+            if write.answer is not Answer.REFUSED and number not in without
         ]
         reads = [
             Operation(
@@ -333,6 +336,6 @@ class Clients:
                 return_sequence=read.return_sequence,
             )
             for number, read in self._reads.items()
-            if read.return_ns is not None
+            if read.return_ns is not None and read.value not in without
         ]
         return sorted((*writes, *reads), key=lambda operation: operation.call_ns)

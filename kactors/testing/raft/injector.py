@@ -182,7 +182,7 @@ class Injector:
         """Pause a process; a lease that counts ticks needs its timers to run first afterwards."""
         if fault.kind is Kind.STOP and not self._may_stop:
             return False
-        process.pauses.append(effect)
+        process.suspend(effect)
         self.world.after(fault.span_ms * _MS, process.resume, effect)
         return True
 
@@ -362,15 +362,9 @@ class Injector:
         loss = (150, 400)[fault.pick % 2] if fault.kind is Kind.LOSS else 0
         echo = (100, 300)[fault.pick % 2] if fault.kind is Kind.DUPLICATE else 0
         burst = (effect, loss, echo)
-        bursts = self.world.network.bursts
-        bursts.append(burst)
-        self.world.after(fault.span_ms * _MS, self._end_burst, burst)
+        self.world.network.begin_burst(burst)
+        self.world.after(fault.span_ms * _MS, self.world.network.end_burst, burst)
         return True
-
-    def _end_burst(self, burst: tuple[Effect, int, int]) -> None:
-        bursts = self.world.network.bursts
-        if burst in bursts:
-            bursts.remove(burst)
 
     # The cluster at work
 

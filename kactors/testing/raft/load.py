@@ -1,11 +1,13 @@
 """Loads Raft implementations by name, and adapts plain classes."""
 
 from functools import cache
+from types import ModuleType
 from typing import Any, Final
 
 from kactors.errors import KactorsError
 from kactors.search.user_code import CannotLoad, load_named, located
 from kactors.testing.raft.class_adapter import ClassRaft, UnknownShape
+from kactors.testing.raft.errors import HarnessError
 from kactors.testing.raft.ours import OURS
 from kactors.testing.raft.protocol import Implementation
 from kactors.testing.raft.traits import missing_for_traits
@@ -22,7 +24,9 @@ _ADAPTER: Final = ("bootstrap", "new_disk", "capabilities", "promises")
 
 
 def implementation_of(loaded: Implementation | type[Any]) -> Implementation:
-    """Return an implementation unchanged; adapt a plain class."""
+    """Return an implementation unchanged; adapt a plain class, or a module that starts members."""
+    if isinstance(loaded, ModuleType):
+        return load_implementation(loaded.__name__)
     if isinstance(loaded, type):
         return _as_implementation(loaded)  # type: ignore[arg-type]  # classes have hashes
     return loaded
@@ -41,13 +45,22 @@ def load_implementation(text: str) -> Implementation:
     """Return the implementation ``module:NAME``; by default the project's own.
 
     Args:
-        text: the name of a class with ``tick``, ``receive`` and ``propose``, or of an adapter.
+        text: the name of a class with ``tick``, ``receive`` and ``propose``, or of an adapter;
+            or only the name of a module with ``start`` and ``submit``.
 
     Raises:
         NoImplementation: there is none, or something is missing.
     """
     if not text:
         return OURS
+    if ":" not in text:
+        # It loads asyncio and the simulated hosts, which the other implementations do without.
+        from kactors.testing.raft.hosted.implementation import HostedRaft
+
+        try:
+            return HostedRaft(text.removesuffix(".py"))
+        except HarnessError as problem:
+            raise NoImplementation(str(problem)) from problem
     try:
         implementation = implementation_of(load_named(text))
     except CannotLoad as problem:

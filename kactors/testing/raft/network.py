@@ -161,6 +161,15 @@ class Network:
             for count, message in enumerate(held):
                 self._deliver_at(now_ns + count, source, target, message)
 
+    def begin_burst(self, burst: tuple[Effect, int, int]) -> None:
+        """Raise the rates of lost and repeated messages; see `bursts`."""
+        self.bursts.append(burst)
+
+    def end_burst(self, burst: tuple[Effect, int, int]) -> None:
+        """Let the rates be normal again."""
+        if burst in self.bursts:
+            self.bursts.remove(burst)
+
     def replay(
         self, now_ns: int, source: int, target: int, pick: int, *, backwards: bool = False
     ) -> int:

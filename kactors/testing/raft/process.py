@@ -255,6 +255,10 @@ class Process:
             if self.core is not None and not self.pauses:
                 self.act(self._tick)
 
+    def suspend(self, effect: Effect) -> None:
+        """Begin a pause."""
+        self.pauses.append(effect)
+
     def resume(self, effect: Effect) -> None:
         """End a pause; after the last one, execute all postponed ticks and actions."""
         if effect not in self.pauses:

@@ -101,8 +101,8 @@ def run(
         try:
             with suppress(Ignored):
                 _run_chaos_phase(world, schedule)
-                if liveness and not run_progress_phase(world, schedule.calm):
-                    run_recovery_phase(world, schedule.calm)
+                if liveness:
+                    recover(world, schedule.calm)
             world.clients.check_history()
         except Broken as broken:
             violation = broken.violation
@@ -126,9 +126,17 @@ def run(
     )
 
 
+def recover(world: World, calm: Calm) -> None:
+    """End the faults, and check that the cluster, or a quorum of it, works again."""
+    if hasattr(world, "recover"):  # that of programs knows what can be observed of them
+        world.recover(calm)
+    elif not run_progress_phase(world, calm):
+        run_recovery_phase(world, calm)
+
+
 def _run_chaos_phase(world: World, schedule: Schedule) -> None:
     injector = Injector(world)
-    timeout_ns = schedule.knobs.election_ticks * schedule.knobs.tick_ms * _MS
+    timeout_ns = world.knobs.election_ticks * world.knobs.tick_ms * _MS
     world.begin()
     world.run_for(schedule.warm_up_ms * _MS)
     for fault in schedule.faults:

@@ -23,7 +23,7 @@ from kactors.testing.raft.knobs import Knobs
 from kactors.testing.raft.load import implementation_of
 from kactors.testing.raft.ours import OURS
 from kactors.testing.raft.protocol import Capability, Implementation
-from kactors.testing.raft.recovery_phase import run_recovery_phase
+from kactors.testing.raft.run import recover
 from kactors.testing.raft.schedule import Calm, Fault, Kind, Schedule, Target, fitted
 from kactors.testing.raft.subject import Scope
 from kactors.testing.raft.survive import NoViolation, explain, warn_of
@@ -207,6 +207,7 @@ class RaftMachine(RuleBasedStateMachine):
         if not hasattr(self, "world"):
             return
         with self._opened:
-            self._step(run_recovery_phase, self.world, Calm.ALL)
+            self._step(recover, self.world, Calm.ALL)
+            self._step(self.world.clients.check_history)
             self._step(self.world.clients.check_history)
         warn_of((*untested_sizes(self._tested, self._scope.members), *self.world.limits))

@@ -151,6 +151,8 @@ def _code_to_reproduce(implementation: Implementation) -> str:
     """Return the Python code that runs a schedule with an implementation."""
     if implementation is OURS:
         return "survives(schedule)"
+    if hasattr(implementation, "world_class"):  # its name is that of the user's module
+        return f"survives(schedule, {implementation.name})"
     cls = getattr(implementation, "made", None)
     return f"survives(schedule, {cls.__name__ if cls else type(implementation).__name__})"
 

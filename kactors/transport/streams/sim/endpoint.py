@@ -129,6 +129,8 @@ class Endpoint:
         """Send as much of ``data`` as the window permits; return how much that was."""
         size = min(len(data), self.room)
         view = memoryview(data)
+        if size and (on_send := self.stack.network.on_send) is not None:
+            on_send(self.stack)
         for begin in range(0, size, SEGMENT_BYTES):
             self.flow.send(SegmentKind.DATA, bytes(view[begin : min(begin + SEGMENT_BYTES, size)]))
         self.room -= size

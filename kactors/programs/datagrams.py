@@ -11,13 +11,11 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import attrs
 
-from kactors.programs.native.disk import NAMESERVER
-from kactors.programs.native.name_server import answer_to
+from kactors.programs.name_server import NAMESERVER, answer_to
 from kactors.transport.streams.base import HostNotFound
 from kactors.transport.streams.sim.ports import EVERY, Binding, is_loopback
 
 if TYPE_CHECKING:
-    from kactors.programs.native.addresses import Address
     from kactors.transport.streams.sim.tcp_stack import TcpNetwork, TcpStack
 
 _KIND: Final = 65
@@ -35,8 +33,8 @@ class Datagram(NamedTuple):
         loops: whether a multicast also reaches the sender's host.
     """
 
-    sender: Address
-    target: Address
+    sender: tuple[str, int]
+    target: tuple[str, int]
     data: bytes
     hops: int = 64
     traffic_class: int = 0
@@ -73,12 +71,17 @@ def is_broadcast(stack: TcpStack, address: str) -> bool:
 
 
 class Datagrams:
-    """All UDP sockets of a simulated world."""
+    """All UDP sockets of a simulated world.
+
+    Attributes:
+        carrier: takes each datagram instead of the links, for a harness with a network of its own.
+    """
 
     def __init__(self, network: TcpNetwork) -> None:
         # Weak, or this value of `_networks` would keep its own key alive.
         self._network = weakref.proxy(network)
         self._hosts_at: dict[int, dict[str, None]] = {}  # by port, for multicasts and broadcasts
+        self.carrier: Callable[[TcpStack, Datagram], None] | None = None
 
     @staticmethod
     def of(network: TcpNetwork) -> Datagrams:
@@ -125,7 +128,9 @@ class Datagrams:
     def transmit(self, source: TcpStack, datagram: Datagram) -> None:
         """Send a datagram, which may be lost according to the link rules."""
         address, port = datagram.target
-        if address == NAMESERVER and port == _DNS:
+        if self.carrier is not None:
+            self.carrier(source, datagram)
+        elif address == NAMESERVER and port == _DNS:
             self._answer_dns_query(source, datagram)
         elif is_multicast(address) or is_broadcast(source, address):
             for target in self._neighbours(source, datagram):

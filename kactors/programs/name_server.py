@@ -7,6 +7,9 @@ from collections.abc import Callable
 from struct import Struct
 from typing import Final
 
+NAMESERVER: Final = "169.254.20.10"
+"""The name server of hosts, at the address of Kubernetes' node-local cache of DNS."""
+
 _HEAD: Final = Struct(">HHHHHH")
 _QUESTION: Final = Struct(">HH")
 _RECORD: Final = Struct(">HHHIH")

@@ -1,0 +1,282 @@
+"""Finds a Raft's state and its election timeout, in two runs before the tests.
+
+In the first, clients write to all members until some commands have arrived everywhere. Of all the
+attributes with a usual name, those are chosen that have behaved as their part does. In the second
+run the leader is isolated a few times, to see how long the others wait for it.
+"""
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from contextlib import closing, suppress
+from functools import partial
+from statistics import median
+from typing import TYPE_CHECKING, Any, Final
+
+import attrs
+
+from kactors.checking.raft_view import Role
+from kactors.search.user_code import located
+from kactors.testing.raft.descriptions import describe_exception
+from kactors.testing.raft.hosted.glue import BadGlue, Glue, commands_in
+from kactors.testing.raft.hosted.member import HostedProcess, Life
+from kactors.testing.raft.hosted.state import (
+    Layout,
+    LogShape,
+    Path,
+    candidates,
+    entries_of,
+    follow,
+    named_role,
+    role_key,
+    vote_key,
+)
+from kactors.testing.raft.hosted.world import HostedWorld
+from kactors.testing.raft.knobs import Knobs
+from kactors.testing.raft.schedule import Effect, Kind
+from kactors.testing.raft.world import Broken
+
+if TYPE_CHECKING:
+    from kactors.testing.raft.hosted.implementation import HostedRaft
+
+_MS: Final = 1_000_000
+#: The time within which a cluster has to work.
+_PATIENCE_NS: Final = 300_000 * _MS
+_COMMANDS: Final = 3
+_FAILOVERS: Final = 3
+#: The first of two followers times out after about this many of their shortest timeouts.
+_FIRST_OF_TWO: Final = 1.2
+
+#: The values of all places that may hold a part of the state; the path is None for a pointer.
+Sample = dict[tuple[str, Path | None], Any]
+
+
+@attrs.frozen
+class Survey:
+    """The result of the first run.
+
+    Attributes:
+        members: the size of the cluster.
+        works: whether commands were replicated or confirmed.
+        start_ms: the time until the first one was.
+        answers, reads, saves: whether the members confirm writes, have ``read``, and write files.
+        timeout: the user's ``ELECTION_TIMEOUT``.
+    """
+
+    layout: Layout
+    members: int
+    works: bool
+    start_ms: int
+    answers: bool
+    reads: bool
+    saves: bool
+    timeout: float | None
+
+
+class _SurveyWorld(HostedWorld):
+    """A world that samples the members, from the moment of their start."""
+
+    def __init__(self, implementation: "HostedRaft", members: int) -> None:
+        super().__init__(implementation, Knobs(members=members, load_ms=0), 1)
+        self.samples: list[Sample] = []
+        self.problems: dict[str, str] = {}
+        self.glue: Glue | None = None
+
+    def started(self, life: Life) -> None:
+        """Sample a new member."""
+        self.glue = life.glue
+        life.call(partial(self._sample, life), lambda _: None)
+
+    def ended(self, process: HostedProcess, life: Life, error: Exception) -> None:
+        """Refuse a member that does not even start."""
+        if isinstance(error, BadGlue):
+            self.unsupported = error
+        elif life.node is None:
+            what = "cannot be started" if life.glue else "cannot be imported"
+            self.unsupported = BadGlue(f"it {what}:\n{describe_exception(error)}")
+        else:  # a failure that the tests will explain
+            process.stop()
+
+    def _sample(self, life: Life) -> Sample:
+        assert life.glue is not None, "the member has started"
+        pointers, sample = life.glue.pointers, {}
+        found = [(part, path) for part, path in candidates(life.node) if part not in pointers]
+        for part, path in [*((part, None) for part in pointers if pointers[part]), *found]:
+            try:
+                value = part == "compaction" or follow(life.node, path or pointers[part])
+                sample[part, path] = _copy(part, value)
+            except Exception as error:  # noqa: BLE001 - whatever the user's attribute raises
+                if path is None:
+                    self.problems[part] = f"{type(error).__name__}: {located(error)}"
+        self.samples.append(sample)
+        return sample
+
+    def sample_all(self) -> list[Sample]:
+        """Return a sample of each member that has started."""
+        results: list[Any] = []
+        for process in self.running:
+            if process.core.node is not None:
+                process.core.call(partial(self._sample, process.core), results.append)
+        for _ in range(100):
+            self.run_for(_MS if not results else 100 * _MS)
+            if len(results) == sum(process.core.node is not None for process in self.running):
+                break
+        return [result for result in results if isinstance(result, dict)]
+
+
+def _copy(part: str, value: Any) -> Any:
+    if part == "log":
+        return entries_of(value)
+    return {"role": role_key, "vote": vote_key}.get(part, lambda same: same)(value)
+
+
+def survey(implementation: "HostedRaft", members: int) -> Survey:
+    """Run a cluster without faults, and find out how its members keep their state.
+
+    Raises:
+        BadGlue: the members cannot be started, or ``STATE`` points to nothing.
+    """
+    with closing(_SurveyWorld(implementation, members)) as world:
+        world.begin()
+        span_ns, start_ns, latest = 20 * _MS, 0, world.sample_all()
+        while world.now_ns < _PATIENCE_NS and world.running and not world.is_exhausted:
+            replicated = max(world.clients.acknowledged, _replicated(latest))
+            start_ns = start_ns or (world.now_ns if replicated else 0)
+            if replicated >= _COMMANDS:
+                break
+            for process in world.running:
+                world.clients.write(process)
+            world.run_for(span_ns)
+            span_ns += 0 if replicated else span_ns // 3
+            latest = world.sample_all()
+        world.run_for(world.now_ns if start_ns else 0)  # so that all have committed everything
+        latest = world.sample_all() or world.samples[-1:]
+        if world.glue is None or any(process.core.node is None for process in world.running):
+            raise BadGlue(
+                f"start() of {implementation.name} does not return: yield the member before "
+                "the call that runs forever"
+            )
+        for part, pointer in world.glue.pointers.items():
+            if pointer and not any((part, None) in sample for sample in latest):
+                raise BadGlue(f"STATE[{part!r}] cannot be read: {world.problems[part]}")
+        files = world.member(1).host.files
+        files.adopt_changes()  # those of SQLite
+        return Survey(
+            _layout_of(world.samples, latest), members, bool(start_ns), start_ns // _MS,
+            answers=world.clients.acknowledged > 0, reads=world.glue.read is not None,
+            saves=any(content and "__pycache__" not in name for name, content in files.mirror.entries().items()),
+            timeout=world.glue.election_timeout,
+        )  # fmt: skip
+
+
+def _columns(samples: Sequence[Sample], part: str) -> dict[Path | None, list[Any]]:
+    """Return the values of each place of a part that all samples have."""
+    return {
+        path: [sample[kind, path] for sample in samples]
+        for kind, path in (samples[0] if samples else ())
+        if kind == part and all((kind, path) in sample for sample in samples)
+    }
+
+
+def _commands(log: list[Any]) -> int:
+    return sum(bool(commands_in(entry)) for entry in log)
+
+
+def _replicated(latest: Sequence[Sample]) -> int:
+    """Return the number of commands that most members have in a log."""
+    logs = _columns(latest, "log").values()
+    return max((sorted(map(_commands, column))[len(column) // 2] for column in logs), default=0)
+
+
+def _layout_of(samples: Sequence[Sample], latest: Sequence[Sample]) -> Layout:
+    """Choose a place for each part: the first that has behaved like it, or else the first."""
+    paths: dict[str, Path | None] = {}
+
+    def first_value(part: str, path: Path | None) -> Any:
+        return next(sample[part, path] for sample in samples if (part, path) in sample)
+
+    for part in ("term", "commit_index", "first_index", "vote"):
+        columns = {
+            path: column
+            for path, column in _columns(latest, part).items()
+            if all(
+                " at 0x" not in str(value) if part == "vote" else type(value) in (int, type(None))
+                for value in column
+            )
+            and (part != "vote" or "True" not in column)
+        }
+        changed = [path for path in columns if {*columns[path]} != {first_value(part, path)}]
+        if columns:
+            paths[part] = [*changed, *columns][0]
+    roles: Mapping[str, Role] = {}
+    for path, column in sorted(_columns(latest, "role").items(), key=lambda item: _rank(item[1])):
+        if _rank(column) < 3:
+            paths["role"], roles = path, _roles_of(column)
+            break
+    terms = _columns(latest, "term").get(paths.get("term", ()), [None])
+    shape = None
+    for path, logs in _columns(latest, "log").items():
+        if shape is None and (shape := LogShape.of(max(logs, key=len), max(terms, key=bool))):
+            paths["log"] = path
+    if shape is None:
+        paths.pop("commit_index", None)
+        paths.pop("first_index", None)
+    commit, log = (("commit_index", paths.get("commit_index", ())), ("log", paths.get("log", ())))
+    # No member may have committed more than it has, and a new one has committed all that it has.
+    offsets = [
+        len(sample[log]) - sample[commit]
+        for sample in samples
+        if log in sample and sample.get(commit) is not None
+    ]
+    is_indexed = "first_index" in paths or (shape is not None and shape.index is not None)
+    first_offsets = [offset for offset in offsets if offset >= offsets[0] - 1]
+    return Layout(
+        paths, roles, first_value("vote", paths["vote"]) if "vote" in paths else None, shape,
+        commit_offset=min(first_offsets, default=0),
+        first_index=first_value("first_index", None) if "first_index" in paths else 0,
+        may_compact=not is_indexed and bool(_columns(latest, "compaction")),
+    )  # fmt: skip
+
+
+def _rank(column: list[str]) -> int:
+    """Return how well the values of a cluster fit a role: 0 is the best, and 3 not at all."""
+    roles = [named_role(key) for key in column]
+    if all(roles) and column[0] not in ("True", "False"):
+        return 0 if Role.LEADER in roles else 2
+    return 1 if _roles_of(column) or Role.LEADER in roles else 3
+
+
+def _roles_of(column: list[str]) -> dict[str, Role]:
+    """Return the roles of values such as numbers: the leader's is the one that no other has."""
+    counts = Counter(column).most_common()
+    if any(map(named_role, column)) or len(counts) != 2 or counts[1][1] != 1:
+        return {}
+    return {counts[0][0]: Role.FOLLOWER, counts[1][0]: Role.LEADER}
+
+
+def failover_ms(implementation: "HostedRaft", members: int) -> int | None:
+    """Return the election timeout, by the time until a leader is replaced; None if none is."""
+    waits: list[int] = []
+    knobs = Knobs(members=members, load_ms=0)
+    # A violation is left to the tests, which explain it.
+    with closing(HostedWorld(implementation, knobs, 1)) as world, suppress(Broken):
+        world.begin()
+        world.run_for(2 * implementation.start_ms * _MS)
+        while len(waits) < _FAILOVERS and (leader := world.leader()) is not None:
+            others = [process for process in world.running if process is not leader]
+            links = [(leader.member, other.member) for other in others]
+            began_ns, views = world.now_ns, [process.view for process in others]
+            world.network.cut(
+                cut := Effect(Kind.ISOLATE), [*links, *(link[::-1] for link in links)]
+            )
+            while [_office(process.view) for process in others] == list(map(_office, views)):
+                if world.now_ns - began_ns > _PATIENCE_NS or world.is_exhausted:
+                    return None
+                world.run_for(max(_MS, (world.now_ns - began_ns) // 20))
+            waits.append(world.now_ns - began_ns)
+            world.network.mend(cut)
+            world.run_for(max(6 * waits[-1], 1000 * _MS))
+    return max(10, round(median(waits) / _FIRST_OF_TWO / _MS)) if waits else None
+
+
+def _office(view: Any) -> Any:
+    return view and view[:2]

@@ -1,0 +1,154 @@
+"""A Raft with its own I/O as an implementation of the harness."""
+
+from typing import Any, Final
+
+import attrs
+
+from kactors.testing.raft.fault_choice import NAMES
+from kactors.testing.raft.hosted.calibration import failover_ms, survey
+from kactors.testing.raft.hosted.state import Layout
+from kactors.testing.raft.hosted.world import HostedWorld
+from kactors.testing.raft.knobs import Knobs
+from kactors.testing.raft.protocol import Adapter, Capability
+from kactors.testing.raft.schedule import Kind, Schedule
+
+#: The faults after which a member starts again with what it has saved, or that need a disk.
+_OF_DISKS: Final = frozenset(
+    kind
+    for kind, name in NAMES.items()
+    if any(word in name for word in ("bounce", "boot", "disk", "torn"))
+)
+_INSTEAD: Final = (Kind.ISOLATE, Kind.STOP, Kind.PROPOSE_AND_ISOLATE)
+#: The rules that need each part of the state.
+_RULES: Final = {
+    "role": "one leader in a term, leader completeness, leader append-only and commits on a quorum",
+    "term": "one leader in a term, leader completeness, rising terms and one vote in a term",
+    "vote": "one vote in a term",
+    "log": "log matching, leader append-only, leader completeness, state machine safety, commits "
+    "on a quorum, and that confirmed writes are committed",
+    "commit_index": "leader completeness, state machine safety, commits on a quorum, and that "
+    "confirmed writes are committed",
+}
+
+
+class HostedRaft(Adapter):
+    """The Raft that a module starts; see `kactors.testing.raft.hosted.glue`.
+
+    Args:
+        name: the name of the module. Only the members import it, each for itself.
+
+    Attributes:
+        layout: where the members keep their state.
+        timeout_ms: their election timeout, to which the times of all schedules are scaled.
+        start_ms: the time that a new cluster needs until it works.
+        answers: whether they confirm writes.
+        saves: whether they write files.
+        limits: sentences about what cannot be checked.
+
+    Raises:
+        BadGlue: the members cannot be started.
+    """
+
+    world_class = HostedWorld
+    #: Its leases are unknown, so only those clock faults are injected that any lease must survive.
+    monotonic_leases = True
+
+    def __init__(self, name: str) -> None:
+        self.name = name
+        self.layout = Layout()
+        self.timeout_ms, self.start_ms = 1000, 0
+        self.answers = self.always_leases = False
+        self.limits: list[str] = []
+        found = survey(self, 3)
+        self.layout, self.start_ms = found.layout, found.start_ms
+        self.answers, self.saves, self.always_leases = found.answers, found.saves, found.reads
+        if found.reads:
+            self.capabilities = frozenset({Capability.READS})
+        measured_ms = None if found.timeout else failover_ms(self, found.members)
+        self.timeout_ms = measured_ms or round(1000 * (found.timeout or 0)) or self.start_ms or 1000
+        self.limits = self._limits(is_timed=bool(measured_ms or found.timeout))
+
+    @property
+    def has_clients(self) -> bool:
+        """True if clients learn results from the members themselves."""
+        return self.answers or bool(self.capabilities)
+
+    def _limits(self, *, is_timed: bool) -> list[str]:
+        paths = self.layout.paths
+        limits = [
+            f"the {part.replace('_', ' ')} of {self.name} is not observed, so these rules were not "
+            f"checked: {rules}; let STATE point to {part!r}"
+            for part, rules in _RULES.items()
+            if part not in paths and (part != "commit_index" or "log" in paths)
+        ]
+        if not self.answers:
+            limits.append(
+                "submit() confirmed no write, so the answers to clients were not checked: let it "
+                "return True once its command is committed"
+            )
+        if not self.saves:
+            limits.append(
+                f"{self.name} writes no file, so no member was restarted; Raft needs its term, "
+                "vote and log after a restart"
+            )
+        if not is_timed:
+            limits.append(
+                "the election timeout could not be measured, so faults may have been too short or "
+                "too long: set ELECTION_TIMEOUT to its seconds"
+            )
+        return limits
+
+    @property
+    def summary(self) -> str:
+        """A sentence about what was found, so that users can correct it."""
+        places = ", ".join(
+            f"{part.replace('_', ' ')} in {'.'.join(path) if path else 'STATE'}"
+            for part, path in self.layout.paths.items()
+        )
+        return f"{self.name}: election timeout {self.timeout_ms / 1000:g} s; {places or 'no state'}"
+
+    def fit(self, schedule: Schedule) -> Schedule:
+        """Return a schedule in this Raft's own times, without faults that it cannot survive."""
+        knobs = schedule.knobs
+        drawn_ms = knobs.election_ticks * knobs.tick_ms
+
+        def scaled(span_ms: int) -> int:
+            return -(-span_ms * self.timeout_ms // drawn_ms)
+
+        faults = tuple(
+            attrs.evolve(
+                fault,
+                kind=fault.kind
+                if self.can_have(fault.kind)
+                else _INSTEAD[fault.pick % len(_INSTEAD)],
+                after_ms=scaled(fault.after_ms),
+                span_ms=scaled(fault.span_ms),
+            )
+            for fault in schedule.faults
+        )
+        kept = ("members", "in_order", "loss", "repeat", "echo", "read_thirds", "ask_any")
+        knobs = Knobs(
+            **{name: getattr(knobs, name) for name in kept},
+            # A call takes up to four trips with its handshake, and a sync may block the whole loop.
+            latency_ms=scaled(knobs.latency_ms // 4 or 1),
+            sync_ms=scaled(knobs.sync_ms // 4),
+            load_ms=scaled(knobs.load_ms and max(knobs.load_ms, drawn_ms // 5)),
+        )
+        return attrs.evolve(
+            schedule, knobs=knobs, faults=faults, wind_down_ms=scaled(schedule.wind_down_ms),
+            warm_up_ms=scaled(schedule.warm_up_ms) + max(0, self.start_ms - 2 * self.timeout_ms),
+        )  # fmt: skip
+
+    def can_have(self, kind: Kind) -> bool:
+        """Return whether a kind of fault is injected."""
+        return self.saves or kind not in _OF_DISKS
+
+    def new_disk(self, member: int) -> Any:
+        """Return nothing, because each host has a disk."""
+
+    def start(self, seat: Any) -> Any:
+        """Do nothing, because `HostedWorld` starts the members."""
+
+    def describe(self, message: Any) -> str:
+        """Return what a packet says."""
+        return str(message)

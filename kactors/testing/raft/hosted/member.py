@@ -1,0 +1,313 @@
+"""A member that is a program on a simulated host: its lives, its faults, and its clients' calls."""
+
+import asyncio
+import inspect
+import threading  # noqa: TID251 - the member's simulated threads
+from collections.abc import Callable
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
+
+from kactors.programs.current import current
+from kactors.programs.errors import NotSimulated
+from kactors.programs.program import make_program
+from kactors.search.user_code import located
+from kactors.storage.disk_faults import Chance, DiskOperation
+from kactors.testing.raft.clocks import Clocks
+from kactors.testing.raft.hosted.glue import (
+    FOLDER,
+    Address,
+    BadGlue,
+    Glue,
+    call_in,
+    command_text,
+    commands_in,
+)
+from kactors.testing.raft.hosted.network import Packet
+from kactors.testing.raft.hosted.rpc import rpc
+from kactors.testing.raft.hosted.watch import Watch
+from kactors.testing.raft.machine import REGISTERS, number_of
+from kactors.testing.raft.process import Process
+from kactors.testing.raft.schedule import Effect, Kind
+
+if TYPE_CHECKING:
+    from kactors.testing.raft.hosted.world import HostedWorld
+
+#: An answer within this time has waited neither for another member nor for the disk.
+_AT_ONCE_NS: Final = 50_000
+#: After so many steps without a packet or a sync, a member counts as polling.
+_IDLE_STEPS: Final = 50
+#: The share of an election timeout by which the timers of a polling member may be late.
+_SLACK: Final = 0.01
+_LINES_SHOWN: Final = 30
+#: Exceptions with which a server's handlers end whenever the network fails.
+_ORDINARY: Final = (OSError, EOFError, asyncio.CancelledError, asyncio.TimeoutError)
+
+
+class _HostClocks(Clocks):
+    """Passes the faults of clocks on to a simulated host."""
+
+    def __init__(self, world: "HostedWorld", machine: Any) -> None:
+        super().__init__(world)
+        self._machine = machine
+
+    def drift(self, percent: int) -> None:
+        """Let each second of the machine take this many percent of a true one."""
+        if (ppm := 10**8 // percent - 10**6) != self._machine.clock.drift_ppm:
+            self._machine.set_drift(ppm)
+
+    def step(self, span_ns: int, effect: Effect) -> None:
+        """Set the wall clock ahead, or back if the span is negative."""
+        super().step(span_ns, effect)
+        effect.felt = True
+        self._machine.clock.jump(span_ns)
+
+    def heal(self) -> None:
+        """End the drift, and make up for every step back."""
+        self._machine.clock.jump(self._highest_offset_ns - self._offset_ns)
+        super().heal()
+
+
+class HostedProcess(Process):
+    """A member of the cluster with its host, running or not.
+
+    Attributes:
+        core: the `Life` while the member runs.
+        idle_steps: the steps since the last packet or sync.
+    """
+
+    world: "HostedWorld"
+
+    def __init__(self, world: "HostedWorld", member: int) -> None:
+        super().__init__(world, member, None, joining=False)  # type: ignore[arg-type]  # its disk is not read
+        self.address = Address.of(member)
+        self.host = world.machines.hosts[self.address.name]
+        self.clocks = _HostClocks(world, self.host.machine)
+        self.watch = Watch(self)
+        self.idle_steps = 0
+        self.host.files.make_directory(FOLDER)
+
+    # Life
+
+    def start(self) -> None:
+        """Start the program with the files that its disk has kept."""
+        if self.core is not None or self.gone:
+            return
+        self.boot += 1
+        if not self.host.machine.up:
+            self.host.machine.restart()
+        self.world.note(self.member, "start", f"boot {self.boot}")
+        self.core = Life(self)
+        self.host.machine.spawn(self.core.live, name="member")
+
+    def crash(self, *, power: bool, torn: bool = False) -> None:
+        """Crash: with the power, unsynced writes may be lost, and if ``torn``, in any order."""
+        if self.core is not None:
+            self.host.machine.disk.faults.torn_writes = torn  # type: ignore[attr-defined]
+            self.watch.stopped()
+            self.stop()
+            self.world.machines.crash(self.address.name, power=power)
+
+    def suspend(self, effect: Effect) -> None:
+        """Suspend the process; in a pause, its kernel hangs too."""
+        super().suspend(effect)
+        effect.felt = True
+        machine: Any = self.host.machine
+        (machine.stop if effect.kind is Kind.STOP else machine.pause)()
+
+    def resume(self, effect: Effect) -> None:
+        """End a pause."""
+        if self.pauses == [effect]:
+            self.host.machine.resume()
+        super().resume(effect)
+
+    def rush(self, ticks: int) -> None:
+        """Do nothing, because a member's timers follow the clock that it has chosen."""
+
+    def act(self, action: Callable[..., Any], *arguments: Any) -> None:
+        """Execute an action; the member reacts to it in its own threads."""
+        action(*arguments)
+
+    # The disk and the network
+
+    def draw_ns(self, operation: DiskOperation, size_bytes: int, chance: Chance) -> int:
+        """Return the time that an operation of the disk takes; the power may fail meanwhile."""
+        del size_bytes
+        if operation is not DiskOperation.SYNC:
+            return 0
+        world = self.world
+        self.idle_steps = 0
+        if self.tear or self.writes_fail:
+            self._lose_power(torn=bool(self.tear))
+        self._count_step()
+        for effect in self.disk_effects:
+            effect.felt = True
+        usual_ns = max(world.sync_ns, world.timeout_ns // 1000) * self.slowness
+        return max(
+            usual_ns * (512 + chance.below(1024)) >> 10, self.stalled_until_ns - world.now_ns
+        )
+
+    def _count_step(self) -> None:
+        if self.fuse == 1:
+            self._lose_power(torn=False)
+        self.fuse = max(0, self.fuse - 1)
+
+    def _lose_power(self, *, torn: bool) -> None:
+        """Cut the power as soon as the running thread waits."""
+        if self.fuse_effect is not None:
+            self.fuse_effect.felt = True
+        self.world.after(0, partial(self.crash, power=True, torn=torn))
+
+    def sent(self) -> None:
+        """Record that the member sends something."""
+        self.idle_steps = 0
+        self.watch.has_sent = True
+        self._count_step()
+
+    def send(self, to: int, packet: Packet) -> None:
+        """Send a datagram, a call or its result."""
+        if to == self.member:
+            self.world.after(1000, packet.arrive)
+        else:
+            self.sent()
+            self.world.transmit(self.member, to, self.view.term if self.view else 0, packet)
+
+    def receive(self, source: int, message: Packet) -> None:
+        """Hand a packet to the member."""
+        del source
+        self.idle_steps = 0
+        message.arrive()
+
+
+class Life:
+    """One execution of a member's program; it observes the process from within.
+
+    Attributes:
+        glue: the user's module, once it is imported.
+        node: the object that ``start`` has returned; None until then.
+    """
+
+    def __init__(self, member: HostedProcess) -> None:
+        self._member = member
+        self._world = member.world
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._process: Any = None
+        self.glue: Glue | None = None
+        self.node: Any = None
+        self._program: Any = make_program(
+            member.host, self._main, name="member", environment={}, restart_after=None, files={},
+            own_modules=True,
+        )  # fmt: skip
+
+    async def live(self) -> None:
+        """Run the program until it is killed; any other end is a failure."""
+        await self._program.live()
+        end = self._program.exits[-1]
+        error = end.error
+        if not isinstance(error, Exception):
+            last_lines = self._program.output.strip().splitlines()[-_LINES_SHOWN:] or [""]
+            error = RuntimeError(
+                f"the process has exited with status {end.status}: {last_lines[-1]}"
+            )
+            error.add_note("\n".join(("Its last output:", *last_lines)))
+        self._world.after(0, self._world.ended, self._member, self, error)
+
+    def _main(self) -> Any:
+        assert current.thread is not None, "this is the program's main function"
+        self._process = current.thread.process
+        self._process.observer = self
+        self.glue = glue = Glue(self._world.implementation.name)
+        address = self._member.address
+        peers = [Address.of(other) for other in self._world.processes if other != address.number]
+        options = {"rpc": partial(rpc, self._member)} if glue.takes_rpc else {}
+        start = partial(glue.start, address, peers, FOLDER, **options)
+        if inspect.iscoroutinefunction(glue.start) or inspect.isasyncgenfunction(glue.start):
+            return self._main_on_loop(start())
+        result = start()
+        for node in result if inspect.isgenerator(result) else [result]:
+            self._started(node)
+        return threading.Event().wait()
+
+    async def _main_on_loop(self, result: Any) -> None:
+        self._loop = asyncio.get_running_loop()
+        if inspect.isasyncgen(result):
+            async for node in result:
+                self._started(node)
+        else:
+            self._started(await result)
+        await self._loop.create_future()
+
+    def _started(self, node: Any) -> None:
+        if node is None:
+            raise BadGlue("start() has to return or yield the member, whose state is then checked")
+        self.node = node
+        self._member.watch.started(self)
+
+    def call(self, function: Callable[[], Any], done: Callable[[Any], None]) -> None:
+        """Call a function within the member: on the loop of an ``async`` start, or in a thread."""
+        call_in(self._process, self._loop, function, done)
+
+    # What the process tells its observer
+
+    @property
+    def timer_slack(self) -> float:
+        """Lets a member that polls sleep a little longer, as on a busy machine, to save time."""
+        is_polling = self._member.idle_steps > _IDLE_STEPS
+        return self._world.timeout_ns * _SLACK / 1e9 if is_polling else 0.0
+
+    def stepped(self) -> None:
+        """Check the member's state."""
+        self._world.steps += 1
+        self._member.idle_steps += 1
+        if self.node is not None:
+            self._member.watch.look()
+
+    def failed(self, error: BaseException) -> None:
+        """Record an exception that the member survives."""
+        world = self._world
+        if isinstance(error, NotSimulated | BadGlue):
+            world.unsupported = world.unsupported or error
+        elif not isinstance(error, _ORDINARY):
+            text = f"{type(error).__name__}: {located(error)}"
+            world.note(self._member.member, "answer", f"does not handle {text}")
+            world.errors.setdefault(f"{type(error).__name__} {text.rpartition('(')[2]}", text)
+
+    # Clients
+
+    def propose(self, data: bytes) -> bool:
+        """Submit a command; return False if the member has not started yet."""
+        glue, world, number = self.glue, self._world, number_of(data)
+        if glue is None or self.node is None:
+            return False
+        began_ns, may_refuse = world.now_ns, not self._member.leads
+
+        def answer(result: Any = True, *_: Any) -> None:
+            at_once = may_refuse and world.now_ns - began_ns < _AT_ONCE_NS
+            world.clients.told(number, result, at_once=at_once)
+
+        def returned(result: Any) -> None:
+            if isinstance(result, Exception):
+                world.last_refusal = f"{type(result).__name__}: {located(result)}"
+            if not glue.takes_answer or result is False or isinstance(result, Exception):
+                answer(result)
+
+        command = [f"key{number % REGISTERS}"] * glue.has_keys + [command_text(number)]
+        options = {"answer": answer} if glue.takes_answer else {}
+        self.call(partial(glue.submit, self.node, *command, **options), returned)
+        return True
+
+    def read(self, number: int) -> bool:
+        """Read a key; return False if the member has not started yet."""
+        if self.glue is None or self.node is None:
+            return False
+
+        def returned(result: Any) -> None:
+            values = () if isinstance(result, BaseException) else commands_in(result)
+            if result is None or len(values) == 1:
+                value = values[0] if values else 0
+                text = f"reads {command_text(value) if value else 'nothing'} from {key}"
+                self._world.note(self._member.member, "answer", text)
+                self._world.clients.returned(number, value)
+
+        key = f"key{number % REGISTERS}"
+        self.call(partial(self.glue.read, self.node, key), returned)
+        return True

@@ -1,0 +1,115 @@
+"""The recovery phase for members on simulated hosts, with whatever can be observed of them.
+
+Its limits are generous. The harness knows neither how often such members send heartbeats and
+reconnect, nor how many entries they send at a time, and TCP waits ever longer after each loss.
+"""
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Final
+
+from kactors.checking.raft_view import members_text
+from kactors.testing.raft.machine import REGISTERS
+from kactors.testing.raft.protocol import Capability
+from kactors.testing.raft.recovery_phase import Goal, RecoveryPhase, report
+from kactors.testing.raft.schedule import Calm
+
+if TYPE_CHECKING:
+    from kactors.testing.raft.hosted.member import HostedProcess
+    from kactors.testing.raft.hosted.world import HostedWorld
+
+_TIMEOUTS: Final = 80
+#: Linux tries to connect for 127 seconds, and waits up to 120 before it sends data again.
+_TCP_NS: Final = 130 * 10**9
+#: After this many requests without an answer, a client asks less often.
+_EAGER_REQUESTS: Final = 20
+
+
+def recover(world: "HostedWorld", calm: Calm) -> None:
+    """End the faults, and check that the cluster commits, converges and answers reads.
+
+    Raises:
+        Broken: the cluster does not recover, or violates a safety property.
+    """
+    world.resting, world.clients.active = True, False
+    RecoveryPhase(world, Calm.MAJORITY if calm is Calm.QUORUM else calm).heal()
+    clients, paths = world.clients, world.implementation.layout.paths
+    writes: list[int | None] = []
+    reads: list[int] = []
+
+    def sees_commits() -> bool:
+        return world.sees_logs and "commit_index" in paths
+
+    def is_served() -> bool:
+        if sees_commits() or world.implementation.answers:
+            return any(map(clients.is_done, writes))
+        return "role" not in paths or world.leader() is not None
+
+    def write(attempt: int) -> None:
+        writes.extend(map(clients.write, _asked(world, attempt)))
+
+    _wait(world, Goal.SERVES, is_served, write, lambda: "no new write is committed")
+    highest = world.observer.highest
+
+    def behind() -> list[int]:
+        states = (
+            (process.member, world.member(process.member).watch.state) for process in world.running
+        )
+        return [
+            member for member, state in states if sees_commits() and state.commit_index < highest
+        ]
+
+    # With further writes, because some members pass on their commit index only with new entries.
+    _wait(
+        world, Goal.CONVERGES, lambda: not behind(), write,
+        lambda: f"{members_text(behind())} did not commit entry {highest}",
+    )  # fmt: skip
+
+    def read(attempt: int) -> None:
+        reads.extend(clients.read(one) for one in _asked(world, attempt) for _ in range(REGISTERS))
+
+    if Capability.READS in world.implementation.capabilities:
+        _wait(
+            world,
+            Goal.READS,
+            lambda: any(map(clients.is_served, reads)),
+            read,
+            lambda: "no read is answered",
+        )
+
+
+def _asked(world: "HostedWorld", attempt: int) -> list["HostedProcess"]:
+    """Return the members that say they lead; without a known role, each member in turn."""
+    running = [world.member(process.member) for process in world.running]
+    if "role" in world.implementation.layout.paths:
+        return [process for process in running if process.leads]
+    return running[attempt % len(running) :][:1] if running else []
+
+
+def _wait(
+    world: "HostedWorld",
+    goal: Goal,
+    is_reached: Callable[[], bool],
+    request: Callable[[int], None],
+    problem: Callable[[], str],
+) -> None:
+    """Repeat a request until a goal is reached; record a violation if that takes too long."""
+    longest = max(world.member(member).watch.state.last_index for member in world.processes)
+    began_ns, timeout_ns = world.now_ns, world.timeout_ns
+    # A leader may step back, and then send, one entry with each heartbeat.
+    limit_ns = (_TIMEOUTS + longest) * timeout_ns + world.implementation.start_ms * 10**6
+    limit_ns += min(_TCP_NS, 2 * began_ns)
+    attempt = 0
+    while not is_reached() and not world.is_exhausted:
+        if world.now_ns - began_ns > limit_ns:
+            has_leader = world.leader() or "role" not in world.implementation.layout.paths
+            text = problem() if has_leader else "no member is the leader"
+            text += f", {limit_ns / 1e9:.0f} s after the faults had ended"
+            if goal is Goal.SERVES and has_leader and world.last_refusal:
+                text += f". The last exception of submit() was {world.last_refusal}"
+            if world.errors:
+                text += f". The members did not handle {'; '.join(list(world.errors.values())[:3])}"
+            report(world, goal, text)
+        if attempt < _EAGER_REQUESTS or attempt % 8 == 0 or attempt % 8 == attempt // 8 % 8:
+            request(attempt)
+        attempt += 1
+        world.run_for(timeout_ns // 2)

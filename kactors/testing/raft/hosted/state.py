@@ -1,0 +1,292 @@
+"""Reads the role, term, vote, log and commit index of a member, wherever it keeps them."""
+
+import re
+from collections import deque
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
+from functools import cache, lru_cache
+from itertools import pairwise
+from typing import Any, Final, NamedTuple
+
+import attrs
+
+from kactors.checking.raft_view import Role
+from kactors.testing.raft.class_adapter import names
+from kactors.testing.raft.hosted.glue import commands_in, fields_of
+
+#: The attributes or keys that lead from a member to a part of its state.
+Path = tuple[Any, ...]
+
+#: The usual names of each part, the most telling first.
+NAMES: Final[Mapping[str, tuple[str, ...]]] = {
+    "role": (*names.ROLE, "current_role", "current_state", "node_type", "type", "is_leader"),
+    "term": ("current_term", "term", "cur_term", "curr_term", "election_term"),
+    "vote": ("voted_for", "vote", "voted_for_id", "voted_for_node_id", "vote_for", "voted"),
+    "commit_index": (
+        *names.COMMIT_INDEX, "commit_idx", "commit_length", "commited_index", "last_committed",
+        "last_committed_index", "last_commit_index",
+    ),
+}  # fmt: skip
+_LOG_NAME: Final = re.compile(r"log|entries|journal")
+_COMPACTION_NAME: Final = re.compile(r"snapshot|compact|last_included")
+_ENTRY_TERM: Final = ("term", "t", "term_number", "term_num", "leader_term")
+_DEPTH_MAX: Final = 4
+_OBJECTS_MAX: Final = 400
+_NO_VOTE: Final = re.compile(r"None|False|-\d+|", re.IGNORECASE)
+
+
+class Entry(NamedTuple):
+    """A log entry, with the numbers of the harness's commands in it."""
+
+    term: int
+    commands: tuple[int, ...]
+
+
+def plain_name(name: Any) -> str:
+    """Return the name of an attribute without what makes it private or specific.
+
+    Example:
+        >>> plain_name("_SyncObj__raftCommitIndex")
+        'commit_index'
+    """
+    return names.snake_case(str(name).rpartition("__")[2]).removeprefix("raft_")
+
+
+def follow(member: Any, pointer: Path | str | Callable[[Any], Any]) -> Any:
+    """Return the value that a path, a dotted name or a function gives for a member."""
+    if callable(pointer):
+        return pointer(member)
+    value = member
+    for name in pointer.split(".") if isinstance(pointer, str) else pointer:
+        value = value[name] if isinstance(value, dict) else getattr(value, name)
+    return value() if hasattr(value, "__self__") else value  # a method such as `get_term`
+
+
+def candidates(member: Any) -> Iterator[tuple[str, Path]]:
+    """Yield each part with the paths at which a member may keep it, the nearest first."""
+    queue: deque[tuple[Path, Any]] = deque([((), member)])
+    seen = {id(member)}
+    while queue and len(seen) < _OBJECTS_MAX:
+        path, owner = queue.popleft()
+        inner = _named_values(owner)
+        by_name = {plain_name(name).removeprefix("get_"): name for name in sorted(inner)}
+        for part, known in NAMES.items():
+            yield from ((part, (*path, by_name[name])) for name in known if name in by_name)
+        for name, value in inner.items():
+            way = (*path, name)
+            if _COMPACTION_NAME.search(plain_name(name)):
+                yield "compaction", way
+            if _LOG_NAME.search(" ".join(way).lower()) and _is_log(value):
+                yield "log", way
+            is_users = type(value).__module__.partition(".")[0] not in _LIBRARIES
+            is_open = (is_users or isinstance(value, dict)) and len(way) < _DEPTH_MAX
+            if is_open and id(value) not in seen:
+                seen.add(id(value))
+                queue.append((way, value))
+
+
+_LIBRARIES: Final = frozenset(
+    ("builtins", "asyncio", "logging", "threading", "socket", "queue", "concurrent", "kactors")
+)
+
+
+def _named_values(owner: Any) -> dict[str, Any]:
+    """Return the attributes of an object; of its properties and methods, those with known names."""
+    values = {name: value for name, value in fields_of(owner).items() if isinstance(name, str)}
+    known = {name for usual in NAMES.values() for name in usual} | {*names.LOG}
+    for name in dir(type(owner)):
+        plain = plain_name(name)
+        attribute = getattr(type(owner), name, None)
+        is_getter = plain.startswith(("get_", "is_")) and plain.removeprefix("get_") in known
+        if name not in values and (is_getter or (plain in known and not callable(attribute))):
+            with suppress(Exception):
+                values[name] = getattr(owner, name)
+    return values
+
+
+def _is_log(value: Any) -> bool:
+    if isinstance(value, Mapping):
+        return all(isinstance(key, int) for key in value)
+    return isinstance(value, list | tuple | deque)
+
+
+def entries_of(log: Any) -> list[Any]:
+    """Return the entries of a log; those of a dictionary with their keys, which are indexes."""
+    return sorted(log.items()) if isinstance(log, Mapping) else list(log)
+
+
+def numbers_in(entry: Any, depth: int = 0) -> dict[Path, int]:
+    """Return the integers in an entry by their paths, among which are its term and its index."""
+    numbers: dict[Path, int] = {}
+    parts = fields_of(entry)
+    if hasattr(entry, "SerializeToString"):
+        parts = {name: getattr(entry, name) for name in ("term", "index") if hasattr(entry, name)}
+    for name, value in parts.items():
+        if isinstance(value, int) and not isinstance(value, bool):
+            numbers[name,] = value
+        elif not depth and not isinstance(value, str | bytes):
+            numbers |= {(name, *path): inner for path, inner in numbers_in(value, 1).items()}
+    return numbers
+
+
+def role_key(value: Any) -> str:
+    """Return a text that is equal for equal roles, whichever member has them."""
+    value = getattr(value, "name", value)
+    if isinstance(value, str | int | None):
+        return str(value)
+    return value.__name__ if isinstance(value, type) else type(value).__name__
+
+
+@cache
+def named_role(key: str) -> Role | None:
+    """Return the role that a text names, such as ``PreCandidate``; None if it names none."""
+    if key in {"True", "False"}:
+        return Role.LEADER if key == "True" else Role.FOLLOWER
+    return next((role for role in Role if role.value in key.lower()), None)
+
+
+def vote_key(value: Any) -> str | None:
+    """Return a text that is equal for votes for one candidate, in any notation; None for none."""
+    return _words(str(value))
+
+
+@lru_cache(maxsize=256)
+def _words(text: str) -> str | None:
+    return None if _NO_VOTE.fullmatch(text) else " ".join(re.findall(r"\w+", text))
+
+
+@attrs.frozen
+class LogShape:
+    """The places of the numbers in an entry.
+
+    Attributes:
+        term, index: their paths; the index is None if entries do not have one.
+        first: the index that the first entry of a new log has.
+    """
+
+    term: Path
+    index: Path | None
+    first: int
+
+    @classmethod
+    def of(cls, log: list[Any], term: int | None) -> "LogShape | None":
+        """Return the shape of a leader's log with several commands; None if it shows no terms."""
+        rows = [numbers_in(entry) for entry in log if commands_in(entry)]
+        columns = {path: [row.get(path, -1) for row in rows] for path in (rows[-1] if rows else ())}
+        indexes = [
+            path
+            for path, column in columns.items()
+            if len(log) > 1 and _counts_up([numbers_in(entry).get(path) for entry in log[1:]])
+        ]
+        terms = [path for path in columns if plain_name(path[-1]) in _ENTRY_TERM]
+        terms += [path for path in columns if path not in indexes and columns[path][-1] == term]
+        if not terms:
+            return None
+        index = next((path for path in indexes if path != terms[0] and len(log) > 2), None)
+        return cls(terms[0], index, numbers_in(log[1])[index] - 1 if index else 0)
+
+
+def _counts_up(numbers: list[int | None]) -> bool:
+    return all(one is not None and one + 1 == other for one, other in pairwise(numbers))
+
+
+@attrs.frozen
+class Layout:
+    """The places and the conventions of a Raft's state; a part that is missing is not observed.
+
+    Attributes:
+        paths: the path of each part; None if the module's ``STATE`` points to it.
+        roles: the roles of values that do not name one, by `role_key`.
+        no_vote: the `vote_key` of a member that has not voted.
+        commit_offset: turns a commit index into a number of entries.
+        first_index: the value of ``first_index`` before any compaction.
+        may_compact: whether entries may leave the front of the log unnoticed.
+    """
+
+    paths: Mapping[str, Path | None] = attrs.field(factory=dict)
+    roles: Mapping[str, Role] = attrs.field(factory=dict)
+    no_vote: str | None = None
+    shape: LogShape | None = None
+    commit_offset: int = 0
+    first_index: int = 0
+    may_compact: bool = False
+
+
+class State(NamedTuple):
+    """The state of a member at one instant, in the terms of the harness.
+
+    Attributes:
+        vote: see `vote_key`.
+        dropped: the number of entries before ``log``, which are compacted.
+    """
+
+    role: Role = Role.FOLLOWER
+    term: int = 0
+    vote: str | None = None
+    commit_index: int = 0
+    dropped: int = 0
+    log: tuple[Entry, ...] = ()
+
+    @property
+    def last_index(self) -> int:
+        """The index of the last entry, counted from 1."""
+        return self.dropped + len(self.log)
+
+    def entry(self, index: int) -> Entry | None:
+        """Return an entry; None if it is not in the log."""
+        return (
+            self.log[index - self.dropped - 1] if self.dropped < index <= self.last_index else None
+        )
+
+
+class StateReader:
+    """Reads the state of one running member."""
+
+    def __init__(self, layout: Layout, pointers: Mapping[str, Any], member: Any) -> None:
+        self._layout = layout
+        self._member = member
+        self._pointers = {part: path or pointers[part] for part, path in layout.paths.items()}
+        self._raw: list[Any] = []
+        self._log: tuple[Entry, ...] = ()
+        self._dropped = 0
+
+    def _get(self, part: str) -> Any:
+        pointer = self._pointers.get(part)
+        return None if pointer is None else follow(self._member, pointer)
+
+    def read(self) -> State:
+        """Return the present state; raises whatever the member's attributes raise."""
+        layout = self._layout
+        key = role_key(self._get("role"))
+        role = layout.roles.get(key) or named_role(key)
+        try:
+            vote = vote_key(self._get("vote"))
+        except (AttributeError, KeyError):  # some roles, and some new disks, have none
+            vote = None
+        commit = self._get("commit_index")
+        if layout.shape is not None:
+            self._read_log(layout.shape)
+        return State(
+            role or (Role.CANDIDATE if layout.roles else Role.FOLLOWER),
+            max(0, self._get("term") or 0),
+            None if vote == layout.no_vote else vote,
+            0 if commit is None else commit + layout.commit_offset,
+            self._dropped,
+            self._log,
+        )
+
+    def _read_log(self, shape: LogShape) -> None:
+        raw = entries_of(self._get("log"))
+        if raw != self._raw:
+            is_longer = raw[: len(self._raw)] == self._raw
+            known = self._log if is_longer else ()
+            self._log = known + tuple(
+                Entry(max(0, numbers_in(entry).get(shape.term, 0)), commands_in(entry))
+                for entry in raw[len(known) :]
+            )
+            self._raw = raw
+            if raw and shape.index is not None:
+                first = numbers_in(raw[0]).get(shape.index, shape.first)
+                self._dropped = max(0, first - shape.first)
+        if "first_index" in self._pointers:
+            self._dropped = self._get("first_index") - self._layout.first_index

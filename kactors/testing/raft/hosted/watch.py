@@ -1,0 +1,210 @@
+"""Checks the state of a member on a simulated host after each of its steps.
+
+Unlike a class that the harness calls, such a member can be caught in the middle of an update: it
+may raise its term, wait for the disk, and only then give up its vote or its office. So a change of
+the role, the term or the vote, and a shorter log, count once the member has come to rest. A change
+that a crash interrupts does not count at all.
+"""
+
+from typing import TYPE_CHECKING, Any, Final
+
+from kactors.checking.raft_invariants import Invariant
+from kactors.checking.raft_view import MemberView, Role
+from kactors.search.user_code import located
+from kactors.testing.raft.coverage import Circumstance
+from kactors.testing.raft.hosted.state import Entry, State, StateReader
+
+if TYPE_CHECKING:
+    from kactors.testing.raft.hosted.member import HostedProcess, Life
+
+#: Longer than the steps of one update take, and shorter than any message.
+_REST_NS: Final = 50_000
+_COMPACTED: Final = (
+    "the log was compacted, so the rules about logs were not checked after that: let STATE point "
+    "to 'first_index', a number that grows by one with each entry that is dropped"
+)
+
+
+class _Blocked(BaseException):
+    """An attribute of a member waits for a lock."""
+
+
+class Watch:
+    """The observed state of one member, over all its lives.
+
+    Attributes:
+        state: the latest state that counts.
+        has_sent: whether the member has sent anything since it last voted.
+    """
+
+    def __init__(self, member: "HostedProcess") -> None:
+        self._member = member
+        self._world = member.world
+        self._reader: StateReader | None = None
+        self.state = self._latest = State()
+        self._is_looking = self._is_waiting = self._is_new = self.has_sent = False
+        self._applied = 0
+        #: The candidate that it has voted for in each term, and the term of the latest vote.
+        self._votes: dict[int, str] = {}
+        self._voted_in: int | None = None
+        self._vote: int | None = None
+
+    def started(self, life: "Life") -> None:
+        """Begin to watch a life of the member."""
+        assert life.glue is not None, "it has started the member"
+        self._reader = StateReader(self._world.implementation.layout, life.glue.pointers, life.node)
+        self._is_new, self._applied = True, 0
+        self._world.started(life)
+
+    def stopped(self) -> None:
+        """Forget what the member has not told anybody."""
+        if self._voted_in is not None and not self.has_sent:
+            self._votes.pop(self._voted_in, None)
+        self._reader = self._voted_in = self._member.view = None
+        self._is_waiting = False
+
+    def look(self) -> None:
+        """Read the member's state; only its own threads may call this."""
+        if self._is_looking:
+            raise _Blocked
+        if self._reader is None:
+            return
+        self._is_looking = True
+        try:
+            latest = self._reader.read()
+        except _Blocked:
+            return
+        except Exception as error:  # noqa: BLE001 - an attribute may be missing for a moment
+            self._world.unreadable[self._member.member] = located(error)
+            return
+        finally:
+            self._is_looking = False
+        self._world.unreadable.pop(self._member.member, None)
+        if latest == self._latest and (self._is_waiting or not self._is_new):
+            return
+        if latest.vote != self._latest.vote:
+            self.has_sent = False
+        self._latest, before = latest, self.state
+        if self._is_new or latest[:3] != before[:3] or latest.last_index < before.last_index:
+            if not self._is_waiting:
+                self._is_waiting = True
+                self._world.after(_REST_NS, self._accept_at_rest, self._reader)
+        else:
+            self._accept()
+
+    def _accept_at_rest(self, reader: StateReader, *, was_busy: bool = False) -> None:
+        member = self._member
+        if reader is not self._reader:
+            return
+        is_busy = bool(member.pauses or member.host.files.mirror.syncs)
+        if is_busy or was_busy:
+            wait_ns = self._world.timeout_ns // 1000 if is_busy else _REST_NS
+            self._world.after(wait_ns, lambda: self._accept_at_rest(reader, was_busy=is_busy))
+        else:
+            self._is_waiting = False
+            self._accept()
+
+    def _accept(self) -> None:
+        """Check the latest state against the rules."""
+        world, member, before = self._world, self._member, self.state
+        state, is_new, self._is_new = self._latest, self._is_new, False
+        if world.sees_logs and world.implementation.layout.may_compact:
+            self._look_for_compaction(state)
+        if not world.sees_logs:
+            state = State(*state[:3])
+        # By Figure 2 a follower's commit index may go back, and some let it pass their log's end.
+        commit = min(state.commit_index, state.last_index)
+        if not is_new and world.sees_logs:
+            commit = max(commit, before.commit_index)
+        self.state = state = state._replace(commit_index=commit)
+        if is_new or state.term != before.term:
+            self._vote = None
+        if not is_new:
+            self._check_vote(before, state)
+        last = state.entry(state.last_index)
+        view = MemberView(
+            state.role, state.term, self._vote, commit, state.dropped + 1, state.last_index,
+            last.term if last else 0, tuple(world.processes),
+        )  # fmt: skip
+        member.view = view
+        self._tell_observer(view, is_new=is_new)
+        world.coverage.stepped(member.member, view)
+        rewritten = world.observer.rewritten(member.member) if state.log != before.log else range(0)
+        if is_new and member.boot > 1:
+            member.note(Circumstance.RESTARTED)
+        elif rewritten:
+            member.note(Circumstance.TRUNCATING)
+        elif state.last_index > before.last_index and state.role is Role.FOLLOWER:
+            world.last_acknowledger = member.member
+        if world.recorder is not None:
+            world.recorder.viewed(world.now_ns, member.member, view, rewritten)
+        for index in range(self._applied + 1, commit + 1):
+            world.committed(member.member, index, state.entry(index))
+        self._applied = commit
+
+    def _tell_observer(self, view: MemberView, *, is_new: bool) -> None:
+        observer, member = self._world.observer, self._member.member
+        has_terms = "term" in self._world.implementation.layout.paths
+        view = view._replace(vote=None, role=view.role if has_terms else Role.FOLLOWER)
+        if is_new:
+            disk: Any = _Stored(self)
+            observer.started(member, view, self.state, disk)
+        else:
+            observer.stepped(member, view, self.state)
+
+    def _look_for_compaction(self, state: State) -> None:
+        decided = [self._world.observer.decided(index) for index in (1, 2)]
+        has_other_start = any(
+            known is not None and index <= state.commit_index and state.entry(index) != known
+            for index, known in enumerate(decided, 1)
+        )
+        if has_other_start or (state.role is Role.LEADER and state.commit_index > state.last_index):
+            self._world.lose_sight_of_logs(_COMPACTED)
+
+    def _check_vote(self, before: State, state: State) -> None:
+        """Check that the member's vote cannot help two candidates of one term.
+
+        The vote of an earlier term may linger, a member may clear its vote or give it to the known
+        leader, and a candidate may give up. None of that is a second vote.
+        """
+        world, member, term, vote = self._world, self._member.member, state.term, state.vote
+        is_candidate = state.role is not Role.FOLLOWER and state[:2] != before[:2]
+        if vote is None or (vote == before.vote and not is_candidate):
+            return
+        if is_candidate and vote != before.vote:
+            world.candidates.setdefault(vote, member)
+        self._vote = candidate = world.candidates.get(vote)
+        if candidate not in (None, member):
+            world.last_voter = member
+        leader = world.observer.leaders.get(term)
+        if candidate is None or candidate == leader or (candidate == member) != is_candidate:
+            return
+        first = self._votes.setdefault(term, vote)
+        earlier = world.candidates[first]
+        self._votes[term], self._voted_in = vote, term
+        if first != vote and (earlier != member or leader == member):
+            names = ["itself" if one == member else f"member {one}" for one in (earlier, candidate)]
+            text = f"Member {member} voted for {names[0]} and for {names[1]} in term {term}."
+            world.observer.note(Invariant.VOTE_ONCE, text, member)
+
+    @property
+    def stored(self) -> State:
+        """The state whose log the member has, or had when it stopped."""
+        is_replacing = self._is_new or self._latest.last_index < self.state.last_index
+        return self.state if is_replacing else self._latest
+
+
+class _Stored:
+    """Stands for a member's disk, which cannot be read: a missing sync shows after a restart."""
+
+    def __init__(self, watch: Watch) -> None:
+        self._watch = watch
+
+    @property
+    def last_index(self) -> int:
+        """The index of the last entry."""
+        return self._watch.stored.last_index
+
+    def entry(self, index: int) -> Entry | None:
+        """Return an entry; None if it is not there."""
+        return self._watch.stored.entry(index)

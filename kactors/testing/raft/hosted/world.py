@@ -1,0 +1,216 @@
+"""The world of a run whose members are programs: the harness's events on the simulator's kernel."""
+
+import io
+from collections.abc import Callable
+from contextlib import redirect_stderr, redirect_stdout
+from typing import TYPE_CHECKING, Any, Final
+
+import attrs
+
+from kactors import actors
+from kactors.programs.errors import NotSimulated
+from kactors.runtime.sim.errors import LivelockError, NeverAwaitsError
+from kactors.storage.sim_disk import SimDisk
+from kactors.testing.raft.errors import HarnessError
+from kactors.testing.raft.hosted.glue import Address, BadGlue
+from kactors.testing.raft.hosted.member import HostedProcess, Life
+from kactors.testing.raft.hosted.network import HostedNetwork, Packet
+from kactors.testing.raft.hosted.recovery import recover
+from kactors.testing.raft.hosted.state import Entry
+from kactors.testing.raft.knobs import Knobs
+from kactors.testing.raft.machine import command
+from kactors.testing.raft.schedule import Calm, Moment
+from kactors.testing.raft.world import World
+
+if TYPE_CHECKING:
+    from kactors.testing.raft.hosted.implementation import HostedRaft
+
+#: Steps of the members after which a run ends; they take about half a minute of CPU time.
+_STEPS_MAX: Final = 300_000
+_STEP_SECONDS_MAX: Final = 5.0
+_OUT_OF_STEPS: Final = (
+    f"some runs were ended after {_STEPS_MAX:,} steps of the members, so their later faults and "
+    "their recovery were not tested"
+)
+
+
+class _Discarded(io.TextIOBase):
+    """Takes what the members print; each program keeps its own last lines."""
+
+    encoding = "utf-8"
+
+    def write(self, text: str) -> int:
+        return len(text)
+
+
+class _DiskLatency:
+    """Lets a member, which is created after its disk, decide how long a sync takes."""
+
+    def __init__(self, world: "HostedWorld", member: int) -> None:
+        self.draw_ns = lambda *arguments: world.member(member).draw_ns(*arguments)
+
+
+class HostedWorld(World):
+    """A cluster of programs on simulated hosts.
+
+    Attributes:
+        machines: the hosts, with their network.
+        candidates: the member that each value of a vote stands for.
+        sees_logs: whether the members' logs are observed.
+        errors: exceptions that members have survived, one for each type and place.
+        unreadable: the error for each member whose state could not be read at the last attempt.
+        unsupported: the first thing that a member has tried and that cannot be simulated.
+        last_refusal: the latest exception of ``submit``.
+    """
+
+    implementation: "HostedRaft"
+    network: HostedNetwork
+
+    def __init__(
+        self, implementation: "HostedRaft", knobs: Knobs, seed: int, **options: Any
+    ) -> None:
+        self.machines = actors.World(
+            seed, step_seconds_max=_STEP_SECONDS_MAX, steps_at_one_instant_max=_STEPS_MAX
+        )
+        self._kernel = self.machines.simulation.kernel
+        self.timeout_ns = implementation.timeout_ms * 1_000_000
+        tick_ms = max(1, implementation.timeout_ms // Knobs().election_ticks)
+        knobs = attrs.evolve(knobs, tick_ms=tick_ms, election_ticks=10, heartbeat_ticks=1)
+        super().__init__(implementation, knobs, seed, **options)
+        self.candidates: dict[str, int] = {}
+        self.sees_logs = "log" in implementation.layout.paths
+        self.errors: dict[str, str] = {}
+        self.unreadable: dict[int, str] = {}
+        self.unsupported: BaseException | None = None
+        self.last_refusal = ""
+        self._committed = 0
+        self._in_flight: dict[object, int] = {}
+        for member in self.processes:
+            name = Address.of(member).name
+            disk = SimDisk(seed=seed, host=name, latency=_DiskLatency(self, member))  # type: ignore[arg-type]  # a function for a method
+            self.machines.add_host(name, disk=disk)
+            self.processes[member] = HostedProcess(self, member)
+        self.network = HostedNetwork(self, self._deliver_at)
+        self._tick()
+
+    def member(self, number: int) -> HostedProcess:
+        """Return a member by its number."""
+        process = self.processes[number]
+        assert isinstance(process, HostedProcess), "this world has no others"
+        return process
+
+    def close(self) -> None:
+        """End all programs, and report what was not checked."""
+        with redirect_stdout(_Discarded()), redirect_stderr(_Discarded()):
+            self.machines.close()
+        limits = [*self.implementation.limits, *self.machines.simulation.limits_met]
+        # Without the message, which differs from run to run.
+        limits += [f"a member went on after an unhandled {kind}" for kind in self.errors]
+        limits += [f"a member's state could not be read: {why}" for why in self.unreadable.values()]
+        self.limits.update(dict.fromkeys(limits))
+
+    # Time
+
+    @property
+    def now_ns(self) -> int:
+        """The kernel's time."""
+        return self._kernel.now_ns
+
+    @now_ns.setter
+    def now_ns(self, value: int) -> None:
+        self._kernel.now_ns = value
+
+    @property
+    def is_exhausted(self) -> bool:
+        """True if the run has used up its steps, so that no more time passes."""
+        return self.steps > _STEPS_MAX
+
+    def after(self, span_ns: int, action: Callable[..., None], *arguments: Any) -> None:
+        """Schedule an action."""
+        self._kernel.call_at(self.now_ns + span_ns, lambda _: action(*arguments), None)
+
+    def _tick(self) -> None:
+        """Tell a fault that waits for a steady leader; this also keeps the kernel's clock going."""
+        self.after(self.timeout_ns // 10, self._tick)
+        leader = self.leader()
+        if leader and leader.view and leader.view.commit_index == leader.view.last_index:
+            self.coverage.moment(Moment.STEADY, leader.member)
+
+    def run_for(self, span_ns: int) -> None:
+        """Run for some time."""
+        self._run(self.now_ns + span_ns, lambda: False)
+
+    def run_until(self, moment: Moment, limit_ns: int) -> None:
+        """Run until the event that brings ``moment``, or for ``limit_ns`` if none does."""
+        self.coverage.awaited = moment
+        self._run(self.now_ns + limit_ns, lambda: not self.coverage.is_waiting)
+        self.coverage.awaited = None
+
+    def _run(self, end_ns: int, is_done: Callable[[], bool]) -> None:
+        def must_stop() -> bool:
+            return bool(self.observer.broken or self.unsupported or self.is_exhausted or is_done())
+
+        while self.now_ns < end_ns and not is_done() and not self.is_exhausted:
+            try:
+                with redirect_stdout(_Discarded()), redirect_stderr(_Discarded()):
+                    self._kernel.run(end_ns, must_stop)
+            except (LivelockError, NeverAwaitsError) as error:
+                self.unsupported = error
+            if self.unsupported is not None:
+                raise BadGlue(f"{self.implementation.name} cannot be tested: {self.unsupported}")
+            self.check()
+        if self.is_exhausted:
+            self.limits[_OUT_OF_STEPS] = None
+
+    def recover(self, calm: Calm) -> None:
+        """End the faults, and check that the cluster becomes available."""
+        recover(self, calm)
+
+    # The network
+
+    def _deliver_at(self, at_ns: int, source: int, target: int, message: Packet) -> None:
+        def deliver() -> None:
+            if self._in_flight.pop(deliver, None) is not None:
+                self._deliver(source, target, message)
+
+        self._in_flight[deliver] = source
+        self.after(at_ns - self.now_ns, deliver)
+
+    def drop_messages(self, source: int | None = None) -> int:
+        """Lose the packets under way, and reset the connections, of one member or of all."""
+        lost = [packet for packet, sender in self._in_flight.items() if source in (None, sender)]
+        for packet in lost:
+            del self._in_flight[packet]
+        return len(lost) + self.network.reset_connections(source)
+
+    # What members do
+
+    def started(self, life: Life) -> None:
+        """Take note that ``start`` has returned; this runs in the member's thread."""
+
+    def ended(self, process: HostedProcess, life: Life, error: Exception) -> None:
+        """Report a member whose program has ended by itself."""
+        if isinstance(error, NotSimulated | HarnessError):
+            self.unsupported = error
+        elif process.core is life:
+            self.stopped_by(process.member, error)
+
+    def committed(self, member: int, index: int, entry: Entry | None) -> None:
+        """Compare an entry that a member has committed with what the clients were told."""
+        if entry is None and index > self._committed:
+            self.lose_sight_of_logs(
+                "entries were compacted before they were seen, so the rules about logs were not "
+                "checked after that"
+            )
+        elif entry is not None and self.sees_logs:
+            self._committed = max(self._committed, index)
+            # A commit stands in for the answer only if there are no answers, and no reads either.
+            told = 0 if self.implementation.has_clients else member
+            for number in entry.commands:
+                self.clients.applied(told, command(number, 0), index)
+
+    def lose_sight_of_logs(self, why: str) -> None:
+        """Stop checking the rules about logs for the rest of the run."""
+        self.sees_logs = False
+        self.limits[why] = None
+        self.observer.forget_logs()
