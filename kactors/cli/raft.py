@@ -39,9 +39,11 @@ def _importable(context: click.Context, parameter: click.Parameter, value: str) 
 
     import_from()
     try:
-        load_implementation(value)
+        tested = load_implementation(value)
     except NoImplementation as problem:
         raise click.BadParameter(str(problem), context, parameter) from None
+    if hasattr(tested, "summary"):
+        echo(tested.summary, err=True)
     return value
 
 
@@ -80,8 +82,9 @@ implementation_option: Final = click.option(
     "--implementation",
     callback=_importable,
     default="",
-    metavar="MODULE:NAME",
-    help="Raft implementation to test: a class or an object.  [default: the built-in one]",
+    metavar="MODULE[:NAME]",
+    help="Raft implementation to test: a module with the functions start and submit, or a class "
+    "or an adapter in a module.  [default: the built-in one]",
 )
 members_option: Final = click.option(
     "--members",
@@ -164,6 +167,7 @@ def hunt_command(
     the runs so far.
 
     Examples:
+      kactors raft hunt --implementation myraft_hunt
       kactors raft hunt --implementation myraft:Raft
       kactors raft hunt --implementation myraft:Raft --members 3 --only safety --max-time 10m
       kactors raft hunt --runs 20000 --fault bounce --json hunt.json

@@ -8,6 +8,8 @@ use it:
   steps;
 * `hunt` runs thousands of schedules from a seed, and `shrink` simplifies those that fail.
 
+`hosted` runs those that do their own I/O.
+
 Start reading with `protocol`, then `schedule`, `storm` and `world`. `traits` and `rules` hold an
 implementation to what it declares.
 """

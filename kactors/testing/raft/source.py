@@ -59,12 +59,14 @@ class RaftSource(SubjectSource):
 
     def modules(self) -> tuple[str, ...]:
         """Return the modules that the workers need."""
-        return ("kactors.testing.raft", *filter(None, [self.implementation.partition(":")[0]]))
+        # A module that starts members is imported only by these, within the simulation.
+        return ("kactors.testing.raft", *filter(None, [self.implementation.rpartition(":")[0]]))
 
     def fingerprint(self) -> str:
         """Return the source code of the implementation's module."""
+        tested = load_implementation(self.implementation)
         module = sys.modules.get(self.implementation.partition(":")[0])
-        file = getattr(module, "__file__", None)
+        file = getattr(module, "__file__", None) or getattr(tested, "file", None)
         return Path(file).read_text(encoding="utf-8", errors="replace") if file else ""
 
     def fields_of(self, schedule: Schedule) -> dict[str, Any]:
@@ -149,5 +151,7 @@ class RaftSource(SubjectSource):
     def can_affect(self, kind: Kind) -> bool:
         """Return whether a kind of fault can have an effect on the implementation at all."""
         # A plain class saves its whole state as one record, so none of its writes can be torn.
-        is_plain = isinstance(load_implementation(self.implementation), ClassRaft)
-        return not (is_plain and kind is Kind.TORN_WRITE)
+        tested = load_implementation(self.implementation)
+        if isinstance(tested, ClassRaft):
+            return kind is not Kind.TORN_WRITE
+        return kind not in getattr(tested, "without_effect", ())

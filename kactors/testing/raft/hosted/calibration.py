@@ -56,20 +56,22 @@ class Survey:
 
     Attributes:
         members: the size of the cluster.
-        works: whether commands were replicated or confirmed.
-        start_ms: the time until the first one was.
+        start_ms: the time until the first command was replicated or confirmed; 0 if none was.
         answers, reads, saves: whether the members confirm writes, have ``read``, and write files.
         timeout: the user's ``ELECTION_TIMEOUT``.
+        sends_messages: whether they use UDP or ``rpc``, and not only TCP.
+        file: the source file of the user's module.
     """
 
     layout: Layout
     members: int
-    works: bool
     start_ms: int
     answers: bool
     reads: bool
     saves: bool
     timeout: float | None
+    sends_messages: bool
+    file: str | None
 
 
 class _SurveyWorld(HostedWorld):
@@ -160,11 +162,13 @@ def survey(implementation: "HostedRaft", members: int) -> Survey:
                 raise BadGlue(f"STATE[{part!r}] cannot be read: {world.problems[part]}")
         files = world.member(1).host.files
         files.adopt_changes()  # those of SQLite
+        written = [name for name, content in files.mirror.entries().items() if content]
         return Survey(
-            _layout_of(world.samples, latest), members, bool(start_ns), start_ns // _MS,
+            _layout_of(world.samples, latest), members, start_ns // _MS,
             answers=world.clients.acknowledged > 0, reads=world.glue.read is not None,
-            saves=any(content and "__pycache__" not in name for name, content in files.mirror.entries().items()),
-            timeout=world.glue.election_timeout,
+            saves=any("__pycache__" not in name for name in written),
+            timeout=world.glue.election_timeout, sends_messages=world.network.sent > 0,
+            file=world.glue.file,
         )  # fmt: skip
 
 

@@ -71,13 +71,13 @@ class Glue:
 
     def __init__(self, name: str) -> None:
         module = import_module(name)
-        self.start: Any = getattr(module, "start", None)
-        self.submit: Any = getattr(module, "submit", None)
-        self.read: Any = getattr(module, "read", None)
+        functions: dict[str, Any] = {name: getattr(module, name, None) for name in _SIGNATURES}
+        self.start, self.submit, self.read = functions.values()
+        self.file = module.__file__
         self.pointers: Mapping[str, Any] = getattr(module, "STATE", {})
         self.election_timeout: float | None = getattr(module, "ELECTION_TIMEOUT", None)
         for function, (counts, form) in _SIGNATURES.items():
-            value = getattr(self, function)
+            value = functions[function]
             if (value is not None or function != "read") and _count(value) not in counts:
                 raise BadGlue(f"{name} needs a function {form}")
         self.has_keys = _count(self.submit) == 3

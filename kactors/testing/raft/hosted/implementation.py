@@ -43,6 +43,8 @@ class HostedRaft(Adapter):
         start_ms: the time that a new cluster needs until it works.
         answers: whether they confirm writes.
         saves: whether they write files.
+        file: the source file of the module.
+        without_effect: kinds of faults that cannot affect it, such as repeated packets of TCP.
         limits: sentences about what cannot be checked.
 
     Raises:
@@ -62,6 +64,8 @@ class HostedRaft(Adapter):
         found = survey(self, 3)
         self.layout, self.start_ms = found.layout, found.start_ms
         self.answers, self.saves, self.always_leases = found.answers, found.saves, found.reads
+        self.file = found.file
+        self.without_effect = () if found.sends_messages else (Kind.REPLAY, Kind.DUPLICATE)
         if found.reads:
             self.capabilities = frozenset({Capability.READS})
         measured_ms = None if found.timeout else failover_ms(self, found.members)

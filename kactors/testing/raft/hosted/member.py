@@ -269,7 +269,7 @@ class Life:
         elif not isinstance(error, _ORDINARY):
             text = f"{type(error).__name__}: {located(error)}"
             world.note(self._member.member, "answer", f"does not handle {text}")
-            world.errors.setdefault(f"{type(error).__name__} {text.rpartition('(')[2]}", text)
+            world.errors.setdefault(f"{type(error).__name__} {text.rpartition('(')[2][:-1]}", text)
 
     # Clients
 

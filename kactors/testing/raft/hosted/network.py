@@ -89,8 +89,9 @@ class HostedNetwork(Network):
         super().__init__(world.seed, world.knobs, deliver_at)
         self._world = world
         self._rules = world.machines.network.rules
+        tcp = world.machines.network.tcp
         self._members = {
-            world.machines.hosts[Address.of(member).name].machine.network.stack: member
+            tcp.stack(Address.of(member).name): member
             for member in range(1, world.knobs.members + 1)
         }
         self._owners = {Address.of(member).port: stack for stack, member in self._members.items()}
@@ -98,7 +99,6 @@ class HostedNetwork(Network):
         self._effects: dict[Effect, str] = {}
         for stack, member in self._members.items():
             stack.next_port += (member - 1) * _FREE_PORTS
-        tcp = world.machines.network.tcp
         tcp.port_owner, tcp.on_data = self._owner_of, self._note_data
         tcp.on_send = lambda stack: world.member(self._members[stack]).sent()
         Datagrams.of(tcp).carrier = self._carry

@@ -12,7 +12,7 @@ import attrs
 
 from kactors.checking.raft_view import Role
 from kactors.testing.raft.class_adapter import names
-from kactors.testing.raft.hosted.glue import commands_in, fields_of
+from kactors.testing.raft.hosted.glue import command_text, commands_in, fields_of
 
 #: The attributes or keys that lead from a member to a part of its state.
 Path = tuple[Any, ...]
@@ -36,10 +36,10 @@ _NO_VOTE: Final = re.compile(r"None|False|-\d+|", re.IGNORECASE)
 
 
 class Entry(NamedTuple):
-    """A log entry, with the numbers of the harness's commands in it."""
+    """A log entry, with the harness's commands in it."""
 
     term: int
-    commands: tuple[int, ...]
+    commands: str
 
 
 def plain_name(name: Any) -> str:
@@ -186,6 +186,10 @@ class LogShape:
         return cls(terms[0], index, numbers_in(log[1])[index] - 1 if index else 0)
 
 
+def _commands_text(entry: Any) -> str:
+    return " ".join(map(command_text, commands_in(entry)))
+
+
 def _counts_up(numbers: list[int | None]) -> bool:
     return all(one is not None and one + 1 == other for one, other in pairwise(numbers))
 
@@ -281,7 +285,7 @@ class StateReader:
             is_longer = raw[: len(self._raw)] == self._raw
             known = self._log if is_longer else ()
             self._log = known + tuple(
-                Entry(max(0, numbers_in(entry).get(shape.term, 0)), commands_in(entry))
+                Entry(max(0, numbers_in(entry).get(shape.term, 0)), _commands_text(entry))
                 for entry in raw[len(known) :]
             )
             self._raw = raw

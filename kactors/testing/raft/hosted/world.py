@@ -12,7 +12,7 @@ from kactors.programs.errors import NotSimulated
 from kactors.runtime.sim.errors import LivelockError, NeverAwaitsError
 from kactors.storage.sim_disk import SimDisk
 from kactors.testing.raft.errors import HarnessError
-from kactors.testing.raft.hosted.glue import Address, BadGlue
+from kactors.testing.raft.hosted.glue import Address, BadGlue, commands_in
 from kactors.testing.raft.hosted.member import HostedProcess, Life
 from kactors.testing.raft.hosted.network import HostedNetwork, Packet
 from kactors.testing.raft.hosted.recovery import recover
@@ -28,6 +28,10 @@ if TYPE_CHECKING:
 #: Steps of the members after which a run ends; they take about half a minute of CPU time.
 _STEPS_MAX: Final = 300_000
 _STEP_SECONDS_MAX: Final = 5.0
+_WRITTEN_IN_C: Final = (
+    "power failures spared the files that SQLite, mmap or other code in C had written, so a "
+    "missing sync of these was not tested"
+)
 _OUT_OF_STEPS: Final = (
     f"some runs were ended after {_STEPS_MAX:,} steps of the members, so their later faults and "
     "their recovery were not tested"
@@ -87,7 +91,7 @@ class HostedWorld(World):
         self._in_flight: dict[object, int] = {}
         for member in self.processes:
             name = Address.of(member).name
-            disk = SimDisk(seed=seed, host=name, latency=_DiskLatency(self, member))  # type: ignore[arg-type]  # a function for a method
+            disk = SimDisk(seed=seed, host=name, latency=_DiskLatency(self, member))
             self.machines.add_host(name, disk=disk)
             self.processes[member] = HostedProcess(self, member)
         self.network = HostedNetwork(self, self._deliver_at)
@@ -103,7 +107,10 @@ class HostedWorld(World):
         """End all programs, and report what was not checked."""
         with redirect_stdout(_Discarded()), redirect_stderr(_Discarded()):
             self.machines.close()
-        limits = [*self.implementation.limits, *self.machines.simulation.limits_met]
+        limits = list(self.implementation.limits)
+        # Those of files name each host and file, and advise what only other tests can do.
+        met = self.machines.simulation.limits_met
+        limits += [_WRITTEN_IN_C if "by code in C" in text else text for text in met]
         # Without the message, which differs from run to run.
         limits += [f"a member went on after an unhandled {kind}" for kind in self.errors]
         limits += [f"a member's state could not be read: {why}" for why in self.unreadable.values()]
@@ -206,7 +213,7 @@ class HostedWorld(World):
             self._committed = max(self._committed, index)
             # A commit stands in for the answer only if there are no answers, and no reads either.
             told = 0 if self.implementation.has_clients else member
-            for number in entry.commands:
+            for number in commands_in(entry.commands):
                 self.clients.applied(told, command(number, 0), index)
 
     def lose_sight_of_logs(self, why: str) -> None:
