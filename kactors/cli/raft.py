@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import sys
 from collections.abc import Callable
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, Final, TypeVar
@@ -33,10 +35,24 @@ CommandT = TypeVar("CommandT", bound=Callable[..., Any])
 _MEMBERS_MAX: Final = 7
 
 
+def fix_hash_seed(implementation: str) -> None:
+    """Start the command again with fixed hashes, if it tests a Raft with its own I/O.
+
+    Such Rafts often iterate over a set of addresses, whose order would differ in the next process,
+    so that no failure could be replayed.
+    """
+    is_own_process = sys.stdout is sys.__stdout__ and {"raft", "replay", "shrink"} & {*sys.argv}
+    is_random = os.environ.get("PYTHONHASHSEED", "random") == "random"
+    if implementation and ":" not in implementation and is_own_process and is_random:
+        environment = os.environ | {"PYTHONHASHSEED": "0"}
+        os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], environment)  # noqa: S606 - this very command
+
+
 def _importable(context: click.Context, parameter: click.Parameter, value: str) -> str:
     """Return the name of an implementation, if there is one."""
     from kactors.testing.raft.load import NoImplementation, load_implementation
 
+    fix_hash_seed(value)
     import_from()
     try:
         tested = load_implementation(value)

@@ -13,6 +13,7 @@ import attrs
 import click
 
 from kactors.cli.output import echo
+from kactors.cli.raft import fix_hash_seed
 from kactors.cli.scenarios import BROKEN
 from kactors.cli.searching import search_errors
 from kactors.cli.shared_options import refuse_given
@@ -60,6 +61,8 @@ def saved_failure_in(path: Path, subject: str) -> SavedFailure | None:
     if saved is None:
         refuse_given(["subject"], "cannot be used with a scenario or a token")
         return None
+    if saved.kind == "raft":
+        fix_hash_seed(subject or str(saved.fields.get("implementation", "")))
     return attrs.evolve(saved, other_subject=subject)
 
 

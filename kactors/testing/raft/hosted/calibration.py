@@ -261,8 +261,8 @@ def failover_ms(implementation: "HostedRaft", members: int) -> int | None:
     """Return the election timeout, by the time until a leader is replaced; None if none is."""
     waits: list[int] = []
     knobs = Knobs(members=members, load_ms=0)
-    # A violation is left to the tests, which explain it.
     with closing(HostedWorld(implementation, knobs, 1)) as world, suppress(Broken):
+        world.known = ("",)  # every violation is left to the tests, which explain it
         world.begin()
         world.run_for(2 * implementation.start_ms * _MS)
         while len(waits) < _FAILOVERS and (leader := world.leader()) is not None:

@@ -34,8 +34,8 @@ if TYPE_CHECKING:
 
 #: An answer within this time has waited neither for another member nor for the disk.
 _AT_ONCE_NS: Final = 50_000
-#: After so many steps without a packet or a sync, a member counts as polling.
-_IDLE_STEPS: Final = 50
+#: After so many steps without a packet, a sync or a new state, a member counts as polling.
+_IDLE_STEPS: Final = 20
 #: The share of an election timeout by which the timers of a polling member may be late.
 _SLACK: Final = 0.01
 _LINES_SHOWN: Final = 30
@@ -72,7 +72,7 @@ class HostedProcess(Process):
 
     Attributes:
         core: the `Life` while the member runs.
-        idle_steps: the steps since the last packet or sync.
+        idle_steps: the steps since the last packet, sync or change of its state.
     """
 
     world: "HostedWorld"
@@ -290,7 +290,7 @@ class Life:
             if not glue.takes_answer or result is False or isinstance(result, Exception):
                 answer(result)
 
-        command = [f"key{number % REGISTERS}"] * glue.has_keys + [command_text(number)]
+        command = [f"r{number % REGISTERS}"] * glue.has_keys + [command_text(number)]
         options = {"answer": answer} if glue.takes_answer else {}
         self.call(partial(glue.submit, self.node, *command, **options), returned)
         return True
@@ -308,6 +308,6 @@ class Life:
                 self._world.note(self._member.member, "answer", text)
                 self._world.clients.returned(number, value)
 
-        key = f"key{number % REGISTERS}"
+        key = f"r{number % REGISTERS}"
         self.call(partial(self.glue.read, self.node, key), returned)
         return True

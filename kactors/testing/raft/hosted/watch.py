@@ -82,6 +82,7 @@ class Watch:
         self._world.unreadable.pop(self._member.member, None)
         if latest == self._latest and (self._is_waiting or not self._is_new):
             return
+        self._member.idle_steps = 0
         if latest.vote != self._latest.vote:
             self.has_sent = False
         self._latest, before = latest, self.state

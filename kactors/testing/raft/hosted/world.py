@@ -12,6 +12,7 @@ from kactors.programs.errors import NotSimulated
 from kactors.runtime.sim.errors import LivelockError, NeverAwaitsError
 from kactors.storage.sim_disk import SimDisk
 from kactors.testing.raft.errors import HarnessError
+from kactors.testing.raft.hosted.busy_loops import preempting
 from kactors.testing.raft.hosted.glue import Address, BadGlue, commands_in
 from kactors.testing.raft.hosted.member import HostedProcess, Life
 from kactors.testing.raft.hosted.network import HostedNetwork, Packet
@@ -159,7 +160,7 @@ class HostedWorld(World):
 
         while self.now_ns < end_ns and not is_done() and not self.is_exhausted:
             try:
-                with redirect_stdout(_Discarded()), redirect_stderr(_Discarded()):
+                with redirect_stdout(_Discarded()), redirect_stderr(_Discarded()), preempting():
                     self._kernel.run(end_ns, must_stop)
             except (LivelockError, NeverAwaitsError) as error:
                 self.unsupported = error

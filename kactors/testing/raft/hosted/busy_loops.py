@@ -1,0 +1,86 @@
+"""Lets time pass in a member's ``while`` loops that never wait.
+
+A real kernel preempts a thread that spins until another one sets a flag. Simulated threads only
+switch when they wait, so the user's modules are compiled with a call at the top of each such loop.
+Unlike a timer, that interrupts every run at the same place.
+"""
+
+import ast
+import sys
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from functools import lru_cache
+from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
+from types import CodeType, ModuleType
+from typing import Final
+from weakref import WeakKeyDictionary
+
+from kactors.programs.current import current
+from kactors.programs.thread import ProgramThread
+
+_HOOK: Final = "__kactors_iteration__"
+#: Iterations without a wait until a thread is preempted; fewer once it is known to spin.
+_FIRST_ITERATIONS, _LATER_ITERATIONS = 1000, 20
+_PREEMPTED_SECONDS: Final = 0.000_1
+#: For each thread, its present turn and the iterations that it has left.
+_left: Final[WeakKeyDictionary[ProgramThread, tuple[int, int]]] = WeakKeyDictionary()
+
+
+def _count_iteration() -> None:
+    if (thread := current.thread) is None:
+        return
+    turn, left = _left.get(thread, (-1, 0))
+    if turn != current.turn:
+        left = _FIRST_ITERATIONS
+    elif not left:
+        thread.sleep(_PREEMPTED_SECONDS)
+        left = _LATER_ITERATIONS
+    _left[thread] = current.turn, left - 1
+
+
+@lru_cache(maxsize=1024)
+def _compile(source: bytes, path: str) -> CodeType:
+    tree = ast.parse(source, path)
+    for loop in [node for node in ast.walk(tree) if isinstance(node, ast.While)]:
+        call = ast.Expr(ast.Call(ast.Name(_HOOK, ast.Load()), [], []))
+        loop.body.insert(0, ast.copy_location(call, loop.test))
+    return compile(ast.fix_missing_locations(tree), path, "exec", dont_inherit=True)
+
+
+class _Loader(SourceFileLoader):
+    def get_code(self, fullname: str) -> CodeType:
+        path = self.get_filename(fullname)
+        return _compile(self.get_data(path), path)
+
+    def exec_module(self, module: ModuleType) -> None:
+        setattr(module, _HOOK, _count_iteration)
+        super().exec_module(module)
+
+
+class _Finder:
+    """Finds the user's own modules; installed libraries do not spin, and are left as they are."""
+
+    @staticmethod
+    def find_spec(
+        name: str, path: Sequence[str] | None, target: ModuleType | None = None
+    ) -> ModuleSpec | None:
+        top = name.partition(".")[0]
+        if current.thread is None or top in sys.stdlib_module_names or top == "kactors":
+            return None
+        spec = PathFinder.find_spec(name, path, target)
+        if spec is None or type(spec.loader) is not SourceFileLoader:
+            return None
+        if "-packages" in spec.loader.path:
+            return None
+        spec.loader = _Loader(name, spec.loader.path)
+        return spec
+
+
+@contextmanager
+def preempting() -> Iterator[None]:
+    """Compile the modules that members import in this context, so that their loops can wait."""
+    sys.meta_path.insert(0, finder := _Finder())
+    try:
+        yield
+    finally:
+        sys.meta_path.remove(finder)

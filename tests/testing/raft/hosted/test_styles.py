@@ -1,0 +1,150 @@
+"""Correct Rafts pass, however they do their I/O and keep their state."""
+
+import re
+from importlib import import_module
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+from hypothesis.stateful import run_state_machine_as_test
+
+from kactors.testing.raft import PROFILES, Fault, Kind, Knobs, RaftMachine, Schedule, run
+from kactors.testing.raft.hosted.glue import command_text, commands_in
+from kactors.testing.raft.hosted.network import readable
+from kactors.testing.raft.load import NoImplementation
+from tests.testing.raft.hosted.variants import GUIDES, MISTAKES, STYLES, load_variant
+
+pytestmark = [
+    pytest.mark.thorough,
+    pytest.mark.filterwarnings("ignore::kactors.testing.raft.NotChecked"),
+]
+
+STORM = Schedule(
+    faults=(
+        Fault(Kind.PROPOSE_AND_ISOLATE, span_ms=2000),
+        Fault(Kind.DUPLICATE, span_ms=2000),
+        Fault(Kind.BOUNCE, after_ms=2500),
+        Fault(Kind.DROP, after_ms=1500),
+    ),
+    warm_up_ms=2000,
+)
+
+
+@pytest.mark.parametrize("style", STYLES)
+def test_a_style_is_observed_and_passes(tmp_path, monkeypatch, style):
+    glue, *replacements = STYLES[style]
+    raft = load_variant(tmp_path, monkeypatch, *replacements, glue=glue)
+
+    outcome = run(STORM, raft)
+
+    assert outcome.violation is None
+    assert outcome.limits == ()
+    assert outcome.acknowledged > 5
+    assert outcome.terms > 2
+    assert 250 < raft.timeout_ms < 1000
+
+
+@pytest.mark.parametrize("style", ["rpc", "threads and UDP", "numbers as roles", "compaction"])
+def test_a_mistake_is_found_in_a_style(tmp_path, monkeypatch, style):
+    glue, *replacements = STYLES[style]
+    wrong = MISTAKES["minority commits"]
+    raft = load_variant(tmp_path, monkeypatch, wrong, *replacements, glue=glue.replace(*wrong))
+
+    assert "on a quorum" in run(STORM, raft).violation.invariant
+
+
+def test_rules_whose_state_is_missing_are_named_and_the_others_still_run(tmp_path, monkeypatch):
+    hidden = "STATE = {'log': None, 'role': None}\n"
+    raft = load_variant(tmp_path, monkeypatch, glue=hidden)
+    local = ("(await self.execute(None)).get(key)", "self.data.get(key)")
+    stale = load_variant(tmp_path, monkeypatch, local, glue=hidden)
+
+    outcome = run(STORM, raft)
+
+    assert outcome.violation is None
+    assert any("log" in text and "log matching" in text for text in outcome.limits)
+    assert any("role" in text and "one leader in a term" in text for text in outcome.limits)
+    assert "linearizability" in run(Schedule(Knobs(load_ms=20)), stale).violation.invariant
+
+
+def test_a_raft_that_writes_no_file_is_not_restarted(tmp_path, monkeypatch):
+    raft = load_variant(tmp_path, monkeypatch, glue="Node.save = lambda self: None")
+
+    schedule = raft.fit(STORM)
+
+    assert Kind.BOUNCE not in {fault.kind for fault in schedule.faults}
+    assert "no member was restarted" in " ".join(run(schedule, raft).limits)
+
+
+def test_an_exception_that_ends_a_task_is_a_warning(tmp_path, monkeypatch):
+    failing = (
+        "await node.start()",
+        "await node.start()\n    node.kept = asyncio.create_task(fail())",
+    )
+    raft = load_variant(tmp_path, monkeypatch, failing, glue="async def fail():\n    {}[1]")
+
+    outcome = run(Schedule(warm_up_ms=0), raft)
+
+    assert outcome.violation is None
+    assert any("unhandled KeyError in variant_" in text for text in outcome.limits)
+
+
+def test_a_process_that_exits_is_a_failure(tmp_path, monkeypatch):
+    exits = (
+        "        self.heard.set()\n        if start",
+        "        self.heard.set()\n        self.term < 2 or os._exit(print('bye') or 3)\n"
+        "        if start",
+    )
+    raft = load_variant(tmp_path, monkeypatch, exits, glue="ELECTION_TIMEOUT = 0.5")
+
+    assert "exited with status 3: bye" in run(STORM, raft).violation.text
+
+
+@pytest.mark.parametrize(
+    ("glue", "message"),
+    [
+        ("del submit", "needs a function submit(member, command)"),
+        ("def start(address): ...", "needs a function start(address, peers, folder)"),
+        ("def start(address, peers, folder): ...", "has to return or yield the member"),
+        ("import no_such_module", "No module named 'no_such_module'"),
+        ("def start(address, peers, folder): __import__('time').sleep(1e6)", "does not return"),
+        ("def start(address, peers, folder): os.system('true')", "a real process would run"),
+        ("STATE = {'trem': 'term'}", "with keys of role, term"),
+        ("STATE = {'term': 'epoch'}", "STATE['term'] cannot be read: AttributeError"),
+        ("ELECTION_TIMEOUT = '1s'", "has to be a number of seconds"),
+    ],
+)
+def test_a_wrong_module_is_refused_with_the_remedy(tmp_path, monkeypatch, glue, message):
+    with pytest.raises(NoImplementation, match=re.escape(message)):
+        load_variant(tmp_path, monkeypatch, glue=glue)
+
+
+def test_the_state_machine_of_hypothesis_takes_the_module(monkeypatch):
+    monkeypatch.syspath_prepend(GUIDES)
+    worlds = []
+
+    class Machine(RaftMachine):
+        implementation = import_module("tcp_raft_hunt")
+        sizes = (3,)
+
+        def teardown(self):
+            super().teardown()
+            worlds.append(self.world)
+
+    few = settings(PROFILES["quick"], max_examples=2, stateful_step_count=4, derandomize=True)
+    run_state_machine_as_test(Machine, settings=few)
+
+    assert all(world.clients.acknowledged for world in worlds)
+
+
+@given(st.integers(1, 999_999), st.binary(max_size=9))
+def test_a_command_is_found_in_any_wrapping(number, noise):
+    text = command_text(number)
+
+    assert commands_in({"set": [("key", noise + text.encode() + b"7")]}) == (number,)
+    assert commands_in({text: None}) == (number,)
+
+
+@given(st.binary(max_size=40), st.sampled_from([b"", b"\x80\x04", b"GET / HTTP/1.1", b"\x92"]))
+def test_any_bytes_are_shown_as_one_line_of_text(data, start):
+    assert readable(start + data).isprintable()

@@ -1,0 +1,193 @@
+"""The guide's Raft over TCP and its module for the harness, with some of their lines replaced."""
+
+import zlib
+from pathlib import Path
+
+from kactors.testing.raft.load import load_implementation
+
+GUIDES = Path(__file__).parents[4] / "docs" / "guides"
+
+
+def write_variant(folder, *replacements, glue=""):
+    """Write one module with the Raft, the guide's functions and ``glue``; return its name."""
+    functions = (GUIDES / "tcp_raft_hunt.py").read_text().replace("from tcp_raft import Node", "")
+    source = (GUIDES / "tcp_raft.py").read_text() + functions
+    for old, new in replacements:
+        assert old in source, old
+        source = source.replace(old, new)
+    source += glue
+    # Implementations are loaded once for each name.
+    name = f"variant_{zlib.crc32(f'{folder}{source}'.encode())}"
+    Path(folder, f"{name}.py").write_text(source)
+    return name
+
+
+def load_variant(folder, monkeypatch, *replacements, glue=""):
+    name = write_variant(folder, *replacements, glue=glue)
+    monkeypatch.syspath_prepend(folder)
+    return load_implementation(name)
+
+
+#: For each mistake, the replacement that plants it.
+MISTAKES = {
+    "no fsync": ("os.fsync(file.fileno())", "pass"),
+    "no fsync of the folder": ("os.fsync(folder)", "pass"),
+    "vote not saved": (
+        "self.voted_for = candidate\n        self.save()",
+        "self.voted_for = candidate",
+    ),
+    "entries not saved": (
+        "self.log[start:] = entries\n            self.save()",
+        "self.log[start:] = entries",
+    ),
+    "second vote": ("self.voted_for not in (None, candidate) or last", "last"),
+    "vote for an old log": (" or last < self.last()", ""),
+    "minority commits": ("[len(self.peers) // 2]", "[-1]"),
+    "answer before the commit": (
+        "await self.execute({key: value})",
+        "self.spawn(self.execute({key: value}))\n        assert self.role == 'leader'",
+    ),
+    "false refusal": (
+        "set_exception(TimeoutError())",
+        "set_exception(__import__('kactors.testing.raft').testing.raft.Refused())",
+    ),
+    "local read": (
+        "return (await self.execute(None)).get(key)",
+        "assert self.role == 'leader'\n        return self.data.get(key)",
+    ),
+    "no step back": ("start //= 2", "await asyncio.sleep(TIMEOUT / 4)"),
+}
+
+_RPC = """
+async def start(address, peers, folder, rpc):
+    node = Node(str(address), [str(peer) for peer in peers], folder)
+
+    async def call(peer, method, **arguments):
+        term = node.term
+        try:
+            their_term, granted = await rpc(peer, "handle", term, method, arguments)
+        except TimeoutError:
+            return None
+        node.see(their_term)
+        return granted if term == node.term else None
+
+    def handle(term, method, arguments):
+        node.see(term)
+        return node.term, term == node.term and getattr(node, method)(**arguments)
+
+    node.call, node.handle = call, handle
+    yield node
+    await node.watch_leader()
+"""
+
+#: The guide's plain class, whose thread spins until a datagram or a tick is due.
+_THREADS = (
+    (GUIDES / "plain_raft.py").read_text()
+    + """
+import pickle, socket, threading, time
+del read
+
+class Disk:
+    def __init__(self, folder):
+        self.path = Path(folder, "state")
+
+    def load(self):
+        return pickle.loads(self.path.read_bytes()) if self.path.exists() else None
+
+    def save(self, *state):
+        with open(f"{self.path}.new", "wb") as file:
+            file.write(pickle.dumps(state))
+            file.flush()
+            os.fsync(file.fileno())
+        os.replace(f"{self.path}.new", self.path)
+        os.sync()
+
+def start(address, peers, folder):
+    raft = Raft(address.number, [peer.number for peer in peers], Disk(folder), random)
+    raft.lock, udp = threading.Lock(), socket.socket(type=socket.SOCK_DGRAM)
+    udp.bind(("localhost", 9000 + address.number))
+
+    def step(method, *arguments):
+        with raft.lock:
+            method(*arguments)
+            while raft.outbox:
+                peer, message = raft.outbox.pop(0)
+                udp.sendto(pickle.dumps(message), ("localhost", 9000 + peer))
+
+    def receive():
+        while True:
+            data, (_, port) = udp.recvfrom(65_000)
+            step(raft.receive, port - 9000, pickle.loads(data))
+
+    threading.Thread(target=receive).start()
+    yield raft
+    due = threading.Event()
+    while True:
+        threading.Timer(0.04, due.set).start()
+        while not due.is_set():
+            pass
+        due.clear()
+        step(raft.tick)
+
+def submit(raft, command):
+    with raft.lock:
+        if not raft.propose(command):
+            return False
+        entry, index = raft.log[-1], len(raft.log)
+    for _ in range(20):
+        time.sleep(0.05)
+        if raft.commit_index >= index:
+            return raft.log[index - 1] == entry
+"""
+)
+
+_CALLBACK = """
+def submit(node, key, value, answer):
+    task = asyncio.create_task(node.put(key, value))
+    task.add_done_callback(lambda task: answer(task.exception() or True))
+"""
+
+#: Shows only the entries after a snapshot, with their indexes, and under private names.
+_COMPACTING = """
+STATE = {"log": lambda node: [
+    (entry["command"], index, entry["term"]) for index, entry in enumerate(node.log, 1)
+][max(0, node.commit_index // 8 * 8 - 8):]}
+"""
+
+#: For each legal style, further code and the replacements.
+STYLES = {
+    "rpc": (_RPC,),
+    "threads and UDP": (_THREADS,),
+    "a callback": (_CALLBACK,),
+    "compaction": (_COMPACTING,),
+    "numbers as roles": (
+        "",
+        ('"follower"', "7"),
+        ('"candidate"', "8"),
+        ('"leader"', "9"),
+        ("{8: self", '{"candidate": self'),
+    ),
+    "an initial term of -1 and private names": (
+        "",
+        ("(0, None, [])", "(-1, -1, [])"),
+        ("self.term", "self.__currentTerm"),
+    ),
+    "the term is saved before the office is given up": (
+        "",
+        (
+            'self.term, self.voted_for, self.role = term, None, "follower"\n',
+            "self.term = term\n            self.save()\n"
+            '            self.voted_for, self.role = None, "follower"\n',
+        ),
+    ),
+    "a follower's vote goes to its leader, and its commit index goes back": (
+        "STATE = {'commit_index': lambda node: node.commit_index - "
+        "(node.role != 'leader') * (len(node.log) % 2) * bool(node.commit_index)}",
+        ("start=start,", "leader=self.address, start=start,"),
+        ("def append(self, start", "def append(self, leader, start"),
+        (
+            'self.role = "follower"\n        self.heard',
+            'self.role, self.voted_for = "follower", leader\n        self.heard',
+        ),
+    ),
+}
