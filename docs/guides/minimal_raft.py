@@ -1,7 +1,7 @@
 """A foreign Raft: elections and replication in plain lines, and nothing else.
 
 It shares no code with kactors' own Raft. Messages are tuples, the disk is a list. It stands here to
-show what an implementation needs before the harness can test it; see ``raft_testing.md``.
+show what an implementation needs before the harness can test it; see ``raft_adapters.md``.
 """
 
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""The guide to testing one's own Raft does what it says."""
+"""The guides to testing one's own Raft do what they say."""
 
 import re
 from typing import Any
@@ -20,7 +20,7 @@ def test_every_block_runs_and_prints_what_is_shown(capsys: Any) -> None:
     for example in examples:
         example.evaluate()
 
-    assert len(examples) == 7
+    assert len(examples) == 5
     printed = capsys.readouterr().out.splitlines()
     block = re.search(r"```text\n(.*?)```", GUIDE.read_text(encoding="utf-8"), re.DOTALL)
     assert block is not None
@@ -28,3 +28,14 @@ def test_every_block_runs_and_prints_what_is_shown(capsys: Any) -> None:
     places = [printed.index(line) for line in shown]
     assert len(shown) > 15
     assert places == sorted(places)
+
+
+def test_the_blocks_about_adapters_run_on_their_own(capsys: Any) -> None:
+    page = GUIDES / "raft_adapters.md"
+    examples = list(Sybil(parsers=[PythonCodeBlockParser()]).parse(page).examples())
+
+    for example in examples:
+        example.evaluate()
+
+    assert len(examples) == 2
+    assert f"```text\n{capsys.readouterr().out}```" in page.read_text(encoding="utf-8")
