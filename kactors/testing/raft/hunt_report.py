@@ -42,7 +42,7 @@ def conclude(
     body["known"] = {text: campaign.probes.get(KNOWN + text, 0) for text in scope.known}
     warnings = [*untested_faults(campaign, labels), *unmatched(scope.known, body["known"])]
     if any(result.seed >= 0 for result in campaign.results):  # and not only a failed first check
-        warnings += untested_sizes(load_implementation(source.implementation), scope.members)
+        warnings += untested_sizes(tested, scope.members)
     if source.implementation and not body["acknowledged"]:
         # A cluster that does nothing is safe, and its liveness may have been left out.
         campaign.coverage = {

@@ -209,5 +209,4 @@ class RaftMachine(RuleBasedStateMachine):
         with self._opened:
             self._step(recover, self.world, Calm.ALL)
             self._step(self.world.clients.check_history)
-            self._step(self.world.clients.check_history)
         warn_of((*untested_sizes(self._tested, self._scope.members), *self.world.limits))
