@@ -340,6 +340,6 @@ def replay(
     if shrink and outcome.violation is not None:
         schedule, outcome = shrink_in_time(Runner(display=Terminal()), subject, outcome)
     echo(RaftSource(implementation, scope, pages).explain(schedule, outcome).text)
-    for sentence in outcome.limits if outcome.violation is None else ():
+    for sentence in outcome.limits:
         echo(f"warning: {sentence}", err=True)
     context.exit(0 if outcome.violation is None else 1)

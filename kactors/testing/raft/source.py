@@ -111,8 +111,9 @@ class RaftSource(SubjectSource):
         if outcome.violation is None:
             length = f"{outcome.virtual_s:.3f} s of virtual time, {outcome.steps:,} steps"
             return Explanation(f"No violation in {length}.\n{schedule}")
+        tested = load_implementation(self.implementation)
         try:
-            failure = explain(schedule, load_implementation(self.implementation), pages=self.pages)
+            failure = explain(schedule, tested, pages=self.pages, with_limits=False)
         except NoViolation:
             return Explanation(f"{outcome.violation}\n{_NOT_REPEATED}")
         page = "" if failure.page is None else failure.page.read_text(encoding="utf-8")
@@ -122,7 +123,7 @@ class RaftSource(SubjectSource):
         """Write the diagram of a hunt's failure and a text beside it; return that text."""
         tested = load_implementation(self.implementation)
         try:
-            failure = explain(failed.schedule, tested, pages=self.pages)
+            failure = explain(failed.schedule, tested, pages=self.pages, with_limits=False)
         except NoViolation:
             return f"{failed.outcome.violation}\n{_NOT_REPEATED}"
         lines = [str(failure), "", *[_CHECK_FAILED] * (failed.number < 0)]

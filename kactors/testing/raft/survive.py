@@ -88,8 +88,12 @@ def explain(
     implementation: Implementation | type[Any] = OURS,
     *,
     pages: Path | None = None,
+    with_limits: bool = True,
 ) -> PropertyBroken:
     """Repeat a failing schedule; return the exception with an explanation.
+
+    Args:
+        with_limits: False leaves the warnings about what was not checked to the caller.
 
     Raises:
         NoViolation: the schedule does not fail.
@@ -103,10 +107,15 @@ def explain(
             f"this schedule breaks nothing. If it did before, {NOT_REPEATABLE}.\n{schedule}"
         )
     details = _details(recorder, implementation, outcome, violation)
+    limits = [f"Warning: {sentence.removesuffix('.')}." for sentence in outcome.limits]
     page: Path | None
     page = (pages or Path(tempfile.gettempdir())) / _file_name(implementation, violation)
     drawing = draw(
-        recorder, implementation, title=str(violation), schedule=str(schedule), details=details
+        recorder,
+        implementation,
+        title=str(violation),
+        schedule=str(schedule),
+        details=details + limits,
     )
     try:
         page.parent.mkdir(parents=True, exist_ok=True)
@@ -116,7 +125,7 @@ def explain(
         # The finding is worth more than its picture.
         drawn = f"The run cannot be drawn in {page.parent}: {problem.strerror}"
         page = None
-    paragraphs = "".join(f"{paragraph}\n\n" for paragraph in details)
+    paragraphs = "".join(f"{paragraph}\n\n" for paragraph in details + limits * with_limits)
     name = refined(violation.invariant.removeprefix(STOPPED), violation.place)
     text = (
         f"{violation.text}\n"
@@ -142,7 +151,6 @@ def _details(
         recorder.traceback,
         repetitions(recorder, implementation) if stuck else "",
         f"Hint: {likely}" if likely and not recorder.traceback else "",
-        "\n".join(f"Warning: {sentence}." for sentence in outcome.limits),
     )
     return list(filter(None, paragraphs))
 
