@@ -15,6 +15,10 @@ class InvalidSchedule(HarnessError, ValueError):
     """A schedule has invalid settings."""
 
 
+class EndlessMessages(HarnessError):
+    """A member never stops sending messages to itself."""
+
+
 class StepCrash(Exception):
     """A planned power failure between two steps of the driver."""
 

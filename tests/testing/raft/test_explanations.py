@@ -263,6 +263,16 @@ def test_a_storm_of_messages_ends_its_run(monkeypatch: pytest.MonkeyPatch) -> No
     assert survives(Schedule(seed=1), Plain).steps > 200
 
 
+def test_a_member_that_endlessly_messages_itself_is_told_what_repeats() -> None:
+    class Echoing(Plain):  # type: ignore[misc]
+        def on_append(self, *_: Any) -> None:
+            self.outbox.append((self.member, ("append", self.term)))
+
+    text = str(explain(Schedule(seed=1), Echoing))
+
+    assert re.match(r"Member \d has sent itself 1,000 messages .* was `append 1`\.\n", text)
+
+
 def test_the_option_that_a_report_names_reveals_the_next_failure() -> None:
     _, first = hunted(RaisingTwice, "--no-shrink")
     option = re.search(r"pass (--known '.*?')", first["explanation"])

@@ -49,7 +49,7 @@ from kactors.testing.raft.class_adapter.replies import (
     result_in,
 )
 from kactors.testing.raft.clocks import EPOCH_NS
-from kactors.testing.raft.errors import HarnessError, StepCrash
+from kactors.testing.raft.errors import EndlessMessages, HarnessError, StepCrash
 from kactors.testing.raft.pending import NO_ANSWERS, Pending, is_deferred
 from kactors.testing.raft.protocol import Command, Output, Seat
 
@@ -60,6 +60,7 @@ if TYPE_CHECKING:
 _RECIPIENT: Final = ("to", "dst", "dest", "target", "recipient", "receiver", "to_id", "destination")
 _TO_SAVE: Final = ("save", "to_save", "persist", "hard_state", "state")
 _TO_SEND: Final = ("send", "to_send", "messages", "msgs", "outbox", "out")
+_OWN_MESSAGES_MAX: Final = 1000
 
 
 @attrs.frozen
@@ -128,6 +129,7 @@ class ClassMember:
         #: The highest commit index so far, and the latest applied index of the class.
         self._committed = self._last_applied = -1
         self._to_itself: list[bytes] = []
+        self._is_receiving_own = False
         #: The sender of the message that is handled: a message that is returned is the answer.
         self._asked_by: int | None = None
         #: The class's latest role value, and the role that it represents.
@@ -393,8 +395,28 @@ class ClassMember:
         if self._ready is not None:
             for messages in self._ready.take(lambda: self._disk.save(self._state_in_memory())):
                 self._send_all(messages)
-        if self._to_itself:
-            self.receive(self._member, self._to_itself.pop(0))
+        if self._to_itself and not self._is_receiving_own:
+            self._receive_own()
+
+    def _receive_own(self) -> None:
+        """Deliver the messages that the member has sent to itself, and those that follow.
+
+        Raises:
+            EndlessMessages: they do not end.
+        """
+        self._is_receiving_own = True
+        try:
+            for _ in range(_OWN_MESSAGES_MAX):
+                message = self._to_itself.pop(0)
+                self.receive(self._member, message)
+                if not self._to_itself:
+                    return
+        finally:
+            self._is_receiving_own = False
+        raise EndlessMessages(
+            f"Member {self._member} has sent itself {_OWN_MESSAGES_MAX:,} messages at one instant; "
+            f"the last was `{self._shape.describe(message)}`"
+        )
 
     def _take_parts(self, result: Any) -> None:
         """Process messages, a state to save, or both."""
