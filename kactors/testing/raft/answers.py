@@ -38,11 +38,13 @@ def answer_in(result: Any, *, at_once: bool = False) -> Answer | None:
     if result is None or isinstance(result, BaseException):
         return Answer.UNKNOWN
     if isinstance(result, Mapping):
-        flag = next((result[name] for name in _FLAGS if name in result), result)
+        flags = ((name, result[name]) for name in _FLAGS if name in result)
     else:
-        flag = next((getattr(result, name) for name in _FLAGS if hasattr(result, name)), result)
+        flags = ((name, getattr(result, name)) for name in _FLAGS if hasattr(result, name))
+    name, flag = next(flags, ("", result))
     if flag is False:
-        return Answer.REFUSED if at_once else Answer.UNKNOWN
+        # A command that is not committed yet may well be accepted.
+        return Answer.REFUSED if at_once and name != "committed" else Answer.UNKNOWN
     if flag is True or (isinstance(flag, str) and flag.lower() in _CONFIRMING):
         return Answer.CONFIRMED
     return None

@@ -75,6 +75,14 @@ def test_a_deposed_leader_that_confirms_what_is_in_its_log_is_found():
     assert broken(Hopeful) == Guarantee.CONFIRMED_SURVIVES
 
 
+def test_a_command_that_is_not_committed_yet_is_not_refused():
+    class Honest(Plain):
+        def propose(self, command):
+            return {"accepted": super().propose(command), "committed": False}
+
+    assert broken(Honest) is None
+
+
 def test_an_immediate_true_only_accepts():
     assert broken(Plain) is None
 
