@@ -129,7 +129,7 @@ NUMBERS = {
     Rule.TERMS: 5,
     Rule.ELECTED_BY_QUORUM: 45,
     Rule.COMMITS_BY_QUORUM: 9,
-    Rule.ACKNOWLEDGES_MATCH: 95,
+    Rule.ACKNOWLEDGES_MATCH: 99,
     Rule.ANSWERS: 5,
     Rule.GRANTS_VOTES: 5,
     Rule.COMMITS: 13,
@@ -179,12 +179,11 @@ def test_a_rule_applies_only_if_its_trait_is_declared():
         assert broken_rule(Schedule(), WithoutPreVote()) is None
 
 
-def test_a_rule_that_is_broken_without_faults_is_left_to_the_hunt():
+def test_a_rule_that_is_broken_without_faults_fails_a_first_check():
     """It is a finding, and no reason to call the adapter wrong or to skip clusters of one."""
     with planted(Rule.CAMPAIGNS):
-        assert check_adapter(OURS) is None
+        assert check_adapter(OURS).violation.invariant == Rule.CAMPAIGNS.text
         assert elects_alone(OURS)
-        assert broken_rule(Schedule()) == Rule.CAMPAIGNS.text
 
 
 def test_rules_of_progress_do_not_apply_if_only_safety_is_checked():
