@@ -39,7 +39,6 @@ from kactors.testing.raft.class_adapter.names import (
     role_of,
 )
 from kactors.testing.raft.class_adapter.replies import (
-    NO_EVENT_LOOP,
     ClientMethod,
     FutureLoop,
     Request,
@@ -47,6 +46,7 @@ from kactors.testing.raft.class_adapter.replies import (
     request_in,
     request_of,
     result_in,
+    run_at_once,
 )
 from kactors.testing.raft.clocks import EPOCH_NS
 from kactors.testing.raft.errors import EndlessMessages, HarnessError, StepCrash
@@ -175,7 +175,7 @@ class ClassMember:
         asyncio._set_running_loop(loop)  # type: ignore[arg-type]
         try:
             result = method(*arguments, **named)
-            result = _result_of(result) if iscoroutine(result) else result
+            result = run_at_once(result) if iscoroutine(result) else result
             if isinstance(result, GeneratorType):
                 result = list(result)
             while loop.callbacks:
@@ -492,22 +492,6 @@ class ClassMember:
             self._to_itself.append(pickle.dumps(message))
         else:
             self._outgoing.append((to, pickle.dumps(message)))
-
-
-def _result_of(coroutine: Any) -> Any:
-    """Run an ``async`` method, which may only await results that are available immediately.
-
-    Raises:
-        UnknownShape: the coroutine waits for something else.
-    """
-    name = coroutine.__qualname__
-    try:
-        coroutine.send(None)
-    except StopIteration as done:
-        return done.value
-    finally:
-        coroutine.close()
-    raise UnknownShape(f"{name}() {NO_EVENT_LOOP}; only commands and reads may wait")
 
 
 def _is_same(request: Request, data: bytes) -> bool:

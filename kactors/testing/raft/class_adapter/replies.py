@@ -135,6 +135,22 @@ def position_in(reply: Any, base: int) -> int | bytes | None:
     return commands[-1] if commands else positions[0] if len(positions) == 1 else None
 
 
+def run_at_once(coroutine: Any) -> Any:
+    """Run an ``async`` method, which may only await results that are available immediately.
+
+    Raises:
+        UnknownShape: the coroutine waits for something else.
+    """
+    name = coroutine.__qualname__
+    try:
+        coroutine.send(None)
+    except StopIteration as done:
+        return done.value
+    finally:
+        coroutine.close()
+    raise UnknownShape(f"{name}() {NO_EVENT_LOOP}; only commands and reads may wait")
+
+
 class FutureLoop:
     """As much of an event loop as the futures, events and locks of asyncio need."""
 
