@@ -61,12 +61,12 @@ def replacements() -> Iterator[Replacement]:
     processes = ("system", "fork", "forkpty", "posix_spawn", "posix_spawnp", "execv", "execve")
     yield from _refuse_functions(os, "os.", processes, _PROCESSES)
     yield from _refuse_functions(_posixsubprocess, "", ("fork_exec",), _PROCESSES)
-    threads = ("start_new_thread", "start_new", "start_joinable_thread")
-    yield from _refuse_functions(_thread, "_thread.", threads, _THREADS)
+    yield from _refuse_functions(_thread, "_thread.", ("start_joinable_thread",), _THREADS)
     # Programs have simulated forms of these.
     lookups = ("getaddrinfo", "getnameinfo", "gethostbyname", "gethostbyname_ex", "gethostbyaddr")
     for owner, functions in (
         (threading.Thread, ("start",)),
+        (_thread, ("start_new_thread", "start_new")),
         (threading.Condition, ("wait",)),
         (socket.socket, ("connect", "connect_ex", "bind", "listen", "accept")),
         (socket.socket, ("sendto", "recvfrom", "recvfrom_into")),

@@ -1,5 +1,6 @@
 """Threads of programs: one runs at a time, in an order determined by the seed."""
 
+import _thread
 import os
 import sys
 import threading
@@ -40,6 +41,14 @@ def _start_thread(thread: "ProgramThread", new: Any) -> None:
 
     process.own_threads[new] = process.start_thread(run_thread, lambda _: None, new)
     new._started.set()
+
+
+def _start_plain_thread(
+    thread: "ProgramThread", function: Any, args: Any, kwargs: Any = None
+) -> int:
+    new = threading.Thread(target=function, args=args, kwargs=kwargs, daemon=True)
+    new.start()
+    return thread.process.own_threads[new].number
 
 
 def _join_thread(thread: "ProgramThread", other: Any, timeout: float | None = None) -> None:
@@ -121,5 +130,8 @@ def replacements() -> Iterator[Replacement]:
             "enumerate": _enumerate_threads,
             "active_count": _active_count,
         },
+    )
+    yield from replacements_in(
+        _thread, {"start_new_thread": _start_plain_thread, "start_new": _start_plain_thread}
     )
     yield from replacements_in(os, {"cpu_count": _cpu_count, "process_cpu_count": _cpu_count})

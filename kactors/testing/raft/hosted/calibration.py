@@ -243,6 +243,8 @@ def _layout_of(samples: Sequence[Sample], latest: Sequence[Sample]) -> Layout:
 
 def _rank(column: list[str]) -> int:
     """Return how well the values of a cluster fit a role: 0 is the best, and 3 not at all."""
+    if column.count("True") > 1 or "None" in column:  # such as the leader's address
+        return 3
     roles = [named_role(key) for key in column]
     if all(roles) and column[0] not in ("True", "False"):
         return 0 if Role.LEADER in roles else 2

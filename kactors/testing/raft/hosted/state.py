@@ -19,17 +19,21 @@ Path = tuple[Any, ...]
 
 #: The usual names of each part, the most telling first.
 NAMES: Final[Mapping[str, tuple[str, ...]]] = {
-    "role": (*names.ROLE, "current_role", "current_state", "node_type", "type", "is_leader"),
-    "term": ("current_term", "term", "cur_term", "curr_term", "election_term"),
-    "vote": ("voted_for", "vote", "voted_for_id", "voted_for_node_id", "vote_for", "voted"),
-    "commit_index": (
-        *names.COMMIT_INDEX, "commit_idx", "commit_length", "commited_index", "last_committed",
-        "last_committed_index", "last_commit_index",
-    ),
+    "role": (*names.ROLE, "current_role", "current_state", "node_type", "type", "is_leader", "leader"),
+    "term": ("current_term", "term"),
+    "vote": ("voted_for", "vote"),
+    "commit_index": names.COMMIT_INDEX,
 }  # fmt: skip
+#: Their other spellings, such as ``term_number`` and ``commitidx``.
+_SPELLINGS: Final = {
+    "term": re.compile(r"((cur|curr|current|my|election)_?)?term(_?(number|num|no|id))?"),
+    "vote": re.compile(r"(my_|last_)?(voted|vote_?for|voted_?for|voted_to)(_?\w*id)?"),
+    "commit_index": re.compile(
+        r"(last_?|latest_)?commit(t?ed)?(_?log)?(_?(index|idx|length|len))?"
+    ),
+}
 _LOG_NAME: Final = re.compile(r"log|entries|journal")
 _COMPACTION_NAME: Final = re.compile(r"snapshot|compact|last_included")
-_ENTRY_TERM: Final = ("term", "t", "term_number", "term_num", "leader_term")
 _DEPTH_MAX: Final = 4
 _OBJECTS_MAX: Final = 400
 _NO_VOTE: Final = re.compile(r"None|False|-\d+|", re.IGNORECASE)
@@ -72,12 +76,17 @@ def candidates(member: Any) -> Iterator[tuple[str, Path]]:
         by_name = {plain_name(name).removeprefix("get_"): name for name in sorted(inner)}
         for part, known in NAMES.items():
             yield from ((part, (*path, by_name[name])) for name in known if name in by_name)
+        for part, spelling in _SPELLINGS.items():
+            others = (name for plain, name in by_name.items() if spelling.fullmatch(plain))
+            yield from ((part, (*path, name)) for name in others)
         for name, value in inner.items():
             way = (*path, name)
             if _COMPACTION_NAME.search(plain_name(name)):
                 yield "compaction", way
             if _LOG_NAME.search(" ".join(way).lower()) and _is_log(value):
                 yield "log", way
+            if type(value).__name__.startswith(("Follower", "Candidate", "Leader")):
+                yield "role", way
             is_users = type(value).__module__.partition(".")[0] not in _LIBRARIES
             is_open = (is_users or isinstance(value, dict)) and len(way) < _DEPTH_MAX
             if is_open and id(value) not in seen:
@@ -178,7 +187,7 @@ class LogShape:
             for path, column in columns.items()
             if len(log) > 1 and _counts_up([numbers_in(entry).get(path) for entry in log[1:]])
         ]
-        terms = [path for path in columns if plain_name(path[-1]) in _ENTRY_TERM]
+        terms = [path for path in columns if "term" in plain_name(path[-1])]
         terms += [path for path in columns if path not in indexes and columns[path][-1] == term]
         if not terms:
             return None

@@ -114,13 +114,13 @@ class Watch:
         if not world.sees_logs:
             state = State(*state[:3])
         # By Figure 2 a follower's commit index may go back, and some let it pass their log's end.
-        commit = min(state.commit_index, state.last_index)
+        commit = max(0, min(state.commit_index, state.last_index))
         if not is_new and world.sees_logs:
             commit = max(commit, before.commit_index)
         self.state = state = state._replace(commit_index=commit)
         if is_new or state.term != before.term:
             self._vote = None
-        if not is_new:
+        if not is_new and "term" in world.implementation.layout.paths:
             self._check_vote(before, state)
         last = state.entry(state.last_index)
         view = MemberView(

@@ -92,8 +92,10 @@ def test_an_exception_that_ends_a_task_is_a_warning(tmp_path, monkeypatch):
 def test_a_process_that_exits_is_a_failure(tmp_path, monkeypatch):
     exits = (
         "        self.heard.set()\n        if start",
-        "        self.heard.set()\n        self.term < 2 or os._exit(print('bye') or 3)\n"
-        "        if start",
+        (
+            "        self.heard.set()\n        self.term < 2 or os._exit(print('bye') or 3)\n"
+            "        if start"
+        ),
     )
     raft = load_variant(tmp_path, monkeypatch, exits, glue="ELECTION_TIMEOUT = 0.5")
 

@@ -176,13 +176,17 @@ STYLES = {
         "",
         (
             'self.term, self.voted_for, self.role = term, None, "follower"\n',
-            "self.term = term\n            self.save()\n"
-            '            self.voted_for, self.role = None, "follower"\n',
+            (
+                "self.term = term\n            self.save()\n"
+                '            self.voted_for, self.role = None, "follower"\n'
+            ),
         ),
     ),
     "a follower's vote goes to its leader, and its commit index goes back": (
-        "STATE = {'commit_index': lambda node: node.commit_index - "
-        "(node.role != 'leader') * (len(node.log) % 2) * bool(node.commit_index)}",
+        (
+            "STATE = {'commit_index': lambda node: node.commit_index - "
+            "(node.role != 'leader') * (len(node.log) % 2) * bool(node.commit_index)}"
+        ),
         ("start=start,", "leader=self.address, start=start,"),
         ("def append(self, start", "def append(self, leader, start"),
         (
