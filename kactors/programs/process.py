@@ -259,6 +259,11 @@ class Process:
                 traceback.print_exc()
         self.files.flush()
 
+    @property
+    def threads(self) -> list[ProgramThread]:
+        """The threads that have not ended."""
+        return list(self._threads)
+
     def sleeping(self) -> list[ProgramThread]:
         """Return the threads that are in `time.sleep` or similar functions."""
         return [thread for thread in self._threads if thread.nap is not None]

@@ -98,7 +98,8 @@ class RaftSource(SubjectSource):
         subject = RaftSubject(self.implementation, self.scope)
         tested = subject.implementation
         try:
-            with endless_loops_end(_CHECK_LIMIT_S):
+            # Programs are slower, and their world has its own limits.
+            with endless_loops_end(_CHECK_LIMIT_S * (10 if hasattr(tested, "world_class") else 1)):
                 count = len(first_checks(working_sizes(tested, self.scope.members)))
                 checks = [subject.draw(0, -1 - index) for index in range(count)]
                 outcome = check_adapter(tested, dict.fromkeys(checks))

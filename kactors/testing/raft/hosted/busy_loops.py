@@ -20,22 +20,20 @@ from kactors.programs.thread import ProgramThread
 
 _HOOK: Final = "__kactors_iteration__"
 #: Iterations without a wait until a thread is preempted; fewer once it is known to spin.
-_FIRST_ITERATIONS, _LATER_ITERATIONS = 1000, 20
+_FIRST_ITERATIONS, _LATER_ITERATIONS = 1000, 10
 _PREEMPTED_SECONDS: Final = 0.000_1
-#: For each thread, its present turn and the iterations that it has left.
-_left: Final[WeakKeyDictionary[ProgramThread, tuple[int, int]]] = WeakKeyDictionary()
+#: For each thread, its latest turn, the iterations in that turn, and their limit.
+_loops: Final[WeakKeyDictionary[ProgramThread, tuple[int, int, int]]] = WeakKeyDictionary()
 
 
 def _count_iteration() -> None:
     if (thread := current.thread) is None:
         return
-    turn, left = _left.get(thread, (-1, 0))
-    if turn != current.turn:
-        left = _FIRST_ITERATIONS
-    elif not left:
+    turn, done, limit = _loops.get(thread, (-1, 0, _FIRST_ITERATIONS))
+    if turn == current.turn and done >= limit:
         thread.sleep(_PREEMPTED_SECONDS)
-        left = _LATER_ITERATIONS
-    _left[thread] = current.turn, left - 1
+        limit = _LATER_ITERATIONS
+    _loops[thread] = current.turn, done + 1 if turn == current.turn else 1, limit
 
 
 @lru_cache(maxsize=1024)

@@ -41,6 +41,7 @@ if TYPE_CHECKING:
 _MS: Final = 1_000_000
 #: The time within which a cluster has to work.
 _PATIENCE_NS: Final = 300_000 * _MS
+_STEPS_MAX: Final = 30_000
 _COMMANDS: Final = 3
 _FAILOVERS: Final = 3
 #: The first of two followers times out after about this many of their shortest timeouts.
@@ -90,7 +91,12 @@ class _SurveyWorld(HostedWorld):
 
     def ended(self, process: HostedProcess, life: Life, error: Exception) -> None:
         """Refuse a member that does not even start."""
-        if isinstance(error, BadGlue):
+        name = self.implementation.name
+        if isinstance(error, ModuleNotFoundError) and f"{name}.".startswith(f"{error.name}."):
+            self.unsupported = BadGlue(
+                "there is no such module in this directory; for a class, write MODULE:NAME"
+            )
+        elif isinstance(error, BadGlue):
             self.unsupported = error
         elif life.node is None:
             what = "cannot be started" if life.glue else "cannot be imported"
@@ -138,6 +144,7 @@ def survey(implementation: "HostedRaft", members: int) -> Survey:
         BadGlue: the members cannot be started, or ``STATE`` points to nothing.
     """
     with closing(_SurveyWorld(implementation, members)) as world:
+        world.steps_max = _STEPS_MAX
         world.begin()
         span_ns, start_ns, latest = 20 * _MS, 0, world.sample_all()
         while world.now_ns < _PATIENCE_NS and world.running and not world.is_exhausted:
@@ -150,7 +157,9 @@ def survey(implementation: "HostedRaft", members: int) -> Survey:
             world.run_for(span_ns)
             span_ns += 0 if replicated else span_ns // 3
             latest = world.sample_all()
+        world.steps_max += _STEPS_MAX
         world.run_for(world.now_ns if start_ns else 0)  # so that all have committed everything
+        world.steps_max += _STEPS_MAX
         latest = world.sample_all() or world.samples[-1:]
         if world.glue is None or any(process.core.node is None for process in world.running):
             raise BadGlue(
@@ -173,11 +182,13 @@ def survey(implementation: "HostedRaft", members: int) -> Survey:
 
 
 def _columns(samples: Sequence[Sample], part: str) -> dict[Path | None, list[Any]]:
-    """Return the values of each place of a part that all samples have."""
+    """Return the values of each place of a part that all samples have; a vote may be missing."""
+    needed = any if part == "vote" else all
     return {
-        path: [sample[kind, path] for sample in samples]
-        for kind, path in (samples[0] if samples else ())
-        if kind == part and all((kind, path) in sample for sample in samples)
+        path: [sample.get((kind, path)) for sample in samples]
+        for one in samples
+        for kind, path in one
+        if kind == part and needed((kind, path) in sample for sample in samples)
     }
 
 
@@ -265,6 +276,7 @@ def failover_ms(implementation: "HostedRaft", members: int) -> int | None:
     knobs = Knobs(members=members, load_ms=0)
     with closing(HostedWorld(implementation, knobs, 1)) as world, suppress(Broken):
         world.known = ("",)  # every violation is left to the tests, which explain it
+        world.steps_max = _STEPS_MAX
         world.begin()
         world.run_for(2 * implementation.start_ms * _MS)
         while len(waits) < _FAILOVERS and (leader := world.leader()) is not None:
@@ -276,11 +288,15 @@ def failover_ms(implementation: "HostedRaft", members: int) -> int | None:
             )
             while [_office(process.view) for process in others] == list(map(_office, views)):
                 if world.now_ns - began_ns > _PATIENCE_NS or world.is_exhausted:
-                    return None
+                    return _timeout_ms(waits)
                 world.run_for(max(_MS, (world.now_ns - began_ns) // 20))
             waits.append(world.now_ns - began_ns)
             world.network.mend(cut)
             world.run_for(max(6 * waits[-1], 1000 * _MS))
+    return _timeout_ms(waits)
+
+
+def _timeout_ms(waits: list[int]) -> int | None:
     return max(10, round(median(waits) / _FIRST_OF_TWO / _MS)) if waits else None
 
 

@@ -70,14 +70,15 @@ class HostedRaft(Adapter):
             self.capabilities = frozenset({Capability.READS})
         measured_ms = None if found.timeout else failover_ms(self, found.members)
         self.timeout_ms = measured_ms or round(1000 * (found.timeout or 0)) or self.start_ms or 1000
-        self.limits = self._limits(is_timed=bool(measured_ms or found.timeout))
+        self._is_timed = bool(measured_ms or found.timeout)
+        self.limits = self._limits()
 
     @property
     def has_clients(self) -> bool:
         """True if clients learn results from the members themselves."""
         return self.answers or bool(self.capabilities)
 
-    def _limits(self, *, is_timed: bool) -> list[str]:
+    def _limits(self) -> list[str]:
         paths = self.layout.paths
         limits = [
             f"the {part.replace('_', ' ')} of {self.name} is not observed, so these rules were not "
@@ -85,7 +86,12 @@ class HostedRaft(Adapter):
             for part, rules in _RULES.items()
             if part not in paths and (part != "commit_index" or "log" in paths)
         ]
-        if not self.answers:
+        if not self.start_ms:
+            limits.append(
+                "no command was seen in a log or confirmed even without faults, so parts of the "
+                "state may not have been found for that reason"
+            )
+        elif not self.answers:
             limits.append(
                 "submit() confirmed no write, so the answers to clients were not checked: let it "
                 "return True once its command is committed"
@@ -95,7 +101,7 @@ class HostedRaft(Adapter):
                 f"{self.name} writes no file, so no member was restarted; Raft needs its term, "
                 "vote and log after a restart"
             )
-        if not is_timed:
+        if not self._is_timed:
             limits.append(
                 "the election timeout could not be measured, so faults may have been too short or "
                 "too long: set ELECTION_TIMEOUT to its seconds"
@@ -109,7 +115,8 @@ class HostedRaft(Adapter):
             f"{part.replace('_', ' ')} in {'.'.join(path) if path else 'STATE'}"
             for part, path in self.layout.paths.items()
         )
-        return f"{self.name}: election timeout {self.timeout_ms / 1000:g} s; {places or 'no state'}"
+        timeout = f"{'' if self._is_timed else 'guessed '}election timeout"
+        return f"{self.name}: {timeout} {self.timeout_ms / 1000:g} s; {places or 'no state found'}"
 
     def fit(self, schedule: Schedule) -> Schedule:
         """Return a schedule in this Raft's own times, without faults that it cannot survive."""

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 from kactors.programs.current import current
 from kactors.programs.errors import NotSimulated
 from kactors.programs.program import make_program
+from kactors.runtime.frames import calling, place
 from kactors.search.user_code import located
 from kactors.storage.disk_faults import Chance, DiskOperation
 from kactors.testing.raft.clocks import Clocks
@@ -245,6 +246,14 @@ class Life:
     def call(self, function: Callable[[], Any], done: Callable[[Any], None]) -> None:
         """Call a function within the member: on the loop of an ``async`` start, or in a thread."""
         call_in(self._process, self._loop, function, done)
+
+    def connecting_at(self) -> str | None:
+        """Return the user's line at which a thread is blocked in ``connect``; None if none is."""
+        for thread in self._process.threads if self._process else ():
+            frames = calling(thread.frame)
+            if any(frame.f_code.co_name == "_simulated_connect" for frame in frames):
+                return place(frames)
+        return None
 
     # What the process tells its observer
 

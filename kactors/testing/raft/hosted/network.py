@@ -64,7 +64,9 @@ def readable(data: bytes) -> str:
                     return " ".join(f"{name}={part!r}" for name, part in value.items())
                 if isinstance(value, list) and value:
                     return " ".join(map(_printable, value))
-    return _printable(data.decode("latin-1"))
+    text = data.decode("latin-1")
+    is_opaque = re.search(r"[\w=+/-]{80}", text) or 3 * len(re.findall("[^ -~]", text)) > len(text)
+    return f"{len(data)} bytes" if is_opaque else _printable(text)
 
 
 def _pickled_values(data: bytes) -> list[Any]:

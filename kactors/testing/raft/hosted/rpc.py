@@ -107,7 +107,10 @@ def rpc(caller: "HostedProcess", peer: Any, method: str, /, *arguments: Any, **n
     async def wait() -> Any:
         return (await asyncio.wrap_future(reply)).load()
 
-    return loop.create_task(wait())
+    task = loop.create_task(wait())
+    # The sender of a one-way message does not await it, and the peer has reported its exception.
+    task.add_done_callback(lambda _: task.cancelled() or task.exception())
+    return task
 
 
 def _member_at(caller: "HostedProcess", peer: Any) -> "HostedProcess":

@@ -19,7 +19,7 @@ Path = tuple[Any, ...]
 
 #: The usual names of each part, the most telling first.
 NAMES: Final[Mapping[str, tuple[str, ...]]] = {
-    "role": (*names.ROLE, "current_role", "current_state", "node_type", "type", "is_leader", "leader"),
+    "role": (*names.ROLE, "current_role", "current_state", "type", "is_leader", "leader"),
     "term": ("current_term", "term"),
     "vote": ("voted_for", "vote"),
     "commit_index": names.COMMIT_INDEX,

@@ -26,8 +26,8 @@ from kactors.testing.raft.world import World
 if TYPE_CHECKING:
     from kactors.testing.raft.hosted.implementation import HostedRaft
 
-#: Steps of the members after which a run ends; they take about half a minute of CPU time.
-_STEPS_MAX: Final = 300_000
+#: Steps of the members after which a run ends; they take about 20 seconds of CPU time.
+_STEPS_MAX: Final = 100_000
 _STEP_SECONDS_MAX: Final = 5.0
 _WRITTEN_IN_C: Final = (
     "power failures spared the files that SQLite, mmap or other code in C had written, so a "
@@ -70,6 +70,7 @@ class HostedWorld(World):
 
     implementation: "HostedRaft"
     network: HostedNetwork
+    steps_max = _STEPS_MAX
 
     def __init__(
         self, implementation: "HostedRaft", knobs: Knobs, seed: int, **options: Any
@@ -131,7 +132,7 @@ class HostedWorld(World):
     @property
     def is_exhausted(self) -> bool:
         """True if the run has used up its steps, so that no more time passes."""
-        return self.steps > _STEPS_MAX
+        return self.steps > self.steps_max
 
     def after(self, span_ns: int, action: Callable[..., None], *arguments: Any) -> None:
         """Schedule an action."""
