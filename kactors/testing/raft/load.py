@@ -9,7 +9,7 @@ from kactors.search.user_code import CannotLoad, load_named, located
 from kactors.testing.raft.class_adapter import ClassRaft, UnknownShape
 from kactors.testing.raft.errors import HarnessError
 from kactors.testing.raft.ours import OURS
-from kactors.testing.raft.protocol import Implementation
+from kactors.testing.raft.protocol import Implementation, Testable
 from kactors.testing.raft.traits import missing_for_traits
 
 
@@ -23,7 +23,7 @@ _WANTED: Final = ("name", "capabilities", "bootstrap", "empty", "start", "promis
 _ADAPTER: Final = ("bootstrap", "new_disk", "capabilities", "promises")
 
 
-def implementation_of(loaded: Implementation | type[Any]) -> Implementation:
+def implementation_of(loaded: Testable) -> Implementation:
     """Return an implementation unchanged; adapt a plain class, or a module that starts members."""
     if isinstance(loaded, ModuleType):
         return load_implementation(loaded.__name__)

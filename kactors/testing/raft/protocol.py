@@ -29,7 +29,8 @@ An implementation that declares `kactors.testing.raft.traits.Trait` is held to m
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from enum import StrEnum
-from typing import Any, NamedTuple, Protocol
+from types import ModuleType
+from typing import Any, NamedTuple, Protocol, TypeAlias
 
 import attrs
 
@@ -266,6 +267,10 @@ class Implementation(Protocol):
 
     def describe(self, message: Any) -> str:
         """Return ``message`` in one line."""
+
+
+#: An adapter, a plain class, or a module that starts members with their own I/O.
+Testable: TypeAlias = Implementation | type[Any] | ModuleType
 
 
 class DeclaringImplementation(Implementation, Protocol):

@@ -190,7 +190,11 @@ class RecoveryPhase:
         world = self.world
         round_trip = 12 * _LATENCY_MS * _MS + 2 * world.sync_ns + world.drain_ns + world.apply_ns
         heartbeat = world.knobs.heartbeat_ticks * world.knobs.tick_ms * _MS
-        return (world.observer.highest + 50) * (round_trip + heartbeat // 4)
+        # A leader may step back through its whole log, by one entry with each heartbeat.
+        last = max(
+            (process.view.last_index for process in world.running if process.view), default=0
+        )
+        return (world.observer.highest + 50) * (round_trip + heartbeat // 4) + last * heartbeat
 
     def _leader_text(self) -> str:
         """Return the name of the leader, for use in messages."""

@@ -13,7 +13,7 @@ from kactors.testing.raft.injector import Injector
 from kactors.testing.raft.load import implementation_of
 from kactors.testing.raft.ours import OURS
 from kactors.testing.raft.progress_phase import run_progress_phase
-from kactors.testing.raft.protocol import Implementation
+from kactors.testing.raft.protocol import Testable
 from kactors.testing.raft.recorder import Recorder
 from kactors.testing.raft.recovery_phase import run_recovery_phase
 from kactors.testing.raft.schedule import Calm, Schedule, Tally
@@ -74,7 +74,7 @@ class RaftOutcome:
 
 def run(
     schedule: Schedule,
-    implementation: Implementation | type[Any] = OURS,
+    implementation: Testable = OURS,
     *,
     recorder: Recorder | None = None,
     observe: Callable[[Any], None] | None = None,
@@ -84,7 +84,7 @@ def run(
 
     Args:
         schedule: the faults and settings.
-        implementation: the Raft to test: an adapter, or a plain class.
+        implementation: an adapter, a plain class, or a module that starts members.
         recorder: records every event.
         observe: called with the trace events of members.
         with_history: whether to store the operations of clients.

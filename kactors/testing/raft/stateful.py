@@ -22,7 +22,7 @@ from kactors.testing.raft.injector import Injector
 from kactors.testing.raft.knobs import Knobs
 from kactors.testing.raft.load import implementation_of
 from kactors.testing.raft.ours import OURS
-from kactors.testing.raft.protocol import Capability, Implementation
+from kactors.testing.raft.protocol import Capability, Testable
 from kactors.testing.raft.run import recover
 from kactors.testing.raft.schedule import Calm, Fault, Kind, Schedule, Target, fitted
 from kactors.testing.raft.subject import Scope
@@ -39,8 +39,8 @@ _PICKS = st.integers(0, 23)
 class RaftMachine(RuleBasedStateMachine):
     """A cluster that hypothesis controls step by step, with checks after every step."""
 
-    #: The Raft to test: an adapter, or a plain class.
-    implementation: ClassVar[Implementation | type[Any]] = OURS
+    #: The Raft to test: an adapter, a plain class, or a module that starts members.
+    implementation: ClassVar[Testable] = OURS
     #: The cluster sizes; by default all in which the implementation works.
     sizes: ClassVar[tuple[int, ...]] = ()
     #: Texts of failures to ignore; see `Schedule.known`.

@@ -8,8 +8,6 @@ as their source of numbers. A property in one line::
         survives(schedule, MY_RAFT)
 """
 
-from typing import Any
-
 import attrs
 from hypothesis import HealthCheck, Phase, settings
 from hypothesis import strategies as st
@@ -18,7 +16,7 @@ from kactors.testing.raft.adapter_check import untested_sizes
 from kactors.testing.raft.aimed_storm import aimed_storm
 from kactors.testing.raft.load import implementation_of
 from kactors.testing.raft.ours import OURS
-from kactors.testing.raft.protocol import Implementation
+from kactors.testing.raft.protocol import Testable
 from kactors.testing.raft.schedule import Schedule
 from kactors.testing.raft.storm import storm
 from kactors.testing.raft.subject import EVERYTHING, Scope
@@ -55,12 +53,12 @@ class _DrawnRng:
 
 
 def raft_schedules(
-    implementation: Implementation | type[Any] = OURS, scope: Scope = EVERYTHING
+    implementation: Testable = OURS, scope: Scope = EVERYTHING
 ) -> st.SearchStrategy[Schedule]:
     """Return a strategy for schedules, which shrink to few faults in a small cluster.
 
     Args:
-        implementation: the Raft to test: an adapter, or a plain class.
+        implementation: an adapter, a plain class, or a module that starts members.
         scope: the restrictions for the schedules, such as the cluster sizes.
     """
     tested = implementation_of(implementation)

@@ -20,7 +20,7 @@ from kactors.testing.raft.fault_choice import kinds_named, with_only_kinds
 from kactors.testing.raft.knobs import Knobs
 from kactors.testing.raft.load import implementation_of, load_implementation
 from kactors.testing.raft.ours import OURS
-from kactors.testing.raft.protocol import Implementation
+from kactors.testing.raft.protocol import Implementation, Testable
 from kactors.testing.raft.run import RaftOutcome, run
 from kactors.testing.raft.schedule import (
     Calm,
@@ -129,9 +129,7 @@ class RaftSubject(Subject[Schedule, RaftOutcome]):
     limit_s = 60.0
     patience = 150
 
-    def __init__(
-        self, implementation: Implementation | type[Any] | str = OURS, scope: Scope = EVERYTHING
-    ) -> None:
+    def __init__(self, implementation: Testable | str = OURS, scope: Scope = EVERYTHING) -> None:
         self.implementation = (
             load_implementation(implementation)
             if isinstance(implementation, str)
@@ -199,7 +197,7 @@ class RaftSubject(Subject[Schedule, RaftOutcome]):
 def nth_schedule(
     seed: int,
     number: int,
-    implementation: Implementation | type[Any] = OURS,
+    implementation: Testable = OURS,
     scope: Scope = EVERYTHING,
 ) -> Schedule:
     """Return schedule ``number`` of the search with ``seed``; -1 is the first of the checks."""
@@ -216,7 +214,7 @@ def nth_schedule(
 def hunt(
     seed: int,
     numbers: Iterable[int],
-    implementation: Implementation | type[Any] = OURS,
+    implementation: Testable = OURS,
     scope: Scope = EVERYTHING,
     *,
     known: Iterable[str] = (),
@@ -228,7 +226,7 @@ def hunt(
     Args:
         seed: the seed of the series of schedules.
         numbers: the numbers of the schedules, for instance ``range(1000)``.
-        implementation: the Raft to test: an adapter, or a plain class.
+        implementation: an adapter, a plain class, or a module that starts members.
         scope: the restrictions for the schedules.
         known: texts of failures to ignore; see `Schedule.known`.
     """
@@ -252,7 +250,7 @@ def unmatched(known: Iterable[str], ignored: Mapping[str, int]) -> list[str]:
 
 def shrink(
     schedule: Schedule,
-    implementation: Implementation | type[Any] = OURS,
+    implementation: Testable = OURS,
     *,
     runs: int | None = None,
     progress: Callable[[Schedule], None] | None = None,

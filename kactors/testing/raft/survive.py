@@ -6,7 +6,6 @@ import zlib
 from collections.abc import Iterable
 from pathlib import Path
 from shlex import quote
-from typing import Any
 
 import attrs
 
@@ -19,7 +18,7 @@ from kactors.testing.raft.diagram import draw
 from kactors.testing.raft.errors import HarnessError, NotChecked
 from kactors.testing.raft.load import implementation_of
 from kactors.testing.raft.ours import OURS
-from kactors.testing.raft.protocol import Implementation
+from kactors.testing.raft.protocol import Implementation, Testable
 from kactors.testing.raft.recorder import Recorder
 from kactors.testing.raft.run import RaftOutcome, run
 from kactors.testing.raft.schedule import Schedule, known_texts
@@ -51,7 +50,7 @@ class NoViolation(HarnessError, AssertionError):
 
 def survives(
     schedule: Schedule,
-    implementation: Implementation | type[Any] = OURS,
+    implementation: Testable = OURS,
     *,
     pages: Path | None = None,
     known: Iterable[str] = (),
@@ -62,7 +61,7 @@ def survives(
 
     Args:
         schedule: the faults and settings.
-        implementation: the Raft to test: an adapter, or a plain class.
+        implementation: an adapter, a plain class, or a module that starts members.
         pages: the directory for the diagram of a failure; by default that for temporary files.
         known: texts of failures to ignore, besides those in `Schedule.known`.
 
@@ -85,7 +84,7 @@ def warn_of(limits: Iterable[str]) -> None:
 
 def explain(
     schedule: Schedule,
-    implementation: Implementation | type[Any] = OURS,
+    implementation: Testable = OURS,
     *,
     pages: Path | None = None,
     with_limits: bool = True,

@@ -5,7 +5,17 @@ import time  # noqa: TID251 - read by classes under test
 import pytest
 
 from kactors.checking.raft_invariants import Invariant
-from kactors.testing.raft import Calm, ClassRaft, Fault, Kind, Knobs, Schedule, Target, run
+from kactors.testing.raft import (
+    Calm,
+    ClassRaft,
+    Fault,
+    Kind,
+    Knobs,
+    Schedule,
+    Target,
+    nth_schedule,
+    run,
+)
 from kactors.testing.raft.adapter_check import check_adapter
 from kactors.testing.raft.class_adapter import UnknownShape
 from kactors.testing.raft.load import implementation_of
@@ -34,6 +44,10 @@ def test_a_legal_raft_passes(raft):
         assert outcome.violation is None
         assert outcome.acknowledged
         assert not outcome.limits
+
+
+def test_a_leader_gets_the_time_to_step_back_through_a_long_log():
+    assert run(nth_schedule(69, 74, WallTimeouts), WallTimeouts).violation is None
 
 
 class _Late(Plain):
