@@ -165,7 +165,6 @@ class Wire(_Pair):
             if self._out:
                 endpoint.changed = self._linger
                 return
-        self.process.disowns(endpoint)
         endpoint.close()
 
     def check(self) -> None:

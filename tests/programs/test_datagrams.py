@@ -1,7 +1,9 @@
 """Python programs use UDP, and asyncio's methods for sockets, on the simulated network."""
 
 import asyncio
+import select
 import socket
+import threading
 
 import pytest
 
@@ -111,3 +113,16 @@ def test_a_loop_accepts_sends_and_receives_with_plain_sockets():
         return received
 
     assert run_beside(server, client) == 100_000 * b"hello"
+
+
+def test_select_returns_a_socket_that_another_thread_closes_meanwhile():
+    def client():
+        waiting = socket.socket(type=socket.SOCK_DGRAM)
+        waiting.bind(("", 5))
+        threading.Timer(0.5, waiting.close).start()
+        is_returned = select.select([waiting], [], [], 2)[0] == [waiting]
+        with pytest.raises(ValueError, match="negative"):
+            select.select([waiting], [], [], 2)
+        return is_returned
+
+    assert run_beside(echo, client)

@@ -63,12 +63,16 @@ def end_slowness(world: "World") -> None:
     world.drain_ns = min(world.drain_ns, knobs.tick_ms * _MS // 20)
 
 
+def _state_of(process: "Process") -> str:
+    if not process.up:
+        return "down"
+    return "its state cannot be read" if process.view is None else describe_view(process.view)
+
+
 def report(world: "World", goal: str, problem: str) -> None:
     """Record a violation with the state of all members, and end the run."""
     members = "; ".join(
-        f"member {process.member}: "
-        + ("down" if process.view is None or not process.up else describe_view(process.view))
-        for process in world.processes.values()
+        f"member {process.member}: " + _state_of(process) for process in world.processes.values()
     )
     world.observer.note(goal, f"{problem[0].upper()}{problem[1:]}. At the end, {members}.", 0)
     world.check()

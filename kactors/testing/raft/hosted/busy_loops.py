@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from functools import lru_cache
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
+from pathlib import Path
 from types import CodeType, ModuleType
 from typing import Final
 from weakref import WeakKeyDictionary
@@ -68,7 +69,7 @@ class _Finder:
         spec = PathFinder.find_spec(name, path, target)
         if spec is None or type(spec.loader) is not SourceFileLoader:
             return None
-        if "-packages" in spec.loader.path:
+        if {"site-packages", "dist-packages"} & {*Path(spec.loader.path).parts}:
             return None
         spec.loader = _Loader(name, spec.loader.path)
         return spec

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Final
 import attrs
 
 from kactors.checking.raft_view import Role
+from kactors.programs.errors import NotSimulated
 from kactors.search.user_code import located
 from kactors.testing.raft.descriptions import describe_exception
 from kactors.testing.raft.hosted.glue import BadGlue, Glue, commands_in
@@ -30,7 +31,7 @@ from kactors.testing.raft.hosted.state import (
     role_key,
     vote_key,
 )
-from kactors.testing.raft.hosted.world import HostedWorld
+from kactors.testing.raft.hosted.world import HostedWorld, reason_of
 from kactors.testing.raft.knobs import Knobs
 from kactors.testing.raft.schedule import Effect, Kind
 from kactors.testing.raft.world import Broken
@@ -62,6 +63,7 @@ class Survey:
         timeout: the user's ``ELECTION_TIMEOUT``.
         sends_messages: whether they use UDP or ``rpc``, and not only TCP.
         file: the source file of the user's module.
+        tolerated: the reasons why calls were refused that the members did without.
     """
 
     layout: Layout
@@ -73,6 +75,7 @@ class Survey:
     timeout: float | None
     sends_messages: bool
     file: str | None
+    tolerated: tuple[str, ...]
 
 
 class _SurveyWorld(HostedWorld):
@@ -83,6 +86,8 @@ class _SurveyWorld(HostedWorld):
         self.samples: list[Sample] = []
         self.problems: dict[str, str] = {}
         self.glue: Glue | None = None
+        self.refusals: dict[str, None] = {}
+        self.ending: Exception | None = None
 
     def started(self, life: Life) -> None:
         """Sample a new member."""
@@ -102,7 +107,16 @@ class _SurveyWorld(HostedWorld):
             what = "cannot be started" if life.glue else "cannot be imported"
             self.unsupported = BadGlue(f"it {what}:\n{describe_exception(error)}")
         else:  # a failure that the tests will explain
+            self.ending = error
             process.stop()
+
+    def refused(self, error: NotSimulated) -> None:
+        """Go on, to see whether the members work without a call that cannot be simulated."""
+        self.refusals[reason_of(error)] = None
+
+    def give_up(self, error: BaseException) -> None:
+        """Refuse a Raft that cannot be simulated even without faults."""
+        raise BadGlue(f"{self.implementation.name} cannot be tested: {error}")
 
     def _sample(self, life: Life) -> Sample:
         assert life.glue is not None, "the member has started"
@@ -161,6 +175,11 @@ def survey(implementation: "HostedRaft", members: int) -> Survey:
         world.run_for(world.now_ns if start_ns else 0)  # so that all have committed everything
         world.steps_max += _STEPS_MAX
         latest = world.sample_all() or world.samples[-1:]
+        if world.refusals and not start_ns:
+            raise BadGlue(f"{implementation.name} cannot be tested: {next(iter(world.refusals))}")
+        if world.ending is not None and not latest:
+            ending = describe_exception(world.ending)
+            raise BadGlue(f"{implementation.name} ends right after its start:\n{ending}")
         if world.glue is None or any(process.core.node is None for process in world.running):
             raise BadGlue(
                 f"start() of {implementation.name} does not return: yield the member before "
@@ -168,7 +187,7 @@ def survey(implementation: "HostedRaft", members: int) -> Survey:
             )
         for part, pointer in world.glue.pointers.items():
             if pointer and not any((part, None) in sample for sample in latest):
-                raise BadGlue(f"STATE[{part!r}] cannot be read: {world.problems[part]}")
+                raise BadGlue(f"STATE[{part!r}] cannot be read: {world.problems.get(part)}")
         files = world.member(1).host.files
         files.adopt_changes()  # those of SQLite
         written = [name for name, content in files.mirror.entries().items() if content]
@@ -177,7 +196,7 @@ def survey(implementation: "HostedRaft", members: int) -> Survey:
             answers=world.clients.acknowledged > 0, reads=world.glue.read is not None,
             saves=any("__pycache__" not in name for name in written),
             timeout=world.glue.election_timeout, sends_messages=world.network.sent > 0,
-            file=world.glue.file,
+            file=world.glue.file, tolerated=tuple(world.refusals),
         )  # fmt: skip
 
 
@@ -247,7 +266,7 @@ def _layout_of(samples: Sequence[Sample], latest: Sequence[Sample]) -> Layout:
     return Layout(
         paths, roles, first_value("vote", paths["vote"]) if "vote" in paths else None, shape,
         commit_offset=min(first_offsets, default=0),
-        first_index=first_value("first_index", None) if "first_index" in paths else 0,
+        first_index=(first_value("first_index", None) or 0) if "first_index" in paths else 0,
         may_compact=not is_indexed and bool(_columns(latest, "compaction")),
     )  # fmt: skip
 

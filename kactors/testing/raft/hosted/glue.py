@@ -93,11 +93,12 @@ class Glue:
 
 
 def _count(function: Any) -> int:
-    """Return the number of parameters that the harness has to fill by position."""
+    """Return the number of parameters that the harness fills by position."""
     if not callable(function):
         return 0
     return sum(
-        parameter.default is parameter.empty and name not in {"rpc", "answer"}
+        parameter.kind in (parameter.POSITIONAL_ONLY, parameter.POSITIONAL_OR_KEYWORD)
+        and name not in {"rpc", "answer"}
         for name, parameter in inspect.signature(function).parameters.items()
     )
 

@@ -1,11 +1,13 @@
 """A Raft with its own I/O as an implementation of the harness."""
 
+from contextlib import suppress
 from typing import Any, Final
 
 import attrs
 
 from kactors.testing.raft.fault_choice import NAMES
-from kactors.testing.raft.hosted.calibration import failover_ms, survey
+from kactors.testing.raft.hosted.calibration import Survey, failover_ms, survey
+from kactors.testing.raft.hosted.glue import BadGlue
 from kactors.testing.raft.hosted.state import Layout
 from kactors.testing.raft.hosted.world import HostedWorld
 from kactors.testing.raft.knobs import Knobs
@@ -45,6 +47,7 @@ class HostedRaft(Adapter):
         saves: whether they write files.
         file: the source file of the module.
         without_effect: kinds of faults that cannot affect it, such as repeated packets of TCP.
+        tolerated: the reasons why calls are refused that the members do without.
         limits: sentences about what cannot be checked.
 
     Raises:
@@ -61,7 +64,9 @@ class HostedRaft(Adapter):
         self.timeout_ms, self.start_ms = 1000, 0
         self.answers = self.always_leases = False
         self.limits: list[str] = []
-        found = survey(self, 3)
+        self.tolerated: tuple[str, ...] = ()
+        found = self._survey()
+        self.tolerated = found.tolerated
         self.layout, self.start_ms = found.layout, found.start_ms
         self.answers, self.saves, self.always_leases = found.answers, found.saves, found.reads
         self.file = found.file
@@ -72,6 +77,15 @@ class HostedRaft(Adapter):
         self.timeout_ms = measured_ms or round(1000 * (found.timeout or 0)) or self.start_ms or 1000
         self._is_timed = bool(measured_ms or found.timeout)
         self.limits = self._limits()
+
+    def _survey(self) -> Survey:
+        """Survey three members, or else five, which is the other size that Rafts have built in."""
+        try:
+            return survey(self, 3)
+        except BadGlue:
+            with suppress(BadGlue):
+                return survey(self, 5)
+            raise
 
     @property
     def has_clients(self) -> bool:
@@ -96,6 +110,7 @@ class HostedRaft(Adapter):
                 "submit() confirmed no write, so the answers to clients were not checked: let it "
                 "return True once its command is committed"
             )
+        limits += [f"the members did without a call: {reason}" for reason in self.tolerated]
         if not self.saves:
             limits.append(
                 f"{self.name} writes no file, so no member was restarted; Raft needs its term, "

@@ -5,12 +5,14 @@ import inspect
 import threading  # noqa: TID251 - the member's simulated threads
 from collections.abc import Callable
 from functools import partial
+from pathlib import Path
+from traceback import walk_tb
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.current import current
 from kactors.programs.errors import NotSimulated
 from kactors.programs.program import make_program
-from kactors.runtime.frames import calling, place
+from kactors.runtime.frames import calling, is_users, place
 from kactors.search.user_code import located
 from kactors.storage.disk_faults import Chance, DiskOperation
 from kactors.testing.raft.clocks import Clocks
@@ -40,8 +42,12 @@ _IDLE_STEPS: Final = 20
 #: The share of an election timeout by which the timers of a polling member may be late.
 _SLACK: Final = 0.01
 _LINES_SHOWN: Final = 30
+_UNCLEAR_READS: Final = (
+    "some results of read() had no value, so they were not checked: return None for a key without "
+    "a value, and raise an exception if the member cannot answer"
+)
 #: Exceptions with which a server's handlers end whenever the network fails.
-_ORDINARY: Final = (OSError, EOFError, asyncio.CancelledError, asyncio.TimeoutError)
+_ORDINARY: Final = (ConnectionError, TimeoutError, EOFError, asyncio.CancelledError)
 
 
 class _HostClocks(Clocks):
@@ -106,7 +112,7 @@ class HostedProcess(Process):
             self.host.machine.disk.faults.torn_writes = torn  # type: ignore[attr-defined]
             self.watch.stopped()
             self.stop()
-            self.world.machines.crash(self.address.name, power=power)
+            self.world.crash(self, power=power)
 
     def suspend(self, effect: Effect) -> None:
         """Suspend the process; in a pause, its kernel hangs too."""
@@ -273,12 +279,18 @@ class Life:
     def failed(self, error: BaseException) -> None:
         """Record an exception that the member survives."""
         world = self._world
-        if isinstance(error, NotSimulated | BadGlue):
+        if isinstance(error, NotSimulated):
+            world.refused(error)
+        elif isinstance(error, BadGlue):
             world.unsupported = world.unsupported or error
         elif not isinstance(error, _ORDINARY):
-            text = f"{type(error).__name__}: {located(error)}"
+            line = "a library"
+            for frame, number in walk_tb(error.__traceback__):
+                if is_users(frame):
+                    line = f"{Path(frame.f_code.co_filename).name}:{number}"
+            text = f"{type(error).__name__}: {error} (in {line})"
             world.note(self._member.member, "answer", f"does not handle {text}")
-            world.errors.setdefault(f"{type(error).__name__} {text.rpartition('(')[2][:-1]}", text)
+            world.errors.setdefault(f"{type(error).__name__} in {line}", text)
 
     # Clients
 
@@ -287,7 +299,8 @@ class Life:
         glue, world, number = self.glue, self._world, number_of(data)
         if glue is None or self.node is None:
             return False
-        began_ns, may_refuse = world.now_ns, not self._member.leads
+        began_ns = world.now_ns
+        may_refuse = "role" in world.implementation.layout.paths and not self._member.leads
 
         def answer(result: Any = True, *_: Any) -> None:
             at_once = may_refuse and world.now_ns - began_ns < _AT_ONCE_NS
@@ -316,6 +329,8 @@ class Life:
                 text = f"reads {command_text(value) if value else 'nothing'} from {key}"
                 self._world.note(self._member.member, "answer", text)
                 self._world.clients.returned(number, value)
+            elif not isinstance(result, BaseException):
+                self._world.limits[_UNCLEAR_READS] = None
 
         key = f"r{number % REGISTERS}"
         self.call(partial(self.glue.read, self.node, key), returned)

@@ -83,6 +83,7 @@ def candidates(member: Any) -> Iterator[tuple[str, Path]]:
             way = (*path, name)
             if _COMPACTION_NAME.search(plain_name(name)):
                 yield "compaction", way
+                continue  # a snapshot has a term and an index of its own
             if _LOG_NAME.search(" ".join(way).lower()) and _is_log(value):
                 yield "log", way
             if type(value).__name__.startswith(("Follower", "Candidate", "Leader")):
@@ -302,4 +303,4 @@ class StateReader:
                 first = numbers_in(raw[0]).get(shape.index, shape.first)
                 self._dropped = max(0, first - shape.first)
         if "first_index" in self._pointers:
-            self._dropped = self._get("first_index") - self._layout.first_index
+            self._dropped = (self._get("first_index") or 0) - self._layout.first_index

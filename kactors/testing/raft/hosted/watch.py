@@ -43,7 +43,7 @@ class Watch:
         self._reader: StateReader | None = None
         self.state = self._latest = State()
         self._is_looking = self._is_waiting = self._is_new = self.has_sent = False
-        self._applied = 0
+        self._applied = self._read_ns = 0
         #: The candidate that it has voted for in each term, and the term of the latest vote.
         self._votes: dict[int, str] = {}
         self._voted_in: int | None = None
@@ -53,7 +53,7 @@ class Watch:
         """Begin to watch a life of the member."""
         assert life.glue is not None, "it has started the member"
         self._reader = StateReader(self._world.implementation.layout, life.glue.pointers, life.node)
-        self._is_new, self._applied = True, 0
+        self._is_new, self._applied, self._read_ns = True, 0, self._world.now_ns
         self._world.started(life)
 
     def stopped(self) -> None:
@@ -72,14 +72,14 @@ class Watch:
         self._is_looking = True
         try:
             latest = self._reader.read()
-        except _Blocked:
-            return
-        except Exception as error:  # noqa: BLE001 - an attribute may be missing for a moment
-            self._world.unreadable[self._member.member] = located(error)
+        except (Exception, _Blocked) as error:  # noqa: BLE001 - it may be missing for a moment
+            if self._world.now_ns - self._read_ns > self._world.timeout_ns:
+                why = "it waits for a lock" if isinstance(error, _Blocked) else located(error)
+                self._world.limits[f"at times a member's state could not be read: {why}"] = None
             return
         finally:
             self._is_looking = False
-        self._world.unreadable.pop(self._member.member, None)
+        self._read_ns = self._world.now_ns
         if latest == self._latest and (self._is_waiting or not self._is_new):
             return
         self._member.idle_steps = 0
@@ -154,12 +154,20 @@ class Watch:
             observer.stepped(member, view, self.state)
 
     def _look_for_compaction(self, state: State) -> None:
-        decided = [self._world.observer.decided(index) for index in (1, 2)]
-        has_other_start = any(
-            known is not None and index <= state.commit_index and state.entry(index) != known
-            for index, known in enumerate(decided, 1)
+        observer = self._world.observer
+        # The second entry, because the first may be a placeholder for the snapshot.
+        first, second = observer.decided(2), state.entry(2)
+        has_moved = (
+            first is not None
+            and second not in (None, first)
+            and any(observer.decided(index) == second for index in range(3, observer.highest + 1))
         )
-        if has_other_start or (state.role is Role.LEADER and state.commit_index > state.last_index):
+        is_short = state.commit_index > state.last_index and (
+            state.role is Role.LEADER
+            or state.last_index < self.state.commit_index
+            or state.entry(1) != observer.decided(1)
+        )
+        if has_moved or is_short:
             self._world.lose_sight_of_logs(_COMPACTED)
 
     def _check_vote(self, before: State, state: State) -> None:

@@ -1,8 +1,9 @@
 """The world of a run whose members are programs: the harness's events on the simulator's kernel."""
 
 import io
-from collections.abc import Callable
-from contextlib import redirect_stderr, redirect_stdout
+import re
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, redirect_stderr, redirect_stdout
 from typing import TYPE_CHECKING, Any, Final
 
 import attrs
@@ -13,7 +14,7 @@ from kactors.runtime.sim.errors import LivelockError, NeverAwaitsError
 from kactors.storage.sim_disk import SimDisk
 from kactors.testing.raft.errors import HarnessError
 from kactors.testing.raft.hosted.busy_loops import preempting
-from kactors.testing.raft.hosted.glue import Address, BadGlue, commands_in
+from kactors.testing.raft.hosted.glue import Address, commands_in
 from kactors.testing.raft.hosted.member import HostedProcess, Life
 from kactors.testing.raft.hosted.network import HostedNetwork, Packet
 from kactors.testing.raft.hosted.recovery import recover
@@ -39,6 +40,11 @@ _OUT_OF_STEPS: Final = (
 )
 
 
+def reason_of(error: BaseException) -> str:
+    """Return the first line of an error, in words that are the same for all members and lives."""
+    return re.sub(r"<[^<>]*>", "a member", str(error).splitlines()[0])
+
+
 class _Discarded(io.TextIOBase):
     """Takes what the members print; each program keeps its own last lines."""
 
@@ -46,6 +52,12 @@ class _Discarded(io.TextIOBase):
 
     def write(self, text: str) -> int:
         return len(text)
+
+
+@contextmanager
+def _quiet() -> Iterator[None]:
+    with redirect_stdout(_Discarded()), redirect_stderr(_Discarded()):
+        yield
 
 
 class _DiskLatency:
@@ -63,7 +75,6 @@ class HostedWorld(World):
         candidates: the member that each value of a vote stands for.
         sees_logs: whether the members' logs are observed.
         errors: exceptions that members have survived, one for each type and place.
-        unreadable: the error for each member whose state could not be read at the last attempt.
         unsupported: the first thing that a member has tried and that cannot be simulated.
         last_refusal: the latest exception of ``submit``.
     """
@@ -86,7 +97,6 @@ class HostedWorld(World):
         self.candidates: dict[str, int] = {}
         self.sees_logs = "log" in implementation.layout.paths
         self.errors: dict[str, str] = {}
-        self.unreadable: dict[int, str] = {}
         self.unsupported: BaseException | None = None
         self.last_refusal = ""
         self._committed = 0
@@ -105,9 +115,14 @@ class HostedWorld(World):
         assert isinstance(process, HostedProcess), "this world has no others"
         return process
 
+    def crash(self, process: HostedProcess, *, power: bool) -> None:
+        """Crash the host of a member, whose cleanup code may print."""
+        with _quiet():
+            self.machines.crash(process.address.name, power=power)
+
     def close(self) -> None:
         """End all programs, and report what was not checked."""
-        with redirect_stdout(_Discarded()), redirect_stderr(_Discarded()):
+        with _quiet():
             self.machines.close()
         limits = list(self.implementation.limits)
         # Those of files name each host and file, and advise what only other tests can do.
@@ -115,7 +130,6 @@ class HostedWorld(World):
         limits += [_WRITTEN_IN_C if "by code in C" in text else text for text in met]
         # Without the message, which differs from run to run.
         limits += [f"a member went on after an unhandled {kind}" for kind in self.errors]
-        limits += [f"a member's state could not be read: {why}" for why in self.unreadable.values()]
         self.limits.update(dict.fromkeys(limits))
 
     # Time
@@ -131,8 +145,8 @@ class HostedWorld(World):
 
     @property
     def is_exhausted(self) -> bool:
-        """True if the run has used up its steps, so that no more time passes."""
-        return self.steps > self.steps_max
+        """True if the run cannot go on, so that no more time passes."""
+        return self.steps > self.steps_max or self.unsupported is not None
 
     def after(self, span_ns: int, action: Callable[..., None], *arguments: Any) -> None:
         """Schedule an action."""
@@ -157,19 +171,31 @@ class HostedWorld(World):
 
     def _run(self, end_ns: int, is_done: Callable[[], bool]) -> None:
         def must_stop() -> bool:
-            return bool(self.observer.broken or self.unsupported or self.is_exhausted or is_done())
+            return bool(self.observer.broken or self.is_exhausted or is_done())
 
         while self.now_ns < end_ns and not is_done() and not self.is_exhausted:
             try:
-                with redirect_stdout(_Discarded()), redirect_stderr(_Discarded()), preempting():
+                with _quiet(), preempting():
                     self._kernel.run(end_ns, must_stop)
             except (LivelockError, NeverAwaitsError) as error:
                 self.unsupported = error
             if self.unsupported is not None:
-                raise BadGlue(f"{self.implementation.name} cannot be tested: {self.unsupported}")
-            self.check()
-        if self.is_exhausted:
+                self.give_up(self.unsupported)
+            else:
+                self.check()
+        if self.steps > self.steps_max:
             self.limits[_OUT_OF_STEPS] = None
+
+    def give_up(self, error: BaseException) -> None:
+        """End the run without a verdict, because the fault may be the simulation's."""
+        self.observer.broken = None
+        reason = reason_of(error)
+        self.limits[f"some runs were ended early, so their rest was not tested: {reason}"] = None
+
+    def refused(self, error: NotSimulated) -> None:
+        """Take note of a call that cannot be simulated; libraries merely probe for some."""
+        if reason_of(error) not in self.implementation.tolerated:
+            self.unsupported = self.unsupported or error
 
     def recover(self, calm: Calm) -> None:
         """End the faults, and check that the cluster becomes available."""

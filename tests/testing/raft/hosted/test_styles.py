@@ -89,6 +89,43 @@ def test_an_exception_that_ends_a_task_is_a_warning(tmp_path, monkeypatch):
     assert any("unhandled KeyError in variant_" in text for text in outcome.limits)
 
 
+def test_a_call_that_cannot_be_simulated_ends_a_run_with_a_warning(tmp_path, monkeypatch):
+    late = (
+        "    def see(self, term):\n",
+        "    def see(self, term):\n        term < 2 or os.fork()\n",
+    )
+    raft = load_variant(tmp_path, monkeypatch, late)
+
+    outcome = run(STORM, raft)
+
+    assert outcome.violation is None
+    assert "a member calls os.fork" in " ".join(outcome.limits)
+
+
+@pytest.mark.parametrize(
+    ("glue", "warning"),
+    [
+        ("try: os.fork()\nexcept OSError: pass", "did without a call: a member calls os.fork"),
+        ("async def read(node, key): return 'NOT_FOUND'", "results of read() had no value"),
+        ("STATE = {'vote': lambda node: 1 // (node.term < 2)}", "state could not be read"),
+        ("STATE = {'log': lambda n: n.log[n.commit_index // 12 * 8 :]}", "the log was compacted"),
+    ],
+)
+def test_what_is_not_checked_is_a_warning(tmp_path, monkeypatch, glue, warning):
+    snapshot = ("self.server =", "self.snapshot = self.server =")
+    raft = load_variant(tmp_path, monkeypatch, snapshot, glue=glue)
+
+    assert warning in " ".join(run(STORM, raft).limits)
+
+
+def test_a_raft_for_five_members_is_surveyed_with_five(tmp_path, monkeypatch):
+    raft = load_variant(
+        tmp_path, monkeypatch, ("await node.start()", "peers[3]\n    await node.start()")
+    )
+
+    assert run(Schedule(Knobs(members=5), warm_up_ms=0), raft).violation is None
+
+
 def test_a_process_that_exits_is_a_failure(tmp_path, monkeypatch):
     exits = (
         "        self.heard.set()\n        if start",
@@ -111,6 +148,10 @@ def test_a_process_that_exits_is_a_failure(tmp_path, monkeypatch):
         ("import no_such_module", "No module named 'no_such_module'"),
         ("def start(address, peers, folder): __import__('time').sleep(1e6)", "does not return"),
         ("def start(address, peers, folder): os.system('true')", "a real process would run"),
+        (
+            "def start(address, peers, folder): yield 1; run_forever()",
+            "'run_forever' is not defined",
+        ),
         ("STATE = {'trem': 'term'}", "with keys of role, term"),
         ("STATE = {'term': 'epoch'}", "STATE['term'] cannot be read: AttributeError"),
         ("ELECTION_TIMEOUT = '1s'", "has to be a number of seconds"),
