@@ -9,14 +9,18 @@ import ast
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from functools import lru_cache
+from functools import lru_cache, partial
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from pathlib import Path
 from types import CodeType, ModuleType
 from typing import Final
 from weakref import WeakKeyDictionary
 
+from greenlet import GreenletExit
+
 from kactors.programs.current import current
+from kactors.programs.module_space import is_private
+from kactors.programs.process import Process
 from kactors.programs.thread import ProgramThread
 
 _HOOK: Final = "__kactors_iteration__"
@@ -27,7 +31,9 @@ _PREEMPTED_SECONDS: Final = 0.000_1
 _loops: Final[WeakKeyDictionary[ProgramThread, tuple[int, int, int]]] = WeakKeyDictionary()
 
 
-def _count_iteration() -> None:
+def _count_iteration(owner: Process | None) -> None:
+    if owner is not None and owner.dead:
+        raise GreenletExit  # a bare ``except`` in the loop would swallow the kill again and again
     if (thread := current.thread) is None:
         return
     turn, done, limit = _loops.get(thread, (-1, 0, _FIRST_ITERATIONS))
@@ -52,7 +58,9 @@ class _Loader(SourceFileLoader):
         return _compile(self.get_data(path), path)
 
     def exec_module(self, module: ModuleType) -> None:
-        setattr(module, _HOOK, _count_iteration)
+        thread = current.thread
+        owner = thread.process if thread is not None and is_private(module.__name__) else None
+        setattr(module, _HOOK, partial(_count_iteration, owner))
         super().exec_module(module)
 
 

@@ -141,6 +141,20 @@ def submit(raft, command):
 """
 )
 
+_STUBBORN = """
+import threading, time
+
+async def stubborn_task():
+    while True:
+        try: await asyncio.sleep(1)
+        except: pass
+
+def stubborn_thread():
+    while True:
+        try: time.sleep(1)
+        except: pass
+"""
+
 _CALLBACK = """
 def submit(node, key, value, answer):
     task = asyncio.create_task(node.put(key, value))
@@ -158,6 +172,14 @@ STATE = {"log": lambda node: [
 STYLES = {
     "rpc": (_RPC,),
     "threads and UDP": (_THREADS,),
+    "loops that swallow every exception": (
+        _STUBBORN,
+        ("await node.start()", "await node.start()\n    node.spawn(stubborn_task())"),
+        (
+            "    return node\n",
+            "    threading.Thread(target=stubborn_thread).start()\n    return node\n",
+        ),
+    ),
     "a callback": (_CALLBACK,),
     "compaction": (_COMPACTING,),
     "numbers as roles": (
