@@ -1,4 +1,4 @@
-"""What a client is told about its command, and how the harness reads that from a result."""
+"""The answers that clients get to their commands, and how the harness reads them from results."""
 
 from collections.abc import Mapping
 from enum import Enum

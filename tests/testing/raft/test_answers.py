@@ -1,4 +1,4 @@
-"""What clients are told, in each way that a class or an adapter can tell them."""
+"""Answers to clients are checked, in each way that a class or an adapter can give them."""
 
 import gc
 from concurrent.futures import Future

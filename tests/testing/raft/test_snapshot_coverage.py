@@ -130,7 +130,7 @@ def test_only_states_that_can_be_observed_are_listed():
 def test_aimed_storms_elect_a_member_that_has_restarted_with_only_a_snapshot(implementation):
     wanted = "snapshot installed over conflicting entries, then restarted and elected"
     schedules = (nth_schedule(0, number, implementation, AIMED) for number in range(1, 400, 2))
-    aimed = (each for each in schedules if Moment.INSTALLATION in {f.when for f in each.faults})
-    outcomes = (run(attrs.evolve(each, calm=Calm.NONE), implementation) for each in aimed)
+    aimed = (drawn for drawn in schedules if Moment.INSTALLATION in {f.when for f in drawn.faults})
+    outcomes = (run(attrs.evolve(drawn, calm=Calm.NONE), implementation) for drawn in aimed)
 
     assert any(wanted in outcome.probes for outcome in outcomes)

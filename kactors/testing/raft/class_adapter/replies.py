@@ -1,4 +1,4 @@
-"""How a class under test is asked by its clients, and how its replies are read.
+"""The requests of clients to a class under test, and the reading of its replies.
 
 Each request comes from a client of its own. One number, its *ticket*, serves as the address of that
 client and as the identifier of the request, so that any member can reply.
