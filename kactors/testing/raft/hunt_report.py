@@ -31,7 +31,7 @@ def conclude(
     """
     scope = source.scope
     tests_all = not (source.implementation or scope.specification or scope.faults)
-    body = as_json(campaign, runner, runs, explanation, tests_all=tests_all)
+    body = as_json(campaign, runner, runs, explanation, tests_all=tests_all, known=scope.known)
     tested = load_implementation(source.implementation)
     has_meanings = bool(traits_of(tested)) and hasattr(tested, "meaning")
     body |= states_json(campaign, tested.capabilities, has_meanings=has_meanings)
@@ -39,7 +39,6 @@ def conclude(
     unplanned = (kind for kind in scope.faults if not body["faults"][kind.value]["armed"])
     silent = (*map(Kind, body["never_felt"]), *unplanned)
     labels = [kind.label for kind in silent if source.can_affect(kind)]
-    body["known"] = {text: campaign.probes.get(KNOWN + text, 0) for text in scope.known}
     warnings = [*untested_faults(campaign, labels), *unmatched(scope.known, body["known"])]
     if any(result.seed >= 0 for result in campaign.results):  # and not only a failed first check
         warnings += untested_sizes(tested, scope.members)
@@ -53,7 +52,13 @@ def conclude(
 
 
 def as_json(
-    campaign: Campaign, runner: Runner, schedules: int, explanation: str, *, tests_all: bool
+    campaign: Campaign,
+    runner: Runner,
+    schedules: int,
+    explanation: str,
+    *,
+    tests_all: bool,
+    known: Iterable[str] = (),
 ) -> dict[str, Any]:
     """Return the JSON object of ``--json``.
 
@@ -63,6 +68,7 @@ def as_json(
         explanation: the explanation of the failure with its commands; may be empty.
         tests_all: every kind of fault is expected to have an effect. Another implementation may
             not offer all.
+        known: the texts of ``--known``.
     """
     failure = next(iter(campaign.failures.values()), None)
     cpu_s = campaign.sums.get("cpu_s", 0.0)
@@ -87,6 +93,7 @@ def as_json(
             for kind, counts in faults.items()
             if not counts.felt and (tests_all or counts.armed)
         ],
+        "known": {text: campaign.probes.get(KNOWN + text, 0) for text in known},
         "interrupted": runner.interrupted,
         "out_of_time": runner.out_of_time,
         "lost": _ranges(number for _, number in runner.lost),
