@@ -5,7 +5,7 @@ measured impact, which `check` then tests by applying its remedy and running the
 """
 
 from collections.abc import Iterator
-from enum import StrEnum
+from typing import Final
 
 from kactors.api.objects import field
 from kactors.controllers.deployment.rolling import limits_of
@@ -16,32 +16,13 @@ from kactors.resilience.events import DRAINS, LOSSES, ROLLOUTS
 from kactors.resilience.impact import Impact
 from kactors.resilience.installation import Installation
 from kactors.resilience.limits import Limits
+from kactors.resilience.problems import INSTALL, Cause, Severity
 from kactors.resilience.release import Workload
 from kactors.whatif.budgets import rule_of
 
-
-class Cause(StrEnum):
-    """The causes of findings, in the order in which the patches of one workload are applied."""
-
-    SELECTOR = "service-selector"
-    TARGET_PORT = "service-port"
-    KILLED_AT_START = "killed-at-start"
-    DOES_NOT_START = "does-not-start"
-    NO_CONTROLLER = "no-controller"
-    BUDGET_BLOCKS = "budget-blocks"
-    DISK_IN_ROLLOUT = "multi-attach"
-    NO_ROOM_FOR_SURGE = "no-room-for-surge"
-    NO_READINESS = "no-readiness-probe"
-    STOPS_TOO_EARLY = "stops-too-early"
-    STRATEGY = "update-strategy"
-    PINNED = "pinned"
-    NO_BUDGET = "no-budget"
-    NOT_SPREAD = "not-spread"
-    TOO_FEW_REPLICAS = "too-few-replicas"
-    ONE_DISK = "one-disk"
-    DEPENDENCY = "dependency"
-    LOST_NODE_CALLED = "lost-node-called"
-    UNKNOWN = "unknown"
+_NEVER_ENDS: Final = (Cause.BUDGET_BLOCKS, Cause.DISK_IN_ROLLOUT, Cause.NO_ROOM_FOR_SURGE)
+#: These depend on when a program listens, which is known only of a real one.
+_OF_PROGRAMS: Final = (Cause.NO_READINESS, Cause.STOPS_TOO_EARLY, Cause.UNKNOWN)
 
 
 def causes_of(
@@ -78,6 +59,16 @@ def cause_at_start(installation: Installation, workload: Workload, reason: str) 
     is_refused = "could not create a pod" in reason
     lacks_node = "nodes are available" in reason and installation.cluster.is_given
     return Cause.DOES_NOT_START if is_refused or lacks_node else None
+
+
+def severity_of(
+    cause: Cause, installation: Installation, workload: Workload, impact: Impact
+) -> Severity:
+    """Return the severity of a cause, given the impact that shows it best."""
+    if cause in _NEVER_ENDS or impact.event == INSTALL or (cause is Cause.UNKNOWN and impact.stuck):
+        return Severity.BROKEN
+    is_assumed = cause in _OF_PROGRAMS and installation.is_simulated(workload)
+    return Severity.ADVICE if is_assumed else Severity.OUTAGE
 
 
 def unprobed_containers(installation: Installation, workload: Workload) -> dict[str, int]:

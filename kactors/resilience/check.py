@@ -81,7 +81,7 @@ class Check:
         repair = Repair(findings, installation, limits, run, self.events, has_operator=has_operator)
         if trial.is_complete:
             repair.search()
-        findings.sort(key=lambda finding: (not finding.was_hidden, finding.severity), reverse=True)
+        findings.sort(key=lambda f: (not f.was_hidden, -f.severity.rank, f.weight), reverse=True)
         for finding in findings:
             finding.is_known = self.baseline is not None and finding.key in self.baseline.findings
         simulated = filter(installation.is_simulated, intake.release.workloads)

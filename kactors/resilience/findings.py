@@ -1,20 +1,20 @@
 """Findings: one for each cause of trouble in a workload, with its evidence and its remedy."""
 
-from collections.abc import Iterator
-from typing import Any, Final
+from collections.abc import Iterable, Iterator
+from typing import Any
 
 import attrs
 
-from kactors.resilience.causes import Cause, cause_at_start, causes_of, title_of
+from kactors.api.meta import name_of
+from kactors.api.objects import Object
+from kactors.resilience.causes import cause_at_start, causes_of, severity_of, title_of
 from kactors.resilience.impact import Impact, worst_of
 from kactors.resilience.limits import Limits
 from kactors.resilience.patches import Change, merged
-from kactors.resilience.remedies import Remedy
+from kactors.resilience.problems import INSTALL, Cause, Problem, Remedy, Severity
+from kactors.resilience.release import Workload
 from kactors.resilience.services import broken_services
 from kactors.resilience.trial import Trial
-
-#: The name of the phase before all events, in impacts.
-INSTALL: Final = "install"
 
 
 @attrs.define(eq=False)
@@ -22,7 +22,9 @@ class Finding:
     """A cause of trouble in one workload.
 
     Attributes:
-        workload: the label of the workload.
+        workload: the label of the workload, or the kind and the name of another object.
+        subject: the object that has to change.
+        problem: the report that it stems from; None if `causes` has named the cause.
         impacts: the worst impact of each event in which it showed, the worst of them first.
         dependents: the labels of the workloads that it takes down, too.
         remedies: the remedy for its cause, followed by those for what showed only afterwards.
@@ -36,6 +38,9 @@ class Finding:
     cause: Cause
     title: str
     impacts: list[Impact]
+    severity: Severity
+    subject: Object = attrs.field(repr=False)
+    problem: Problem | None = attrs.field(default=None, repr=False)
     dependents: list[str] = attrs.field(factory=list)
     remedies: list[Remedy] = attrs.field(factory=list)
     verified: bool = False
@@ -59,8 +64,8 @@ class Finding:
         return merged(change for remedy in self.remedies for change in remedy.changes)
 
     @property
-    def severity(self) -> tuple[Any, ...]:
-        """Orders findings: what never works, then outages, then stuck events, then lost calls."""
+    def weight(self) -> tuple[Any, ...]:
+        """Orders those of one severity: what never works, outages, stuck events, lost calls."""
         outages = [impact.full_outage_s for impact in self.impacts]
         if self.cause is Cause.STOPS_TOO_EARLY or self.cause is Cause.LOST_NODE_CALLED:
             return False, 0, 0, False, self.impacts[0].lost_share(in_outage=False)
@@ -76,18 +81,26 @@ def findings_of(
     Args:
         has_operator: see `broken_services`.
     """
-    findings = {finding.key: finding for finding in _before_events(trial, has_operator)}
     installation = trial.installation
+    problems = list(_problems(trial, has_operator=has_operator))
+    findings = _reported(trial, problems)
+    explained = {
+        (problem.workload, problem.event, cause)
+        for problem in problems
+        for cause in (*problem.replaces, Cause.UNKNOWN, Cause.DOES_NOT_START)
+    }
     for workload in installation.release.workloads:
         by_cause: dict[Cause, dict[str, list[Impact]]] = {}
-        for impact in trial.impacts(workload.label):
-            for cause in causes_of(installation, workload, impact, limits):
+        for cause, impact in _diagnoses(trial, workload, limits):
+            if (workload.label, impact.event, cause) not in explained:
                 by_cause.setdefault(cause, {}).setdefault(impact.event, []).append(impact)
         for cause, by_event in by_cause.items():
             impacts = [worst_of(of_event) for of_event in by_event.values()]
             impacts.sort(key=lambda impact: _weight(cause, impact), reverse=True)
             title = title_of(cause, installation, workload, impacts[0])
-            findings[workload.label, cause.value] = Finding(workload.label, cause, title, impacts)
+            severity = severity_of(cause, installation, workload, impacts[0])
+            finding = Finding(workload.label, cause, title, impacts, severity, workload.manifest)
+            findings.setdefault(finding.key, finding)
     _join_dependents(findings)
     return findings
 
@@ -99,16 +112,41 @@ def _weight(cause: Cause, impact: Impact) -> tuple[Any, ...]:
     return impact.severity
 
 
-def _before_events(trial: Trial, has_operator: bool) -> Iterator[Finding]:
-    installation = trial.installation
-    for broken in broken_services(installation.release, has_operator=has_operator):
-        impact = Impact(event=INSTALL, description="the installation")
-        yield Finding(broken.workload.label, broken.cause, broken.title, [impact])
-    for label, reason in trial.down.items():
-        workload = installation.release.workload(label)
-        if cause := cause_at_start(installation, workload, reason):
-            impact = Impact(event=INSTALL, description="the installation", stuck=reason)
-            yield Finding(label, cause, title_of(cause, installation, workload, impact), [impact])
+def _problems(trial: Trial, *, has_operator: bool) -> Iterator[Problem]:
+    """Yield the problems that other modules report with their causes."""
+    for broken in broken_services(trial.installation.release, has_operator=has_operator):
+        yield Problem(
+            Severity.OUTAGE, broken.cause, broken.title, broken.workload.manifest,
+            workload=broken.workload.label, remedy=broken.remedy,
+        )  # fmt: skip
+
+
+def _reported(trial: Trial, problems: Iterable[Problem]) -> dict[tuple[str, str], Finding]:
+    """Return the findings for reported problems, with the impacts that were measured."""
+    findings: dict[tuple[str, str], Finding] = {}
+    for problem in problems:
+        subject, event = problem.subject, problem.event
+        label = problem.workload or f"{subject['kind']}/{name_of(subject)}"
+        new = Finding(label, problem.cause, problem.title, [], problem.severity, subject, problem)
+        finding = findings.setdefault(new.key, new)
+        if event not in finding.events:
+            unmeasured = _at_start(trial, label) if event == INSTALL else Impact(event=event)
+            finding.impacts.append(trial.row(label).get(event, unmeasured))
+    return findings
+
+
+def _at_start(trial: Trial, label: str) -> Impact:
+    return Impact(event=INSTALL, description="the installation", stuck=trial.down.get(label, ""))
+
+
+def _diagnoses(trial: Trial, workload: Workload, limits: Limits) -> Iterator[tuple[Cause, Impact]]:
+    """Yield each impact on a workload that exceeds the limits, once with each of its causes."""
+    installation, label = trial.installation, workload.label
+    if label in trial.down and (cause := cause_at_start(installation, workload, trial.down[label])):
+        yield cause, _at_start(trial, label)
+    for impact in trial.impacts(label):
+        for cause in causes_of(installation, workload, impact, limits):
+            yield cause, impact
 
 
 def _join_dependents(findings: dict[tuple[str, str], Finding]) -> None:

@@ -6,10 +6,7 @@ from typing import Final, Literal
 import attrs
 
 from kactors.api.objects import Object
-from kactors.api.patch.strategic import apply_strategic_patch
-from kactors.api.registry import REGISTRY
-from kactors.resilience.intake import validated
-from kactors.resilience.release import Release, identity_of
+from kactors.resilience.release import identity_of
 from kactors.wire.yaml_writer import yaml_text
 
 #: The first line of our kustomizations, by which they are told from a user's own.
@@ -44,25 +41,6 @@ def _heading(obj: Object) -> Object:
         key: obj["metadata"][key] for key in ("name", "namespace") if key in obj["metadata"]
     }
     return {"apiVersion": obj["apiVersion"], "kind": obj["kind"], "metadata": metadata}
-
-
-def changed(release: Release, changes: Iterable[Change], minor: int) -> Release:
-    """Return a release with changes.
-
-    Raises:
-        InvalidScenario: an API server would refuse a changed object.
-    """
-    objects = {identity_of(obj): obj for obj in release.objects}
-    for change in changes:
-        identity, document = identity_of(change.document), change.document
-        if change.action == "delete":
-            objects.pop(identity, None)
-            continue
-        resource = REGISTRY.of_object(document)
-        if change.action == "patch":
-            document = apply_strategic_patch(objects[identity], document, resource.schema)
-        objects[identity], _ = validated(document, resource, minor)
-    return attrs.evolve(release, objects=tuple(objects.values()))
 
 
 def merged(changes: Iterable[Change]) -> list[Change]:

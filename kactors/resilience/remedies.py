@@ -5,15 +5,14 @@ from itertools import count
 from math import ceil
 from typing import Final
 
-import attrs
-
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.plain_text import listed
 from kactors.resilience.assumptions import HOOK_S, allowed_start_s
-from kactors.resilience.causes import Cause, unprobed_containers
+from kactors.resilience.causes import unprobed_containers
 from kactors.resilience.installation import SHARED_CLASS, Installation
 from kactors.resilience.patches import Change, addition, deletion, patch_of
+from kactors.resilience.problems import Cause, Remedy
 from kactors.resilience.release import HOSTNAME, REQUIRED, ZONE, Workload
 
 #: The first release in which a preStop hook can sleep without a program for it.
@@ -24,20 +23,6 @@ _REPLICATES: Final = (
     "This assumes that any replica can serve. A database needs its own replication for that; "
     "otherwise accept the outage with --max-outage."
 )
-
-
-@attrs.frozen
-class Remedy:
-    """A change to the manifests.
-
-    Attributes:
-        summary: the change in words, in the imperative and without a full stop.
-        caveat: the condition on the application under which it is right; may be empty.
-    """
-
-    summary: str
-    changes: tuple[Change, ...]
-    caveat: str = ""
 
 
 def remedy_for(cause: Cause, installation: Installation, workload: Workload) -> Remedy | None:

@@ -6,22 +6,46 @@ a second replica shows that calls are lost while a pod stops. The remedy for tha
 the same patch. At the end all events are run with all patches.
 """
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Final
 
-from kactors.resilience.causes import Cause
-from kactors.resilience.findings import INSTALL, Finding, findings_of
+import attrs
+
+from kactors.api.patch.strategic import apply_strategic_patch
+from kactors.api.registry import REGISTRY
+from kactors.resilience.findings import Finding, findings_of
 from kactors.resilience.installation import Installation
+from kactors.resilience.intake import validated
 from kactors.resilience.limits import Limits
-from kactors.resilience.patches import changed
-from kactors.resilience.remedies import Remedy, remedy_for
-from kactors.resilience.services import broken_services
+from kactors.resilience.patches import Change
+from kactors.resilience.problems import INSTALL, Cause, Remedy
+from kactors.resilience.release import Release, identity_of
+from kactors.resilience.remedies import remedy_for
 from kactors.resilience.trial import Trial
 from kactors.scenario.errors import InvalidScenario
 
 _ORDER: Final = list(Cause)
 
 Key = tuple[str, str]
+
+
+def changed(release: Release, changes: Iterable[Change], minor: int) -> Release:
+    """Return a release with changes.
+
+    Raises:
+        InvalidScenario: an API server would refuse a changed object.
+    """
+    objects = {identity_of(obj): obj for obj in release.objects}
+    for change in changes:
+        identity, document = identity_of(change.document), change.document
+        if change.action == "delete":
+            objects.pop(identity, None)
+            continue
+        resource = REGISTRY.of_object(document)
+        if change.action == "patch":
+            document = apply_strategic_patch(objects[identity], document, resource.schema)
+        objects[identity], _ = validated(document, resource, minor)
+    return attrs.evolve(release, objects=tuple(objects.values()))
 
 
 class Repair:
@@ -92,9 +116,8 @@ class Repair:
 
     def _remedy_for(self, trouble: Finding) -> Remedy | None:
         release = self._installation.release
-        for broken in broken_services(release, has_operator=self._has_operator):
-            if (broken.workload.label, broken.cause.value) == trouble.key:
-                return broken.remedy
+        if trouble.problem is not None:
+            return trouble.problem.remedy
         return remedy_for(trouble.cause, self._installation, release.workload(trouble.workload))
 
     def _apply(self, remedy: Remedy) -> bool:
@@ -129,6 +152,8 @@ class Repair:
             if trouble.workload in latest and is_gone(trouble):
                 del self._pending[key]
                 trouble.fixed_by, trouble.verified = latest[trouble.workload], True
+            elif key in troubles:
+                trouble.problem = troubles[key].problem
         for key, trouble in troubles.items():
             if key in self._seen:
                 continue

@@ -82,6 +82,7 @@ class Result:
         for finding in self.findings:
             mistake = finding.title.replace(finding.workload, "")
             standing = (
+                finding.severity,
                 finding.is_known,
                 finding.was_hidden,
                 finding.verified,
@@ -144,6 +145,7 @@ class Result:
             "number": self.number_of(finding),
             "workload": finding.workload,
             "cause": finding.cause.value,
+            "severity": finding.severity.value,
             "title": finding.title,
             "events": finding.events,
             "dependents": finding.dependents,

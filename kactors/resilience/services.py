@@ -6,10 +6,9 @@ import attrs
 
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object
-from kactors.resilience.causes import Cause
 from kactors.resilience.patches import patch_of
+from kactors.resilience.problems import Cause, Remedy
 from kactors.resilience.release import Release, ServicePort, Workload
-from kactors.resilience.remedies import Remedy
 
 
 @attrs.frozen

@@ -125,14 +125,17 @@ def _folded(summary: str, lines: list[str]) -> list[str]:
 
 def junit(result: Result) -> str:
     """Return JUnit XML with a suite for each workload, and a test in it for each event."""
-    suites = ((load.label, list(_cases(result, load.label))) for load in result.workloads)
+    labels = [*(load.label for load in result.workloads), *(f.workload for f in result.findings)]
+    suites = ((label, list(_cases(result, label))) for label in dict.fromkeys(labels))
     return junit_xml(f"kactors run {result.name}", suites, result.judgement)
 
 
 def _cases(result: Result, label: str) -> Iterator[Case]:
     new = [f for f in result.findings if f.workload == label and not f.is_known]
     events = {*(event for finding in new for event in finding.events), *result.trial.row(label)}
-    for event in sorted(events, key=["install", *EVENTS].index):
+    for event in sorted(
+        events, key=list(dict.fromkeys(["install", *EVENTS, *sorted(events)])).index
+    ):
         shown = [finding for finding in new if event in finding.events]
         messages = [finding.title for finding in shown]
         if worse := (result.regressions or {}).get((label, event)):

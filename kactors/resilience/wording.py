@@ -4,11 +4,11 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from kactors.plain_text import listed
-from kactors.resilience.causes import Cause
 from kactors.resilience.events import EVENTS, LOSSES
-from kactors.resilience.findings import INSTALL, Finding
+from kactors.resilience.findings import Finding
 from kactors.resilience.impact import Impact
 from kactors.resilience.patches import as_yaml
+from kactors.resilience.problems import INSTALL, Cause
 from kactors.resilience.result import Result
 
 LEGEND: Final = (
@@ -111,6 +111,8 @@ def effects(group: Sequence[Finding]) -> Iterator[str]:
 
 
 def _effect(finding: Finding) -> str:
+    if finding.problem is not None and finding.problem.effect:
+        return f"{finding.problem.effect} ({', '.join(finding.events)})."
     if INSTALL in finding.events:
         reason = finding.impacts[0].stuck
         return f"it does not come up: {reason}." if reason else "no call to it can be served."
@@ -198,7 +200,7 @@ def heading(group: Sequence[Finding]) -> str:
     title = first.title if first.title.startswith(first.workload) else capitalized(first.title)
     notes = [f"likewise {listed(other.workload for other in others)}"] if others else []
     notes += ["known from the baseline"] if first.is_known else []
-    return title + (f" ({'; '.join(notes)})" if notes else "")
+    return f"[{first.severity}] {title}" + (f" ({'; '.join(notes)})" if notes else "")
 
 
 def capitalized(text: str) -> str:

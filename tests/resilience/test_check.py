@@ -10,7 +10,7 @@ from kactors.resilience import wording
 from kactors.resilience.check import Check
 from kactors.resilience.limits import Baseline
 from kactors.resilience.patches import patch_of
-from kactors.resilience.remedies import Remedy
+from kactors.resilience.problems import Remedy
 from kactors.scenario.errors import InvalidScenario
 from kactors.whatif.dump import Dump
 from tests.resilience.releases import HOSTNAME, MISTAKES, ZONE, Web

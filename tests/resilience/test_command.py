@@ -12,10 +12,10 @@ from click.testing import CliRunner
 from kactors.cli import run_release
 from kactors.cli.main import main
 from kactors.resilience import page, text
-from kactors.resilience.causes import Cause
 from kactors.resilience.check import Check
 from kactors.resilience.events import EVENTS
 from kactors.resilience.patches import as_yaml
+from kactors.resilience.problems import Cause
 from tests.resilience.releases import MISTAKES, Web
 from tests.search.test_junit import assert_fits_jenkins
 

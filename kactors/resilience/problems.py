@@ -1,0 +1,90 @@
+"""The terms in which any part of a check reports a problem: its cause, severity and remedy."""
+
+from enum import StrEnum
+from typing import Final
+
+import attrs
+
+from kactors.api.objects import Object
+from kactors.resilience.patches import Change
+
+#: The name of the phase before all events.
+INSTALL: Final = "install"
+
+
+class Severity(StrEnum):
+    """How sure and how bad a finding is, the worst first."""
+
+    BROKEN = "broken"
+    """The release does not install, upgrade, drain or recover."""
+    OUTAGE = "outage"
+    """An outage follows from the manifests alone."""
+    ADVICE = "advice"
+    """It depends on an assumption about the program."""
+
+    @property
+    def rank(self) -> int:
+        """The position among the severities; 0 is the worst."""
+        return list(Severity).index(self)
+
+
+class Cause(StrEnum):
+    """The causes of findings, in the order in which the patches of one workload are applied."""
+
+    SELECTOR = "service-selector"
+    TARGET_PORT = "service-port"
+    KILLED_AT_START = "killed-at-start"
+    DOES_NOT_START = "does-not-start"
+    NO_CONTROLLER = "no-controller"
+    BUDGET_BLOCKS = "budget-blocks"
+    DISK_IN_ROLLOUT = "multi-attach"
+    NO_ROOM_FOR_SURGE = "no-room-for-surge"
+    NO_READINESS = "no-readiness-probe"
+    STOPS_TOO_EARLY = "stops-too-early"
+    STRATEGY = "update-strategy"
+    PINNED = "pinned"
+    NO_BUDGET = "no-budget"
+    NOT_SPREAD = "not-spread"
+    TOO_FEW_REPLICAS = "too-few-replicas"
+    ONE_DISK = "one-disk"
+    DEPENDENCY = "dependency"
+    LOST_NODE_CALLED = "lost-node-called"
+    UNKNOWN = "unknown"
+
+
+@attrs.frozen
+class Remedy:
+    """A change to the manifests.
+
+    Attributes:
+        summary: the change in words, in the imperative and without a full stop.
+        caveat: the condition on the application under which it is right; may be empty.
+    """
+
+    summary: str
+    changes: tuple[Change, ...]
+    caveat: str = ""
+
+
+@attrs.frozen(eq=False)
+class Problem:
+    """A problem whose cause is known to the code that has found it. It becomes a finding.
+
+    Attributes:
+        title: the cause as a sentence without a full stop.
+        subject: the object that has to change; its file and line are those of the finding.
+        workload: the label of the workload that suffers; by default the subject stands for it.
+        event: the event in which it shows. Problems that differ only in this are one finding.
+        effect: what it leads to, as a clause without a full stop; by default the measured impact.
+        replaces: the causes that would otherwise be blamed for the workload's impact in the event.
+    """
+
+    severity: Severity
+    cause: Cause
+    title: str
+    subject: Object
+    workload: str = attrs.field(default="", kw_only=True)
+    event: str = attrs.field(default=INSTALL, kw_only=True)
+    effect: str = attrs.field(default="", kw_only=True)
+    remedy: Remedy | None = attrs.field(default=None, kw_only=True)
+    replaces: tuple[Cause, ...] = attrs.field(default=(), kw_only=True)
