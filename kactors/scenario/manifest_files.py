@@ -1,16 +1,18 @@
 """Reads the objects of files, folders, charts and kustomizations, for workloads and steps."""
 
-from collections.abc import Iterable, Iterator, Sequence
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
 from pathlib import Path
-from typing import Any
+from typing import Any, Final, NamedTuple
 
 import attrs
 
 from kactors.api.manifest_folders import NAMED_MAX, FolderContents, folder_contents, warn_ignored
 from kactors.api.manifests import MalformedManifest, ManifestEntry, manifest_entries
-from kactors.api.objects import Object, deep_copy
+from kactors.api.objects import Object, deep_copy, field
 from kactors.plain_text import listed
+from kactors.scenario.chart_copies import templates_of
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_rendering import (
     ChartOptions,
@@ -18,7 +20,10 @@ from kactors.scenario.manifest_rendering import (
     is_kustomization,
     render_chart,
     render_kustomization,
+    without_messages,
 )
+
+_TEMPLATE: Final = re.compile(rb"# Source: [^/]+/(.+)")
 
 
 def manifests(
@@ -48,16 +53,38 @@ def manifests(
     return tuple(objects)
 
 
+class Origin(NamedTuple):
+    """The file that an object comes from, and its line; 1 for a template or a kustomization."""
+
+    file: Path
+    line: int = 1
+
+
 @attrs.frozen
 class Source:
     """The objects that a path stands for.
 
     Attributes:
         ignored: a sentence for each part of a folder that was not read.
+        origins: the origin of each object by its kind and name. The template of a packaged chart
+            has a path as if the archive were unpacked.
     """
 
     objects: tuple[Object, ...]
     ignored: tuple[str, ...] = ()
+    origins: Mapping[tuple[str, str], Origin] = attrs.field(factory=dict)
+
+    def is_in_crds(self, obj: Object) -> bool:
+        """Return whether an object is from a folder ``crds``, which Helm installs first."""
+        origin = self.origins.get(_key_of(obj))
+        parts = origin.file.parts if origin else ()
+        return next((p for p in reversed(parts) if p in {"crds", "templates"}), "") == "crds"
+
+
+def chart_at(path: Path) -> Path | None:
+    """Return the chart that a path names, also by its ``Chart.yaml``; None if it is no chart."""
+    chart = path.parent if path.name == "Chart.yaml" and path.is_file() else path
+    return chart if is_chart(chart) else None
 
 
 def read_source(path: Path, options: ChartOptions | None = None) -> Source:
@@ -68,22 +95,55 @@ def read_source(path: Path, options: ChartOptions | None = None) -> Source:
     Raises:
         InvalidScenario: a file is missing or malformed, or cannot be rendered.
     """
-    chart = path.parent if path.name == "Chart.yaml" and path.is_file() else path
-    if is_chart(chart):
-        output = render_chart(chart, options or ChartOptions())
-        return parse_source(output, f"`helm template {chart}`")
+    if chart := chart_at(path):
+        return _read_chart(chart, options or ChartOptions())
     if is_kustomization(path):
-        return parse_source(render_kustomization(path), f"`kubectl kustomize {path}`")
-    if not path.is_dir():
-        return Source(tuple(map(deep_copy, objects_in(*files_in(path)))))
-    contents = _contents_of(path)
-    objects = tuple(deep_copy(obj) for file in contents.manifests for obj in objects_in(file))
-    if contents.packages and not objects:
+        entries = _parse_manifests(render_kustomization(path), f"`kubectl kustomize {path}`", False)
+        index = next(filter(is_kustomization, sorted(path.glob("[kK]ustomization*"))), path)
+        return _source_of((entry.obj, Origin(index)) for entry in entries)
+    contents = _contents_of(path) if path.is_dir() else None
+    files = files_in(path) if contents is None else contents.manifests
+    found = [(e.obj, Origin(file, e.line)) for file in files for e in _entries_in(file)]
+    if contents is not None and contents.packages and not found:
         raise InvalidScenario(
             f"{path} contains only charts or kustomizations: "
             f"give one of {listed(contents.packages, NAMED_MAX)}"
         )
-    return Source(objects, contents.ignored)
+    return _source_of(found, contents.ignored if contents else ())
+
+
+def _read_chart(chart: Path, options: ChartOptions) -> Source:
+    source = _rendered(chart, options)
+    # Helm installs the folder crds before it renders, and an upgrade sees all earlier definitions.
+    known = [obj for obj in source.objects if options.is_upgrade or source.is_in_crds(obj)]
+    definitions = [name for obj in known for name in versions_defined_by(obj)]
+    if definitions and any(b"APIVersions" in text for text in templates_of(chart)):
+        return _rendered(chart, attrs.evolve(options, definitions=definitions))
+    return source
+
+
+def versions_defined_by(obj: Object) -> Iterator[str]:
+    """Yield the API versions of a CRD, alone and with its kind; nothing for other objects."""
+    spec = obj.get("spec")
+    if obj["kind"] == "CustomResourceDefinition" and isinstance(spec, dict):
+        for path, name in leaves_of(spec.get("versions")):
+            if path[1:] == ("name",):
+                version = f"{spec.get('group')}/{name}"
+                yield from (version, f"{version}/{field(spec, 'names', 'kind')}")
+
+
+def _rendered(chart: Path, options: ChartOptions) -> Source:
+    output = render_chart(chart, options)
+    lines = enumerate(output.split(b"\n"), 1)
+    templates = [(n, match[1].strip()) for n, line in lines if (match := _TEMPLATE.match(line))]
+
+    def origin_at(line: int) -> Origin:
+        # A document begins at its separator, or after the comment that follows it.
+        names = [name for number, name in templates if number <= line + 1]
+        return Origin(chart / names[-1].decode(errors="replace") if names else chart)
+
+    entries = _parse_manifests(output, f"`helm template {chart}`", False)
+    return _source_of((entry.obj, origin_at(entry.line)) for entry in entries)
 
 
 def parse_source(data: bytes, origin: str) -> Source:
@@ -92,7 +152,17 @@ def parse_source(data: bytes, origin: str) -> Source:
     Raises:
         InvalidScenario: the output is malformed.
     """
-    return Source(tuple(map(deep_copy, _parse_manifests(data, origin, strict=False))))
+    return Source(tuple(deep_copy(entry.obj) for entry in _parse_manifests(data, origin, False)))
+
+
+def _source_of(found: Iterable[tuple[Object, Origin]], ignored: tuple[str, ...] = ()) -> Source:
+    pairs = list(found)
+    origins = {_key_of(obj): origin for obj, origin in pairs}
+    return Source(tuple(deep_copy(obj) for obj, _ in pairs), ignored, origins)
+
+
+def _key_of(obj: Object) -> tuple[str, str]:
+    return obj["kind"], obj["metadata"]["name"]
 
 
 def _contents_of(folder: Path) -> FolderContents:
@@ -128,6 +198,10 @@ def objects_in(file: Path, *, strict: bool = False) -> tuple[Object, ...]:
     Raises:
         InvalidScenario: the file is malformed, or has something other than objects.
     """
+    return tuple(entry.obj for entry in _entries_in(file, strict=strict))
+
+
+def _entries_in(file: Path, *, strict: bool = False) -> tuple[ManifestEntry, ...]:
     try:
         return _parse_manifests(file.read_bytes(), str(file), strict)
     except OSError as problem:
@@ -135,9 +209,10 @@ def objects_in(file: Path, *, strict: bool = False) -> tuple[Object, ...]:
 
 
 @lru_cache(maxsize=256)  # each workload of an operator reads its CRDs, which takes seconds
-def _parse_manifests(data: bytes, origin: str, strict: bool) -> tuple[Object, ...]:
+def _parse_manifests(data: bytes, origin: str, strict: bool) -> tuple[ManifestEntry, ...]:
     try:
-        return tuple(map(_named, manifest_entries(data, origin, strict=strict)))
+        entries = manifest_entries(without_messages(data), origin, strict=strict)
+        return tuple(ManifestEntry(_named(entry), entry.line) for entry in entries)
     except MalformedManifest as problem:
         raise InvalidScenario(str(problem)) from problem
 

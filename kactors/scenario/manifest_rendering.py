@@ -4,21 +4,23 @@ Neither command contacts a cluster. Both have template functions and transformer
 every release, so only the programs themselves render what the user will deploy.
 """
 
-import codecs
+import json
 import re
 import shutil
 import subprocess
-from collections.abc import Sequence
-from contextlib import ExitStack, suppress
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from functools import cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Final
+from typing import Any, Final
 
 import attrs
 
 from kactors.api.redaction import REDACTED, Redactor
-from kactors.api.releases import DEFAULT_RELEASE
+from kactors.api.releases import DEFAULT_RELEASE, full_version, minor_of, public_registry
 from kactors.safe_output import shell_command
+from kactors.scenario.chart_copies import copy_for_cluster
 from kactors.scenario.errors import InvalidScenario
 from kactors.wire.documents import MalformedDocument, decoded, read_documents
 
@@ -32,6 +34,16 @@ _QUOTED_INPUT: Final = re.compile(
     r"|\[[\d ]+\](?= has invalid utf8)|(?<=invalid utf8 bytes : ).*"
     r'|(?<=--set data: key ").*(?=" has no value)'
 )
+#: A comma begins another setting, unless helm complains that it does not.
+_NEXT_SETTING: Final = re.compile(r"(?<!\\),(?=[^,=]+=)")
+#: What helm prints before the manifests when it pulls a chart or dependencies, or in a dry run.
+_PREAMBLE: Final = re.compile(
+    rb"\A(?:Pulled: |Getting updates for |Hang tight while |Saving \d+ charts|Dependency \S+ did "
+    rb"|Warning: chart media type |WARNING: |NAME: \S+\r?\nLAST DEPLOYED: |Release \"\S+\" ).*?"
+    rb"(?=^---|\Z)",
+    re.DOTALL | re.MULTILINE,
+)
+_OF_DRY_RUNS: Final = re.compile(rb"^MANIFEST:\r?$|^NOTES:\r?$.*", re.DOTALL | re.MULTILINE)
 
 
 @attrs.frozen(kw_only=True)
@@ -44,6 +56,9 @@ class ChartOptions:
         namespace: the namespace of the release; ``default`` if empty.
         release: the name of the release.
         kubernetes: the release of Kubernetes that the templates see.
+        overrides: further values, which win over the files and the settings.
+        is_upgrade: whether to render for ``helm upgrade``, with the revision 2.
+        definitions: the API versions that CRDs add to the cluster's, with and without their kinds.
     """
 
     values: Sequence[str | Path] = ()
@@ -51,6 +66,9 @@ class ChartOptions:
     namespace: str = ""
     release: str = "release"
     kubernetes: str = DEFAULT_RELEASE
+    overrides: Sequence[Mapping[str, Any]] = ()
+    is_upgrade: bool = False
+    definitions: Sequence[str] = ()
 
 
 def is_chart(path: Path) -> bool:
@@ -72,49 +90,99 @@ def render_chart(chart: Path, options: ChartOptions) -> bytes:
         InvalidScenario: ``helm`` is missing, or refuses the chart or the values.
     """
     helm = _program(("helm",), chart, "a Helm chart", "https://helm.sh/docs/intro/install/")
-    # Absolute paths, because helm takes other words for options or for names in repositories.
+    minor = minor_of(options.kubernetes)
+    versions = [*_api_versions(minor), *options.definitions]
     command = [helm, "template", "--include-crds", "--skip-tests"]
-    command += [f"--kube-version={options.kubernetes}.0"]
+    command += [f"--kube-version={full_version(minor)}", f"--api-versions={','.join(versions)}"]
     command += [f"--namespace={options.namespace or 'default'}"]
-    command += [f"--set={setting}" for setting in options.settings]
+    command += ["--is-upgrade"] * options.is_upgrade
+    command += [f"--set={setting}" for setting in _settings_left(options)]
+    # Helm splits the path of a values file at commas and parses it as a URL, so it gets copies.
+    files = [*map(Path, options.values)]
+    texts = [*map(_values_in, files), *map(json.dumps, options.overrides)]
+    names = [f"kactors-values-{number}.yaml" for number in range(len(texts))]
+    command += [f"--values={name}" for name in names]
     try:
-        with ExitStack() as copies:
-            command += [f"--values={_in_utf8(Path(file), copies)}" for file in options.values]
-            return _output_of([*command, "--", options.release, str(chart.resolve())], chart)
+        with TemporaryDirectory() as folder:
+            for name, text in zip(names, texts, strict=True):
+                Path(folder, name).write_text(text, encoding="utf-8")
+            # An absolute path, because helm takes other words for options or names in repositories.
+            copy = copy_for_cluster(
+                chart.resolve(), Path(folder), versions=len(versions), is_upgrade=options.is_upgrade
+            )
+            return _output_of([*command, "--", options.release, str(copy)], chart, folder)
+    except OSError as problem:
+        raise InvalidScenario(f"{problem.filename or chart}: {problem.strerror}") from problem
     except InvalidScenario as problem:
-        text = _redactor_of(chart, options).mask(str(problem))
+        text = _redactor_of(chart, options.settings, texts).mask(str(problem))
+        for name, file in zip(names, files, strict=False):
+            text = text.replace(name, str(file))
         if "missing in charts/" in text:
             build = shell_command("helm", "dependency", "build", chart)
             text += f"\nDownload the dependencies with `{build}`."
         raise InvalidScenario(text) from None
 
 
-def _redactor_of(chart: Path, options: ChartOptions) -> Redactor:
-    """Return a redactor for the values of a chart, which the errors of helm may quote."""
-    redactor = Redactor()
+def without_messages(output: bytes) -> bytes:
+    """Return the output of helm with empty lines in place of all that is not a manifest."""
+    preamble = _PREAMBLE.match(output)
+    if preamble is None:
+        return output
+    rest = output[preamble.end() :]
+    is_dry_run = b"LAST DEPLOYED: " in preamble[0]
+    return b"\n" * preamble[0].count(b"\n") + (_OF_DRY_RUNS.sub(b"", rest) if is_dry_run else rest)
+
+
+def _api_versions(minor: int) -> list[str]:
+    """Return what Helm discovers in a cluster: each version, alone and with each of its kinds."""
+    resources = public_registry(minor).served()
+    names = ((r.api_version, f"{r.api_version}/{r.kind}") for r in resources)
+    return list(dict.fromkeys(name for pair in names for name in pair))
+
+
+def _settings_left(options: ChartOptions) -> Iterator[str]:
+    """Yield the settings, without those that an override replaces; in helm they would win."""
     for setting in options.settings:
-        # A comma begins another setting, unless helm complains that it does not.
-        for part in re.split(r",(?=[^,=]+=)", setting):
+        for part in _NEXT_SETTING.split(setting) if options.overrides else [setting]:
+            keys = re.split(r"(?<!\\)\.", part.partition("=")[0].partition("[")[0])
+            if not any(_sets(values, keys) for values in options.overrides):
+                yield part
+
+
+def _sets(values: Any, keys: Sequence[str]) -> bool:
+    if not keys or not isinstance(values, Mapping):
+        return True
+    key = keys[0].replace("\\.", ".")
+    return key in values and _sets(values[key], keys[1:])
+
+
+def _redactor_of(chart: Path, settings: Sequence[str], values: Sequence[str]) -> Redactor:
+    """Return a redactor for the values of a chart, which the errors of helm may quote."""
+    redactor, texts = Redactor(), list[str | bytes](values)
+    for setting in settings:
+        for part in _NEXT_SETTING.split(setting):
             redactor.add_settings(dict([part.partition("=")[::2]]))
-    for file in (chart / "values.yaml", *map(Path, options.values)):
-        with suppress(OSError, MalformedDocument):  # then helm has quoted nothing from it
-            redactor.add_settings([part.value for part in read_documents(file.read_bytes(), [])])
+    with suppress(OSError):
+        texts.append((chart / "values.yaml").read_bytes())
+    for text in texts:
+        with suppress(MalformedDocument):  # then helm has quoted nothing from it
+            redactor.add_settings([part.value for part in read_documents(text, [])])
     return redactor
 
 
-def _in_utf8(values: Path, copies: ExitStack) -> Path:
-    """Return the path of a values file, or of a private copy in UTF-8: Helm 4 misreads UTF-16."""
+def _values_in(file: Path) -> str:
+    """Return the text of a values file, which may be in UTF-16, unlike those that Helm 4 reads."""
     try:
-        data = values.read_bytes() if values.is_file() else b""
-        if not data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-            return values.resolve()
-        copy = Path(copies.enter_context(TemporaryDirectory()), values.name)
-        copy.write_bytes(decoded(data).encode())
+        return decoded(file.read_bytes() if file.is_file() else _read_once(file))
     except OSError as problem:
-        raise InvalidScenario(f"{values}: {problem.strerror}") from problem
+        raise InvalidScenario(f"{file}: {problem.strerror}") from problem
     except MalformedDocument as problem:
-        raise InvalidScenario(f"{values}:{problem.line}: {problem.problem}") from problem
-    return copy
+        raise InvalidScenario(f"{file}:{problem.line}: {problem.problem}") from problem
+
+
+@cache  # a chart is rendered several times
+def _read_once(pipe: Path) -> bytes:
+    return pipe.read_bytes()
 
 
 def render_kustomization(path: Path) -> bytes:
@@ -137,19 +205,22 @@ def _program(names: Sequence[str], path: Path, subject: str, address: str) -> st
             f"{path} is {subject}, which needs `{names[0]}` to be rendered, but there is none on "
             f"the PATH. Install it ({address}), or give a file with the rendered manifests."
         )
-    return program
+    return str(Path(program).absolute())
 
 
-def _output_of(command: Sequence[str], path: Path) -> bytes:
+def _output_of(command: Sequence[str], path: Path, folder: str | None = None) -> bytes:
     name = f"{Path(command[0]).name} {command[1]}"
     try:
         result = subprocess.run(  # noqa: S603 - the user's own program, without a shell
-            command, capture_output=True, stdin=subprocess.DEVNULL, timeout=_TIMEOUT_S, check=False
-        )
+            command, capture_output=True, stdin=subprocess.DEVNULL, timeout=_TIMEOUT_S, check=False,
+            cwd=folder,
+        )  # fmt: skip
     except (OSError, subprocess.TimeoutExpired) as problem:
         raise InvalidScenario(f"`{name}` did not render {path}: {problem}") from None
     if result.returncode:
         text = _QUOTED_INPUT.sub(REDACTED, result.stderr.decode(errors="replace"))
-        lines = text.strip().splitlines()[-_ERROR_LINES:]
-        raise InvalidScenario("\n".join((f"`{name}` did not render {path}:", *lines)))
+        lines = [line for line in text.strip().splitlines() if "found symbolic link" not in line]
+        raise InvalidScenario(
+            "\n".join((f"`{name}` did not render {path}:", *lines[-_ERROR_LINES:]))
+        )
     return result.stdout

@@ -2,12 +2,13 @@
 
 import json
 import shutil
+import tarfile
 
 import pytest
 
 from kactors.scenario import manifests
 from kactors.scenario.errors import InvalidScenario
-from kactors.scenario.manifest_files import read_source
+from kactors.scenario.manifest_files import parse_source, read_source
 from kactors.scenario.manifest_rendering import ChartOptions
 
 CONFIG_MAP = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: %s}\n"
@@ -95,3 +96,72 @@ def test_a_malformed_file_in_a_folder_is_an_error_with_its_line(tmp_path):
     write(tmp_path, {"a.yaml": CONFIG_MAP % "a" + "---\nkind: Secret\n"})
     with pytest.raises(InvalidScenario, match=r"a.yaml:\d: an object needs apiVersion"):
         read_source(tmp_path)
+
+
+needs_helm = pytest.mark.skipif(not shutil.which("helm"), reason="needs helm")
+CHART = "apiVersion: v2\nname: %s\nversion: 1.0.0\n"
+DEFINITION = """\
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: things.example.com}
+spec: {group: example.com, names: {kind: Thing}, versions: [{name: v1}]}
+"""
+ASKED = ("policy/v1/PodDisruptionBudget", "policy/v1beta1", "example.com/v1/Thing")
+ANSWERS = "data:\n  revision: '{{ .Release.Revision }} {{ .Release.IsUpgrade }}'\n" + "".join(
+    f"  {number}: '{{{{ $.Capabilities.APIVersions.Has \"{name}\" }}}}'\n"
+    for number, name in enumerate(ASKED)
+)
+
+
+@needs_helm
+@pytest.mark.parametrize(
+    ("options", "answers"),
+    [
+        (ChartOptions(), ["1 false", "true", "false", "true"]),
+        (ChartOptions(kubernetes="1.20", is_upgrade=True), ["2 true", "false", "true", "true"]),
+    ],
+)
+def test_templates_see_the_apis_of_the_cluster_also_in_packaged_dependencies(
+    chart, tmp_path, options, answers
+):
+    files = {"Chart.yaml": CHART % "db", "templates/a.yaml": CONFIG_MAP % "inner" + ANSWERS}
+    write(chart, {"templates/config.yaml": CONFIG_MAP % "outer" + ANSWERS})
+    write(chart, {"crds/things.yaml": DEFINITION, "charts/.keep": ""})
+    with tarfile.open(chart / "charts" / "db-1.0.0.tgz", "w:gz") as archive:
+        archive.add(write(tmp_path / "db", files), "db")
+    source = read_source(chart, options)
+    assert [list(obj["data"].values()) for obj in source.objects[1:]] == [answers, answers]
+    assert [str(origin.file.relative_to(chart)) for origin in source.origins.values()] == [
+        "crds/things.yaml",
+        "charts/db/templates/a.yaml",
+        "templates/config.yaml",
+    ]
+
+
+@needs_helm
+def test_a_values_file_may_have_any_name_and_overrides_win_over_settings(chart, tmp_path):
+    values = write(tmp_path, {"a,b 100%.yaml": "word: mine\n"}) / "a,b 100%.yaml"
+    assert names(manifests(chart, values=values)) == ["release-mine-default"]
+    options = ChartOptions(settings=["a=1,word=set"], overrides=[{"word": "last"}])
+    assert names(read_source(chart, options).objects) == ["release-last-default"]
+    values.write_text("word: [")
+    with pytest.raises(InvalidScenario, match=r"a,b 100%\.yaml"):
+        manifests(chart, values=values)
+
+
+@pytest.mark.parametrize(
+    "output",
+    [
+        "Pulled: example.com/shop:1_0\nDigest: sha256:ab\nexample.com contains an underscore.\n%s",
+        "Hang tight while we grab the latest from your chart repositories...\nSaving 1 charts\n%s",
+        "NAME: shop\nLAST DEPLOYED: today\nHOOKS:\n---\nMANIFEST:\n%s\nNOTES:\nOpen it: a: b\n",
+    ],
+)
+def test_the_messages_of_helm_around_its_manifests_are_skipped(output):
+    text = output % ("---\n" + CONFIG_MAP % "a")
+    assert names(parse_source(text.encode(), "helm").objects) == ["a"]
+
+
+def test_an_object_of_a_file_has_its_line(tmp_path):
+    file = write(tmp_path, {"a.yaml": CONFIG_MAP % "a" + "---\n" + CONFIG_MAP % "b"}) / "a.yaml"
+    assert read_source(file).origins["ConfigMap", "b"] == (file, 5)
