@@ -40,10 +40,18 @@ POD_TEXTS: Final[Mapping[str, tuple[str, str]]] = {
 }
 """Keys whose values are texts, with their default and their meaning."""
 
+SIMULATED_WEBHOOKS: Final = f"{PREFIX}simulated-webhooks"
+"""On a webhook configuration: the names of those webhooks that simulated containers serve.
+
+Such a webhook admits every request unchanged, as long as a pod behind its Service answers.
+"""
+
 #: Keys of other kinds of objects.
 _OTHER_KEYS: Final[Mapping[str, tuple[str, ...]]] = {
     "StorageClass": ("provision-seconds", "attach-seconds", "zonal"),
     "Service": ("load-milli",),
+    "MutatingWebhookConfiguration": ("simulated-webhooks",),
+    "ValidatingWebhookConfiguration": ("simulated-webhooks",),
 }
 #: Keys that only probes notice, and the fields with these.
 _NEEDS_PROBE: Final[Mapping[str, tuple[str, ...]]] = {

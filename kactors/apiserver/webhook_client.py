@@ -50,7 +50,13 @@ async def ask(
 
 
 async def call(
-    config: Object, review: Object, *, resolve: ResolveService, timeout_s: float, query: str = ""
+    config: Object,
+    review: Object,
+    *,
+    resolve: ResolveService,
+    timeout_s: float,
+    query: str = "",
+    is_simulated: bool = False,
 ) -> Object:
     """Send a review to a webhook, and return the object in its response.
 
@@ -59,21 +65,31 @@ async def call(
         resolve: connects to servers behind Services.
         timeout_s: the timeout of the whole call, in seconds.
         query: the query of the URL.
+        is_simulated: whether the server is a simulated container. That knows neither TLS nor
+            reviews, so any answer of it admits the request.
 
     Raises:
         WebhookFailed: the call failed.
     """
     host, port, path = _place_of(config)
     target = f"{path}?{query}" if query else path
-    body = json.dumps(review).encode()
+    is_simulated = is_simulated and not config.get("url")
+    body = b"" if is_simulated else json.dumps(review).encode()
     try:
-        client = await _webhook_client(config, resolve, host, port)
+        if is_simulated:
+            service = config["service"]
+            network, pod_port = await resolve(service["namespace"], service["name"], port)
+            client = HttpClient(network, host, pod_port)
+        else:
+            client = await _webhook_client(config, resolve, host, port)
         try:
             answer = await client.request(
                 "POST", target, headers=_HEADERS, body=body, timeout=timeout_s
             )
         finally:
             await client.aclose()
+        if is_simulated:
+            return review | {"response": {"uid": review["request"]["uid"], "allowed": True}}
         return _decoded(answer)
     except (KactorsError, OSError, ValueError) as problem:
         why = "context deadline exceeded" if isinstance(problem, TooSlowError) else problem

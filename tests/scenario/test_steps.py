@@ -38,6 +38,7 @@ from kactors.scenario import (
     Until,
     View,
     daemon_set,
+    deployment,
     job,
     service,
     stateful_set,
@@ -113,6 +114,14 @@ def test_a_node_is_drained_and_used_again() -> None:
         ),
         workload=(*tiny().workload, daemon_set("agent")),
     )
+
+
+def test_a_drain_ends_although_a_pod_that_tolerates_the_cordon_returns() -> None:
+    web = deployment("web", 1)
+    web["spec"]["template"]["spec"]["tolerations"] = [{"operator": "Exists"}]
+    drain = Drain("n1", at_s=1, patience_s=6)
+    outcome, _ = run(tiny(workload=(web,), script=(drain,), faults=FaultPlan()), 0)
+    assert [step.done for step in outcome.timeline.steps] == [True]
 
 
 def test_nodes_are_cordoned_and_uncordoned() -> None:

@@ -13,6 +13,7 @@ import math
 from collections.abc import Iterator
 from typing import Any, ClassVar, Final
 
+from kactors.api.behaviour_annotations import SIMULATED_WEBHOOKS
 from kactors.api.errors import (
     ApiError,
     BadRequest,
@@ -23,7 +24,7 @@ from kactors.api.errors import (
 )
 from kactors.api.expressions import ExpressionError
 from kactors.api.go_text import json_fault, json_text
-from kactors.api.meta import name_of
+from kactors.api.meta import annotations_of, name_of
 from kactors.api.objects import Object
 from kactors.api.patch import apply_json_patch
 from kactors.apiserver.admission.authorizer import rights_of
@@ -97,8 +98,10 @@ class _Webhooks(Plugin):
         if request.resource.group == GROUP:
             return
         for entry in self.backend.caches.of(GROUP, self.configurations).select(EVERYTHING):
+            simulated = annotations_of(entry.object).get(SIMULATED_WEBHOOKS, "").split()
             for webhook in entry.object.get("webhooks") or ():
-                yield name_of(entry.object), webhook
+                mark = {SIMULATED_WEBHOOKS: webhook["name"] in simulated}
+                yield name_of(entry.object), webhook | mark
 
     async def _seen(self, webhook: Object, request: AdmissionRequest) -> AdmissionRequest | None:
         """Return the request as a webhook expects it; None if the webhook does not match.
@@ -183,6 +186,7 @@ class _Webhooks(Plugin):
                 resolve=self.backend.resolve_service,
                 timeout_s=seconds,
                 query=f"timeout={math.ceil(min(seconds, request.ends_at - current_time()))}s",
+                is_simulated=bool(webhook.get(SIMULATED_WEBHOOKS)),
             )
             return verified(answer, uid, version, mutating=self.mutating)
         # The failurePolicy does not help here: kubernetes/kubernetes#128162.

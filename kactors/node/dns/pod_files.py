@@ -9,8 +9,10 @@ from typing import Any, Final
 
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object
+from kactors.node.errors import ContainerNotStarted
 
 _NAME_MAX: Final = 63
+_HOSTNAME_MAX: Final = 64
 _SEARCHES_MAX: Final = 32
 _SERVERS_MAX: Final = 3
 _HEADER: Final = "# Kubernetes-managed hosts file.\n"
@@ -38,6 +40,16 @@ def hostname_of(pod: Object, zone: str = "cluster.local") -> str:
     name: str = spec.get("hostname") or name_of(pod)[:_NAME_MAX].rstrip("-.")
     domain = _subdomain_of(pod, zone)
     return f"{name}.{domain}" if spec.get("setHostnameAsFQDN") and domain else name
+
+
+def check_hostname(hostname: str) -> None:
+    """Raise `ContainerNotStarted` if the kernel would refuse a host name."""
+    if len(hostname) > _HOSTNAME_MAX:
+        raise ContainerNotStarted(
+            "CreateContainerError",
+            f"failed to construct FQDN from pod hostname and cluster domain, FQDN {hostname} is "
+            f"too long ({_HOSTNAME_MAX} characters is the max, {len(hostname)} requested)",
+        )
 
 
 def hosts_file(pod: Object, ips: Sequence[str], of_node: str, zone: str = "cluster.local") -> str:

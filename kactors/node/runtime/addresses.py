@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from ipaddress import ip_network
 
 from kactors.api.objects import Object
-from kactors.node.errors import NetworkNotReady
+from kactors.node.errors import NetworkNotReady, ProbeErrored
 from kactors.transport.endpoint import join_endpoint
 
 
@@ -152,6 +152,21 @@ def port_of_probe(probe: Object, ports: tuple[Object, ...]) -> int | None:
             )
             return next(named, -1)
     return None
+
+
+def probed_port(probe: Object, ports: tuple[Object, ...]) -> int | None:
+    """Return the port number of a probe; ``None`` if it uses no port.
+
+    Raises:
+        ProbeErrored: it names a port that its own container does not declare.
+
+    Source: kubernetes pkg/probe/util.go (ResolveContainerPort).
+    """
+    port = port_of_probe(probe, ports)
+    if port is not None and port < 0:
+        name = (probe.get("httpGet") or probe.get("tcpSocket") or probe["grpc"]).get("port")
+        raise ProbeErrored(f"port {name} not found")
+    return port
 
 
 def describe_failure(

@@ -6,7 +6,7 @@ from math import inf
 import attrs
 
 from kactors.api.objects import Object
-from kactors.node.runtime.addresses import declares, describe_failure, port_of_probe
+from kactors.node.runtime.addresses import declares, describe_failure, port_of_probe, probed_port
 from kactors.node.runtime.behaviour import Fate
 from kactors.node.runtime.cri import (
     ContainerState,
@@ -82,14 +82,18 @@ class SimulatedContainer:
             self.timer = None
 
     async def probe(self, kind: ProbeKind, probe: Object, now: int) -> bool:
-        """Execute a probe, with its timeout; return whether it succeeds."""
+        """Execute a probe, with its timeout; return whether it succeeds.
+
+        Raises:
+            ProbeErrored: see `probed_port`.
+        """
+        wanted = probed_port(probe, self.ports)
         if now < time_after(self.started, self.fate.up) or now >= self.ends:
             return False
         # The kernel completes a handshake for a process that hangs, so a TCP probe succeeds.
         if self.hangs(now) and not ("tcpSocket" in probe and self.fate.up <= self.fate.hangs):
             await sleep(float(probe.get("timeoutSeconds") or 1))
             return False
-        wanted = port_of_probe(probe, self.ports)
         if wanted is not None and not declares(self.ports, wanted, "TCP"):
             return False
         failure = self.fate.liveness_failure

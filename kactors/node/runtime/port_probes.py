@@ -12,7 +12,7 @@ from urllib.parse import quote, urljoin, urlsplit
 from kactors.api.features import MINOR
 from kactors.api.objects import Object
 from kactors.node.errors import ProbeErrored
-from kactors.node.runtime.addresses import port_of_probe
+from kactors.node.runtime.addresses import probed_port
 from kactors.runtime import TooSlowError, fail_after
 from kactors.transport.endpoint import join_endpoint
 from kactors.transport.http.client import HttpClient
@@ -48,11 +48,9 @@ async def probe_port(
     Raises:
         ProbeErrored: the container has no port with the probe's name.
     """
-    port = port_of_probe(probe, ports)
+    port = probed_port(probe, ports)
     if port is None:
         return ""
-    if port < 0:
-        raise ProbeErrored("couldn't find the port of the probe")
     request = probe.get("httpGet")
     host = (request or probe.get("tcpSocket") or {}).get("host") or ip
     endpoint = join_endpoint(host, port)

@@ -18,7 +18,9 @@ import attrs
 
 from kactors.api.meta import name_of, namespace_of, uid_of
 from kactors.api.objects import Object
+from kactors.node.dns.pod_files import check_hostname, hostname_of
 from kactors.node.errors import NoSuchContainer
+from kactors.node.pods.security import check_user
 from kactors.node.runtime.access import ContainerAccess, SimulatedAccess
 from kactors.node.runtime.addresses import PodAddresses, declares, port_of_probe, ports_of
 from kactors.node.runtime.behaviour import behaviour_of, draw_fate, memory_limit_of
@@ -44,6 +46,8 @@ from kactors.runtime.clock import NANOSECONDS
 
 #: The shortest pause: less might be no time at all, as clocks count nanoseconds and sums do not.
 _MOMENT: Final = 1e-6
+#: Nothing says which user a simulated image has, so it gets one that ``runAsNonRoot`` accepts.
+_IMAGE_USER: Final = 1000
 
 
 class RuntimeHost(Protocol):
@@ -174,8 +178,8 @@ class SimulatedRuntime:
     def listener(self, pod_uid: str, port: int, protocol: str) -> ContainerStatus | None:
         """Return the container that accepts connections to a port; ``None`` if they are refused.
 
-        A container listens on the ports that it declares or probes, and on every port if there are
-        none, unless it shares the ports of its pod with a program.
+        A container listens on the ports that it declares or probes. If it declares none, it has
+        every port that no other container of its pod has, unless the pod has a program.
         """
         container, now = self._holder_of(pod_uid, port, protocol), self._now_ns()
         return None if container is None or container.hangs(now) else container.status(now)
@@ -187,14 +191,16 @@ class SimulatedRuntime:
 
     def _holder_of(self, pod_uid: str, port: int, protocol: str) -> SimulatedContainer | None:
         """Return the container that has a port open; of several, one that does not hang."""
-        now, shares, hung = self._now_ns(), self.networks.has_programs(pod_uid), None
-        for container_id in self._of_pod.get(pod_uid, {}):
-            container = self._containers[container_id]
-            if declares(container.ports, port, protocol) and (container.ports or not shares):
-                if container.answers(now):
-                    return container
-                if container.hangs(now) and container.fate.up <= container.fate.hangs:
-                    hung = container
+        now, hung = self._now_ns(), None
+        containers = [self._containers[key] for key in self._of_pod.get(pod_uid, ())]
+        holders = [c for c in containers if c.ports and declares(c.ports, port, protocol)]
+        if not holders and not self.networks.has_programs(pod_uid):
+            holders = [container for container in containers if not container.ports]
+        for container in holders:
+            if container.answers(now):
+                return container
+            if container.hangs(now) and container.fate.up <= container.fate.hangs:
+                hung = container
         return hung
 
     def _has_tcp_listener(self, pod_uid: str, port: int) -> bool:
@@ -344,6 +350,8 @@ class SimulatedRuntime:
     ) -> ContainerStatus:
         """See `ContainerRuntime.start_container`."""
         uid, name = uid_of(pod), container["name"]
+        check_hostname(hostname_of(pod))
+        check_user(pod, container, _IMAGE_USER, "")
         init = any(init is container for init in pod["spec"].get("initContainers") or ())
         behaviour = behaviour_of(pod, name, init=init and container.get("restartPolicy") is None)
         # A stream for each attempt: a container's fate must not depend on the order of starts.
@@ -492,7 +500,7 @@ class SimulatedRuntime:
                 container.first, handler["exec"].get("command") or ()
             )
         port = port_of_probe(handler, container.ports)
-        return port is None or declares(container.ports, port, "TCP")
+        return port is None or (port > 0 and declares(container.ports, port, "TCP"))
 
     def resize_container(self, container_id: str, container: Object, pod: Object) -> None:
         """See `ContainerRuntime.resize_container`; a container above its memory limit is killed."""

@@ -349,19 +349,22 @@ class Drain(_OfNode):
     """``kubectl drain --ignore-daemonsets``: cordon a node, evict its pods, and wait for them."""
 
     async def perform(self, client: Client) -> None:
-        """Cordon the node, and evict all pods except for static ones and those of DaemonSets."""
+        """Cordon the node, and evict its pods except for static ones and those of DaemonSets.
+
+        As with kubectl, only the pods of the first list count. One that tolerates the cordon and
+        arrives later stays on the node.
+        """
         await _set_unschedulable(client, self.node, unschedulable=True)
-        pods = client.resource("pods")
-        while True:
-            listed = await pods.list(field_selector=f"spec.nodeName={self.node}")
-            left = [pod for pod in listed.items if not _stays_on_node(pod)]
-            if not left:
-                return
+        pods, on_node = client.resource("pods"), f"spec.nodeName={self.node}"
+        listed = await pods.list(field_selector=on_node)
+        uids = {uid_of(pod) for pod in listed.items if not _stays_on_node(pod)}
+        while left := [pod for pod in listed.items if uid_of(pod) in uids]:
             refused = False
             for pod in left:
                 if not is_being_deleted(pod):
                     refused |= not await self._evict(client, pod)
             await sleep(_EVICT_AGAIN_S if refused else _LOOK_AGAIN_S)
+            listed = await pods.list(field_selector=on_node)
 
     async def _evict(self, client: Client, pod: Object) -> bool:
         """Evict a pod; return whether it is being deleted."""
@@ -369,7 +372,7 @@ class Drain(_OfNode):
         try:
             await client.resource("pods").evict(name_of(pod), namespace_of(pod), options=options)
         except (NotFound, Conflict):
-            return True  # another is there by now, if any: the next look will show it
+            return True  # it is gone, or has been replaced
         except TooManyRequests:
             return False
         return True

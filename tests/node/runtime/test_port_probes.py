@@ -79,7 +79,7 @@ def get(path, port="http", **more):
         (get("/nonsense"), "the answer is no HTTP"),
         (get("/slow"), 'Get "http://server:80/slow": context deadline exceeded'),
         (get("/", 81), "dial tcp server:81: connect: connection refused"),
-        (get("/", "metrics"), "errored: couldn't find the port"),
+        (get("/", "metrics"), "errored: port metrics not found"),
         ({"tcpSocket": {"port": 80}}, ""),
         ({"tcpSocket": {"port": 81}}, "connection refused"),
         ({"grpc": {"port": 90}}, ""),

@@ -102,7 +102,6 @@ def test_probes_follow_the_fate() -> None:
         await sleep(1.1)
         assert await answers() == (True, False)
         assert not await made.probe(one.id, ProbeKind.LIVENESS, {"tcpSocket": {"port": 81}})
-        assert not await made.probe(one.id, ProbeKind.LIVENESS, {"tcpSocket": {"port": "grpc"}})
         assert made.listener("uid-of-web", 80, "TCP") is not None
         assert made.listener("uid-of-web", 80, "UDP") is None
         await sleep(4)

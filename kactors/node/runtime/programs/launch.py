@@ -15,6 +15,7 @@ import attrs
 from kactors.api.objects import Object, field
 from kactors.images import Image
 from kactors.images.paths import inside
+from kactors.node.dns.pod_files import check_hostname
 from kactors.node.errors import ContainerNotStarted
 from kactors.node.pods.environment import command_line
 from kactors.node.pods.security import check_user, extra_groups, security_context
@@ -36,7 +37,6 @@ _DEFAULT_CAPABILITIES: Final = (
     "NET_BIND_SERVICE", "NET_RAW", "SYS_CHROOT", "MKNOD", "AUDIT_WRITE", "SETFCAP",
 )  # fmt: skip
 _LAST_NUMBER: Final = 65_535
-_HOSTNAME_MAX: Final = 64
 _FIRST_REALTIME, _LAST_REALTIME = 34, 64
 
 
@@ -62,12 +62,7 @@ def launch_of(
     Raises:
         ContainerNotStarted: the container has no command, or must not or cannot have its user.
     """
-    if len(hostname) > _HOSTNAME_MAX:
-        raise ContainerNotStarted(
-            _NOT_CREATED,
-            f"failed to construct FQDN from pod hostname and cluster domain, FQDN {hostname} is "
-            f"too long ({_HOSTNAME_MAX} characters is the max, {len(hostname)} requested)",
-        )
+    check_hostname(hostname)
     named, _, _ = image.user.partition(":")
     check_user(pod, container, *((int(named), "") if named.isdecimal() else (None, named)))
     account, group, groups = _identity(pod, container, image)
