@@ -54,6 +54,8 @@ def _importable(context: click.Context, parameter: click.Parameter, value: str) 
 
     fix_hash_seed(value)
     import_from()
+    if value and ":" not in value and sys.stderr.isatty():
+        echo(f"Running {value} without faults, to find its state and its timeout ...", err=True)
     try:
         tested = load_implementation(value)
     except NoImplementation as problem:
@@ -194,6 +196,7 @@ def hunt_command(
       2  usage error
       3  inconclusive: nothing was tested, runs are missing, or the hunt was interrupted
     """
+    from kactors.search.campaign import cpu_s
     from kactors.search.subject_hunt import UNLIMITED, SubjectHunt, failures_text
     from kactors.testing.raft import hunt_report
     from kactors.testing.raft.adapter_check import BrokenImplementation
@@ -204,10 +207,12 @@ def hunt_command(
     # Earlier releases had no --replays, and their users look for the diagram where it was.
     pages = search.replays if is_given("replays") and not is_given("pages") else pages
     source = RaftSource(implementation, scope, pages)
+    began_s = cpu_s()
     try:
-        failed_check = source.failed_check() if implementation else None
+        failed_check = source.failed_check(runner) if implementation else None
     except BrokenImplementation as problem:
         raise click.UsageError(str(problem)) from None
+    checks_s = cpu_s() - began_s
 
     def announce(failed: FailedSchedule) -> None:
         source.document(failed, search.seed)
@@ -218,6 +223,7 @@ def hunt_command(
         source=source, runner=runner, files=search.files, seed=search.seed, shrinks=shrink,
         keep_going=keep_going, on_found=announce,
     ).run(runs, failed_check)  # fmt: skip
+    campaign.sums["cpu_s"] = campaign.sums.get("cpu_s", 0.0) + checks_s
     explanation = "" if failed is None else source.document(failed, search.seed)
     body, judgement = hunt_report.conclude(source, campaign, runner, runs or UNLIMITED, explanation)
     if failed is None:

@@ -105,7 +105,7 @@ def run_schedules(
     """
     subject = make(*arguments)
     for number in numbers:
-        began_s, cpu_s = perf_counter(), _cpu_s()
+        began_s, began_cpu_s = perf_counter(), cpu_s()
         try:
             with endless_loops_end(subject.limit_s), started_injectors() as injectors:
                 outcome = subject.run(subject.draw(seed, number))
@@ -113,11 +113,11 @@ def run_schedules(
             problem.add_note(f"This happened in schedule {number} of --seed {seed}.")
             raise
         run = run_of(subject, number, outcome, injectors)
-        sums = {**run.sums, "cpu_s": _cpu_s() - cpu_s}
+        sums = {**run.sums, "cpu_s": cpu_s() - began_cpu_s}
         yield attrs.evolve(run, wall_s=perf_counter() - began_s, sums=sums)
 
 
-def _cpu_s() -> float:
+def cpu_s() -> float:
     """Return the CPU time of this process, and of the programs that it has run and waited for."""
     return process_time() + sum(os.times()[2:4])
 

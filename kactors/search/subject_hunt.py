@@ -13,7 +13,7 @@ from kactors.safe_output import shell_command
 from kactors.search.campaign import Campaign, Failure, Run, run_of, run_schedules
 from kactors.search.cpu_limit import endless_loops_end
 from kactors.search.failure_files import FailureFiles, file_name, slug_of
-from kactors.search.replay_file import SubjectSource, source_text
+from kactors.search.replay_file import SavedFailure, SubjectSource, source_text
 from kactors.search.runner import Group, Runner
 from kactors.search.subject import Subject, shrink
 
@@ -169,6 +169,9 @@ class SubjectHunt:
     def _name(self) -> str:
         return slug_of(self.subject.name) or "subject"
 
+    def _is_own(self, saved: SavedFailure) -> bool:
+        return any(failed.file == saved.path for failed in self._saved.values())
+
     def _save(self, number: int, schedule: Any, outcome: Any, further: str = "") -> FailedSchedule:
         """Write the replay file of a failure, in the place of the one before.
 
@@ -178,9 +181,14 @@ class SubjectHunt:
         signature = further or str(self.subject.signature(outcome))
         violation = self.subject.further_violations(outcome).get(further, str(outcome.violation))
         seed = getattr(schedule, "seed", f"{self.seed}_{number}")
-        key, name = "", f"{self._name()}_{slug_of(str(seed))}"
-        if self.keep_going:
-            key, name = signature, file_name(self._name(), number, signature)
+        name = f"{self._name()}_{slug_of(str(seed))}"
+        # Hunts with other options may have saved another failure of the same schedule.
+        other = SavedFailure.read(self.files.folder / f"{name}.json")
+        if self.keep_going or (
+            other and other.fields.get("signature") != signature and not self._is_own(other)
+        ):
+            name = file_name(self._name(), number, signature)
+        key = signature if self.keep_going else ""
         earlier = self._saved.get(key)
         try:
             text = source_text(self.source, schedule, signature, violation)

@@ -5,9 +5,11 @@ import traceback
 from difflib import get_close_matches
 from importlib import import_module
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from kactors.errors import KactorsError
+
+_STANDARD_LIBRARY: Final = f"{Path(traceback.__file__).parent}/"
 
 
 class CannotLoad(KactorsError):
@@ -50,13 +52,19 @@ def load_named(text: str) -> Any:
     return getattr(imported, name)
 
 
+def is_standard(file: str) -> bool:
+    """Return whether a file of source code belongs to Python's standard library."""
+    is_installed = "-packages" in file  # site-packages may be within the standard library
+    return file.startswith(("<frozen ", _STANDARD_LIBRARY)) and not is_installed
+
+
 def located(problem: BaseException) -> str:
-    """Return the message of an exception with its file and line."""
+    """Return the message of an exception with its file and line, outside the standard library."""
     # An interrupt of an endless loop has the frames of its handler on top.
     frames = [
         frame
         for frame in traceback.extract_tb(problem.__traceback__)
-        if not frame.filename.endswith("cpu_limit.py")
+        if not frame.filename.endswith("cpu_limit.py") and not is_standard(frame.filename)
     ]
     location = f"{Path(frames[-1].filename).name}:{frames[-1].lineno}" if frames else "unknown"
     return f"{problem} (in {location})".lstrip()

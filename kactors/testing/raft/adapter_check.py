@@ -5,6 +5,7 @@ understand in them.
 """
 
 from collections.abc import Iterable
+from itertools import zip_longest
 from typing import Final
 
 from kactors.errors import KactorsError
@@ -13,9 +14,11 @@ from kactors.testing.raft.errors import HarnessError
 from kactors.testing.raft.knobs import Knobs
 from kactors.testing.raft.ours import OURS
 from kactors.testing.raft.protocol import Implementation
+from kactors.testing.raft.recorder import Recorder
 from kactors.testing.raft.recovery_phase import Goal
 from kactors.testing.raft.run import RaftOutcome, run
 from kactors.testing.raft.schedule import Calm, Fault, Kind, Schedule, Target, fitted
+from kactors.testing.raft.transcript import describe_step
 from kactors.testing.raft.world import STOPPED
 
 _SIZES: Final = tuple(range(1, 8))
@@ -63,16 +66,34 @@ def check_adapter(
     if schedules is None:
         schedules = (fitted(schedule, implementation) for schedule in first_checks())
     for index, schedule in enumerate(schedules):
-        outcome = run(schedule, implementation)
+        outcome = run(schedule, implementation, recorder=(first := Recorder()))
         violation = outcome.violation
         if violation is not None and violation.invariant in _NOT_DRIVEN:
             raise BrokenImplementation(f"{implementation.name} cannot be tested: {violation.text}")
-        is_compared = index == 0 or violation is not None
-        if is_compared and run(schedule, implementation).digest != outcome.digest:
-            raise BrokenImplementation(f"{implementation.name} cannot be tested: {NOT_REPEATABLE}")
+        if index == 0 or violation is not None:
+            again = run(schedule, implementation, recorder=(second := Recorder()))
+            if again.digest != outcome.digest:
+                problem = NOT_REPEATABLE + _first_difference(implementation, first, second)
+                raise BrokenImplementation(f"{implementation.name} cannot be tested: {problem}")
         if violation is not None:
             return outcome
     return None
+
+
+def _first_difference(implementation: Implementation, *recorders: Recorder) -> str:
+    """Return the first events in which two runs differ; empty if the records do not show it."""
+    runs = (
+        (
+            f"{step.at_ns / 1e9:.6f} s  {text}"
+            for step in recorder.happenings
+            if step.kind != "send" and (text := describe_step(step, implementation))
+        )
+        for recorder in recorders
+    )
+    for first, second in zip_longest(*runs, fillvalue="the end"):
+        if first != second:
+            return f". The first difference is:\n  first run:  {first}\n  second run: {second}"
+    return ""
 
 
 def elects_alone(implementation: Implementation) -> bool:

@@ -52,7 +52,11 @@ def describe_exception(problem: BaseException) -> str:
         part = pending.pop()
         # The Raft of kactors has no other frames.
         for hidden in (_HARNESS.parent, _HARNESS):
-            frames = [frame for frame in part.stack if hidden not in Path(frame.filename).parents]
+            frames = [
+                frame
+                for frame in part.stack
+                if hidden not in Path(frame.filename).parents and "importlib" not in frame.filename
+            ]
             if frames:
                 break
         part.stack[:] = frames

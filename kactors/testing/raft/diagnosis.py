@@ -20,10 +20,10 @@ _RESTARTS: Final = (Kind.BOUNCE, Kind.BOUNCE_ALL, Kind.REBOOT)
 
 
 def repetitions(recorder: Recorder, implementation: Implementation) -> str:
-    """Return a paragraph about what has repeated since the last fault."""
+    """Return a paragraph about what has repeated since the faults have ended."""
     steps: list[RecordedStep] = []
     for step in recorder.happenings:
-        if step.kind == "fault":
+        if step.kind in ("fault", "calm"):
             steps.clear()
         steps.append(step)
     if not steps:

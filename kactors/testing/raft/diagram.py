@@ -227,25 +227,27 @@ def _draw_timeline(layout: DiagramLayout, implementation: Implementation) -> str
         "<defs><pattern id=hatch width=6 height=6 patternUnits=userSpaceOnUse "
         'patternTransform="rotate(45)"><rect class=stripe width=3 height=6 /></pattern></defs>'
         + lanes
-        + "".join(_draw_stretch(stretch, layout) for stretch in layout.stretches)
+        + "".join(_draw_stretch(stretch, layout, implementation) for stretch in layout.stretches)
         + "".join(_draw_arrow(arrow, layout, implementation) for arrow in layout.arrows)
         + "".join(_draw_mark(mark, layout) for mark in layout.marks)
         + "</svg>"
     )
 
 
-def _draw_stretch(stretch: Stretch, layout: DiagramLayout) -> str:
+def _draw_stretch(stretch: Stretch, layout: DiagramLayout, implementation: Implementation) -> str:
     view = stretch.view
     height = _HEIGHT[view.role]
     top = layout.lanes[stretch.member] - height / 2
     width = max(1.0, stretch.end - stretch.begin)
     box = f'x="{stretch.begin:.1f}" y="{top:.1f}" width="{width:.1f}" height="{height}"'
     hatch = f'<rect {box} fill="url(#hatch)"/>' if view.role is Role.CANDIDATE else ""
-    name = f"{'leader ' if view.role is Role.LEADER else ''}t{view.term} c{view.commit_index}"
+    name = f"{'leader ' if view.role is Role.LEADER else ''}t{view.term}"
+    if "commit_index" not in getattr(implementation, "unobserved", ()):
+        name += f" c{view.commit_index}"
     label = ""
     if width > _LETTER * len(name):
         label = f'<text class=term x="{stretch.begin + 3:.1f}" y="{top - 3:.1f}">{name}</text>'
-    title = escape(f"member {stretch.member}: {describe_view(view)}")
+    title = escape(f"member {stretch.member}: {describe_view(view, implementation)}")
     return (
         f'<g><title>{title}</title><rect class="t{view.term % _COLOURS}" {box}/>{hatch}</g>{label}'
     )

@@ -56,6 +56,7 @@ class Goal(StrEnum):
 def end_slowness(world: "World") -> None:
     """End the faults of the network, and make links, disks and drivers fast."""
     knobs = world.knobs
+    world.note(0, "calm", "The faults end.")
     latency = min(knobs.latency_ms, _LATENCY_MS, max(1, knobs.tick_ms // 10))
     world.network.calm_down(world.now_ns, latency_ms=latency)
     world.sync_ns = min(world.sync_ns, knobs.tick_ms * _MS // 10)
@@ -66,7 +67,9 @@ def end_slowness(world: "World") -> None:
 def _state_of(process: "Process") -> str:
     if not process.up:
         return "down"
-    return "its state cannot be read" if process.view is None else describe_view(process.view)
+    if process.view is None:
+        return "its state cannot be read"
+    return describe_view(process.view, process.world.implementation)
 
 
 def report(world: "World", goal: str, problem: str) -> None:

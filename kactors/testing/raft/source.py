@@ -1,7 +1,7 @@
 """A Raft implementation by its name: its checks before a hunt, and the files of its failures."""
 
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
 from shlex import join
@@ -13,6 +13,7 @@ import cattrs
 from kactors.safe_output import replace_file
 from kactors.search.cpu_limit import EndlessLoop, endless_loops_end
 from kactors.search.replay_file import Explanation, SavedFailure, SubjectSource
+from kactors.search.runner import Runner
 from kactors.search.subject_hunt import FailedSchedule
 from kactors.search.user_code import import_from
 from kactors.testing.raft.adapter_check import (
@@ -89,20 +90,31 @@ class RaftSource(SubjectSource):
         scope = Scope(members=converter.structure(saved.fields.get("members", ()), tuple[int, ...]))
         return cls(implementation, scope, saved.path.parent), schedule
 
-    def failed_check(self) -> tuple[int, RaftOutcome] | None:
+    def failed_check(self, runner: Runner) -> tuple[int, RaftOutcome] | None:
         """Run the first checks; return the negative number and the outcome of one that fails.
+
+        Args:
+            runner: shows the progress, and ends the checks when its time is over.
 
         Raises:
             BrokenImplementation: the implementation cannot be driven, or its runs do not repeat.
         """
         subject = RaftSubject(self.implementation, self.scope)
         tested = subject.implementation
+
+        def in_time(checks: list[Schedule]) -> Iterator[Schedule]:
+            with runner.display.progress("making the first checks", len(checks)) as advance:
+                for check in checks:
+                    if not runner.is_late():
+                        yield check
+                        advance(1, "")
+
         try:
             # Programs are slower, and their world has its own limits.
             with endless_loops_end(_CHECK_LIMIT_S * (10 if hasattr(tested, "world_class") else 1)):
                 count = len(first_checks(working_sizes(tested, self.scope.members)))
                 checks = [subject.draw(0, -1 - index) for index in range(count)]
-                outcome = check_adapter(tested, dict.fromkeys(checks))
+                outcome = check_adapter(tested, in_time(list(dict.fromkeys(checks))))
         except EndlessLoop as endless:
             raise BrokenImplementation(f"{tested.name} cannot be tested: {endless}") from None
         return None if outcome is None else (-1 - checks.index(outcome.schedule), outcome)

@@ -27,7 +27,7 @@ def transcript(
     for happening in recorder.happenings:
         if happening.kind == "send" and happening.number in arrived:
             continue
-        text = _describe_happening(happening, implementation)
+        text = describe_step(happening, implementation)
         if text is None:
             continue
         if happening.kind not in ("send", "receive"):
@@ -47,7 +47,8 @@ def transcript(
     return "\n".join((*lines, *shown[-most_lines:]))
 
 
-def _describe_happening(happening: RecordedStep, implementation: Implementation) -> str | None:
+def describe_step(happening: RecordedStep, implementation: Implementation) -> str | None:
+    """Return an event as a line without its time; None for a routine message."""
     member, peer, detail = happening.member, happening.peer, happening.detail
     match happening.kind:
         case "receive" | "send":
@@ -60,7 +61,7 @@ def _describe_happening(happening: RecordedStep, implementation: Implementation)
                 text = f"{text[:_MESSAGE_MAX]}..."
             return f"{ends}  {text}{'  (lost or late)' if lost else ''}"
         case "view":
-            return f"{member}     {describe_view(detail)}"
+            return f"{member}     {describe_view(detail, implementation)}"
         case "rewritten":
             return f"{member}     removes {_entries_text(detail)} from its log"
         case "answer":
@@ -80,14 +81,21 @@ def _entries_text(indexes: range) -> str:
     return f"entry {first}" if first == last else f"entries {first} to {last}"
 
 
-def describe_view(view: MemberView) -> str:
-    """Return a one-line description of a member's state."""
+def describe_view(view: MemberView, implementation: Implementation) -> str:
+    """Return a one-line description of a member's state, as far as that is observed."""
+    hidden = getattr(implementation, "unobserved", ())
+    parts = {
+        "vote": f"vote {view.vote or '-'}, ",
+        "log": f"last entry {view.last_index} of term {view.last_term}, ",
+        "commit_index": f"commit {view.commit_index}, ",
+    }
     voters = " ".join(map(str, view.voters))
     outgoing = f" and {' '.join(map(str, view.outgoing))}" if view.outgoing else ""
     return (
-        f"{view.role} of term {view.term}, vote {view.vote or '-'}, "
-        f"last entry {view.last_index} of term {view.last_term}, commit {view.commit_index}, "
-        f"voters {voters}{outgoing}"
+        ("member" if "role" in hidden else view.role)
+        + (", " if "term" in hidden else f" of term {view.term}, ")
+        + "".join(text for part, text in parts.items() if part not in hidden)
+        + f"voters {voters}{outgoing}"
         + (f", learners {' '.join(map(str, view.learners))}" if view.learners else "")
         + (", recovering" if view.recovering else "")
     )

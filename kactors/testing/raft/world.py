@@ -12,7 +12,7 @@ from typing import Any, Final, Self
 from kactors.checking.raft_invariants import RaftObserver, Violation
 from kactors.search.cpu_limit import EndlessLoop
 from kactors.search.signatures import place_of, refined
-from kactors.search.user_code import located
+from kactors.search.user_code import is_standard, located
 from kactors.testing.raft.clients import Clients
 from kactors.testing.raft.coverage import Coverage
 from kactors.testing.raft.descriptions import describe_exception
@@ -291,7 +291,8 @@ class World:
             else f"Member {member} raised {kind}: {' '.join(located(problem).split())}."
         )
         # An endless loop is interrupted at any of its lines.
-        place = "" if isinstance(problem, EndlessLoop) else place_of(problem, lambda _file: True)
+        is_endless = isinstance(problem, EndlessLoop)
+        place = "" if is_endless else place_of(problem, lambda file: not is_standard(file))
         self.observer.note(f"{STOPPED}{kind}", text, member, place)
         try:
             self.check()

@@ -79,7 +79,7 @@ def test_a_joint_configuration_names_both_halves() -> None:
     """The outgoing voters still count, so they are shown."""
     joint = MemberView(Role.FOLLOWER, 3, None, 7, 1, 9, 2, (1, 2), outgoing=(2, 3))
 
-    assert describe_view(joint) == (
+    assert describe_view(joint, OURS) == (
         "follower of term 3, vote -, last entry 9 of term 2, commit 7, voters 1 2 and 2 3"
     )
 

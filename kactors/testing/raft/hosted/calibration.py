@@ -64,6 +64,8 @@ class Survey:
         sends_messages: whether they use UDP or ``rpc``, and not only TCP.
         file: the source file of the user's module.
         tolerated: the reasons why calls were refused that the members did without.
+        errors: the exceptions that have ended the members' threads or tasks.
+        shadowed: the members' own packages in whose place they got those of kactors.
     """
 
     layout: Layout
@@ -76,6 +78,8 @@ class Survey:
     sends_messages: bool
     file: str | None
     tolerated: tuple[str, ...]
+    errors: tuple[str, ...]
+    shadowed: tuple[str, ...]
 
 
 class _SurveyWorld(HostedWorld):
@@ -197,6 +201,7 @@ def survey(implementation: "HostedRaft", members: int) -> Survey:
             saves=any("__pycache__" not in name for name in written),
             timeout=world.glue.election_timeout, sends_messages=world.network.sent > 0,
             file=world.glue.file, tolerated=tuple(world.refusals),
+            errors=tuple(world.errors.values()), shadowed=world.glue.shadowed(),
         )  # fmt: skip
 
 

@@ -3,11 +3,15 @@
 import asyncio
 import inspect
 import re
+import sys
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import Future
 from importlib import import_module
+from pathlib import Path
+from pkgutil import iter_modules
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from kactors.programs.module_space import is_private
 from kactors.testing.raft.errors import HarnessError
 
 if TYPE_CHECKING:
@@ -70,7 +74,9 @@ class Glue:
     """
 
     def __init__(self, name: str) -> None:
+        path = list(sys.path)
         module = import_module(name)
+        self._folders = tuple(str(Path(one).absolute()) for one in sys.path if one not in path)
         functions: dict[str, Any] = {name: getattr(module, name, None) for name in _SIGNATURES}
         self.start, self.submit, self.read = functions.values()
         self.file = module.__file__
@@ -90,6 +96,16 @@ class Glue:
         timeout = self.election_timeout
         if timeout is not None and not (isinstance(timeout, int | float) and 0 < timeout < 3600):
             raise BadGlue(f"ELECTION_TIMEOUT in {name} has to be a number of seconds")
+
+    def shadowed(self) -> tuple[str, ...]:
+        """Return the packages on the module's own search path that were loaded from elsewhere."""
+        return tuple(
+            name
+            for _, name, _ in iter_modules(self._folders)
+            if not is_private(name)
+            and (file := getattr(sys.modules.get(name), "__file__", None))
+            and not file.startswith(self._folders)
+        )
 
 
 def _count(function: Any) -> int:

@@ -66,7 +66,7 @@ class HostedRaft(Adapter):
         self.limits: list[str] = []
         self.tolerated: tuple[str, ...] = ()
         found = self._survey()
-        self.tolerated = found.tolerated
+        self.tolerated, self._errors = found.tolerated, found.errors
         self.layout, self.start_ms = found.layout, found.start_ms
         self.answers, self.saves, self.always_leases = found.answers, found.saves, found.reads
         self.file = found.file
@@ -76,7 +76,7 @@ class HostedRaft(Adapter):
         measured_ms = None if found.timeout else failover_ms(self, found.members)
         self.timeout_ms = measured_ms or round(1000 * (found.timeout or 0)) or self.start_ms or 1000
         self._is_timed = bool(measured_ms or found.timeout)
-        self.limits = self._limits()
+        self.limits = self._limits(found)
 
     def _survey(self) -> Survey:
         """Survey three members, or else five, which is the other size that Rafts have built in."""
@@ -92,7 +92,12 @@ class HostedRaft(Adapter):
         """True if clients learn results from the members themselves."""
         return self.answers or bool(self.capabilities)
 
-    def _limits(self) -> list[str]:
+    @property
+    def unobserved(self) -> list[str]:
+        """The parts of the members' state that were not found."""
+        return [part for part in _RULES if part not in self.layout.paths]
+
+    def _limits(self, found: Survey) -> list[str]:
         paths = self.layout.paths
         limits = [
             f"the {part.replace('_', ' ')} of {self.name} is not observed, so these rules were not "
@@ -111,6 +116,11 @@ class HostedRaft(Adapter):
                 "return True once its command is committed"
             )
         limits += [f"the members did without a call: {reason}" for reason in self.tolerated]
+        if found.shadowed:
+            limits.append(
+                "the members used the installed versions of these packages, which they share with "
+                f"kactors, and not their own: {', '.join(found.shadowed)}"
+            )
         if not self.saves:
             limits.append(
                 f"{self.name} writes no file, so no member was restarted; Raft needs its term, "
@@ -131,7 +141,11 @@ class HostedRaft(Adapter):
             for part, path in self.layout.paths.items()
         )
         timeout = f"{'' if self._is_timed else 'guessed '}election timeout"
-        return f"{self.name}: {timeout} {self.timeout_ms / 1000:g} s; {places or 'no state found'}"
+        text = f"{self.name}: {timeout} {self.timeout_ms / 1000:g} s; {places or 'no state found'}"
+        if not self.start_ms:
+            causes = "".join(f"; a member did not handle {error}" for error in self._errors[:3])
+            text += f"\nNo command was replicated even without faults{causes}."
+        return text
 
     def fit(self, schedule: Schedule) -> Schedule:
         """Return a schedule in this Raft's own times, without faults that it cannot survive."""

@@ -7,6 +7,7 @@ import sys
 from concurrent.futures import Future
 from functools import partial, reduce
 from operator import attrgetter
+from types import FunctionType
 from typing import TYPE_CHECKING, Any
 
 from kactors.testing.raft.hosted.glue import BadGlue
@@ -25,7 +26,7 @@ class _Copy(pickle.Pickler):
 
     def __init__(self, value: Any) -> None:
         super().__init__(file := io.BytesIO())
-        self._classes: list[type] = []
+        self._references: list[Any] = []
         try:
             self.dump(value)
         except Exception as error:
@@ -33,23 +34,27 @@ class _Copy(pickle.Pickler):
         self.data = file.getvalue()
 
     def persistent_id(self, obj: Any) -> int | None:
-        """Pass the classes by reference that have no importable name, such as protobuf's."""
-        if not isinstance(obj, type):
+        """Pass by reference what this member cannot import by its name.
+
+        Such are protobuf's classes, and the functions that the test's own process has registered
+        with `copyreg`, as tblib does for all exceptions.
+        """
+        if not isinstance(obj, type | FunctionType):
             return None
         owner: Any = sys.modules.get(obj.__module__)
         names = obj.__qualname__.split(".")
         if reduce(lambda outer, name: getattr(outer, name, None), names, owner) is obj:
             return None
-        self._classes.append(obj)
-        return len(self._classes) - 1
+        self._references.append(obj)
+        return len(self._references) - 1
 
     def load(self) -> Any:
         """Return a copy of the value, or raise it if it is an exception."""
-        classes = self._classes
+        references = self._references
 
         class Unpickler(pickle.Unpickler):
-            def persistent_load(self, pid: Any) -> type:
-                return classes[int(pid)]
+            def persistent_load(self, pid: Any) -> Any:
+                return references[int(pid)]
 
         value = Unpickler(io.BytesIO(self.data)).load()
         if isinstance(value, BaseException):

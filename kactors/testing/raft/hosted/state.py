@@ -4,8 +4,11 @@ import re
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
+from copy import copy
+from enum import Enum
 from functools import cache, lru_cache
-from itertools import pairwise
+from itertools import pairwise, repeat
+from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
 import attrs
@@ -62,7 +65,8 @@ def follow(member: Any, pointer: Path | str | Callable[[Any], Any]) -> Any:
         return pointer(member)
     value = member
     for name in pointer.split(".") if isinstance(pointer, str) else pointer:
-        value = value[name] if isinstance(value, dict) else getattr(value, name)
+        is_key = isinstance(value, Mapping) and (name in value or not hasattr(value, name))
+        value = value[name] if is_key else getattr(value, name)
     return value() if hasattr(value, "__self__") else value  # a method such as `get_term`
 
 
@@ -90,7 +94,8 @@ def candidates(member: Any) -> Iterator[tuple[str, Path]]:
                 yield "role", way
             is_users = type(value).__module__.partition(".")[0] not in _LIBRARIES
             is_open = (is_users or isinstance(value, dict)) and len(way) < _DEPTH_MAX
-            if is_open and id(value) not in seen:
+            # The attributes of an enumeration's value include all its other values.
+            if is_open and not isinstance(value, Enum) and id(value) not in seen:
                 seen.add(id(value))
                 queue.append((way, value))
 
@@ -260,7 +265,8 @@ class StateReader:
         self._layout = layout
         self._member = member
         self._pointers = {part: path or pointers[part] for part, path in layout.paths.items()}
-        self._raw: list[Any] = []
+        self._fields: list[Any] = []
+        self._keys: list[Any] = []
         self._log: tuple[Entry, ...] = ()
         self._dropped = 0
 
@@ -290,15 +296,25 @@ class StateReader:
         )
 
     def _read_log(self, shape: LogShape) -> None:
-        raw = entries_of(self._get("log"))
-        if raw != self._raw:
-            is_longer = raw[: len(self._raw)] == self._raw
+        log = self._get("log")
+        raw = entries_of(log)
+        keys, values = (
+            ([], raw) if not isinstance(log, Mapping) else (sorted(log), [*map(itemgetter(1), raw)])
+        )
+        # Compared with copies, because an entry may be changed in place.
+        fields = list(map(getattr, values, repeat("__dict__"), values))
+        if fields != self._fields or keys != self._keys:
+            count = len(self._fields)
+            is_longer = fields[:count] == self._fields and keys[:count] == self._keys
             known = self._log if is_longer else ()
             self._log = known + tuple(
                 Entry(max(0, numbers_in(entry).get(shape.term, 0)), _commands_text(entry))
                 for entry in raw[len(known) :]
             )
-            self._raw = raw
+            self._fields[len(known) :] = (
+                copy(one) if isinstance(one, dict | list) else one for one in fields[len(known) :]
+            )
+            self._keys = keys
             if raw and shape.index is not None:
                 first = numbers_in(raw[0]).get(shape.index, shape.first)
                 self._dropped = max(0, first - shape.first)

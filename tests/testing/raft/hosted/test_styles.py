@@ -1,5 +1,6 @@
 """Correct Rafts pass, however they do their I/O and keep their state."""
 
+import copyreg
 import re
 from importlib import import_module
 
@@ -107,15 +108,61 @@ def test_a_call_that_cannot_be_simulated_ends_a_run_with_a_warning(tmp_path, mon
     [
         ("try: os.fork()\nexcept OSError: pass", "did without a call: a member calls os.fork"),
         ("async def read(node, key): return 'NOT_FOUND'", "results of read() had no value"),
-        ("STATE = {'vote': lambda node: 1 // (node.term < 2)}", "state could not be read"),
+        ("STATE = {'vote': lambda node: 1 // (node.term != 2)}", "state could not be read"),
         ("STATE = {'log': lambda n: n.log[n.commit_index // 12 * 8 :]}", "the log was compacted"),
     ],
 )
 def test_what_is_not_checked_is_a_warning(tmp_path, monkeypatch, glue, warning):
     snapshot = ("self.server =", "self.snapshot = self.server =")
-    raft = load_variant(tmp_path, monkeypatch, snapshot, glue=glue)
+    raft = load_variant(tmp_path, monkeypatch, snapshot, glue=f"{glue}\nELECTION_TIMEOUT = 0.5")
 
     assert warning in " ".join(run(STORM, raft).limits)
+
+
+def test_a_package_that_kactors_shares_is_named_if_the_raft_brings_its_own(tmp_path, monkeypatch):
+    (tmp_path / "pinned").mkdir()
+    (tmp_path / "pinned" / "msgpack.py").touch()
+    glue = f"import sys\nsys.path.insert(0, {str(tmp_path / 'pinned')!r})\nimport msgpack"
+
+    raft = load_variant(tmp_path, monkeypatch, glue=glue)
+
+    assert any(text.endswith("and not their own: msgpack") for text in raft.limits)
+
+
+def test_an_exception_crosses_rpc_although_another_module_reduces_it(tmp_path, monkeypatch):
+    def rebuilt():
+        return TimeoutError("was a KeyError")
+
+    monkeypatch.setitem(copyreg.dispatch_table, KeyError, lambda _: (rebuilt, ()))
+    glue = STYLES["rpc"][0].replace(
+        "node.see(term)", "node.see(term); random.random() < 0.9 or {}[1]"
+    )
+    raft = load_variant(tmp_path, monkeypatch, glue=glue)
+
+    outcome = run(Schedule(warm_up_ms=2000), raft)
+
+    assert outcome.violation is None
+    assert ["unhandled KeyError" in text for text in outcome.limits] == [True]
+
+
+def test_an_entry_that_is_changed_in_place_is_read_again(tmp_path, monkeypatch):
+    overwrites = (
+        "        if start",
+        "        self.log[8:] and self.log[1].update(command=None)\n        if start",
+    )
+    raft = load_variant(tmp_path, monkeypatch, overwrites)
+
+    assert "state machine safety" in run(STORM, raft).violation.invariant
+
+
+def test_a_raft_that_never_replicates_says_why(tmp_path, monkeypatch):
+    broken = ("    def see(self, term):\n", "    def see(self, term):\n        self.trem\n")
+    slow = "TIMEOUT = 30"
+
+    raft = load_variant(tmp_path, monkeypatch, broken, glue=slow)
+
+    assert "No command was replicated even without faults" in raft.summary
+    assert "AttributeError" in raft.summary
 
 
 def test_a_raft_for_five_members_is_surveyed_with_five(tmp_path, monkeypatch):
