@@ -1,4 +1,4 @@
-# kactors with its tracer, and without a compiler. docs/platforms.md has the options to run it with.
+# kactors with its tracer, helm and kubectl. docs/platforms.md has the options to run it with.
 ARG PYTHON=3.13
 
 # This stage has gcc, so the wheel gets a tracer if the processor is supported.
@@ -6,7 +6,23 @@ FROM python:${PYTHON}-bookworm AS build
 COPY . /source
 RUN pip wheel --no-cache-dir --no-deps --wheel-dir /wheels /source
 
+# Charts and kustomizations are rendered by helm and kubectl, which come from their makers.
+FROM python:${PYTHON}-bookworm AS tools
+ARG HELM=v3.19.0
+ARG KUBECTL=v1.34.1
+WORKDIR /tools
+RUN arch="$(dpkg --print-architecture)" \
+    && helm="helm-${HELM}-linux-${arch}.tar.gz" \
+    && kubectl="https://dl.k8s.io/release/${KUBECTL}/bin/linux/${arch}/kubectl" \
+    && curl -fsSL -O "https://get.helm.sh/${helm}" -O "https://get.helm.sh/${helm}.sha256sum" \
+        -O "${kubectl}" -O "${kubectl}.sha256" \
+    && sha256sum --check "${helm}.sha256sum" \
+    && echo "$(cat kubectl.sha256)  kubectl" | sha256sum --check \
+    && tar -xzf "${helm}" --strip-components=1 --no-same-owner "linux-${arch}/helm" \
+    && chmod +x kubectl
+
 FROM python:${PYTHON}-slim-bookworm
+COPY --from=tools /tools/helm /tools/kubectl /usr/local/bin/
 # The kernel's headers give system calls their names in traces and warnings.
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends linux-libc-dev \

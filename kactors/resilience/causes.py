@@ -68,7 +68,8 @@ def severity_of(
     if cause in _NEVER_ENDS or impact.event == INSTALL or (cause is Cause.UNKNOWN and impact.stuck):
         return Severity.BROKEN
     is_assumed = cause in _OF_PROGRAMS and installation.is_simulated(workload)
-    return Severity.ADVICE if is_assumed else Severity.OUTAGE
+    is_unnoticed = installation.release.why_not_application(workload)
+    return Severity.ADVICE if is_assumed or is_unnoticed else Severity.OUTAGE
 
 
 def unprobed_containers(installation: Installation, workload: Workload) -> dict[str, int]:

@@ -4,7 +4,6 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 
 import attrs
 
-from kactors.api.meta import name_of
 from kactors.api.objects import Object
 from kactors.api.releases import DEFAULT_RELEASE, minor_of
 from kactors.cluster.topology import FAST
@@ -18,6 +17,7 @@ from kactors.resilience.limits import Baseline, Limits
 from kactors.resilience.release import template_of
 from kactors.resilience.repair import Repair
 from kactors.resilience.result import Result
+from kactors.resilience.services import untested_services
 from kactors.resilience.sizing import like_dump, sized_for
 from kactors.resilience.trial import Progress, Trial, run_trial
 from kactors.scenario.errors import InvalidScenario
@@ -134,12 +134,8 @@ class Check:
         installation = trial.installation
         release = installation.release
         yield from trial.warnings
-        by_reason: dict[str, list[str]] = {}
-        for service in release.of_kind("Service"):
-            if reason := release.why_not_called(service):
-                by_reason.setdefault(reason, []).append(name_of(service))
-        for reason, names in by_reason.items():
-            yield f"no calls were made to Service {listed(names)}: {reason}"
+        yield from untested_services(release)
+        yield from installation.warnings()
         yield from _untested_workloads(trial, findings, self.events)
         if left_out := [event for event in EVENTS if event not in self.events]:
             yield f"these events were not selected: {', '.join(left_out)}"

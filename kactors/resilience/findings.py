@@ -10,6 +10,7 @@ from kactors.api.objects import Object
 from kactors.resilience.causes import cause_at_start, causes_of, severity_of, title_of
 from kactors.resilience.impact import Impact, worst_of
 from kactors.resilience.limits import Limits
+from kactors.resilience.obstacles import obstacles_in
 from kactors.resilience.patches import Change, merged
 from kactors.resilience.problems import INSTALL, Cause, Problem, Remedy, Severity
 from kactors.resilience.release import Workload
@@ -114,11 +115,8 @@ def _weight(cause: Cause, impact: Impact) -> tuple[Any, ...]:
 
 def _problems(trial: Trial, *, has_operator: bool) -> Iterator[Problem]:
     """Yield the problems that other modules report with their causes."""
-    for broken in broken_services(trial.installation.release, has_operator=has_operator):
-        yield Problem(
-            Severity.OUTAGE, broken.cause, broken.title, broken.workload.manifest,
-            workload=broken.workload.label, remedy=broken.remedy,
-        )  # fmt: skip
+    yield from broken_services(trial.installation.release, has_operator=has_operator)
+    yield from obstacles_in(trial)
 
 
 def _reported(trial: Trial, problems: Iterable[Problem]) -> dict[tuple[str, str], Finding]:

@@ -7,7 +7,7 @@ from typing import Final
 
 import attrs
 
-from kactors.api.behaviour_annotations import PREFIX
+from kactors.api.behaviour_annotations import PREFIX, SIMULATED_WEBHOOKS
 from kactors.api.meta import annotations_of, name_of
 from kactors.api.objects import Object, deep_copy, field, put
 from kactors.api.volume_binding import default_storage_class as default_class_of
@@ -15,6 +15,7 @@ from kactors.cluster.dns import node_local_dns_manifests
 from kactors.cluster.manifests import default_storage_class, zonal_disks
 from kactors.plain_text import listed
 from kactors.resilience.assumptions import HOOK_S, Assumptions
+from kactors.resilience.network_policies import with_test_clients
 from kactors.resilience.release import (
     HOSTNAME,
     PREFERRED,
@@ -27,6 +28,7 @@ from kactors.resilience.release import (
     usual_key,
 )
 from kactors.resilience.sizing import Cluster, sized_for, with_node_selector
+from kactors.resilience.webhooks import KINDS, Webhook, all_webhooks, webhooks_of
 from kactors.scenario.manifest_files import leaves_of
 from kactors.scenario.scenario import Scenario
 
@@ -61,14 +63,11 @@ class Installation:
     @cached_property
     def scenario(self) -> Scenario:
         """The scenario in which the release comes up, and nothing else happens."""
-        workloads = {identity_of(w.manifest): w for w in self.release.workloads}
-        objects = [
-            self._as_simulated(workloads[key])
-            if (key := identity_of(obj)) in workloads
-            else deep_copy(obj)
-            for obj in self.release.objects
-            if obj["kind"] != "HorizontalPodAutoscaler"
-        ]
+        objects = list(map(self.as_simulated, self.release.objects))
+        objects += [_first_job(self.as_simulated(job.manifest)) for job in self._started_cron_jobs]
+        # Applied with the rest, a webhook could refuse the objects that its own pods need.
+        webhooks = [obj for obj in objects if SIMULATED_WEBHOOKS in annotations_of(obj)]
+        objects = [obj for obj in objects if obj not in webhooks]
         known = set(map(identity_of, objects))
         objects += [obj for obj in self.cluster.objects if identity_of(obj) not in known]
         in_turn = (self.patience_s(w) * _pods_in_turn(w) for w in self.release.workloads)
@@ -77,12 +76,75 @@ class Installation:
             topology=self.cluster.topology,
             workload=(*node_local_dns_manifests(), *_storage_classes(objects), *objects),
             # Pods without a readiness probe are ready before they listen. Time 0 waits for them,
-            # which a scenario can only do after a setup; this one changes nothing.
-            setup=({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "default"}},),
+            # which a scenario can only do after a setup; the Namespace changes nothing.
+            setup=(
+                {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "default"}},
+                *webhooks,
+            ),
             setup_s=1 + max(map(self._unnoticed_start_s, self.release.workloads), default=0),
             images=self.images,
-            come_up_s=120 + max(in_turn, default=0),
+            come_up_s=120 + max(in_turn, default=0) + self._pulls_s,
         )
+
+    @property
+    def _pulls_s(self) -> int:
+        """The time in which one node pulls all images, which a kubelet does one by one."""
+        specs = [owner.spec for owner in (*self.release.workloads, *self.release.jobs)]
+        containers = [c for s in specs for c in (*s["containers"], *s.get("initContainers", ()))]
+        return _PULL_S * len({container["image"] for container in containers})
+
+    @property
+    def _started_cron_jobs(self) -> list[Workload]:
+        """The simulated CronJobs whose pods, even finished ones, count for a disruption budget."""
+        return [
+            job
+            for job in self.release.jobs
+            if job.kind == "CronJob"
+            and self.is_simulated(job)
+            and self.release.budgets_of(job)
+            and not job.manifest["spec"].get("suspend")
+            and job.manifest["spec"].get("successfulJobsHistoryLimit") != 0
+        ]
+
+    def as_simulated(self, obj: Object) -> Object:
+        """Return a copy of an object of the release that works with simulated containers."""
+        if template_of(obj) is not None:
+            key = identity_of(obj)
+            owners = (*self.release.workloads, *self.release.jobs)
+            owner = next((w for w in owners if identity_of(w.manifest) == key), None)
+            return self._as_simulated(owner or Workload(name_of(obj), obj))
+        if obj["kind"] == "NetworkPolicy":
+            return with_test_clients(obj)
+        copy: Object = deep_copy(obj)
+        if obj["kind"] in KINDS:
+            hooks = list(filter(self._is_called, webhooks_of(self.release, copy)))
+            copy["webhooks"] = [hook.spec for hook in hooks]
+            if names := [h.spec["name"] for h in hooks if self._has_simulated_server(h)]:
+                put(copy, " ".join(names), "metadata", "annotations", SIMULATED_WEBHOOKS)
+        return copy
+
+    def _has_simulated_server(self, webhook: Webhook) -> bool:
+        return any(not self.is_real(w.containers[0]["image"]) for w in webhook.servers)
+
+    def _is_called(self, webhook: Webhook) -> bool:
+        """Return whether a webhook is installed; a real program may create the Service later."""
+        return bool(webhook.servers and webhook.has_port) or bool(
+            self.images and not webhook.service
+        )
+
+    def warnings(self) -> Iterator[str]:
+        """Yield a sentence for each part of the release that is installed without its effect."""
+        if hooks := [h.spec["name"] for h in all_webhooks(self.release) if not self._is_called(h)]:
+            yield f"webhooks that no pod of the release serves were left out: {listed(hooks)}"
+        idle = [
+            job.label
+            for job in self.release.jobs
+            if job.kind == "CronJob"
+            and self.is_simulated(job)
+            and job not in self._started_cron_jobs
+        ]
+        if idle:
+            yield f"these CronJobs were not started: {listed(idle)}"
 
     def with_release(self, release: Release) -> "Installation":
         """Return the installation of a changed release, which may need a larger cluster."""
@@ -129,7 +191,16 @@ class Installation:
         release = self.release
         workloads = release.workloads
         if scaled := [workload.label for workload in workloads if workload.autoscaler]:
-            yield f"Autoscalers stay at their minReplicas: {listed(scaled)}."
+            yield f"Without load, autoscalers stay at their minReplicas: {listed(scaled)}."
+        if jobs := [job.label for job in release.jobs if self.is_simulated(job)]:
+            yield f"The pods of these Jobs succeed after a few seconds: {listed(jobs)}."
+        if any(map(self._has_simulated_server, all_webhooks(release))):
+            yield "Webhooks admit every request unchanged while one of their pods answers."
+        if release.of_kind("NetworkPolicy"):
+            yield "The clients of a port are among the peers that its NetworkPolicies admit."
+        for workload in workloads:
+            if reason := release.why_not_application(workload):
+                yield f"An outage of {workload.label} is only advice: {reason}."
         hooked = [
             workload.label
             for workload in workloads
@@ -147,7 +218,7 @@ class Installation:
             and self.is_simulated(workload)
         ]
         if undeclared:
-            yield f"These ports are open, though only others are declared: {listed(undeclared)}."
+            yield f"These ports are open, though not declared: {listed(undeclared)}."
         keys = {rule["topologyKey"]: None for w in workloads for rule in _topology_rules(w.spec)}
         for key in () if self.cluster.is_given else keys:
             if key != usual_key(key):
@@ -171,7 +242,7 @@ class Installation:
         for container in containers.values():
             container.get("resources", {}).pop("claims", None)
             if not self.is_real(container["image"]):
-                _simulate_container(container, spec["terminationGracePeriodSeconds"])
+                _simulate_container(container, spec.get("terminationGracePeriodSeconds", 30))
         for rule in () if self.cluster.is_given else _topology_rules(spec):
             rule["topologyKey"] = usual_key(rule["topologyKey"])
         if constraints := spec.get("topologySpreadConstraints"):
@@ -185,6 +256,10 @@ class Installation:
             if declared and not workload.container_at(number, port.protocol):
                 new_port = {"containerPort": number, "protocol": port.protocol}
                 declared += [] if new_port in declared else [new_port]
+        if workload not in self.release.workloads:
+            if workload.kind == "CronJob" and self.is_simulated(workload):
+                manifest["spec"]["suspend"] = True  # its schedule would only make runs differ
+            return manifest
         annotations = self._behaviour(workload) | annotations_of(template)
         put(template, annotations | {WORKLOAD: workload.label}, "metadata", "annotations")
         if preferences := self._unlucky_preferences(workload):
@@ -199,6 +274,7 @@ class Installation:
             "up-seconds": f"{traits.start_s(workload):g}",
             "stop-seconds": f"{traits.stop:g}",
             "memory-bytes": "1000000",  # below any limit that a real container could live with
+            "cpu-milli": "0",  # so that autoscalers stay at their minimum
         }
         for container in workload.containers:
             # Nothing waits for a sidecar without a probe, so its author expects it to be quick.
@@ -230,6 +306,13 @@ class Installation:
             "matchFields": [{"key": "metadata.name", "operator": "In", "values": [nodes[0].name]}]
         }
         return [{"weight": 30, "preference": zone}, {"weight": 70, "preference": node}]
+
+
+def _first_job(cron_job: Object) -> Object:
+    """Return the Job of ``kubectl create job --from``."""
+    metadata = {"name": f"{name_of(cron_job)}-1", "namespace": cron_job["metadata"]["namespace"]}
+    spec = cron_job["spec"]["jobTemplate"]["spec"]
+    return {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": spec}
 
 
 def _topology_rules(spec: Object) -> list[Object]:

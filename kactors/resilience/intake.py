@@ -42,16 +42,10 @@ _COMPLETED: Final = {
 }
 #: Kinds that only a running program gives a meaning to, and what is not tested without them.
 _NEEDS_PROGRAM: Final = {
-    "MutatingWebhookConfiguration": "admission webhooks were not called",
-    "ValidatingWebhookConfiguration": "admission webhooks were not called",
     "APIService": "aggregated APIs were not called",
-    "Job": "Jobs were not run",
-    "CronJob": "Jobs were not run",
-    "Pod": "pods that run to completion were not run",
 }
 _NOT_TESTED: Final = {
     "Ingress": "Services were called directly, not through the Ingress",
-    "NetworkPolicy": "NetworkPolicies were not applied, since the real clients are unknown",
     "Node": "Nodes among the manifests were ignored (give them with --cluster)",
 }
 _BUILT_IN: Final = {
@@ -133,7 +127,7 @@ def take_in(
             left_out.setdefault(reason, []).append(name)
     missing = _missing_objects(list(kept.values()))
     names = [f"{obj['kind']} {name_of(obj)}" for obj in missing if obj["kind"] != "Namespace"]
-    release = Release((*missing, *kept.values()), has_programs)
+    release = Release((*missing, *kept.values()))
     _check_pods(release)
     return Intake(
         release,
@@ -294,13 +288,19 @@ def _needs_of(spec: Object, namespace: str, templates: Sequence[str]) -> Iterato
             # Shared, because a finding must not rest on a property of a made-up object.
             claim = {"accessModes": ["ReadWriteMany"], "resources": {"requests": {"storage": "1"}}}
             yield _new("PersistentVolumeClaim", name, namespace, spec=claim)
+    for kind, name, keys in references_in(spec):
+        yield _new(kind, name, namespace, data=dict.fromkeys(keys, "MQ=="))
+
+
+def references_in(spec: Object) -> Iterator[tuple[str, str, list[str]]]:
+    """Yield the kind, the name and the keys of each ConfigMap and Secret that a pod spec needs."""
     for path, source in leaves_of(spec):
         kind = _REFERENCES.get(str(path[-1]))
         if kind and isinstance(source, dict) and not source.get("optional"):
             name = source.get("name") or source.get("secretName")
             keys = [item["key"] for item in (source, *source.get("items", ())) if "key" in item]
             if name and name != "kube-root-ca.crt":
-                yield _new(kind, name, namespace, data=dict.fromkeys(keys, "MQ=="))
+                yield kind, name, keys
 
 
 def _new(kind: str, name: str, namespace: str = "", group: str = "", **fields: Any) -> Object:

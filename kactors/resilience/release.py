@@ -14,6 +14,7 @@ from kactors.api.meta import labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.node.claimed_volumes import claims_of
 from kactors.node.runtime.addresses import ports_of
+from kactors.resilience.network_policies import admits_anyone
 from kactors.scenario.errors import InvalidScenario
 
 HOSTNAME: Final = "kubernetes.io/hostname"
@@ -26,6 +27,8 @@ _CONTROLLERS: Final = (
 )  # fmt: skip
 #: Labels that a StatefulSet gives to one of its pods.
 _OF_ONE_POD: Final = ("statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index")
+_MONITORING: Final = re.compile("metrics|servicemonitor|telemetry|pprof|exporter")
+_LEADER_ELECTION: Final = re.compile(r"-leader-elect(ion)?(?!\S*=false)")
 
 
 def template_of(obj: Object) -> Object | None:
@@ -147,13 +150,18 @@ class ServicePort:
     """A port of a Service, with the workloads behind it.
 
     Attributes:
-        may_be_undeclared: whether a port number is taken to be open although no container has it.
+        workloads: those that listen on it; if none does, all that the Service selects.
+        is_open: whether any of them listens on it.
+        strays: the workloads that get its calls too, and do not listen on it.
+        is_blocked: whether NetworkPolicies keep every client away from it.
     """
 
     service: Object
     port: Object
     workloads: tuple[Workload, ...]
-    may_be_undeclared: bool = True
+    is_open: bool = True
+    strays: tuple[Workload, ...] = ()
+    is_blocked: bool = False
 
     @property
     def host(self) -> str:
@@ -178,8 +186,20 @@ class ServicePort:
 
     @property
     def is_broken(self) -> bool:
-        """Whether no pod behind it has its target port."""
-        return not self.is_declared and (isinstance(self.target, str) or not self.may_be_undeclared)
+        """Whether calls to it fail without any event."""
+        return not self.is_open or self.is_blocked or bool(self.strays)
+
+    @property
+    def is_for_monitoring(self) -> bool:
+        """Whether its name, or that of the container's port, says that it serves metrics."""
+        names = [
+            port.get("name", "")
+            for workload in self.workloads
+            for container in workload.containers
+            for port in container.get("ports") or ()
+            if port["containerPort"] == self.target
+        ]
+        return bool(_MONITORING.search(f"{self.port.get('name')} {self.target} {names}"))
 
     @property
     def is_declared(self) -> bool:
@@ -210,14 +230,9 @@ class ServicePort:
 
 @attrs.frozen(eq=False, slots=False)
 class Release:
-    """The valid objects of a release, with their defaults and namespaces.
-
-    Attributes:
-        has_programs: whether containers may be real programs, which decide where they listen.
-    """
+    """The valid objects of a release, with their defaults and namespaces."""
 
     objects: tuple[Object, ...]
-    has_programs: bool = False
 
     def of_kind(self, kind: str, namespace: str | None = None) -> list[Object]:
         """Return the objects of a kind, in one namespace or in all."""
@@ -236,6 +251,12 @@ class Release:
             Workload(label, manifest, self._autoscaler_of(manifest))
             for label, manifest in zip(labels, manifests, strict=True)
         )
+
+    @cached_property
+    def jobs(self) -> tuple[Workload, ...]:
+        """The Jobs, CronJobs and pods that run to completion."""
+        objects = (obj for obj in self.objects if template_of(obj) and not keeps_running(obj))
+        return tuple(Workload(name_of(obj), obj) for obj in objects)
 
     def workload(self, name: str) -> Workload:
         """Return the workload with a name, or the only one whose name ends with it after a dash.
@@ -283,29 +304,74 @@ class Release:
         return "" if spec.get("ports") else "it has no ports"
 
     @cached_property
-    def ports(self) -> tuple[ServicePort, ...]:
-        """The ports of the Services that clients use.
-
-        Declaring a port is optional, and charts often leave out a second one. But if a workload
-        declares ports and Services lead to none of them, the Services or the ports are wrong.
-        """
-        ports = [
-            ServicePort(service, port, self.behind(service))
+    def all_ports(self) -> tuple[ServicePort, ...]:
+        """The ports of the Services that lead to ready pods."""
+        return tuple(
+            self._resolved(ServicePort(service, port, self.behind(service)))
             for service in self.of_kind("Service")
             if not self.why_not_called(service)
             for port in service["spec"]["ports"]
-        ]
-        plausible = [
-            workload
-            for workload in self.workloads
-            if self.has_programs
-            or not all(container.get("ports") for container in workload.containers)
-            or any(port.is_declared and workload in port.workloads for port in ports)
-        ]
-        return tuple(
-            attrs.evolve(port, may_be_undeclared=any(w in plausible for w in port.workloads))
-            for port in ports
         )
+
+    @cached_property
+    def ports(self) -> tuple[ServicePort, ...]:
+        """The ports that clients of the application use."""
+        return tuple(port for port in self.all_ports if not port.is_for_monitoring)
+
+    def _resolved(self, port: ServicePort) -> ServicePort:
+        """Return a port with the workloads that listen on it, and those that do not.
+
+        Declaring a port is optional. So its number also counts if the configuration mentions it,
+        or if a workload declares no port at all, and no other one behind the Service has it.
+        """
+        owners = [w for w in port.workloads if attrs.evolve(port, workloads=(w,)).is_declared]
+        strays: list[Workload] = []
+        if isinstance(port.target, int):  # a pod that lacks a named port is no endpoint
+            others = [w for w in port.workloads if w not in owners]
+            programs = [_program_of(owner) for owner in owners]
+            owners += [
+                w
+                for w in others
+                if (
+                    _program_of(w) in programs
+                    if programs
+                    else not w.containers[0].get("ports") or self._mentions(w, port.target)
+                )
+            ]
+            strays = [w for w in others if owners and w not in owners]
+        policies = self.of_kind("NetworkPolicy", namespace_of(port.service))
+        is_blocked = not all(
+            admits_anyone(
+                policies, template_of(w.manifest) or {}, port.served_by(w)[1], port.protocol
+            )
+            for w in owners
+            if not w.spec.get("hostNetwork")
+        )
+        workloads = tuple(owners) or port.workloads
+        return ServicePort(
+            port.service, port.port, workloads, bool(owners), tuple(strays), is_blocked
+        )
+
+    def _mentions(self, workload: Workload, port: int) -> bool:
+        """Return whether a number is in a workload's arguments, variables or ConfigMaps."""
+        texts = [c.get(key) for c in workload.containers for key in ("command", "args", "env")]
+        maps, spec = self.of_kind("ConfigMap", workload.namespace), repr(workload.spec)
+        texts += [obj.get("data") for obj in maps if repr(name_of(obj)) in spec]
+        return bool(re.search(rf"(?<!\d){port}(?!\d)", repr(texts)))
+
+    def why_not_application(self, workload: Workload) -> str:
+        """Return why no client notices that a workload is away; empty if one may."""
+        ports = [
+            ServicePort(service, port, (workload,))
+            for service in self.of_kind("Service", workload.namespace)
+            if workload in self.behind(service)
+            for port in service["spec"].get("ports") or ()
+        ]
+        if not all(port.is_for_monitoring for port in ports):
+            return ""
+        if _LEADER_ELECTION.search(" ".join(_program_of(workload))):
+            return "it is a controller that elects a leader, whose work only waits"
+        return "it only serves metrics" if ports else ""
 
     def ports_of(self, workload: Workload) -> list[ServicePort]:
         """Return the ports at which clients reach a workload."""
@@ -338,6 +404,12 @@ class Release:
             if (target["kind"], target["name"]) == wanted:
                 return autoscaler
         return None
+
+
+def _program_of(workload: Workload) -> list[str]:
+    """Return the image and the command line of a workload's first container."""
+    main = workload.containers[0]
+    return [main["image"], *main.get("command", ()), *main.get("args", ())]
 
 
 def is_shared(claim: Object) -> bool:

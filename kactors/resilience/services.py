@@ -1,43 +1,156 @@
-"""Finds the Services that no event is needed to break, because they lead to no port of any pod."""
+"""Finds the Services that no event is needed to break, because their calls reach no listener."""
 
+import re
 from collections.abc import Iterator
+from typing import Final
 
-import attrs
-
-from kactors.api.meta import name_of, namespace_of
-from kactors.api.objects import Object
+from kactors.api.meta import annotations_of, name_of, namespace_of
+from kactors.api.objects import Object, field
+from kactors.plain_text import listed
 from kactors.resilience.patches import patch_of
-from kactors.resilience.problems import Cause, Remedy
+from kactors.resilience.problems import Cause, Problem, Remedy, Severity
 from kactors.resilience.release import Release, ServicePort, Workload
 
-
-@attrs.frozen
-class BrokenService:
-    """A Service that cannot reach the workload for which it is evidently meant."""
-
-    cause: Cause
-    workload: Workload
-    title: str
-    remedy: Remedy | None
+#: Labels that say which application a pod belongs to, and words in labels that state its role.
+_IDENTITY: Final = re.compile(r"app|name|component|release|k8s-app|app\.kubernetes\.io/.*")
+_ROLE: Final = re.compile("leader|primary|master|active|standby|follower|replica|role")
 
 
-def broken_services(release: Release, *, has_operator: bool) -> Iterator[BrokenService]:
-    """Yield the Services with a port or a selector that matches nothing.
+def broken_services(release: Release, *, has_operator: bool) -> Iterator[Problem]:
+    """Yield the Services with a wrong port or selector, or that a NetworkPolicy blocks.
 
     Args:
         has_operator: whether the release has custom resources, which may stand for further pods.
     """
-    for port in release.ports:
-        if port.is_broken:
-            yield _with_wrong_port(port)
+    problems = [problem for port in release.all_ports for problem in _of_port(release, port)]
+    yield from sorted(problems, key=lambda problem: problem.severity.rank)
     for service in release.of_kind("Service"):
         if service["spec"].get("selector") and not release.behind(service) and not has_operator:
             candidates = list(_meant_workloads(release, service))
-            if len(candidates) == 1:
+            if len(candidates) == 1 and not _labels_at_run_time(release, service):
                 yield _with_wrong_selector(service, candidates[0])
 
 
-def _with_wrong_port(port: ServicePort) -> BrokenService:
+def untested_services(release: Release) -> Iterator[str]:
+    """Yield a sentence for each reason for which Services or their ports get no calls."""
+    by_reason: dict[str, list[str]] = {}
+    for service in release.of_kind("Service"):
+        reason = release.why_not_called(service)
+        if labels := _labels_at_run_time(release, service):
+            reason = f"the manifests cannot tell whether pods get {listed(labels)} at run time"
+        if reason:
+            by_reason.setdefault(reason, []).append(name_of(service))
+    for port in release.all_ports:
+        if port.is_for_monitoring or port.is_blocked:
+            reason = "no NetworkPolicy admits them" if port.is_blocked else "it serves metrics"
+            by_reason.setdefault(reason, []).append(f"{name_of(port.service)}:{port.port['port']}")
+    for reason, names in by_reason.items():
+        yield f"no calls were made to Service {listed(names)}: {reason}"
+
+
+def _labels_at_run_time(release: Release, service: Object) -> list[str]:
+    """Return the labels that a Service waits for, if a program may give them to its pods."""
+    selector = service["spec"].get("selector") or {}
+    may_label = any(
+        {"*", "pods"} & {*rule.get("resources", ())} and {"*", "patch", "update"} & {*rule["verbs"]}
+        for role in (*release.of_kind("Role"), *release.of_kind("ClusterRole"))
+        for rule in role.get("rules") or ()
+    )
+    for workload in () if release.behind(service) else release.workloads:
+        fixed = field(workload.manifest, "spec", "selector", "matchLabels", default={})
+        wrong = [key for key in selector if workload.pod_labels.get(key) != selector[key]]
+        labels = [f"{key}={selector[key]}" for key in wrong]
+        if (
+            len(wrong) < len(selector)
+            and not any(key in fixed or _IDENTITY.fullmatch(key) for key in wrong)
+            and (may_label or all(map(_ROLE.search, labels)))
+        ):
+            return labels
+    return []
+
+
+def _of_port(release: Release, port: ServicePort) -> Iterator[Problem]:
+    # A Service often has a port that the chosen values do not use, beside one that works.
+    is_spare = port.is_for_monitoring or any(
+        other.service is port.service and not other.is_broken for other in release.ports
+    )
+    if not port.is_open:
+        is_sure = isinstance(port.target, str) or not release.ports_of(port.workloads[0])
+        yield _with_wrong_port(
+            port, Severity.OUTAGE if is_sure and not is_spare else Severity.ADVICE
+        )
+    elif port.is_blocked:
+        yield from _with_wrong_policy(release, port, is_spare=is_spare)
+    elif strays := [*port.strays, *_selected_jobs(release, port)]:
+        yield _with_strays(port, strays[0])
+
+
+def _selected_jobs(release: Release, port: ServicePort) -> Iterator[Workload]:
+    """Yield the Jobs whose pods get calls for a port while they run."""
+    for job in release.jobs:
+        if (
+            job.namespace == namespace_of(port.service)
+            and port.service["spec"]["selector"].items() <= job.pod_labels.items()
+            and annotations_of(job.manifest).get("helm.sh/hook") != "pre-install"
+            and isinstance(port.target, int)
+            and not any(container.get("readinessProbe") for container in job.containers)
+        ):
+            yield job
+
+
+def _with_strays(port: ServicePort, stray: Workload) -> Problem:
+    workload, remedy = port.workloads[0], None
+    own = sorted(workload.pod_labels.items() - stray.pod_labels.items())
+    own = [(key, value) for key, value in own if not re.search("version|chart", key)]
+    if own and len(port.workloads) == 1:
+        change = patch_of(port.service, {"spec": {"selector": dict(own[:1])}})
+        remedy = Remedy(f"select only the pods with {'='.join(own[0])}", (change,))
+    return Problem(
+        Severity.ADVICE if port.is_for_monitoring or port.is_headless else Severity.OUTAGE,
+        Cause.SELECTS_OTHERS,
+        f"Service {name_of(port.service)} also selects the pods of {stray.kind} {stray.label}, "
+        f"which do not serve the port {port.target}",
+        port.service, workload=workload.label, remedy=remedy,
+        effect="calls that go to these pods are refused",
+    )  # fmt: skip
+
+
+def _with_wrong_policy(release: Release, port: ServicePort, *, is_spare: bool) -> Iterator[Problem]:
+    """Yield the policy that admits other ports. One that admits nothing is meant to be added to."""
+    workload = port.workloads[0]
+    number = port.served_by(workload)[1]
+    for policy in release.of_kind("NetworkPolicy", workload.namespace):
+        rules = field(policy, "spec", "ingress", default=[])
+        if not rules or not workload.is_selected_by(policy["spec"].get("podSelector") or {}):
+            continue
+        entries = [entry for rule in rules for entry in rule.get("ports") or ()]
+        unused = [
+            entry
+            for entry in entries
+            if not workload.container_at(entry.get("port", 0), entry.get("protocol", "TCP"))
+        ]
+        if not entries or (is_spare and not unused):
+            continue
+        wrong, right = (unused or entries)[0], {"port": number, "protocol": port.protocol}
+        kept = [right] if unused else [wrong, right]
+        fixed = [
+            rule | {"ports": [p for p in rule["ports"] if p is not wrong] + kept}
+            if any(p is wrong for p in rule.get("ports") or ())
+            else rule
+            for rule in rules
+        ]
+        change = patch_of(policy, {"spec": {"ingress": fixed}})
+        admitted = listed(str(entry.get("port", entry.get("protocol"))) for entry in entries)
+        yield Problem(
+            Severity.OUTAGE if unused and not is_spare else Severity.ADVICE, Cause.POLICY_BLOCKS,
+            f"the NetworkPolicy {name_of(policy)} admits the port {admitted}, but Service "
+            f"{name_of(port.service)} sends calls to the port {number} of {workload.label}",
+            policy, workload=workload.label, effect="no call gets through",
+            remedy=Remedy(f"admit the port {number}", (change,)),
+        )  # fmt: skip
+
+
+def _with_wrong_port(port: ServicePort, severity: Severity) -> Problem:
     workload = port.workloads[0]
     title = (
         f"Service {name_of(port.service)} sends calls for port {port.port['port']} to the port "
@@ -49,7 +162,7 @@ def _with_wrong_port(port: ServicePort) -> BrokenService:
         for declared in container.get("ports") or ()
     ]
     remedy = None
-    if len(declared) == 1:
+    if len(declared) == 1 and severity is Severity.OUTAGE:
         # The whole list, because kustomize and the API server merge ports by different keys.
         ports = [{"$patch": "replace"}] + [
             other | {"targetPort": declared[0]} if other is port.port else other
@@ -57,7 +170,9 @@ def _with_wrong_port(port: ServicePort) -> BrokenService:
         ]
         change = patch_of(port.service, {"spec": {"ports": ports}})
         remedy = Remedy(f"use the targetPort {declared[0]}", (change,))
-    return BrokenService(Cause.TARGET_PORT, workload, title, remedy)
+    return Problem(
+        severity, Cause.TARGET_PORT, title, port.service, workload=workload.label, remedy=remedy
+    )
 
 
 def _meant_workloads(release: Release, service: Object) -> Iterator[Workload]:
@@ -81,7 +196,7 @@ def _meant_workloads(release: Release, service: Object) -> Iterator[Workload]:
             yield workload
 
 
-def _with_wrong_selector(service: Object, workload: Workload) -> BrokenService:
+def _with_wrong_selector(service: Object, workload: Workload) -> Problem:
     selector, labels = service["spec"]["selector"], workload.pod_labels
     wrong = [key for key in selector if labels.get(key) != selector[key]]
     patch = {key: labels.get(key) for key in wrong}
@@ -92,6 +207,7 @@ def _with_wrong_selector(service: Object, workload: Workload) -> BrokenService:
         f"{wrong[0]}={selector[wrong[0]]}"
     )
     change = patch_of(service, {"spec": {"selector": patch}})
-    return BrokenService(
-        Cause.SELECTOR, workload, title, Remedy(f"select the pods of {workload.label}", (change,))
+    remedy = Remedy(f"select the pods of {workload.label}", (change,))
+    return Problem(
+        Severity.OUTAGE, Cause.SELECTOR, title, service, workload=workload.label, remedy=remedy
     )

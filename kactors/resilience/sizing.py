@@ -95,7 +95,7 @@ def sized_for(release: Release) -> Cluster:
     Each set of node labels that a workload requires gets a pool of its own, and each host or zone
     that the manifests name exists.
     """
-    workloads = release.workloads
+    workloads = (*release.workloads, *release.jobs)
     specs = [with_node_selector(workload.spec) for workload in workloads]
     named = [*specs, *release.of_kind("PersistentVolume"), *release.of_kind("StorageClass")]
     named_zones = list(_named_values(named, ZONE))

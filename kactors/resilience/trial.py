@@ -3,6 +3,7 @@
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import closing
 from functools import partial
+from typing import Final
 
 import attrs
 
@@ -13,9 +14,12 @@ from kactors.resilience.events import Event, events_for
 from kactors.resilience.impact import Impact, worst_of
 from kactors.resilience.installation import Installation
 from kactors.resilience.observation import Observation, pods_by_workload
+from kactors.safe_output import printable
 from kactors.scenario.runner.run import Options, prepare
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.why.unready import not_created, reason_of
+
+_LOG_LINES: Final = 5
 
 Progress = Callable[[str], bool]
 """Receives the present activity; returns whether the user has interrupted the command."""
@@ -101,6 +105,10 @@ def _placement(environment: RunEnvironment, trial: Trial) -> dict[str, list[str]
         unready = [pod for pod in pods if not is_true(pod, "Ready")]
         if unready:
             trial.down[workload.label] = reason_of(environment.records, unready[0])[0]
+            if any(trial.installation.is_real(c["image"]) for c in workload.containers):
+                for tail in environment.logs.tails_of_pod(workload.namespace, name_of(unready[0])):
+                    lines = " | ".join(printable(line.text) for line in tail.lines[-_LOG_LINES:])
+                    trial.warnings.append(f"the log of {tail.source} ends with: {lines}")
         elif len(pods) < workload.replicas:
             refusal = not_created(
                 environment.records, workload.namespace, name_of(workload.manifest)

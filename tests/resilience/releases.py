@@ -58,6 +58,7 @@ class Web:
 
     def autoscale(self, least):
         del self.spec["replicas"]
+        self.container["resources"] = {"requests": {"cpu": "100m"}}
         target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": self.name}
         spec = {"scaleTargetRef": target, "minReplicas": least, "maxReplicas": 5}
         self.add("autoscaling/v2", "HorizontalPodAutoscaler", spec)

@@ -190,9 +190,10 @@ def test_a_removed_version_is_refused_unless_the_release_serves_it():
     assert check(web.objects, kubernetes="1.24").judgement.verdict == "held"
 
 
-def test_a_second_port_that_no_container_declares_is_assumed_to_be_open():
+def test_an_undeclared_port_that_an_argument_names_is_assumed_to_be_open():
     web = Web()
-    web.service["ports"] = [{"name": "a", "port": 8080}, {"name": "metrics", "port": 9090}]
+    web.container["args"] = ["--admin=:9090"]
+    web.service["ports"] = [{"name": "a", "port": 8080}, {"name": "admin", "port": 9090}]
     result = check(web.objects)
     assert (result.findings, result.trial.row("web")["drain"].lost) == ((), 0)
     assert any("web:9090" in sentence for sentence in result.assumptions)

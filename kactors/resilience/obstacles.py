@@ -1,0 +1,220 @@
+"""Finds the objects of a release that stand in the way of its own pods.
+
+These are probes, keys of Secrets, tolerations, Jobs, webhooks and autoscalers. A problem is worse
+than advice only if a run has shown its effect, or if the object can never work.
+"""
+
+from collections.abc import Iterator
+from difflib import get_close_matches
+from typing import Final
+
+from kactors.api.meta import name_of, namespace_of
+from kactors.api.objects import Object, field
+from kactors.api.placement import tolerates
+from kactors.node.pods.security import security_context
+from kactors.node.runtime.addresses import port_of_probe
+from kactors.resilience.events import DRAINS, LOSSES
+from kactors.resilience.intake import references_in
+from kactors.resilience.patches import Change, patch_of
+from kactors.resilience.problems import INSTALL, Cause, Problem, Remedy, Severity
+from kactors.resilience.release import Release, Workload
+from kactors.resilience.trial import Trial
+from kactors.resilience.webhooks import Webhook, all_webhooks
+
+_CORDON: Final = {"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}
+
+
+def obstacles_in(trial: Trial) -> Iterator[Problem]:
+    """Yield the problems of all these kinds."""
+    release = trial.installation.release
+    for workload in release.workloads:
+        yield from _unknown_probe_ports(trial, workload)
+        yield from _tolerated_cordon(trial, workload)
+        yield from _jobs_in_budgets(trial, workload)
+        if workload.label in trial.down:
+            yield from _refused_containers(release, workload)
+    for webhook in all_webhooks(release):
+        yield from _unreachable_webhook(release, webhook)
+        yield from _blocked_servers(trial, webhook)
+    yield from _idle_autoscalers(release)
+
+
+def _pod_patch(workload: Workload, spec: Object) -> Change:
+    fields = {"spec": spec} if workload.kind == "Pod" else {"spec": {"template": {"spec": spec}}}
+    return patch_of(workload.manifest, fields)
+
+
+def _unknown_probe_ports(trial: Trial, workload: Workload) -> Iterator[Problem]:
+    numbers = [port.target for port in trial.installation.release.ports_of(workload)]
+    for container in workload.containers:
+        ports = tuple(container.get("ports") or ())
+        wrong = [
+            (kind, action, container[kind][action]["port"])
+            for kind in ("startupProbe", "readinessProbe", "livenessProbe")
+            for action in ("httpGet", "tcpSocket")
+            if action in container.get(kind, ()) and port_of_probe(container[kind], ports) == -1
+        ]
+        if not wrong:
+            continue
+        remedy, choices = None, {port["containerPort"] for port in ports} or {*numbers}
+        if len(choices) == 1 and container in workload.spec["containers"]:
+            (number,) = choices
+            probes = {kind: {action: {"port": number}} for kind, action, _ in wrong}
+            change = _pod_patch(workload, {"containers": [{"name": container["name"], **probes}]})
+            remedy = Remedy(f"probe the port {number}", (change,))
+        # A kubelet discards the result of such a probe, so a liveness probe kills nothing.
+        is_down = workload.label in trial.down and wrong[0][0] != "livenessProbe"
+        yield Problem(
+            Severity.BROKEN if is_down else Severity.ADVICE, Cause.PROBE_PORT,
+            f"the {wrong[0][0]} of {workload.label} names the port {wrong[0][2]}, which its "
+            f"container {container['name']} does not declare",
+            workload.manifest, workload=workload.label, remedy=remedy,
+            effect="no pod ever becomes ready" if is_down else "the probe is never run",
+        )  # fmt: skip
+
+
+def _refused_containers(release: Release, workload: Workload) -> Iterator[Problem]:
+    """Yield the settings for which a kubelet does not start a container."""
+    label, reasons = workload.label, []
+    for container in (*workload.spec.get("initContainers", ()), *workload.spec["containers"]):
+        context = security_context({"spec": workload.spec}, container)
+        if context.get("runAsNonRoot") and context.get("runAsUser") == 0:
+            text = f"container {container['name']} of {label} has runAsNonRoot and runAsUser 0"
+            reasons.append((Severity.BROKEN, text))
+    for kind, name, keys in references_in(workload.spec):
+        for obj in release.of_kind(kind, workload.namespace):
+            present = [
+                k for part in ("data", "stringData", "binaryData") for k in obj.get(part, ())
+            ]
+            for key in (key for key in keys if name_of(obj) == name and key not in present):
+                text = f"{label} needs the key {key} of {kind} {name}, which "
+                near = get_close_matches(key, present, n=1)
+                text += f"has {near[0]} instead" if near else "lacks it"
+                # An empty object is usually filled by a Job or a controller.
+                reasons.append((Severity.BROKEN if present else Severity.ADVICE, text))
+    for severity, text in reasons[:1]:
+        yield Problem(severity, Cause.CONTAINER_CONFIG, text, workload.manifest, workload=label)
+
+
+def _tolerated_cordon(trial: Trial, workload: Workload) -> Iterator[Problem]:
+    tolerations, row = workload.spec.get("tolerations") or (), trial.row(workload.label)
+    others = [toleration for toleration in tolerations if not tolerates(toleration, _CORDON)]
+    if workload.kind in {"DaemonSet", "Pod"} or len(others) == len(tolerations):
+        return
+    stays = [event for event in LOSSES if event in row and row[event].unending]
+    stays = stays if workload.kind == "Deployment" else []
+    change = _pod_patch(workload, {"tolerations": others or None})
+    caveat = "Name the taints that it must tolerate by their keys."
+    for event in (*stays, *(event for event in DRAINS if event in row)):
+        yield Problem(
+            Severity.OUTAGE if stays else Severity.ADVICE, Cause.TOLERATES_CORDON,
+            f"{workload.label} tolerates the taint of a cordoned node, so its pods can return to "
+            f"a drained node{', and they stay on a lost one' * bool(stays)}",
+            workload.manifest, workload=workload.label, event=event,
+            remedy=Remedy("remove that toleration", (change,), caveat),
+        )  # fmt: skip
+
+
+def _jobs_in_budgets(trial: Trial, workload: Workload) -> Iterator[Problem]:
+    """Yield the PodDisruptionBudgets that need the scale of a Job, which has none."""
+    release, row = trial.installation.release, trial.row(workload.label)
+    stuck: list[str] = [event for event in DRAINS if event in row and row[event].stuck]
+    for budget in release.budgets_of(workload):
+        spec = budget["spec"]
+        jobs = [j for j in release.jobs if j.kind != "Pod" and budget in release.budgets_of(j)]
+        if not jobs or ("maxUnavailable" not in spec and isinstance(spec.get("minAvailable"), int)):
+            continue
+        rules = [*spec["selector"].get("matchExpressions", ())]
+        rules.append({"key": "job-name", "operator": "DoesNotExist"})
+        if rules[-1] in rules[:-1]:
+            continue
+        change = patch_of(
+            budget, {"spec": {"selector": spec["selector"] | {"matchExpressions": rules}}}
+        )
+        for event in stuck or [INSTALL]:
+            yield Problem(
+                Severity.BROKEN if stuck else Severity.ADVICE, Cause.BUDGET_SELECTS_JOB,
+                f"the PodDisruptionBudget {name_of(budget)} also selects the pods of "
+                f"{jobs[0].kind} {jobs[0].label}, and allows no eviction while one of them exists",
+                budget, workload=workload.label, event=event, replaces=(Cause.BUDGET_BLOCKS,),
+                remedy=Remedy("leave the pods of Jobs out of its selector", (change,)),
+            )  # fmt: skip
+
+
+def _unreachable_webhook(release: Release, webhook: Webhook) -> Iterator[Problem]:
+    named = webhook.spec["clientConfig"].get("service")
+    if named is None or webhook.has_port:
+        return
+    names = [f"{namespace_of(s)}/{name_of(s)}" for s in release.of_kind("Service")]
+    wanted = f"{named['namespace']}/{named['name']}"
+    title = f"the webhook {webhook.spec['name']} calls Service {wanted}"
+    severity = Severity.ADVICE
+    if webhook.service is not None:
+        title += f" at the port {named.get('port', 443)}, which it does not have"
+        severity = severity if webhook.spec.get("failurePolicy") == "Ignore" else Severity.BROKEN
+    elif near := get_close_matches(wanted, names, n=1):
+        title += f", but the release has only {near[0]}"
+    else:
+        return
+    effect = "the API server cannot call it"
+    yield Problem(severity, Cause.WEBHOOK_SERVICE, title, webhook.configuration, effect=effect)
+
+
+def _blocked_servers(trial: Trial, webhook: Webhook) -> Iterator[Problem]:
+    release = trial.installation.release
+    if not all(webhook.must_admit(release, server) for server in webhook.servers):
+        return
+    for server in webhook.servers:
+        seen = [event for event, impact in trial.row(server.label).items() if impact.unending]
+        if not seen and webhook.spec.get("matchConditions"):
+            continue
+        remedy = None
+        for key in sorted(server.pod_labels, key=lambda key: not key.endswith(("name", "app")))[:1]:
+            rules = field(webhook.spec, "objectSelector", "matchExpressions", default=[])
+            rule = {"key": key, "operator": "NotIn", "values": [server.pod_labels[key]]}
+            entry = {
+                "name": webhook.spec["name"],
+                "objectSelector": {"matchExpressions": [*rules, rule]},
+            }
+            caveat = "Any pod with that label then bypasses it; a namespaceSelector is safer."
+            change = patch_of(webhook.configuration, {"webhooks": [entry]})
+            remedy = Remedy("exempt its own pods from the webhook", (change,), caveat)
+        for event in seen or [INSTALL]:
+            yield Problem(
+                Severity.BROKEN if seen else Severity.ADVICE, Cause.WEBHOOK_BLOCKS_ITSELF,
+                f"the webhook {webhook.spec['name']} must admit the pods of {server.label}, which "
+                "serve it, so none can be created once all are down",
+                webhook.configuration, workload=server.label, event=event, remedy=remedy,
+            )  # fmt: skip
+
+
+def _idle_autoscalers(release: Release) -> Iterator[Problem]:
+    """Yield the HorizontalPodAutoscalers that can never scale."""
+    for autoscaler in release.of_kind("HorizontalPodAutoscaler"):
+        target = autoscaler["spec"]["scaleTargetRef"]
+        scaled = next((w for w in release.workloads if w.autoscaler is autoscaler), None)
+        names = [f"{w.kind} {name_of(w.manifest)}" for w in release.workloads]
+        wanted, why = f"{target['kind']} {target['name']}", ""
+        if (
+            scaled is None
+            and wanted not in names
+            and target["kind"] in {"Deployment", "StatefulSet"}
+        ):
+            near = get_close_matches(wanted, names, n=1)
+            why = f"scales {wanted}, but the release has only {near[0]}" if near else ""
+        for metric in autoscaler["spec"].get("metrics", ()) if scaled else ():
+            resource = field(metric, "resource", "name")
+            if scaled and field(metric, "resource", "target", "type") == "Utilization":
+                for container in scaled.containers:
+                    amounts = container.get("resources", {})
+                    if not any(field(amounts, part, resource) for part in ("requests", "limits")):
+                        why = f"needs a {resource} request in container {container['name']}"
+        if why:
+            title = f"the HorizontalPodAutoscaler {name_of(autoscaler)} {why}"
+            yield Problem(
+                Severity.ADVICE,
+                Cause.AUTOSCALER_IDLE,
+                title,
+                autoscaler,
+                effect="it does not scale",
+            )

@@ -1,0 +1,191 @@
+"""Jobs, webhooks, NetworkPolicies, autoscalers and Services are parts of the tested release."""
+
+import pytest
+
+from kactors.api.objects import deep_copy
+from kactors.resilience.assumptions import Assumptions
+from kactors.resilience.check import Check
+from kactors.resilience.installation import Installation
+from kactors.resilience.intake import take_in
+from kactors.resilience.obstacles import obstacles_in
+from kactors.resilience.repair import changed
+from kactors.resilience.services import broken_services, untested_services
+from kactors.resilience.sizing import sized_for
+from kactors.resilience.trial import Trial
+from tests.resilience.releases import Web
+
+UNREACHABLE = "node.kubernetes.io/unreachable"
+
+
+def release_of(objects):
+    return take_in(deep_copy(objects), namespace="default", minor=37).release
+
+
+def installation_of(release):
+    return Installation(release, sized_for(release), Assumptions.parse((), release))
+
+
+def problems_of(release, down=()):
+    trial = Trial(installation_of(release), down=dict.fromkeys(down, "it is not ready"))
+    return [*broken_services(release, has_operator=False), *obstacles_in(trial)]
+
+
+def add_cron_job(web):
+    pod = {"restartPolicy": "Never", "containers": [{"name": "backup", "image": "backup:1"}]}
+    template = {"metadata": {"labels": {"app": "web"}}, "spec": pod}
+    spec = {"schedule": "@daily", "jobTemplate": {"spec": {"template": template}}}
+    web.add("batch/v1", "CronJob", spec, "backup")
+
+
+def add_webhook(web, port=80):
+    rule = {"apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods"], "operations": ["*"]}
+    hook = {"name": "pods.example.com", "sideEffects": "None", "admissionReviewVersions": ["v1"]}
+    hook["clientConfig"] = {"service": {"namespace": "default", "name": "web", "port": port}}
+    configuration = web.add("admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration", {})
+    del configuration["spec"]
+    configuration["webhooks"] = [hook | {"rules": [rule]}]
+
+
+def add_policy(web, port="https"):
+    rule = {"from": [{"podSelector": {"matchLabels": {"app": "ui"}}}], "ports": [{"port": port}]}
+    web.add("networking.k8s.io/v1", "NetworkPolicy", {"podSelector": {}, "ingress": [rule]})
+
+
+def job_behind_the_service(web):
+    add_cron_job(web)
+    del web.objects[2]
+    web.service["ports"][0]["targetPort"] = 8080
+    web.spec["template"]["metadata"] = {"labels": {"app": "web", "tier": "front"}}
+
+
+def worker_behind_the_service(web):
+    worker = Web("worker")
+    worker.container |= {"image": "worker:1", "ports": [{"name": "http", "containerPort": 9000}]}
+    for part in (web, worker):
+        part.spec["template"]["metadata"] = {"labels": {"app": part.name, "shop": "a"}}
+    web.service |= {"selector": {"shop": "a"}, "ports": [{"port": 8080}]}
+    web.objects.append(worker.workload)
+
+
+def undeclared_second_port(web):
+    web.service["ports"] = [{"name": "a", "port": 8080}, {"name": "b", "port": 9090}]
+
+
+def missing_key(web):
+    web.container["env"] = [{"name": "A", "valueFrom": {"secretKeyRef": {"name": "s", "key": "b"}}}]
+    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "s"}}
+    web.objects.append(secret | {"stringData": {"a": "1"}})
+
+
+def root_user(web):
+    web.pod["securityContext"] = {"runAsNonRoot": True, "runAsUser": 0}
+
+
+def autoscaler_without_request(web):
+    web.autoscale(2)
+    del web.container["resources"]
+
+
+def autoscaler_without_target(web):
+    web.autoscale(2)
+    web.objects[-1]["spec"]["scaleTargetRef"]["kind"] = "StatefulSet"
+    web.objects[-1]["spec"]["scaleTargetRef"]["name"] = web.workload["metadata"]["name"] = "w" * 20
+
+
+@pytest.mark.parametrize(
+    ("edit", "severity", "cause"),
+    [
+        (add_policy, "outage", "network-policy"),
+        (job_behind_the_service, "outage", "service-selects-others"),
+        (worker_behind_the_service, "outage", "service-selects-others"),
+        (undeclared_second_port, "advice", "service-port"),
+        (missing_key, "broken", "container-config"),
+        (root_user, "broken", "container-config"),
+        (autoscaler_without_request, "advice", "autoscaler-idle"),
+        (autoscaler_without_target, "advice", "autoscaler-idle"),
+        (add_webhook, "advice", "webhook-blocks-itself"),
+        (lambda web: add_webhook(web, 443), "broken", "webhook-service"),
+    ],
+)
+def test_a_mistake_in_the_manifests_is_named_and_its_remedy_removes_it(edit, severity, cause):
+    web = Web()
+    edit(web)
+    release = release_of(web.objects)
+    problem = problems_of(release, down=["web"])[0]
+    assert (problem.severity, problem.cause) == (severity, cause)
+    if problem.remedy is not None:
+        assert problems_of(changed(release, problem.remedy.changes, 37)) == []
+
+
+def test_a_label_that_a_leader_may_give_itself_is_a_warning_without_a_patch():
+    web = Web()
+    web.service["selector"]["role"] = "leader"
+    release = release_of(web.objects)
+    assert problems_of(release) == []
+    assert "cannot tell whether pods get role=leader" in next(untested_services(release))
+
+
+def test_a_metrics_port_gets_no_calls_and_is_not_the_application():
+    web = Web()
+    web.service["ports"][0]["name"] = "http-metrics"
+    release = release_of(web.objects)
+    assert release.ports == ()
+    assert release.why_not_application(release.workloads[0]) == "it only serves metrics"
+
+
+def test_a_controller_that_elects_a_leader_is_the_application_only_if_it_is_called():
+    web = Web()
+    web.container["args"] = ["--leader-elect"]
+    called, alone = release_of(web.objects), release_of(web.objects[:1])
+    assert not called.why_not_application(called.workloads[0])
+    assert "elects a leader" in alone.why_not_application(alone.workloads[0])
+
+
+def test_the_time_to_come_up_allows_one_node_to_pull_every_image():
+    webs = [Web(f"app{number}") for number in range(70)]
+    for web in webs:
+        web.container["image"] = f"{web.name}:1"
+    release = release_of([web.workload for web in webs])
+    assert installation_of(release).scenario.come_up_s > 70 * 7
+
+
+def unknown_probe_port(web):
+    web.container["readinessProbe"]["httpGet"]["port"] = "health"
+
+
+def lone_webhook(web):
+    add_webhook(web)
+    web.spec["replicas"] = 1
+    web.pod["tolerations"] = [{"key": UNREACHABLE, "effect": "NoExecute", "tolerationSeconds": 1}]
+
+
+def tolerant(web):
+    web.pod["tolerations"] = [{"operator": "Exists"}]
+
+
+@pytest.mark.parametrize(
+    ("edit", "event", "severity", "cause"),
+    [
+        (unknown_probe_port, "", "broken", "probe-port"),
+        (add_cron_job, "drain", "broken", "budget-selects-job"),
+        (lone_webhook, "node-loss", "broken", "webhook-blocks-itself"),
+        (tolerant, "drain", "advice", "tolerates-cordon"),
+    ],
+)
+def test_a_mistake_shows_in_a_run_and_is_gone_with_its_patch(edit, event, severity, cause):
+    web = Web()
+    edit(web)
+    (finding,) = (
+        Check(events=event.split(), max_outage=["any"]).run(deep_copy(web.objects)).findings
+    )
+    assert (finding.severity, finding.cause, finding.verified) == (severity, cause, True)
+
+
+def test_a_rollout_loses_no_call_with_a_right_policy_a_webhook_and_an_autoscaler():
+    web = Web()
+    add_policy(web, "http")
+    add_webhook(web)
+    web.autoscale(2)
+    result = Check(events=("rollout",)).run(deep_copy(web.objects))
+    impact = result.trial.row("web")["rollout"]
+    assert (impact.stuck, impact.lost, impact.calls > 100) == ("", 0, True)
