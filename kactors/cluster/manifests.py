@@ -61,7 +61,7 @@ async def apply(client: Client, manifests: Iterable[Object]) -> list[Object]:
 
 async def apply_one(client: Client, manifest: Object) -> Object:
     """Create or update one object; see `apply`."""
-    objects, wanted = await _located(client, manifest)
+    objects, wanted = await located(client, manifest)
     for _ in range(_ATTEMPTS):
         try:
             return await _patch_object(objects, wanted)
@@ -107,7 +107,7 @@ async def kubectl_apply(client: Client, manifest: Object, *, server_side: bool =
     Raises:
         UnknownKind, ApiError, ClientError: as `apply`.
     """
-    objects, wanted = await _located(client, manifest)
+    objects, wanted = await located(client, manifest)
     if server_side:
         await objects.apply(wanted, field_manager="kubectl")
         return
@@ -127,20 +127,26 @@ async def kubectl_apply(client: Client, manifest: Object, *, server_side: bool =
     except NotFound:
         await objects.create(annotated, field_validation="Strict", field_manager=_CLIENT_SIDE)
         return
-    applied, schema = last_applied(current) or {}, _schema_of(wanted)
-    if schema:
-        patch = create_three_way_patch(applied, annotated, current, schema)
+    await patch_three_way(objects, last_applied(current) or {}, annotated, current, _CLIENT_SIDE)
+
+
+async def patch_three_way(
+    objects: ResourceClient, applied: Object, wanted: Object, current: Object, manager: str
+) -> None:
+    """Give an object the wanted fields, and remove those that only the applied manifest has."""
+    if schema := _schema_of(wanted):
+        patch = create_three_way_patch(applied, wanted, current, schema)
     else:
-        without_lost = apply_merge_patch(current, create_merge_patch(applied, annotated))
-        patch = create_merge_patch(current, apply_merge_patch(without_lost, annotated))
+        without_lost = apply_merge_patch(current, create_merge_patch(applied, wanted))
+        patch = create_merge_patch(current, apply_merge_patch(without_lost, wanted))
     if patch:
         await objects.patch(
-            name,
+            name_of(wanted),
             patch,
-            namespace,
+            namespace_of(wanted),
             content_type=_patch_type(wanted),
             field_validation="Strict",
-            field_manager=_CLIENT_SIDE,
+            field_manager=manager,
         )
 
 
@@ -150,7 +156,7 @@ async def ensure_exists(client: Client, manifest: Object) -> bool:
     Raises:
         UnknownKind, ApiError, ClientError: as `apply`.
     """
-    objects, wanted = await _located(client, manifest)
+    objects, wanted = await located(client, manifest)
     try:
         await objects.get(name_of(wanted), namespace_of(wanted))
     except NotFound:
@@ -162,7 +168,7 @@ async def ensure_exists(client: Client, manifest: Object) -> bool:
     return False
 
 
-async def _located(client: Client, manifest: Object) -> tuple[ResourceClient, Object]:
+async def located(client: Client, manifest: Object) -> tuple[ResourceClient, Object]:
     """Return the client of a manifest's resource, and the manifest with its namespace, if any."""
     resource, namespaced = await resource_of(client, manifest)
     if namespaced != bool(namespace_of(manifest)):

@@ -65,6 +65,7 @@ from kactors.scenario.script.etcd_steps import DisarmAlarms as DisarmAlarms
 from kactors.scenario.script.etcd_steps import EtcdStep as EtcdStep
 from kactors.scenario.script.etcd_steps import PromoteMember as PromoteMember
 from kactors.scenario.script.etcd_steps import RemoveMember as RemoveMember
+from kactors.scenario.script.helm import HelmUpgrade as HelmUpgrade
 from kactors.scenario.script.node_steps import DrainInTurn as DrainInTurn
 from kactors.scenario.script.steps import Apply as Apply
 from kactors.scenario.script.steps import Cordon as Cordon

@@ -11,6 +11,7 @@ import codecs
 import re
 import sys
 import traceback
+import warnings
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from difflib import get_close_matches
@@ -23,6 +24,7 @@ import attrs
 from kactors.api.manifest_folders import is_hidden, warn_ignored
 from kactors.errors import KactorsError
 from kactors.scenario.errors import BrokenFile
+from kactors.scenario.manifest_files import UnrepeatableChart
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.shipped import find_scenario
 from kactors.search.job_files import YAML_SUFFIXES, split_selector, suffix_for
@@ -46,6 +48,7 @@ class LoadedScenario:
         reference: whether runs are compared with those without faults, as the failure in a replay
             file was.
         description: the description in a YAML file; None for a Python file.
+        warnings: a sentence for each chart that renders differently each time.
     """
 
     path: Path
@@ -56,6 +59,7 @@ class LoadedScenario:
     images_digest: str = ""
     reference: bool = False
     description: str | None = None
+    warnings: tuple[str, ...] = ()
 
     @property
     def about(self) -> str:
@@ -155,6 +159,17 @@ def load(path: Path, images: Sequence[str] = (), text: str | None = None) -> Loa
     Raises:
         BrokenFile: the file cannot be read, or contains no valid scenario.
     """
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always", UnrepeatableChart)
+        loaded = _load(path, images, text)
+    own = [str(warning.message) for warning in caught if warning.category is UnrepeatableChart]
+    for other in caught:
+        if other.category is not UnrepeatableChart:
+            warnings.showwarning(other.message, other.category, other.filename, other.lineno)
+    return attrs.evolve(loaded, warnings=tuple(dict.fromkeys(own)))
+
+
+def _load(path: Path, images: Sequence[str], text: str | None) -> LoadedScenario:
     if _is_yaml(path):
         return _load_yaml(path, images, text)
     try:

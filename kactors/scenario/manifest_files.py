@@ -1,6 +1,7 @@
 """Reads the objects of files, folders, charts and kustomizations, for workloads and steps."""
 
 import re
+import warnings
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
 from pathlib import Path
@@ -16,6 +17,7 @@ from kactors.scenario.chart_copies import templates_of
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_rendering import (
     ChartOptions,
+    in_release,
     is_chart,
     is_kustomization,
     render_chart,
@@ -27,7 +29,11 @@ _TEMPLATE: Final = re.compile(rb"# Source: [^/]+/(.+)")
 
 
 def manifests(
-    *paths: str | Path, values: str | Path | Sequence[str | Path] = (), namespace: str = ""
+    *paths: str | Path,
+    values: str | Path | Sequence[str | Path] = (),
+    set: str | Sequence[str] = (),  # noqa: A002 - the name of helm's option
+    namespace: str = "",
+    upgrade: bool = False,
 ) -> tuple[Object, ...]:
     """Return the objects of YAML or JSON files, of Helm charts, or of kustomizations.
 
@@ -36,21 +42,37 @@ def manifests(
             names. Charts are rendered by ``helm``, and kustomizations by ``kubectl``. Hidden files
             and those of other tools in a folder are skipped with a warning.
         values: files with values for the charts.
+        set: single values for the charts, each as ``KEY=VALUE``.
         namespace: the namespace for which the charts are rendered.
+        upgrade: whether to render the charts for an upgrade, as for `HelmUpgrade`.
 
     Raises:
         InvalidScenario: a file is missing or malformed, or cannot be rendered.
     """
     files = (values,) if isinstance(values, str | Path) else values
-    if files and not any(is_chart(Path(path)) for path in paths):
+    settings = (set,) if isinstance(set, str) else set
+    if (files or settings) and not any(chart_at(Path(path)) for path in paths):
         raise InvalidScenario("values are given, but none of the paths is a Helm chart")
-    options = ChartOptions(values=files, namespace=namespace)
+    options = ChartOptions(values=files, settings=settings, namespace=namespace, is_upgrade=upgrade)
     objects: list[Object] = []
     for path in map(Path, paths):
         source = read_source(path, options)
         warn_ignored(path, source.ignored)
-        objects += source.objects
+        if not chart_at(path):
+            objects += source.objects
+            continue
+        objects += map(in_release, source.objects)
+        if read_source(path, options).objects != source.objects:
+            text = (
+                f"{path} renders differently each time, as with random passwords, so only a replay "
+                "file repeats a run exactly: set those values"
+            )
+            warnings.warn(text, UnrepeatableChart, stacklevel=2)
     return tuple(objects)
+
+
+class UnrepeatableChart(UserWarning):
+    """A chart has random or current values, so the same seed gives another run."""
 
 
 class Origin(NamedTuple):

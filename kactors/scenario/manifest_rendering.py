@@ -17,6 +17,8 @@ from typing import Any, Final
 
 import attrs
 
+from kactors.api.meta import annotations_of
+from kactors.api.objects import Object
 from kactors.api.redaction import REDACTED, Redactor
 from kactors.api.releases import DEFAULT_RELEASE, full_version, minor_of, public_registry
 from kactors.safe_output import shell_command
@@ -24,6 +26,8 @@ from kactors.scenario.chart_copies import copy_for_cluster
 from kactors.scenario.errors import InvalidScenario
 from kactors.wire.documents import MalformedDocument, decoded, read_documents
 
+#: The annotation by which Helm knows the objects of a release.
+RELEASE_NAME: Final = "meta.helm.sh/release-name"
 _KUSTOMIZATIONS: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 _TIMEOUT_S: Final = 300
 _ERROR_LINES: Final = 12
@@ -59,6 +63,7 @@ class ChartOptions:
         overrides: further values, which win over the files and the settings.
         is_upgrade: whether to render for ``helm upgrade``, with the revision 2.
         definitions: the API versions that CRDs add to the cluster's, with and without their kinds.
+        installed: the objects that the function ``lookup`` finds, with their namespaces.
     """
 
     values: Sequence[str | Path] = ()
@@ -69,6 +74,13 @@ class ChartOptions:
     overrides: Sequence[Mapping[str, Any]] = ()
     is_upgrade: bool = False
     definitions: Sequence[str] = ()
+    installed: Sequence[Object] = ()
+
+
+def in_release(obj: Object) -> Object:
+    """Return an object with the annotation of a release."""
+    annotations = annotations_of(obj) | {RELEASE_NAME: "release"}
+    return {**obj, "metadata": {**obj["metadata"], "annotations": annotations}}
 
 
 def is_chart(path: Path) -> bool:
@@ -108,13 +120,16 @@ def render_chart(chart: Path, options: ChartOptions) -> bytes:
                 Path(folder, name).write_text(text, encoding="utf-8")
             # An absolute path, because helm takes other words for options or names in repositories.
             copy = copy_for_cluster(
-                chart.resolve(), Path(folder), versions=len(versions), is_upgrade=options.is_upgrade
-            )
+                chart.resolve(), Path(folder), versions=len(versions),
+                is_upgrade=options.is_upgrade, installed=options.installed,
+            )  # fmt: skip
             return _output_of([*command, "--", options.release, str(copy)], chart, folder)
     except OSError as problem:
         raise InvalidScenario(f"{problem.filename or chart}: {problem.strerror}") from problem
     except InvalidScenario as problem:
-        text = _redactor_of(chart, options.settings, texts).mask(str(problem))
+        redactor = _redactor_of(chart, options.settings, texts)
+        redactor.add(options.installed)
+        text = redactor.mask(str(problem))
         for name, file in zip(names, files, strict=False):
             text = text.replace(name, str(file))
         if "missing in charts/" in text:

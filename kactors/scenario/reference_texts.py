@@ -136,6 +136,7 @@ EXAMPLES: Final[Mapping[str, str]] = {
     "Exec": "Exec('db-0', 'redis-cli bgsave', at_s=5)",
     "Drain": "Drain('n1', at_s=5, patience_s=300)",
     "DrainInTurn": "DrainInTurn(('n1', 'n2', 'n3'), at_s=5, patience_s=900)",
+    "HelmUpgrade": "HelmUpgrade(deployment('web', 3), previous=deployment('web', 2), at_s=5)",
     "Patch": "Patch('web', patch={'spec': {'paused': True}}, at_s=5)",
     "PromoteMember": "PromoteMember('m1', at_s=60)",
     "CompactHistory": "CompactHistory(at_s=30)",

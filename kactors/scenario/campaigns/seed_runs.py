@@ -129,8 +129,10 @@ def _run_with_page(
 
 
 def of_file(outcome: Outcome, loaded: LoadedScenario) -> Outcome:
-    """Return an outcome with the file of its scenario, and the file's docstring."""
-    return attrs.evolve(outcome, file=loaded.path, about=loaded.about)
+    """Return an outcome with the file of its scenario, and its docstring and warnings."""
+    return attrs.evolve(outcome, file=loaded.path, about=loaded.about).with_warnings(
+        loaded.warnings
+    )
 
 
 def further_mark(signature: str) -> str:

@@ -53,6 +53,7 @@ from kactors.scenario.runner.timeline import HostSpans, Sampler, Timeline
 from kactors.scenario.runner.view import ScenarioClock, View
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.script.administrator import Administrator
+from kactors.scenario.script.helm import HelmFailed
 from kactors.scenario.script.steps import Apply
 from kactors.scenario.why.connections import FailedConnections
 from kactors.scenario.why.overload import REMEDIES, overload_causes
@@ -326,6 +327,9 @@ class RunEnvironment:
                 if self._workload_applied:
                     self.admin.apply(self.workload, patience_s=scenario.come_up_s)
                 continue
+            if self.admin.helm_failures and not self.admin.helm_patience_s:
+                waiting = [Awaited("workload", str(HelmFailed(self.admin.helm_failures)))]
+                break
             waiting = [] if self.admin.pending else list(unsettled(view, scenario.goals))
             waiting += [
                 Awaited("workload", f"{step} fails: {problem}")

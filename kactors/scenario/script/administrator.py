@@ -8,7 +8,7 @@ import attrs
 
 from kactors.actors.errors import RequestError
 from kactors.api.errors import ApiError, BadRequest, Forbidden, Invalid, UnknownKind
-from kactors.api.meta import name_of
+from kactors.api.meta import annotations_of, name_of
 from kactors.api.objects import Object
 from kactors.api.redaction import Redactor
 from kactors.apiserver.storage import ETCD_ERRORS
@@ -17,8 +17,10 @@ from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
 from kactors.runtime import Event, move_on_after, open_nursery, sleep
 from kactors.scenario.errors import InvalidScenario, StepFailed
 from kactors.scenario.manifest_files import texts_in
+from kactors.scenario.manifest_rendering import RELEASE_NAME
 from kactors.scenario.runner.view import ScenarioClock
 from kactors.scenario.script.etcd_steps import AnyStep, EtcdStep
+from kactors.scenario.script.helm import Failure, HelmFailed, HelmUpgrade, phases_of
 from kactors.scenario.script.steps import Apply, step_text
 
 #: Permanent errors: the scenario's request is invalid.
@@ -68,6 +70,9 @@ class Administrator:
         problems: the last error of each step that is still repeated, by its summary.
         performed: the record of each finished step, by its repr.
         ignored_fields: the warning about a field that the API server dropped, by the step's repr.
+        helm_failures: the reasons for which steps of Helm have failed.
+        helm_patience_s: if positive, the installation of a release waits this long for each hook,
+            and then goes on.
         has_faults: whether the run has faults.
         refused: the error of a step that apiservers always refuse, which ends the run.
     """
@@ -83,7 +88,9 @@ class Administrator:
         self.problems: dict[str, str] = {}
         self.performed: dict[str, Performed] = {}
         self.ignored_fields: dict[str, str] = {}
-        self.has_faults = False
+        self.helm_failures: list[Failure] = []
+        self.helm_patience_s = 0.0
+        self.has_faults = self._is_installing = False
         self.refused: InvalidScenario | None = None
         self._cluster = cluster
         self._clock = clock
@@ -94,9 +101,23 @@ class Administrator:
     def apply(self, manifests: tuple[Object, ...], *, patience_s: float) -> None:
         """Start to apply objects in the background.
 
-        They are applied separately, so that one that has to wait does not delay the others.
+        They are applied separately, so that one that has to wait does not delay the others. Those
+        of a chart are then installed as by Helm.
         """
-        self.start([Apply((manifest,), at_s=0.0, patience_s=patience_s) for manifest in manifests])
+        release = [obj for obj in manifests if RELEASE_NAME in annotations_of(obj)]
+        others = [obj for obj in manifests if RELEASE_NAME not in annotations_of(obj)]
+        steps = [Apply((manifest,), at_s=0.0, patience_s=patience_s) for manifest in others]
+        if release:
+            self._is_installing = True
+            # The run waits for the workloads anyway, and knows which pods may stay pending.
+            wait = any("post-install" in phases_of(obj) for obj in release)
+            installation = HelmUpgrade(
+                release, at_s=_PAUSE_S, patience_s=patience_s, wait=wait,
+                timeout_s=self.helm_patience_s or 0.8 * patience_s,
+                keep_going=bool(self.helm_patience_s),
+            )  # fmt: skip
+            steps.append(installation)
+        self.start(steps)
 
     def start(self, script: Iterable[AnyStep], *, in_order: bool = False) -> None:
         """Start to execute each step at its time, in the background.
@@ -139,10 +160,15 @@ class Administrator:
                     done, text = await self._try(attempt)
                 except StepFailed as failure:
                     text = str(failure)
+                    self.helm_failures += (
+                        failure.failures if isinstance(failure, HelmFailed) else ()
+                    )
                     break
                 except _WRONG as refusal:
-                    if _may_be_early(step, refusal, tries) or self._is_webhooks_fault(
-                        step, refusal
+                    if (
+                        _may_be_early(step, refusal, tries)
+                        or self._is_webhooks_fault(step, refusal)
+                        or (self._is_installing and isinstance(refusal, UnknownKind))
                     ):
                         text = str(refusal)
                         await sleep(_PAUSE_S)
@@ -157,6 +183,7 @@ class Administrator:
                     self.problems[step.summary] = mask(text)
                     await sleep(_PAUSE_S)
         self.problems.pop(step.summary, None)
+        self._is_installing &= not isinstance(step, HelmUpgrade)
         if self.refused is not None:
             return
         self.pending -= 1

@@ -97,7 +97,8 @@ class Step(ScriptStep, ABC):
         """Execute the step, and return its output if it has any. Raises the client's errors."""
 
 
-def _object_tuple(objects: Object | Iterable[Object]) -> tuple[Object, ...]:
+def object_tuple(objects: Object | Iterable[Object]) -> tuple[Object, ...]:
+    """Return one object or several as a tuple."""
     return (objects,) if isinstance(objects, dict) else tuple(objects)
 
 
@@ -110,7 +111,7 @@ class Apply(Step):
         server_side: whether to use ``--server-side``, which fails on fields of other managers.
     """
 
-    manifests: tuple[Object, ...] = attrs.field(converter=_object_tuple)
+    manifests: tuple[Object, ...] = attrs.field(converter=object_tuple)
     server_side: bool = attrs.field(default=False, kw_only=True)
 
     @property

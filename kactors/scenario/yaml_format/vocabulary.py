@@ -172,7 +172,7 @@ def _manifest_path() -> Record:
     """Return the form of a call of `manifests` with one path."""
     beside = Converted(Text(), _beside_file)
     path = Field("path", "path", beside, True, description="a file, a folder or a chart")
-    options = record_of(names.manifests, paths=None, values=ListOf(beside))
+    options = record_of(names.manifests, paths=None, values=ListOf(beside), set=ListOf(Text()))
     return Record(
         "path",
         lambda arguments, _place: names.manifests(arguments.pop("path"), **arguments),

@@ -1,0 +1,306 @@
+"""The installation, upgrade and rollback of a release, as Helm carries them out.
+
+Source: helm/helm, pkg/action/{install,upgrade,hooks}.go, pkg/kube/client.go and
+pkg/release/v1/util/kind_sorter.go.
+"""
+
+import re
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
+from typing import Final, Literal
+
+import attrs
+
+from kactors.api.errors import AlreadyExists, ApiError, Invalid, NotFound, UnknownKind
+from kactors.api.meta import annotations_of, generation_of, is_true, name_of, namespace_of
+from kactors.api.objects import Object, field
+from kactors.client.rest import Client
+from kactors.cluster.manifests import ensure_exists, located, patch_three_way
+from kactors.runtime import move_on_after, sleep
+from kactors.scenario.errors import StepFailed
+from kactors.scenario.script.steps import Apply, object_tuple
+
+HOOK: Final = "helm.sh/hook"
+_POLICY: Final = "helm.sh/hook-delete-policy"
+#: Helm's order, but with CRDs first, as for those of the folder ``crds``. Other kinds come last.
+_KINDS: Final = (
+    "CustomResourceDefinition", "PriorityClass", "Namespace", "NetworkPolicy", "ResourceQuota",
+    "LimitRange", "PodSecurityPolicy", "PodDisruptionBudget", "ServiceAccount", "Secret",
+    "ConfigMap", "StorageClass", "PersistentVolume", "PersistentVolumeClaim", "ClusterRole",
+    "ClusterRoleBinding", "Role", "RoleBinding", "Service", "DaemonSet", "Pod",
+    "ReplicationController", "ReplicaSet", "Deployment", "HorizontalPodAutoscaler", "StatefulSet",
+    "Job", "CronJob", "IngressClass", "Ingress", "APIService", "MutatingWebhookConfiguration",
+    "ValidatingWebhookConfiguration",
+)  # fmt: skip
+_AWAITED: Final = ("DaemonSet", "Pod", "ReplicaSet", "Deployment", "StatefulSet")
+_POLL_S: Final = 1.0
+
+
+@attrs.frozen
+class Failure:
+    """The reason for which Helm gives up at an object.
+
+    Attributes:
+        phase: the kind of hook, such as ``pre-install``, or else ``install``, ``upgrade`` or
+            ``rollback``.
+        fields: the fields that the API server refuses to change.
+    """
+
+    reason: Literal["refused", "immutable", "exists", "hook", "not-ready"]
+    phase: str
+    obj: Object = attrs.field(repr=False)
+    text: str
+    fields: tuple[str, ...] = ()
+
+
+class HelmFailed(StepFailed):
+    """Helm has given up; ``failures`` has the reasons."""
+
+    def __init__(self, failures: Sequence[Failure]) -> None:
+        texts = (f"{f.phase}: {f.obj['kind']} {name_of(f.obj)}: {f.text}" for f in failures)
+        super().__init__("; ".join(texts))
+        self.failures = failures
+
+
+def phases_of(obj: Object) -> list[str]:
+    """Return the phases in which an object is a hook; none for an ordinary object."""
+    return _words(obj, HOOK)
+
+
+def stays(obj: Object) -> bool:
+    """Return whether an object exists after a successful installation."""
+    phases = phases_of(obj)
+    is_installed = "pre-install" in phases or "post-install" in phases
+    return not phases or (is_installed and "hook-succeeded" not in _words(obj, _POLICY))
+
+
+def hooks_in_order(objects: Iterable[Object], phase: str) -> list[Object]:
+    """Return the hooks of a phase by their weights, and then by their names and kinds."""
+
+    def key(hook: Object) -> tuple[int, str]:
+        weight = str(annotations_of(hook).get("helm.sh/hook-weight"))
+        return int(weight) if re.fullmatch(r"[+-]?[0-9]{1,18}", weight) else 0, name_of(hook)
+
+    return sorted((obj for obj in _by_kind(objects) if phase in phases_of(obj)), key=key)
+
+
+def _words(obj: Object, key: str) -> list[str]:
+    text = annotations_of(obj).get(key)
+    return [] if text is None else [word.strip().lower() for word in str(text).split(",")]
+
+
+def _by_kind(objects: Iterable[Object]) -> list[Object]:
+    ranks = {kind: rank for rank, kind in enumerate(_KINDS)}
+    return sorted(objects, key=lambda obj: (ranks.get(obj["kind"], len(ranks)), obj["kind"]))
+
+
+def _key(obj: Object) -> tuple[str, str, str]:
+    return obj["kind"], namespace_of(obj) or "default", name_of(obj)
+
+
+@attrs.frozen(repr=False)
+class HelmUpgrade(Apply):
+    """``helm upgrade --install --wait``: run hooks, change and delete objects, and wait for them.
+
+    Attributes:
+        manifests: the objects of the release, with its hooks.
+        server_side: whether to apply the objects as Helm 4 does, instead of a three-way merge.
+        previous: the objects of the installed release; without any, the release is installed.
+        rollback: whether this is ``helm rollback``, which has hooks of its own.
+        wait: whether to wait until the workloads are ready.
+        timeout_s: how long each hook may take, and the workloads.
+        keep_going: whether to go on after a failed hook or a timeout, and to fail only at the end.
+    """
+
+    previous: tuple[Object, ...] = attrs.field(default=(), converter=object_tuple, kw_only=True)
+    rollback: bool = attrs.field(default=False, kw_only=True)
+    wait: bool = attrs.field(default=True, kw_only=True)
+    timeout_s: float = attrs.field(default=100.0, kw_only=True)
+    keep_going: bool = attrs.field(default=False, kw_only=True)
+
+    @property
+    def action(self) -> str:
+        """``install``, ``upgrade`` or ``rollback``."""
+        return "rollback" if self.rollback else "upgrade" if self.previous else "install"
+
+    @property
+    def summary(self) -> str:
+        """The command of Helm."""
+        return f"helm {self.action}"
+
+    async def perform(self, client: Client) -> None:
+        """Bring the release to its new objects.
+
+        Raises:
+            HelmFailed: an object is refused, a hook fails, or a workload does not become ready.
+        """
+        run = _Run(self, client)
+        await run.perform()
+        if run.failures:
+            raise HelmFailed(run.failures)
+
+
+@attrs.define
+class _Run:
+    """One attempt of a `HelmUpgrade`."""
+
+    step: HelmUpgrade
+    client: Client
+    failures: list[Failure] = attrs.field(factory=list)
+
+    async def perform(self) -> None:
+        step, action = self.step, self.step.action
+        objects = _by_kind(obj for obj in step.manifests if not phases_of(obj))
+        old = {_key(obj): obj for obj in step.previous if not phases_of(obj)}
+        for name in dict.fromkeys(filter(None, map(namespace_of, step.manifests))):
+            namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
+            await ensure_exists(self.client, namespace)
+        definitions = [obj for obj in objects if obj["kind"] == "CustomResourceDefinition"]
+        for obj in definitions:
+            await self._write(obj, old.get(_key(obj)), action)
+        if not await self._run_hooks(f"pre-{action}"):
+            return
+        # Like Helm, this tries all objects, so a failed upgrade leaves a mixture of both releases.
+        rest = objects[len(definitions) :]
+        if not all([await self._write(obj, old.get(_key(obj)), action) for obj in rest]):
+            return
+        kept = set(map(_key, objects))
+        for key, obj in old.items():
+            if key not in kept and annotations_of(obj).get("helm.sh/resource-policy") != "keep":
+                await self._delete(obj)
+        awaited = [obj for obj in objects if step.wait and obj["kind"] in _AWAITED]
+        if late := await self._first_late(awaited, is_ready):
+            text = f"it is not ready after {step.timeout_s:g} s"
+            self.failures.append(Failure("not-ready", action, late, text))
+        if not late or step.keep_going:
+            await self._run_hooks(f"post-{action}")
+
+    async def _run_hooks(self, phase: str) -> bool:
+        """Run the hooks of a phase one after another; return whether to go on."""
+        hooks, may_go_on = [], True
+        for hook in hooks_in_order(self.step.manifests, phase):
+            if await self._run_hook(hook, phase):
+                hooks.append(hook)
+                continue
+            may_go_on = self.step.keep_going
+            is_in_the_way = may_go_on and hook["kind"] in {"Job", "Pod"}
+            if is_in_the_way or "hook-failed" in _words(hook, _POLICY):
+                await self._delete(hook)
+            if not may_go_on:
+                break
+        for hook in reversed(hooks):
+            if "hook-succeeded" in _words(hook, _POLICY):
+                await self._delete(hook)
+        return may_go_on
+
+    async def _run_hook(self, hook: Object, phase: str) -> bool:
+        policies = _words(hook, _POLICY) or ["before-hook-creation"]
+        is_replaced = "before-hook-creation" in policies
+        text = ""
+        if is_replaced and await self._delete(hook) and await self._first_late([hook], _is_gone):
+            text = "its previous copy cannot be deleted"
+        elif not await self._write(hook, None, phase):
+            return False
+        elif hook["kind"] in {"Job", "Pod"}:
+            if await self._first_late([hook], _has_ended):
+                text = f"it has not ended after {self.step.timeout_s:g} s"
+            elif _has_failed(await self._stored(hook) or {}):
+                text = "it has failed"
+        if text:
+            self.failures.append(Failure("hook", phase, hook, text))
+        return not text
+
+    async def _write(self, obj: Object, old: Object | None, phase: str) -> bool:
+        """Create or change an object; return whether the API server has accepted that."""
+        try:
+            objects, wanted = await located(self.client, obj)
+            current = await self._stored(obj)
+            is_definition = obj["kind"] == "CustomResourceDefinition"
+            if self.step.server_side:
+                await objects.apply(wanted, field_manager="helm")
+            elif current is None or (phases_of(obj) and not is_definition):
+                await objects.create(wanted, field_manager="helm")
+            elif old is None and phases_of(current) and not is_definition:
+                text = "it exists as a hook, and cannot be imported into the release"
+                self.failures.append(Failure("exists", phase, obj, text))
+                return False
+            else:
+                original = (await located(self.client, old))[1] if old else {}
+                await patch_three_way(objects, original, wanted, current, "helm")
+        except UnknownKind as problem:
+            self.failures.append(Failure("refused", phase, obj, str(problem)))
+        except AlreadyExists as problem:
+            self.failures.append(Failure("exists", phase, obj, str(problem)))
+        except ApiError as problem:
+            if problem.code in {409, 429, 503, 504} and not self.step.server_side:
+                raise  # the administrator tries again
+            # Each version is valid by itself, so only the change can be invalid.
+            is_change = isinstance(problem, Invalid) and old is not None
+            fields = tuple(cause.field for cause in problem.details.causes) if is_change else ()
+            reason: Literal["immutable", "refused"] = "immutable" if fields else "refused"
+            self.failures.append(Failure(reason, phase, obj, str(problem), fields))
+        else:
+            return True
+        return False
+
+    async def _stored(self, obj: Object) -> Object | None:
+        objects, wanted = await located(self.client, obj)
+        try:
+            return await objects.get(name_of(wanted), namespace_of(wanted))
+        except NotFound:
+            return None
+
+    async def _delete(self, obj: Object) -> bool:
+        """Delete an object, but never a CRD; return whether it existed."""
+        if obj["kind"] != "CustomResourceDefinition":
+            with suppress(NotFound, UnknownKind):
+                objects, wanted = await located(self.client, obj)
+                options = {"propagationPolicy": "Background"}
+                await objects.delete(name_of(wanted), namespace_of(wanted), options=options)
+                return True
+        return False
+
+    async def _first_late(
+        self, objects: Sequence[Object], is_done: Callable[[Object | None], bool]
+    ) -> Object | None:
+        """Wait for objects; return the first that is not done in time."""
+        waiting = list(reversed(objects))
+        with move_on_after(self.step.timeout_s):
+            while waiting:
+                if is_done(await self._stored(waiting[-1])):
+                    waiting.pop()
+                else:
+                    await sleep(_POLL_S)
+        return waiting[-1] if waiting else None
+
+
+def _is_gone(obj: Object | None) -> bool:
+    return obj is None
+
+
+def _has_failed(obj: Object) -> bool:
+    return is_true(obj, "Failed") or field(obj, "status", "phase") == "Failed"
+
+
+def _has_ended(obj: Object | None) -> bool:
+    if obj is None:  # its time to live is over
+        return True
+    is_done = is_true(obj, "Complete") or field(obj, "status", "phase") == "Succeeded"
+    return is_done or _has_failed(obj)
+
+
+def is_ready(obj: Object | None) -> bool:
+    """Return whether the pods of a workload are ready, and as new as its strategy makes them."""
+    if obj is None or "template" not in obj["spec"]:
+        return _has_ended(obj) or is_true(obj or {}, "Ready")
+    spec, status = obj["spec"], obj.get("status") or {}
+    if status.get("observedGeneration", 0) < generation_of(obj):
+        return False
+    if spec.get("paused") or field(spec, "updateStrategy", "type") == "OnDelete":
+        return True
+    wanted = status.get("desiredNumberScheduled", spec.get("replicas", 1))
+    ready = status.get("numberReady", status.get("readyReplicas", 0))
+    updated = status.get("updatedNumberScheduled", status.get("updatedReplicas", 0))
+    partition = field(spec, "updateStrategy", "rollingUpdate", "partition", default=0)
+    is_new = updated >= wanted - partition or not {"strategy", "updateStrategy"} & spec.keys()
+    return bool(is_new and ready >= wanted and status.get("replicas", 0) <= wanted)

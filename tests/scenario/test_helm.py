@@ -1,0 +1,136 @@
+"""Scenarios install and upgrade charts as Helm does."""
+
+import shutil
+
+import pytest
+
+from kactors.scenario import FaultPlan, HelmUpgrade, Topology, deployment, job, manifests
+from kactors.scenario.loader import load
+from kactors.scenario.manifest_files import read_source
+from kactors.scenario.manifest_rendering import ChartOptions, in_release
+from kactors.scenario.runner.run import Options, prepare
+from kactors.scenario.script.helm import hooks_in_order
+from tests.scenario.test_manifest_sources import CONFIG_MAP, write
+from tests.scenario.tiny import tiny
+
+needs_helm = pytest.mark.skipif(not shutil.which("helm"), reason="needs helm")
+CHART = {"Chart.yaml": "apiVersion: v2\nname: shop\nversion: 1.0.0\n"}
+DEFINITION = {
+    "apiVersion": "apiextensions.k8s.io/v1",
+    "kind": "CustomResourceDefinition",
+    "metadata": {"name": "things.example.com"},
+    "spec": {
+        "group": "example.com",
+        "scope": "Namespaced",
+        "names": {"kind": "Thing", "plural": "things"},
+        "versions": [
+            {
+                "name": "v1",
+                "served": True,
+                "storage": True,
+                "schema": {"openAPIV3Schema": {"type": "object"}},
+            }
+        ],
+    },
+}
+
+
+def plain(kind, name, **annotations):
+    version = "example.com/v1" if kind == "Thing" else "v1"
+    marks = {f"helm.sh/{key.replace('_', '-')}": value for key, value in annotations.items()}
+    return {"apiVersion": version, "kind": kind, "metadata": {"name": name, "annotations": marks}}
+
+
+def hook_job(name, **annotations):
+    return job(name, 1) | {"metadata": plain("Job", name, **annotations)["metadata"]}
+
+
+def cluster_with(objects, **more):
+    topology = Topology.of(1, 1, dns_replicas=0, detail="fast")
+    workload = tuple(map(in_release, objects))
+    scenario = tiny(topology=topology, workload=workload, faults=FaultPlan(()), goals=(), **more)
+    return prepare(scenario, 0, Options(oracles=()))
+
+
+def test_hooks_are_ordered_by_weight_and_then_by_name_and_a_bad_weight_is_0():
+    weights = {"d": "-1", "c": "many", "b": "10", "a": "9", "e": "0"}
+    hooks = [plain("Secret", n, hook="pre-install", hook_weight=w) for n, w in weights.items()]
+    hooks.append(plain("Secret", "other", hook="post-install"))
+    assert [hook["metadata"]["name"] for hook in hooks_in_order(hooks, "pre-install")] == [*"dceab"]
+
+
+def test_a_release_is_installed_around_its_hooks_and_an_upgrade_deletes_what_it_lacks():
+    old = [
+        hook_job("after", hook="post-install"),
+        plain("Thing", "thing", hook="pre-install"),
+        deployment("web", 1),
+        hook_job("before", hook="pre-install", hook_delete_policy="hook-succeeded"),
+        plain("ConfigMap", "dropped"),
+        plain("ConfigMap", "kept", resource_policy="keep"),
+        DEFINITION,
+    ]
+    with cluster_with(old) as run:
+        seen = []
+        run.truth.on_change.append(seen.append)
+        run.come_up()
+        assert run.is_up
+        turns = [
+            f"{(change.after or change.before)['metadata']['name']} {bool(change.after)}"
+            for change in seen
+            if change.resource in {"jobs", "deployments"} and not (change.before and change.after)
+        ]
+        assert turns == ["before True", "before False", "web True", "after True"]
+        run.admin.start([HelmUpgrade(deployment("web", 2), previous=old, at_s=0)])
+        while run.admin.pending:
+            run.second()
+        assert run.truth.get("deployments", "default", "web")["status"]["readyReplicas"] == 2
+        assert run.truth.get("configmaps", "default", "kept")
+        assert not run.truth.get("configmaps", "default", "dropped")
+
+
+def test_a_hook_that_needs_an_ordinary_object_keeps_the_release_from_coming_up():
+    migration = hook_job("migrate", hook="pre-install")
+    migration["spec"]["template"]["spec"]["serviceAccountName"] = "web"
+    with cluster_with([plain("ServiceAccount", "web"), migration], come_up_s=100) as run:
+        run.come_up()
+        assert "pre-install: Job migrate: it has not ended after 80 s" in run.violations[0].text
+
+
+@needs_helm
+def test_a_scenario_sets_values_and_warns_of_a_chart_that_renders_differently_each_time(tmp_path):
+    template = CONFIG_MAP % "{{ .Values.word }}" + "data: {key: {{ randAlpha 9 }} }"
+    write(tmp_path / "chart", CHART | {"templates/a.yaml": template})
+    text = """\
+apiVersion: kactors.dev/v1
+kind: Scenario
+workload: [{path: chart, set: [word=old]}]
+script:
+  - helmUpgrade: {path: chart, set: [word=new], upgrade: true}
+    previous: {path: chart, set: [word=old]}
+    at: 5s
+"""
+    loaded = load(write(tmp_path, {"shop.yaml": text}) / "shop.yaml")
+    (step,) = loaded.scenario.script
+    assert [obj["metadata"]["name"] for obj in (*step.previous, *step.manifests)] == ["old", "new"]
+    assert "renders differently each time" in loaded.warnings[0]
+
+
+@needs_helm
+def test_lookup_finds_the_installed_objects(tmp_path):
+    template = """\
+{{/* a lookup ") }} */}}
+{{- $old := lookup "v1" "Secret" .Release.Namespace (printf "%s-|)" "db" | trunc 2) -}}
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: a}
+data:
+  found: "{{ dig "data" "key" "bm8=" $old | b64dec }} in a lookup"
+  absent: "{{ if not (lookup "v1" "Secret" "other" "db") }}none{{ end }}"
+  all: "{{ lookup "v1" "Secret" "" "" | dig "items" list | len }}"
+"""
+    chart = write(tmp_path, CHART | {"templates/a.yaml": template})
+    secret = plain("Secret", "db") | {"stringData": {"key": "{{ é }}"}}
+    secret["metadata"]["namespace"] = "default"
+    (found,) = read_source(chart, ChartOptions(installed=[secret])).objects
+    assert found["data"] == {"found": "{{ é }} in a lookup", "absent": "none", "all": "1"}
+    assert manifests(chart)[0]["data"]["found"] == "no in a lookup"
