@@ -263,7 +263,7 @@ def test_a_part_is_played_by_whom_the_world_says() -> None:
 
 
 def live(plan: FaultPlan, check: Callable[[LiveWorld, Injector], None]) -> None:
-    """Run two scribes in the live world under a plan, then check."""
+    """Run two scribes in the live world until they have felt the faults of a plan, then check."""
 
     async def main() -> None:
         hub = MemoryHub()
@@ -272,7 +272,9 @@ def live(plan: FaultPlan, check: Callable[[LiveWorld, Injector], None]) -> None:
             world.add_host("b", lambda _: hub.transport("b")).deploy(Talker, "scribe")
             injector = Injector(LiveTarget(world), plan)
             injector.start()
-            await trio.sleep(0.3)
+            with trio.move_on_after(10):
+                while not any(counts.felt for counts in injector.counts().values()):
+                    await trio.sleep(0.02)
             check(world, injector)
 
     trio.run(main)

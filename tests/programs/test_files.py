@@ -325,6 +325,15 @@ def test_temporary_names_repeat_and_the_files_outlive_the_world_only_in_memory()
     assert len(names) == 1
 
 
+def test_temporary_names_do_not_depend_on_an_earlier_run() -> None:
+    names = set()
+    for _ in range(2):
+        with World() as world:
+            world.add_host("a")
+            names.add(on(world, "a", tempfile.mktemp))
+    assert len(names) == 1
+
+
 @pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
 def test_a_fork_of_the_simulator_has_its_own_copy(world: World) -> None:
     def main() -> None:

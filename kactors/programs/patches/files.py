@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import ssl
 import tempfile
+import weakref
 from collections.abc import Callable
 from contextlib import suppress
 from functools import cache, wraps
@@ -22,6 +23,7 @@ from kactors.programs.patches import file_contents, file_databases, file_names
 from kactors.programs.patches.file_calls import Call
 from kactors.programs.patches.in_place import allow_changes, copy_of
 from kactors.programs.patches.replacing import Replacement, replace, replacements_in
+from kactors.programs.thread import ProgramThread
 
 
 def _load_certificates(call: Call, context: Any, *paths: Any, **options: Any) -> None:
@@ -83,6 +85,17 @@ def _for_programs(original: Any, simulated: Callable[..., Any]) -> Any:
     return dispatch_by_process
 
 
+_NAMES: Final = tempfile._RandomNameSequence  # type: ignore[attr-defined]
+_next_name: Final = _NAMES.__next__
+
+
+def _temporary_name(thread: ProgramThread, names: Any) -> Any:
+    # tempfile keeps its generator for a process ID, which a process of an earlier run had too.
+    if getattr(names, "process", None) != (process := weakref.ref(thread.process)):
+        names.process, names._rng_pid = process, None
+    return _next_name(names)
+
+
 @cache
 def install() -> None:
     """Install the replacements, once."""
@@ -93,6 +106,7 @@ def install() -> None:
         *replacements_in(os, of_os, _for_programs),
         *replacements_in(ssl.SSLContext, {**of_ssl}, _for_programs),
         *replacements_in(SourceFileLoader, {"_cache_bytecode": _cache_bytecode}, _for_programs),
+        *replacements_in(_NAMES, {"__next__": _temporary_name}),
     ]
     with suppress(ImportError):
         connection = import_module("sqlite3").Connection
