@@ -128,9 +128,10 @@ class Installation:
 
     def _is_called(self, webhook: Webhook) -> bool:
         """Return whether a webhook is installed; a real program may create the Service later."""
-        return bool(webhook.servers and webhook.has_port) or bool(
-            self.images and not webhook.service
-        )
+        if webhook.service is None:
+            return bool(self.images)
+        is_closed = any(p.service is webhook.service and not p.is_open for p in self.release.ports)
+        return bool(webhook.servers) and webhook.has_port and not is_closed
 
     def warnings(self) -> Iterator[str]:
         """Yield a sentence for each part of the release that is installed without its effect."""
@@ -181,7 +182,7 @@ class Installation:
         containers = len(spec["containers"]) + len(spec.get("initContainers") or ())
         start_s = traits.start_s(workload) + 2 * max(probes, default=0) + _PULL_S * containers
         start_s += workload.manifest["spec"].get("minReadySeconds", 0)
-        stop_s = traits.stop + max(map(_hook_seconds, workload.containers))
+        stop_s = traits.stop + max(map(hook_seconds, workload.containers))
         if any(self.is_real(container["image"]) for container in workload.containers):
             start_s, stop_s = start_s + _PROGRAM_START_S, spec["terminationGracePeriodSeconds"]
         return float(20 + max(start_s, stop_s))
@@ -328,14 +329,14 @@ def _pods_in_turn(workload: Workload) -> int:
 
 def _simulate_container(container: Object, grace_s: int) -> None:
     """Replace the parts of a container that only its real program could execute."""
-    seconds = min(_hook_seconds(container), grace_s)
+    seconds = min(hook_seconds(container), grace_s)
     for key in ("lifecycle", "command", "args"):
         container.pop(key, None)
     if seconds:
         container["lifecycle"] = {"preStop": {"sleep": {"seconds": seconds}}}
 
 
-def _hook_seconds(container: Object) -> int:
+def hook_seconds(container: Object) -> int:
     """Return how long the preStop hook of a container takes; 0 if it has none."""
     hook = field(container, "lifecycle", "preStop")
     if hook is None:

@@ -19,7 +19,7 @@ from kactors.api.releases import find_removed, public_registry
 from kactors.api.resource import Resource
 from kactors.api.schema.conform import conform
 from kactors.plain_text import listed
-from kactors.resilience.release import Release, identity_of, keeps_running, template_of
+from kactors.resilience.release import STAND_IN, Release, identity_of, keeps_running, template_of
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import leaves_of
 from kactors.whatif.kinds import is_known, modernised
@@ -45,7 +45,6 @@ _NEEDS_PROGRAM: Final = {
     "APIService": "aggregated APIs were not called",
 }
 _NOT_TESTED: Final = {
-    "Ingress": "Services were called directly, not through the Ingress",
     "Node": "Nodes among the manifests were ignored (give them with --cluster)",
 }
 _BUILT_IN: Final = {
@@ -127,7 +126,8 @@ def take_in(
             left_out.setdefault(reason, []).append(name)
     missing = _missing_objects(list(kept.values()))
     names = [f"{obj['kind']} {name_of(obj)}" for obj in missing if obj["kind"] != "Namespace"]
-    release = Release((*missing, *kept.values()))
+    unused = tuple(obj for identity, obj in given.items() if identity not in kept)
+    release = Release((*missing, *kept.values()), left_out=unused)
     _check_pods(release)
     return Intake(
         release,
@@ -136,7 +136,7 @@ def take_in(
         (f"These objects exist, though the manifests lack them: {listed(names)}.",)
         if names
         else (),
-        any(_resource_of(obj) is None for obj in given.values()),
+        release.has_operator,
     )
 
 
@@ -304,5 +304,6 @@ def references_in(spec: Object) -> Iterator[tuple[str, str, list[str]]]:
 
 
 def _new(kind: str, name: str, namespace: str = "", group: str = "", **fields: Any) -> Object:
-    metadata = {"name": name} | ({"namespace": namespace} if namespace else {})
+    metadata: Object = {"name": name, "annotations": {STAND_IN: "true"}}
+    metadata |= {"namespace": namespace} if namespace else {}
     return {"apiVersion": f"{group}v1", "kind": kind, "metadata": metadata, **fields}

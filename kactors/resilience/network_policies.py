@@ -1,10 +1,11 @@
 """The NetworkPolicies of a release, whose real clients are unknown."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final
 
+from kactors.api.meta import namespace_of
 from kactors.api.objects import Object, deep_copy, field
-from kactors.node.proxy.network_policy import INGRESS, PolicyPeer, allows
+from kactors.node.proxy.network_policy import EGRESS, INGRESS, PolicyPeer, allows
 
 #: The addresses of the simulated nodes and masters.
 _HOSTS: Final = {"ipBlock": {"cidr": "172.16.0.0/12"}}
@@ -33,3 +34,37 @@ def admits_anyone(policies: Iterable[Object], pod: Object, port: int, protocol: 
         map(with_test_clients, policies), INGRESS, pod, PolicyPeer("172.16.0.1"), (port, protocol),
         target=pod, namespace_labels=lambda _: {},
     )  # fmt: skip
+
+
+def blocker_of(
+    policies: Sequence[Object], caller: Object, callee: Object, port: tuple[int, str]
+) -> Object | None:
+    """Return a policy that keeps one pod from calling a port of another; None if it may."""
+    return _blocker(policies, EGRESS, caller, callee, port) or _blocker(
+        policies, INGRESS, callee, caller, port
+    )
+
+
+def blocker_of_dns(policies: Sequence[Object], pod: Object) -> Object | None:
+    """Return a policy that lets a pod make some connections, but none to any DNS server."""
+    rules = [p for p in map(with_test_clients, policies) if p["spec"].get("egress")]
+    server = {"metadata": {"namespace": "kube-system", "labels": {"k8s-app": "kube-dns"}}}
+    ports = [{"name": "dns", "containerPort": 53, "protocol": "UDP"}]
+    server["spec"] = {"containers": [{"ports": ports}]}
+    return _blocker(rules, EGRESS, pod, server, (53, "UDP"))
+
+
+def _blocker(
+    policies: Sequence[Object], direction: str, pod: Object, other: Object, port: tuple[int, str]
+) -> Object | None:
+    def is_allowed(some: Sequence[Object]) -> bool:
+        return allows(
+            some, direction, pod, PolicyPeer("10.244.0.2", other), port,
+            target=pod if direction == INGRESS else other,
+            namespace_labels=lambda name: {"kubernetes.io/metadata.name": name, "name": name},
+        )  # fmt: skip
+
+    own = [policy for policy in policies if namespace_of(policy) == namespace_of(pod)]
+    if pod["spec"].get("hostNetwork") or is_allowed(own):
+        return None
+    return next(policy for policy in own if not is_allowed([policy]))

@@ -1,7 +1,7 @@
 """Finds the objects of a release that stand in the way of its own pods.
 
-These are probes, keys of Secrets, tolerations, Jobs, webhooks and autoscalers. A problem is worse
-than advice only if a run has shown its effect, or if the object can never work.
+These are keys of Secrets, tolerations, Jobs, webhooks and autoscalers. A problem is worse than
+advice only if a run has shown its effect, or if the object can never work.
 """
 
 from collections.abc import Iterator
@@ -9,83 +9,59 @@ from difflib import get_close_matches
 from typing import Final
 
 from kactors.api.meta import name_of, namespace_of
-from kactors.api.objects import Object, field
+from kactors.api.objects import field
 from kactors.api.placement import tolerates
+from kactors.api.pods import amounts_of
 from kactors.node.pods.security import security_context
-from kactors.node.runtime.addresses import port_of_probe
+from kactors.resilience.connections import failing_connections
 from kactors.resilience.events import DRAINS, LOSSES
 from kactors.resilience.intake import references_in
-from kactors.resilience.patches import Change, patch_of
+from kactors.resilience.patches import patch_of
+from kactors.resilience.probes import wrong_probes
 from kactors.resilience.problems import INSTALL, Cause, Problem, Remedy, Severity
+from kactors.resilience.references import keys_of, wrong_references
 from kactors.resilience.release import Release, Workload
+from kactors.resilience.replacement import hindered_replacements
 from kactors.resilience.trial import Trial
 from kactors.resilience.webhooks import Webhook, all_webhooks
 
 _CORDON: Final = {"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}
+#: No container runtime starts in fewer bytes. Such a limit has the wrong unit, as in ``512m``.
+_LEAST_MEMORY: Final = 1 << 20
 
 
 def obstacles_in(trial: Trial) -> Iterator[Problem]:
     """Yield the problems of all these kinds."""
     release = trial.installation.release
     for workload in release.workloads:
-        yield from _unknown_probe_ports(trial, workload)
+        yield from wrong_probes(trial, workload)
+        yield from hindered_replacements(trial, workload)
         yield from _tolerated_cordon(trial, workload)
         yield from _jobs_in_budgets(trial, workload)
-        if workload.label in trial.down:
-            yield from _refused_containers(release, workload)
+        yield from _refused_containers(trial, workload)
     for webhook in all_webhooks(release):
         yield from _unreachable_webhook(release, webhook)
         yield from _blocked_servers(trial, webhook)
     yield from _idle_autoscalers(release)
+    yield from wrong_references(release)
+    yield from failing_connections(release)
 
 
-def _pod_patch(workload: Workload, spec: Object) -> Change:
-    fields = {"spec": spec} if workload.kind == "Pod" else {"spec": {"template": {"spec": spec}}}
-    return patch_of(workload.manifest, fields)
-
-
-def _unknown_probe_ports(trial: Trial, workload: Workload) -> Iterator[Problem]:
-    numbers = [port.target for port in trial.installation.release.ports_of(workload)]
-    for container in workload.containers:
-        ports = tuple(container.get("ports") or ())
-        wrong = [
-            (kind, action, container[kind][action]["port"])
-            for kind in ("startupProbe", "readinessProbe", "livenessProbe")
-            for action in ("httpGet", "tcpSocket")
-            if action in container.get(kind, ()) and port_of_probe(container[kind], ports) == -1
-        ]
-        if not wrong:
-            continue
-        remedy, choices = None, {port["containerPort"] for port in ports} or {*numbers}
-        if len(choices) == 1 and container in workload.spec["containers"]:
-            (number,) = choices
-            probes = {kind: {action: {"port": number}} for kind, action, _ in wrong}
-            change = _pod_patch(workload, {"containers": [{"name": container["name"], **probes}]})
-            remedy = Remedy(f"probe the port {number}", (change,))
-        # A kubelet discards the result of such a probe, so a liveness probe kills nothing.
-        is_down = workload.label in trial.down and wrong[0][0] != "livenessProbe"
-        yield Problem(
-            Severity.BROKEN if is_down else Severity.ADVICE, Cause.PROBE_PORT,
-            f"the {wrong[0][0]} of {workload.label} names the port {wrong[0][2]}, which its "
-            f"container {container['name']} does not declare",
-            workload.manifest, workload=workload.label, remedy=remedy,
-            effect="no pod ever becomes ready" if is_down else "the probe is never run",
-        )  # fmt: skip
-
-
-def _refused_containers(release: Release, workload: Workload) -> Iterator[Problem]:
+def _refused_containers(trial: Trial, workload: Workload) -> Iterator[Problem]:
     """Yield the settings for which a kubelet does not start a container."""
-    label, reasons = workload.label, []
+    release, label, reasons = trial.installation.release, workload.label, []
     for container in (*workload.spec.get("initContainers", ()), *workload.spec["containers"]):
         context = security_context({"spec": workload.spec}, container)
         if context.get("runAsNonRoot") and context.get("runAsUser") == 0:
             text = f"container {container['name']} of {label} has runAsNonRoot and runAsUser 0"
             reasons.append((Severity.BROKEN, text))
-    for kind, name, keys in references_in(workload.spec):
+        limits = field(container, "resources", "limits", default={})
+        if 0 < amounts_of(limits).get("memory", 0) < _LEAST_MEMORY:
+            text = f"container {container['name']} of {label} has a memory limit of only "
+            reasons.append((Severity.BROKEN, f"{text}{limits['memory']}"))
+    for kind, name, keys in references_in(workload.spec) if label in trial.down else ():
         for obj in release.of_kind(kind, workload.namespace):
-            present = [
-                k for part in ("data", "stringData", "binaryData") for k in obj.get(part, ())
-            ]
+            present = keys_of(obj)
             for key in (key for key in keys if name_of(obj) == name and key not in present):
                 text = f"{label} needs the key {key} of {kind} {name}, which "
                 near = get_close_matches(key, present, n=1)
@@ -103,7 +79,7 @@ def _tolerated_cordon(trial: Trial, workload: Workload) -> Iterator[Problem]:
         return
     stays = [event for event in LOSSES if event in row and row[event].unending]
     stays = stays if workload.kind == "Deployment" else []
-    change = _pod_patch(workload, {"tolerations": others or None})
+    change = patch_of(workload.manifest, workload.nested({"tolerations": others or None}))
     caveat = "Name the taints that it must tolerate by their keys."
     for event in (*stays, *(event for event in DRAINS if event in row)):
         yield Problem(

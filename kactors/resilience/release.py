@@ -10,25 +10,35 @@ from typing import Final
 import attrs
 
 from kactors.api.labels import LabelSelector
-from kactors.api.meta import labels_of, name_of, namespace_of
+from kactors.api.meta import annotations_of, labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.node.claimed_volumes import claims_of
 from kactors.node.runtime.addresses import ports_of
 from kactors.resilience.network_policies import admits_anyone
+from kactors.resilience.program_settings import (
+    MONITORING,
+    elects_leader,
+    is_auxiliary,
+    settings_of_pod,
+)
 from kactors.scenario.errors import InvalidScenario
 
 HOSTNAME: Final = "kubernetes.io/hostname"
 ZONE: Final = "topology.kubernetes.io/zone"
 REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
 PREFERRED: Final = "preferredDuringSchedulingIgnoredDuringExecution"
+#: The annotation of an object that the manifests name and lack, and that was made up.
+STAND_IN: Final = "kactors.dev/stand-in"
 
 _CONTROLLERS: Final = (
     "Deployment", "StatefulSet", "DaemonSet", "ReplicaSet", "ReplicationController",
 )  # fmt: skip
 #: Labels that a StatefulSet gives to one of its pods.
 _OF_ONE_POD: Final = ("statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index")
-_MONITORING: Final = re.compile("metrics|servicemonitor|telemetry|pprof|exporter")
-_LEADER_ELECTION: Final = re.compile(r"-leader-elect(ion)?(?!\S*=false)")
+_CALLERS: Final = re.compile("Ingress$|Route$|WebhookConfiguration|APIService|ResourceDefinition")
+#: The API groups of custom resources that stand for no pods and no Services.
+_PASSIVE_GROUPS: Final = re.compile(r"cert-manager|networking|secrets|traefik|route|cilium")
+_PASSIVE_KINDS: Final = re.compile(r".*(Monitor|Monitoring|Rule|Scrape|Autoscaler|Policy|Config)")
 
 
 def template_of(obj: Object) -> Object | None:
@@ -52,6 +62,11 @@ def keeps_running(obj: Object) -> bool:
     """Return whether an object makes pods that are meant to run forever."""
     template = template_of(obj)
     return template is not None and template["spec"].get("restartPolicy", "Always") == "Always"
+
+
+def is_stand_in(obj: Object) -> bool:
+    """Return whether an object was made up, because the manifests name it and lack it."""
+    return STAND_IN in annotations_of(obj)
 
 
 @attrs.frozen(eq=False, slots=False)
@@ -111,6 +126,10 @@ class Workload:
         strategy = spec.get("updateStrategy") or {}
         is_partial = field(strategy, "rollingUpdate", "partition")
         return strategy.get("type") == "RollingUpdate" and not is_partial
+
+    def nested(self, spec: Object) -> Object:
+        """Return fields of a pod spec at the place that they have in its manifest."""
+        return {"spec": spec if self.kind == "Pod" else {"template": {"spec": spec}}}
 
     def is_selected_by(self, selector: Object | None) -> bool:
         """Return whether a label selector selects its pods."""
@@ -199,7 +218,7 @@ class ServicePort:
             for port in container.get("ports") or ()
             if port["containerPort"] == self.target
         ]
-        return bool(_MONITORING.search(f"{self.port.get('name')} {self.target} {names}"))
+        return bool(MONITORING.search(f"{self.port.get('name')} {self.target} {names}"))
 
     @property
     def is_declared(self) -> bool:
@@ -230,9 +249,14 @@ class ServicePort:
 
 @attrs.frozen(eq=False, slots=False)
 class Release:
-    """The valid objects of a release, with their defaults and namespaces."""
+    """The valid objects of a release, with their defaults and namespaces.
+
+    Attributes:
+        left_out: those that are not installed, because only a program gives them a meaning.
+    """
 
     objects: tuple[Object, ...]
+    left_out: tuple[Object, ...] = attrs.field(default=(), kw_only=True)
 
     def of_kind(self, kind: str, namespace: str | None = None) -> list[Object]:
         """Return the objects of a kind, in one namespace or in all."""
@@ -335,7 +359,7 @@ class Release:
                 if (
                     _program_of(w) in programs
                     if programs
-                    else not w.containers[0].get("ports") or self._mentions(w, port.target)
+                    else not w.containers[0].get("ports") or self.mentions(w, port.target)
                 )
             ]
             strays = [w for w in others if owners and w not in owners]
@@ -352,12 +376,32 @@ class Release:
             port.service, port.port, workloads, bool(owners), tuple(strays), is_blocked
         )
 
-    def _mentions(self, workload: Workload, port: int) -> bool:
+    def settings_of(self, workload: Workload) -> str:
+        """Return the settings of a workload's containers, and its ConfigMaps, as lines of text."""
+        return settings_of_pod(workload.spec, self.of_kind("ConfigMap", workload.namespace))
+
+    def mentions(self, workload: Workload, port: int) -> bool:
         """Return whether a number is in a workload's arguments, variables or ConfigMaps."""
-        texts = [c.get(key) for c in workload.containers for key in ("command", "args", "env")]
-        maps, spec = self.of_kind("ConfigMap", workload.namespace), repr(workload.spec)
-        texts += [obj.get("data") for obj in maps if repr(name_of(obj)) in spec]
-        return bool(re.search(rf"(?<!\d){port}(?!\d)", repr(texts)))
+        return bool(re.search(rf"(?<!\d){port}(?!\d)", self.settings_of(workload)))
+
+    def permits(self, resource: str, *verbs: str) -> bool:
+        """Return whether any role of the release permits one of some verbs on a resource."""
+        return any(
+            {"*", resource} & {*rule.get("resources", ())} and {"*", *verbs} & {*rule["verbs"]}
+            for role in (*self.of_kind("Role"), *self.of_kind("ClusterRole"))
+            for rule in role.get("rules") or ()
+        )
+
+    @cached_property
+    def has_operator(self) -> bool:
+        """Whether it has custom resources for which an operator may create pods and Services."""
+        return any(
+            "." in group
+            and not group.endswith(".k8s.io")
+            and not (_PASSIVE_GROUPS.search(group) or _PASSIVE_KINDS.fullmatch(obj["kind"]))
+            for obj in (*self.objects, *self.left_out)
+            for group in [obj["apiVersion"].rpartition("/")[0]]
+        )
 
     def why_not_application(self, workload: Workload) -> str:
         """Return why no client notices that a workload is away; empty if one may."""
@@ -367,11 +411,24 @@ class Release:
             if workload in self.behind(service)
             for port in service["spec"].get("ports") or ()
         ]
-        if not all(port.is_for_monitoring for port in ports):
-            return ""
-        if _LEADER_ELECTION.search(" ".join(_program_of(workload))):
+        called = [port.service for port in ports if not port.is_for_monitoring]
+        has_lease = workload.spec.get("serviceAccountName") and self.permits("leases", "update")
+        is_elected = elects_leader(self.settings_of(workload)) or (has_lease and not called)
+        has_clients = called and (workload.kind != "Deployment" or any(map(self._is_used, called)))
+        if is_elected and not has_clients:
             return "it is a controller that elects a leader, whose work only waits"
-        return "it only serves metrics" if ports else ""
+        declared = [port for c in workload.containers for port in c.get("ports") or ()]
+        is_watched = ports or (declared and all(map(is_auxiliary, declared)))
+        return "it only serves metrics" if is_watched and not called else ""
+
+    def _is_used(self, service: Object) -> bool:
+        """Return whether a Service is exposed, or a webhook, an Ingress or a program names it."""
+        users = [obj for obj in (*self.objects, *self.left_out) if _CALLERS.search(obj["kind"])]
+        texts = [repr(obj.get("spec") or obj.get("webhooks")) for obj in users]
+        texts += [self.settings_of(w) for w in self.workloads if w not in self.behind(service)]
+        pattern = rf"(?<![\w-]){re.escape(name_of(service))}(?![\w-])"
+        is_exposed = service["spec"].get("type") in {"NodePort", "LoadBalancer"}
+        return is_exposed or any(re.search(pattern, text) for text in texts)
 
     def ports_of(self, workload: Workload) -> list[ServicePort]:
         """Return the ports at which clients reach a workload."""

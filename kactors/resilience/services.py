@@ -2,13 +2,17 @@
 
 import re
 from collections.abc import Iterator
+from difflib import SequenceMatcher
 from typing import Final
+
+import attrs
 
 from kactors.api.meta import annotations_of, name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.plain_text import listed
 from kactors.resilience.patches import patch_of
 from kactors.resilience.problems import Cause, Problem, Remedy, Severity
+from kactors.resilience.program_settings import is_auxiliary
 from kactors.resilience.release import Release, ServicePort, Workload
 
 #: Labels that say which application a pod belongs to, and words in labels that state its role.
@@ -44,6 +48,8 @@ def untested_services(release: Release) -> Iterator[str]:
         if port.is_for_monitoring or port.is_blocked:
             reason = "no NetworkPolicy admits them" if port.is_blocked else "it serves metrics"
             by_reason.setdefault(reason, []).append(f"{name_of(port.service)}:{port.port['port']}")
+    if names := [f"Ingress {name_of(obj)}" for obj in release.of_kind("Ingress")]:
+        yield f"Services were called directly, not through the Ingress: {listed(names)}"
     for reason, names in by_reason.items():
         yield f"no calls were made to Service {listed(names)}: {reason}"
 
@@ -51,11 +57,7 @@ def untested_services(release: Release) -> Iterator[str]:
 def _labels_at_run_time(release: Release, service: Object) -> list[str]:
     """Return the labels that a Service waits for, if a program may give them to its pods."""
     selector = service["spec"].get("selector") or {}
-    may_label = any(
-        {"*", "pods"} & {*rule.get("resources", ())} and {"*", "patch", "update"} & {*rule["verbs"]}
-        for role in (*release.of_kind("Role"), *release.of_kind("ClusterRole"))
-        for rule in role.get("rules") or ()
-    )
+    may_label = release.permits("pods", "patch", "update")
     for workload in () if release.behind(service) else release.workloads:
         fixed = field(workload.manifest, "spec", "selector", "matchLabels", default={})
         wrong = [key for key in selector if workload.pod_labels.get(key) != selector[key]]
@@ -75,7 +77,11 @@ def _of_port(release: Release, port: ServicePort) -> Iterator[Problem]:
         other.service is port.service and not other.is_broken for other in release.ports
     )
     if not port.is_open:
-        is_sure = isinstance(port.target, str) or not release.ports_of(port.workloads[0])
+        # Declaring a port is optional, so a number is wrong only if another one goes unused.
+        workload = port.workloads[0]
+        declared = [entry for c in workload.containers for entry in c.get("ports") or ()]
+        has_unused = not release.ports_of(workload) and not all(map(is_auxiliary, declared))
+        is_sure = isinstance(port.target, str) or has_unused
         yield _with_wrong_port(
             port, Severity.OUTAGE if is_sure and not is_spare else Severity.ADVICE
         )
@@ -83,6 +89,24 @@ def _of_port(release: Release, port: ServicePort) -> Iterator[Problem]:
         yield from _with_wrong_policy(release, port, is_spare=is_spare)
     elif strays := [*port.strays, *_selected_jobs(release, port)]:
         yield _with_strays(port, strays[0])
+    elif not port.is_for_monitoring and not port.is_headless:
+        yield from _with_other_programs(port)
+
+
+def _with_other_programs(port: ServicePort) -> Iterator[Problem]:
+    """Yield the Service that shares its calls among different programs with the same port."""
+    wanted = name_of(port.service)
+    meant = max(port.workloads, key=lambda w: SequenceMatcher(None, wanted, w.label).ratio())
+    for other in port.workloads:
+        if _repository_of(port, other) != _repository_of(port, meant):
+            own = attrs.evolve(port, workloads=(meant,))
+            problem = _with_strays(own, other, "run another image")
+            effect = "some calls go to the wrong program"
+            yield attrs.evolve(problem, severity=Severity.ADVICE, effect=effect)
+
+
+def _repository_of(port: ServicePort, workload: Workload) -> str:
+    return re.sub(r"(:[^/]*)?(@.*)?$", "", port.served_by(workload)[0]["image"])
 
 
 def _selected_jobs(release: Release, port: ServicePort) -> Iterator[Workload]:
@@ -98,7 +122,7 @@ def _selected_jobs(release: Release, port: ServicePort) -> Iterator[Workload]:
             yield job
 
 
-def _with_strays(port: ServicePort, stray: Workload) -> Problem:
+def _with_strays(port: ServicePort, stray: Workload, why: str = "") -> Problem:
     workload, remedy = port.workloads[0], None
     own = sorted(workload.pod_labels.items() - stray.pod_labels.items())
     own = [(key, value) for key, value in own if not re.search("version|chart", key)]
@@ -109,7 +133,7 @@ def _with_strays(port: ServicePort, stray: Workload) -> Problem:
         Severity.ADVICE if port.is_for_monitoring or port.is_headless else Severity.OUTAGE,
         Cause.SELECTS_OTHERS,
         f"Service {name_of(port.service)} also selects the pods of {stray.kind} {stray.label}, "
-        f"which do not serve the port {port.target}",
+        f"which {why or f'do not serve the port {port.target}'}",
         port.service, workload=workload.label, remedy=remedy,
         effect="calls that go to these pods are refused",
     )  # fmt: skip

@@ -133,10 +133,18 @@ def test_a_metrics_port_gets_no_calls_and_is_not_the_application():
     assert release.why_not_application(release.workloads[0]) == "it only serves metrics"
 
 
+def test_a_controller_without_a_service_and_with_only_a_metrics_port_is_not_the_application():
+    web = Web()
+    web.container["ports"][0]["name"] = "metrics"
+    release = release_of([web.workload])
+    assert release.why_not_application(release.workloads[0]) == "it only serves metrics"
+
+
 def test_a_controller_that_elects_a_leader_is_the_application_only_if_it_is_called():
     web = Web()
+    add_webhook(web)
     web.container["args"] = ["--leader-elect"]
-    called, alone = release_of(web.objects), release_of(web.objects[:1])
+    called, alone = release_of(web.objects), release_of(web.objects[:2])
     assert not called.why_not_application(called.workloads[0])
     assert "elects a leader" in alone.why_not_application(alone.workloads[0])
 

@@ -1,0 +1,80 @@
+"""Finds the addresses in a workload's settings at which it cannot reach another one.
+
+All of these are advice, because only the program knows whether it uses a setting.
+"""
+
+import re
+from collections.abc import Iterator
+from difflib import get_close_matches
+from typing import Final
+
+from kactors.api.meta import name_of
+from kactors.api.objects import Object
+from kactors.plain_text import listed
+from kactors.resilience.network_policies import blocker_of, blocker_of_dns
+from kactors.resilience.problems import Cause, Problem, Severity
+from kactors.resilience.references import is_own_name
+from kactors.resilience.release import Release, Workload, template_of
+
+#: A Service with its port, as in ``db:5432``, or without one, as in ``DB_HOST=db``.
+_ADDRESS: Final = re.compile(
+    r"(?:(?<=://)|(?<![\w./$-]))(?P<name>[a-z][a-z0-9-]*)"
+    r"(?:\.(?P<namespace>[a-z0-9-]+)\.svc[a-z.]*)?:(?P<port>\d{2,5})(?![\w.-])"
+    r"|(?i:host(?:name)?)\"?[=:] ?\"?(?P<host>[a-z][a-z0-9-]*)\"?$",
+    re.MULTILINE,
+)
+
+
+def failing_connections(release: Release) -> Iterator[Problem]:
+    """Yield the unknown names and ports of Services, and the NetworkPolicies in between."""
+    policies = release.of_kind("NetworkPolicy")
+    for caller in release.workloads:
+        for match in _ADDRESS.finditer(release.settings_of(caller)):
+            name, namespace = match["name"] or match["host"], match["namespace"] or caller.namespace
+            yield from _of_address(release, caller, namespace, name, int(match["port"] or 0))
+        if policy := blocker_of_dns(policies, _pod_of(caller)):
+            title = f"the NetworkPolicy {name_of(policy)} lets {caller.label} send no DNS queries"
+            yield _advice(Cause.POLICY_BLOCKS, title, policy, caller)
+
+
+def _of_address(
+    release: Release, caller: Workload, namespace: str, name: str, number: int
+) -> Iterator[Problem]:
+    services = {name_of(service): service for service in release.of_kind("Service", namespace)}
+    start = f"the settings of {caller.label} name"
+    if name not in services:
+        is_pod = re.search(r"-\d+$", name)
+        if services and is_own_name(release, name) and not is_pod and not release.has_operator:
+            (near,) = get_close_matches(name, services, n=1, cutoff=0)
+            title = f"{start} the host {name}, which is no Service; the closest one is {near}"
+            yield _advice(Cause.ADDRESS, title, caller.manifest, caller)
+        return
+    spec = services[name]["spec"]
+    numbers = [port["port"] for port in spec.get("ports") or ()]
+    is_proxied = spec.get("selector") and spec.get("clusterIP") != "None"
+    if number and number not in numbers and is_proxied:
+        title = f"{start} {name}:{number}, but that Service has only {listed(map(str, numbers))}"
+        yield _advice(Cause.ADDRESS, title, caller.manifest, caller)
+    for port in release.ports:
+        is_meant = port.port["port"] == number if number else len(numbers) == 1
+        if port.service is services[name] and is_meant and not port.is_broken:
+            callee = port.workloads[0]
+            target = port.served_by(callee)[1], port.protocol
+            policies = release.of_kind("NetworkPolicy")
+            policy = blocker_of(policies, _pod_of(caller), _pod_of(callee), target)
+            if policy and callee is not caller:
+                title = (
+                    f"the NetworkPolicy {name_of(policy)} keeps {caller.label} from calling "
+                    f"Service {name}, which its settings name"
+                )
+                yield _advice(Cause.POLICY_BLOCKS, title, policy, caller)
+
+
+def _pod_of(workload: Workload) -> Object:
+    metadata = {"namespace": workload.namespace, "labels": workload.pod_labels}
+    return (template_of(workload.manifest) or {}) | {"metadata": metadata}
+
+
+def _advice(cause: Cause, title: str, subject: Object, caller: Workload) -> Problem:
+    effect = "these connections fail"
+    return Problem(Severity.ADVICE, cause, title, subject, workload=caller.label, effect=effect)

@@ -1,0 +1,41 @@
+"""What the manifests tell a program, and what its names and flags tell about it."""
+
+import re
+from collections.abc import Iterable
+from typing import Final
+
+from kactors.api.meta import name_of
+from kactors.api.objects import Object
+from kactors.scenario.manifest_files import leaves_of
+
+MONITORING: Final = re.compile("metrics|servicemonitor|telemetry|pprof|exporter")
+_LEADER_ELECTION: Final = re.compile(r"(?im)leader[-_.]?elect(?!.*[=:] ?\"?false)")
+
+
+def settings_in(container: Object) -> str:
+    """Return the command line of a container and its variables as ``NAME=value``, one a line."""
+    variables = [f"{v['name']}={v.get('value', '?')}" for v in container.get("env") or ()]
+    return "\n".join([*container.get("command", ()), *container.get("args", ()), *variables])
+
+
+def settings_of_pod(spec: Object, config_maps: Iterable[Object]) -> str:
+    """Return the settings of a pod's containers, and the entries of ConfigMaps that it uses."""
+    lines = list(map(settings_in, (*spec["containers"], *spec.get("initContainers", ()))))
+    data = {name_of(config_map): config_map.get("data", {}) for config_map in config_maps}
+    for path, source in leaves_of(spec):
+        if path[-1] in {"configMap", "configMapRef", "configMapKeyRef"}:
+            keys = [item["key"] for item in (source, *source.get("items", ())) if "key" in item]
+            entries = data.get(source.get("name"), {}).items()
+            lines += [f"{key}={value}" for key, value in entries if key in keys or not keys]
+    return "\n".join(lines)
+
+
+def elects_leader(settings: str) -> bool:
+    """Return whether settings switch on leader election, or configure it."""
+    return bool(_LEADER_ELECTION.search(settings))
+
+
+def is_auxiliary(port: Object) -> bool:
+    """Return whether the name of a container's port says that it is for metrics or probes."""
+    name = port.get("name", "")
+    return bool(MONITORING.search(name) or re.search("health|probe|read[iy]|live", name))

@@ -1,0 +1,260 @@
+"""Parts of a release that contradict each other are named without any event."""
+
+import pytest
+
+from kactors.resilience.impact import Impact
+from kactors.resilience.obstacles import obstacles_in
+from kactors.resilience.repair import changed
+from kactors.resilience.services import broken_services
+from kactors.resilience.trial import Trial
+from tests.resilience.releases import HOSTNAME, Web
+from tests.resilience.test_whole_release import installation_of, release_of
+
+MISTAKES = {}
+
+
+def mistake(severity, cause, words):
+    """Register an edit of `Web` that is a mistake, or with ``right`` its correct twin."""
+
+    def register(edit):
+        MISTAKES[edit.__name__] = edit, severity, cause, words
+
+    return register
+
+
+def problems_of(release):
+    """Return the problems of a release whose rollout has succeeded."""
+    impacts = {workload.label: Impact(event="rollout") for workload in release.workloads}
+    trial = Trial(installation_of(release), runs=[(None, impacts)])
+    return [*broken_services(release, has_operator=release.has_operator), *obstacles_in(trial)]
+
+
+def add(web, version, kind, name, **fields):
+    web.objects.append({"apiVersion": version, "kind": kind, "metadata": {"name": name}, **fields})
+
+
+def add_ingress(web, name, port):
+    backend = {"service": {"name": name, "port": {"number": port}}}
+    web.add("networking.k8s.io/v1", "Ingress", {"defaultBackend": backend})
+
+
+def add_database(web, address="web-db:80"):
+    web.objects += Web("web-db").objects
+    web.container["env"] = [{"name": "DATABASE", "value": f"postgres://{address}/shop"}]
+
+
+def add_binding(web, account, role="web"):
+    group = "rbac.authorization.k8s.io"
+    add(web, "v1", "ServiceAccount", "web")
+    add(web, f"{group}/v1", "Role", "web", rules=[])
+    subjects = [{"kind": "ServiceAccount", "name": "web", "namespace": account}]
+    reference = {"apiGroup": group, "kind": "Role", "name": role}
+    add(web, f"{group}/v1", "RoleBinding", "web", subjects=subjects, roleRef=reference)
+    web.pod["serviceAccountName"] = "web"
+
+
+@mistake("outage", "missing-backend", "has only web")
+def ingress_to_unknown_service(web, right):
+    add_ingress(web, "login" if right else "web-http", 80)
+
+
+@mistake("outage", "missing-backend", "has only 80")
+def ingress_to_unknown_port(web, right):
+    add_ingress(web, "web", 80 if right else 443)
+
+
+@mistake("outage", "missing-backend", "HTTPRoute web")
+def route_to_unknown_port(web, right):
+    rule = {"backendRefs": [{"name": "web", "port": 80 if right else 81}]}
+    web.add("gateway.networking.k8s.io/v1", "HTTPRoute", {"rules": [rule]})
+
+
+@mistake("outage", "missing-backend", "it is in default")
+def api_service_in_another_namespace(web, right):
+    service = {"name": "web", "namespace": "default" if right else "kube-system", "port": 80}
+    spec = {"group": "a.example", "version": "v1", "groupPriorityMinimum": 1, "versionPriority": 1}
+    web.add("apiregistration.k8s.io/v1", "APIService", spec | {"service": service}, "v1.a.example")
+
+
+@mistake("broken", "missing-object", "it has web, which no pod uses")
+def secret_under_another_name(web, right):
+    add(web, "v1", "Secret", "web", stringData={"a": "1"})
+    source = {"secretKeyRef": {"name": "web" if right else "web-secret", "key": "a"}}
+    web.container["env"] = [{"name": "A", "valueFrom": source}]
+
+
+@mistake("advice", "missing-object", "needs Secret web-tls")
+def secret_that_nothing_creates(web, right):
+    web.pod["volumes"] = [{"name": "tls", "secret": {"secretName": "web-tls"}}]
+    if right:
+        web.add("cert-manager.io/v1", "Certificate", {"secretName": "web-tls"})
+
+
+@mistake("broken", "missing-object", "needs ServiceAccount web-server")
+def account_under_another_name(web, right):
+    add(web, "v1", "ServiceAccount", "web")
+    web.pod["serviceAccountName"] = "web" if right else "web-server"
+
+
+@mistake("advice", "permissions", "is for other/web")
+def binding_for_another_namespace(web, right):
+    add_binding(web, "default" if right else "other")
+
+
+@mistake("advice", "permissions", "runs as default/default")
+def unused_account(web, right):
+    add_binding(web, "default")
+    web.pod["serviceAccountName"] = "web" if right else ""
+
+
+@mistake("advice", "permissions", "grants Role web-role")
+def binding_without_its_role(web, right):
+    add_binding(web, "default", "view" if right else "web-role")
+
+
+@mistake("advice", "service-name", "headless Service is web")
+def stateful_set_under_another_service(web, right):
+    web.as_kind("StatefulSet")
+    web.service["clusterIP"] = "None"
+    web.spec["serviceName"] = "web" if right else "peers"
+
+
+@mistake("advice", "wrong-address", "closest one is web-db")
+def unknown_host(web, right):
+    add_database(web, "db.example.com:80" if right else "web-database:80")
+
+
+@mistake("advice", "wrong-address", "has only 80")
+def port_of_the_pod_in_an_address(web, right):
+    add_database(web, f"web-db.default.svc.cluster.local:{80 if right else 8080}")
+
+
+@mistake("advice", "network-policy", "keeps web from calling Service web-db")
+def policy_for_other_clients(web, right):
+    add_database(web)
+    rule = {"from": [{"podSelector": {"matchLabels": {"app": "web" if right else "wbe"}}}]}
+    spec = {"podSelector": {"matchLabels": {"app": "web-db"}}, "ingress": [rule]}
+    web.add("networking.k8s.io/v1", "NetworkPolicy", spec)
+
+
+@mistake("advice", "network-policy", "no DNS queries")
+def egress_without_dns(web, right):
+    rule = {"ports": [{"port": 53, "protocol": "UDP" if right else "TCP"}]}
+    spec = {"podSelector": {}, "policyTypes": ["Egress"], "egress": [rule]}
+    web.add("networking.k8s.io/v1", "NetworkPolicy", spec)
+
+
+@mistake("advice", "service-selects-others", "run another image")
+def two_programs_with_one_port(web, right):
+    other = Web("cache")
+    other.container["image"] = "web:canary" if right else "cache:1"
+    for part in (web, other):
+        part.spec["template"]["metadata"] = {"labels": {"app": part.name, "shop": "a"}}
+    web.service["selector"] = {"shop": "a"}
+    web.objects.append(other.workload)
+
+
+@mistake("outage", "service-selector", "selects no pod")
+def wrong_selector_beside_a_monitor(web, right):
+    web.service["selector"]["app"] = "wbe"
+    web.add(*(("a.example/v1", "Database") if right else ("a.example/v1", "ServiceMonitor")), {})
+
+
+@mistake("advice", "probe-port", "names the port 80")
+def probe_of_the_port_of_the_service(web, right):
+    web.container["readinessProbe"]["httpGet"]["port"] = 80
+    web.container["args"] = ["--health=:80"] * right
+
+
+@mistake("advice", "probe-scheme", "with TLS_CERT_FILE")
+def plain_probe_of_a_server_with_a_certificate(web, right):
+    web.container["env"] = [{"name": "DB_" * right + "TLS_CERT_FILE", "value": "/tls/tls.crt"}]
+
+
+@mistake("advice", "probe-scheme", "another probe")
+def probes_with_two_schemes(web, right):
+    scheme = "HTTP" if right else "HTTPS"
+    web.container["livenessProbe"] = {"httpGet": {"port": 8080, "scheme": scheme}}
+
+
+@mistake("advice", "localhost", "which is the node")
+def probe_of_localhost(web, right):
+    web.container["readinessProbe"]["httpGet"]["host"] = "" if right else "127.0.0.1"
+
+
+@mistake("advice", "localhost", "listens only on localhost")
+def server_on_localhost(web, right):
+    web.container["args"] = ["--listen-address", f"{'0.0.0.0' if right else '127.0.0.1'}:8080"]
+
+
+@mistake("advice", "killed-at-start", "expects a start of 60 s")
+def liveness_before_readiness(web, right):
+    web.container["readinessProbe"]["initialDelaySeconds"] = 20 if right else 60
+    web.container["livenessProbe"] = {"httpGet": {"port": "http"}}
+
+
+@mistake("advice", "port-conflict", "declare the port 8080")
+def sidecar_on_the_same_port(web, right):
+    ports = [{"containerPort": 8081 if right else 8080}]
+    web.pod["containers"].append({"name": "proxy", "image": "proxy:1", "ports": ports})
+
+
+@mistake("broken", "container-config", "memory limit of only 512m")
+def memory_in_thousandths_of_a_byte(web, right):
+    web.container["resources"] = {"limits": {"memory": "512M" if right else "512m"}}
+
+
+@mistake("advice", "multi-attach", "if that PVC, which the release lacks, is ReadWriteOnce")
+def rolling_update_with_an_existing_claim(web, right):
+    web.pod["volumes"] = [{"name": "data", "persistentVolumeClaim": {"claimName": "files"}}]
+    web.spec["replicas"] = 2 if right else 1
+
+
+@mistake("advice", "no-room-for-surge", "needs 3 nodes")
+def surge_with_one_pod_for_each_node(web, right):
+    web.keep_apart(HOSTNAME)
+    web.roll(maxUnavailable=int(right))
+
+
+@mistake("advice", "no-room-for-surge", "host port")
+def surge_with_a_host_port(web, right):
+    web.container["ports"][0]["hostPort"] = 0 if right else 80
+
+
+@mistake("advice", "pod-affinity", "selects no pod")
+def affinity_to_nothing(web, right):
+    web.keep_apart(HOSTNAME, "web" if right else "wbe")
+    web.pod["affinity"] = {"podAffinity": web.pod["affinity"]["podAntiAffinity"]}
+
+
+@mistake("advice", "grace-period", "all of its grace period of 5 s")
+def hook_as_long_as_the_grace_period(web, right):
+    web.pod["terminationGracePeriodSeconds"] = 6 if right else 5
+
+
+def release_with(name, *, right):
+    web = Web()
+    MISTAKES[name][0](web, right)
+    return release_of(web.objects)
+
+
+@pytest.mark.parametrize("name", MISTAKES)
+def test_a_contradiction_is_named_and_is_gone_with_its_remedy_and_in_its_twin(name):
+    _, severity, cause, words = MISTAKES[name]
+    release = release_with(name, right=False)
+    (problem,) = problems_of(release)
+    assert (problem.severity, problem.cause) == (severity, cause)
+    assert words in problem.title
+    if problem.remedy is not None:
+        assert problems_of(changed(release, problem.remedy.changes, 37)) == []
+    assert problems_of(release_with(name, right=True)) == []
+
+
+def test_two_daemon_sets_cannot_have_the_same_host_port():
+    webs = [Web("logs"), Web("traces")]
+    for web in webs:
+        web.as_kind("DaemonSet")
+        web.container["ports"][0]["hostPort"] = 8080
+    release = release_of([web.workload for web in webs])
+    (problem,) = obstacles_in(Trial(installation_of(release), down={"logs": "it is pending"}))
+    assert (problem.severity, problem.cause) == ("broken", "port-conflict")
