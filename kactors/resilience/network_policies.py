@@ -48,9 +48,9 @@ def blocker_of(
 def blocker_of_dns(policies: Sequence[Object], pod: Object) -> Object | None:
     """Return a policy that lets a pod make some connections, but none to any DNS server."""
     rules = [p for p in map(with_test_clients, policies) if p["spec"].get("egress")]
-    server = {"metadata": {"namespace": "kube-system", "labels": {"k8s-app": "kube-dns"}}}
+    metadata = {"namespace": "kube-system", "labels": {"k8s-app": "kube-dns"}}
     ports = [{"name": "dns", "containerPort": 53, "protocol": "UDP"}]
-    server["spec"] = {"containers": [{"ports": ports}]}
+    server = {"metadata": metadata, "spec": {"containers": [{"ports": ports}]}}
     return _blocker(rules, EGRESS, pod, server, (53, "UDP"))
 
 

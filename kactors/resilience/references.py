@@ -21,7 +21,7 @@ from kactors.scenario.manifest_files import leaves_of
 _INSTANCE: Final = ("app.kubernetes.io/instance", "release")
 #: The paths of the fields that name an object of each kind.
 _USES: Final = {
-    "Secret": re.compile(r"[sS]ecret\w*(\.\d+)?(\.name)?$"),
+    "Secret": re.compile(r"(?i)secret\w*(\.\d+)?(\.name)?$"),
     "ConfigMap": re.compile(r"configMap\w*\.name$"),
     "ServiceAccount": re.compile(r"serviceAccount(Name)?$"),
     "PersistentVolumeClaim": re.compile(r"claimName$"),
@@ -66,12 +66,13 @@ def _wrong_backend(release: Release, obj: Object, named: Object) -> Iterator[Pro
     port = port.get("name") or port.get("number") if isinstance(port, dict) else port
     namespace = named.get("namespace") or namespace_of(obj)
     services = {name_of(service): service for service in release.of_kind("Service", namespace)}
-    ports = {key: service["spec"].get("ports") or () for key, service in services.items()}
+    ports = {key: service["spec"].get("ports") or [] for key, service in services.items()}
     fitting = [key for key in ports if any(port in (p["port"], p.get("name")) for p in ports[key])]
     # With this name, the load balancer of AWS takes the backend from an annotation.
-    if name in fitting or port in (None, "use-annotation") or ports.get(name) == ():
+    if name in fitting or port in (None, "use-annotation") or ports.get(name) == []:
         return
-    title, right = f"{obj['kind']} {name_of(obj)} sends calls to Service {name}", None
+    title = f"{obj['kind']} {name_of(obj)} sends calls to Service {name}"
+    right: Object | None
     if name in services:
         numbers = [str(p["port"]) for p in ports[name]]
         title += f" at the port {port}, but it has only {listed(numbers)}"

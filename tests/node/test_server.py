@@ -20,7 +20,9 @@ SAID = {"pull-seconds": "1", "up-seconds": "0.1", "cpu-milli": "500", "memory-by
 def cluster() -> Iterator[NodeCluster]:
     """Give a node with one pod that runs."""
     with NodeCluster() as made:
-        made.run_pod(behaviour=SAID, containers=[container(readinessProbe={"httpGet": {}})])
+        made.run_pod(
+            behaviour=SAID, containers=[container(readinessProbe={"httpGet": {"port": 80}})]
+        )
         made.until_ready("web")
         yield made
 

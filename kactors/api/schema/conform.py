@@ -202,16 +202,18 @@ def _check_float(value: Any, location: Place | None, _: list[str]) -> Any:
 def _check_bytes(value: Any, location: Place | None, _: list[str]) -> Any:
     if value.__class__ is not str:
         raise _Mistyped(json_type(value), "[]uint8", location)
+    # Go's decoder skips line breaks, which a block of text in YAML always has.
+    joined = value.replace("\n", "").replace("\r", "")
     try:
-        base64.b64decode(value, validate=True)
+        base64.b64decode(joined, validate=True)
     except (binascii.Error, ValueError):
         raise BadRequest(f"illegal base64 data at input byte {_first_illegal(value)}") from None
-    return value
+    return joined
 
 
 def _first_illegal(text: str) -> int:
     """Return the position of the first character that upstream's base64 decoder rejects."""
-    match = re.match(r"[A-Za-z0-9+/]*", text)
+    match = re.match(r"[A-Za-z0-9+/\r\n]*", text)
     end = match.end() if match else 0
     return end if end < len(text.rstrip("=")) else len(text) - len(text) % 4
 

@@ -88,6 +88,7 @@ def test_what_is_no_object() -> None:
 def test_base64() -> None:
     """The data of a Secret must be in it."""
     assert conform("core.v1.Secret", {"data": {"a": "YQ=="}}).obj == {"data": {"a": "YQ=="}}
+    assert conform("core.v1.Secret", {"data": {"a": "YQ\n==\n"}}).obj == {"data": {"a": "YQ=="}}
     with pytest.raises(BadRequest, match="illegal base64 data at input byte 0"):
         conform("core.v1.Secret", {"data": {"a": "?"}})
     with pytest.raises(BadRequest, match="uint8"):
