@@ -120,13 +120,14 @@ def run(
 
     PATH can also be a Helm chart, a kustomization, or a folder or file of manifests ('-' reads
     standard input). These go through rollouts, drains, and the loss of a node, a zone and the
-    control plane. The result is a table of outages, and a verified patch for each of their causes.
+    control plane. The result is a table of outages, and a verified fix for each of their causes.
 
     Ctrl-C ends the command with the results so far.
 
     Examples:
       kactors run ./chart --values production.yaml --report report.html
       kactors run manifests/ --assume start=40s --max-outage zone-loss=10m
+      kactors run ./chart --fail-on outage --accept db:one-disk --no-fixes --sarif chart.sarif
       kactors run zone-loss --seed 7 --report report.html
       kactors run my_scenario.py --keep-going
       kactors run shop.py --images images.tar

@@ -4,18 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 import click
 
+from kactors import platforms
 from kactors.cli.interrupts import interrupts
 from kactors.cli.loading import loading_modules
 from kactors.cli.options import kubernetes_option
 from kactors.cli.output import OutputPath, echo
 from kactors.cli.progress import StatusLine
 from kactors.cli.scenarios import BROKEN, ScenarioFile
+from kactors.cli.shared_options import shared_option
 from kactors.errors import KactorsError
 from kactors.safe_output import is_stdout
+from kactors.search_options import JOBS
+
+if TYPE_CHECKING:
+    from kactors.resilience.result import Result
 
 CommandT = TypeVar("CommandT", bound=Callable[..., Any])
 
@@ -80,6 +86,33 @@ _OPTIONS: Final[dict[str, Callable[[Any], Any]]] = {
         help="Manifests: accept lost calls outside of outages, such as 1% or rollout=1%. Can be "
         "repeated.  [default: only those to a node that was just lost]",
     ),
+    "fail_on": click.option(
+        "--fail-on",
+        type=click.Choice(("broken", "outage", "advice")),
+        help="Manifests: fail only on findings of this severity or a worse one.  [default: advice]",
+    ),
+    "accept": click.option(
+        "--accept",
+        metavar="[NAME:]CAUSE",
+        multiple=True,
+        help="Manifests: accept a finding, such as db:one-disk, or all with a cause. Can be "
+        "repeated.",
+    ),
+    "accept_warning": click.option(
+        "--accept-warning",
+        metavar="TEXT",
+        multiple=True,
+        help="Manifests: accept the warnings that contain TEXT, even with --strict. Can be "
+        "repeated.",
+    ),
+    "fixes": click.option(
+        "--fixes/--no-fixes",
+        default=True,
+        help="Manifests: search for a fix of each finding, and verify it.  [default: fixes]",
+    ),
+    "jobs": shared_option(
+        JOBS, "-j", default=platforms.usable_cores, default_text="one for each core"
+    ),
     "baseline": click.option(
         "--baseline",
         type=_FILE,
@@ -90,6 +123,12 @@ _OPTIONS: Final[dict[str, Callable[[Any], Any]]] = {
         type=OutputPath(),
         metavar="FILE",
         help="Manifests: write a summary for a pull request to FILE.",
+    ),
+    "sarif": click.option(
+        "--sarif",
+        type=OutputPath(),
+        metavar="FILE",
+        help="Manifests: write the findings with their files and lines to FILE, for code scanning.",
     ),
     "patches": click.option(
         "--patches",
@@ -139,7 +178,10 @@ def _refuse_other_options(context: click.Context, *, release: bool) -> None:
         name = parameter.name or ""
         is_given = context.get_parameter_source(name) is click.core.ParameterSource.COMMANDLINE
         if is_given and name not in _COMMON and (name in _OPTIONS) != release:
-            path, option = context.params["scenario"], parameter.opts[-1]
+            path, option = (
+                context.params["scenario"],
+                (parameter.opts + parameter.secondary_opts)[-1],
+            )
             raise click.UsageError(
                 f"{option} is for scenarios, and {path} has manifests. --write-events turns the "
                 "events into scenarios."
@@ -152,8 +194,10 @@ def _run_release(context: click.Context, path: Path) -> int:
     """Check a release with the options of the command; return the exit status."""
     with loading_modules():
         from kactors.resilience.command import BadOptions, check_release, write_files
+        from kactors.resilience.text import finding_lines, table_lines
 
-    options = context.params
+    options, headlines = context.params, []
+    is_quiet = any(is_stdout(options[name]) for name in ("json_file", "markdown", "sarif"))
     try:
         with interrupts() as interrupted, StatusLine() as line:
 
@@ -162,15 +206,22 @@ def _run_release(context: click.Context, path: Path) -> int:
                 line.show(progress)
                 return interrupted()
 
-            result = check_release(path, options, look)
+            def show_table(early: Result) -> None:
+                """Print what is known before the search for fixes."""
+                headlines.append(early.judgement.headline)
+                if not is_quiet:
+                    line.clear()
+                    echo("\n".join(table_lines(early)))
+
+            result = check_release(path, options, look, show_table)
     except BadOptions as problem:
         raise click.UsageError(str(problem)) from None
     except KactorsError as problem:
         echo(f"Error: {problem}", err=True)
         return BROKEN
     write_files(result, options)
-    if not is_stdout(options["json_file"]) and not is_stdout(options["markdown"]):
-        from kactors.resilience.text import terminal_lines
-
-        echo("\n".join(terminal_lines(result)))
+    if not is_quiet:
+        echo("\n".join(finding_lines(result)))
+        if result.judgement.headline not in headlines:  # the search was interrupted
+            echo(f"{result.name}: {result.judgement.headline}")
     return result.judgement.exit_status

@@ -7,17 +7,18 @@ measured impact, which `check` then tests by applying its remedy and running the
 from collections.abc import Iterator
 from typing import Final
 
-from kactors.api.objects import field
+from kactors.api.objects import Object, field
 from kactors.controllers.deployment.rolling import limits_of
 from kactors.controllers.fields import scaled_value
 from kactors.plain_text import listed
 from kactors.resilience.assumptions import allowed_start_s
 from kactors.resilience.events import DRAINS, LOSSES, ROLLOUTS
-from kactors.resilience.impact import Impact
+from kactors.resilience.impact import Impact, Obstacle
 from kactors.resilience.installation import Installation
 from kactors.resilience.limits import Limits
+from kactors.resilience.near_misses import budget_miss, meant_budget, meant_spreading
 from kactors.resilience.problems import INSTALL, Cause, Severity
-from kactors.resilience.release import Workload
+from kactors.resilience.release import HOSTNAME, Release, Workload
 from kactors.whatif.budgets import rule_of
 
 _NEVER_ENDS: Final = (Cause.BUDGET_BLOCKS, Cause.DISK_IN_ROLLOUT, Cause.NO_ROOM_FOR_SURGE)
@@ -49,16 +50,25 @@ def causes_of(
             yield Cause.LOST_NODE_CALLED
 
 
-def cause_at_start(installation: Installation, workload: Workload, reason: str) -> Cause | None:
+def cause_at_start(installation: Installation, workload: Workload, impact: Impact) -> Cause | None:
     """Return why a workload does not come up; None if that may be the simulation's fault."""
     start_s = installation.assumptions.of(workload).start_s(workload)
     if any(allowed_start_s(container) < start_s for container in workload.containers):
         return Cause.KILLED_AT_START if installation.is_simulated(workload) else None
-    if _waits_for_disk(installation, workload, reason):
+    if impact.obstacle is Obstacle.DISK:
         return Cause.ONE_DISK
-    is_refused = "could not create a pod" in reason
-    lacks_node = "nodes are available" in reason and installation.cluster.is_given
-    return Cause.DOES_NOT_START if is_refused or lacks_node else None
+    lacks_node = impact.obstacle is Obstacle.NO_NODE and installation.cluster.is_given
+    return Cause.DOES_NOT_START if impact.obstacle is Obstacle.REFUSED or lacks_node else None
+
+
+def subject_of(cause: Cause, release: Release, workload: Workload) -> Object:
+    """Return the object that has to change."""
+    others: list[Object | None] = []
+    if cause in {Cause.BUDGET_BLOCKS, Cause.NO_BUDGET}:
+        others = [*release.budgets_of(workload), meant_budget(release, workload)]
+    elif cause is Cause.TOO_FEW_REPLICAS:
+        others = [workload.autoscaler]
+    return next(filter(None, others), workload.manifest)
 
 
 def severity_of(
@@ -87,23 +97,16 @@ def unprobed_containers(installation: Installation, workload: Workload) -> dict[
     return unprobed
 
 
-def _waits_for_disk(installation: Installation, workload: Workload, reason: str) -> bool:
-    """Return whether a pod does not start because of a disk that it shares with another one."""
-    signs = ("Multi-Attach", "ReadWriteOncePod", "PersistentVolume's node affinity")
-    return bool(installation.release.disks_of(workload)) and any(sign in reason for sign in signs)
-
-
 def _stuck_cause(installation: Installation, workload: Workload, impact: Impact) -> Cause:
+    release, obstacle = installation.release, impact.obstacle
     if impact.event in DRAINS:
-        is_covered = installation.release.budgets_of(workload)
-        if "not ready" in impact.stuck and _is_pinned(installation, workload, impact):
-            return Cause.PINNED
-        return (
-            Cause.BUDGET_BLOCKS if is_covered and "not ready" not in impact.stuck else Cause.UNKNOWN
-        )
-    if _waits_for_disk(installation, workload, impact.stuck):
+        if obstacle in {Obstacle.NONE, Obstacle.REFUSED}:
+            return Cause.BUDGET_BLOCKS if release.budgets_of(workload) else Cause.UNKNOWN
+        return Cause.PINNED if _is_pinned(installation, workload, impact) else Cause.UNKNOWN
+    if obstacle is Obstacle.DISK:
         return Cause.DISK_IN_ROLLOUT
-    lacks_room = "nodes are available" in impact.stuck or "exceeded quota" in impact.stuck
+    has_quota = release.of_kind("ResourceQuota", workload.namespace)
+    lacks_room = obstacle is Obstacle.NO_NODE or (obstacle is Obstacle.REFUSED and has_quota)
     return Cause.NO_ROOM_FOR_SURGE if lacks_room else Cause.UNKNOWN
 
 
@@ -129,7 +132,7 @@ def _outage_cause(installation: Installation, workload: Workload, impact: Impact
         return Cause.TOO_FEW_REPLICAS
     if impact.event in LOSSES and impact.struck > spare:
         return Cause.NOT_SPREAD
-    if impact.event in DRAINS and _evicted_at_once(installation, workload, pods) > spare:
+    if impact.event in DRAINS and evicted_at_once(installation.release, workload, pods) > spare:
         return Cause.NO_BUDGET
     return Cause.NO_READINESS if is_unprobed and impact.event in DRAINS else Cause.UNKNOWN
 
@@ -145,19 +148,17 @@ def _replaced_at_once(workload: Workload, pods: int) -> int:
     return limits_of({"spec": spec | {"replicas": pods}}).max_unavailable
 
 
-def _evicted_at_once(installation: Installation, workload: Workload, pods: int) -> int:
+def evicted_at_once(release: Release, workload: Workload, pods: int) -> int:
     """Return how many pods the workload's PodDisruptionBudget lets go together."""
     allowed = [pods]
-    for budget in installation.release.budgets_of(workload):
+    for budget in release.budgets_of(workload):
         spec = budget["spec"]
         if "maxUnavailable" in spec:
             allowed.append(scaled_value(spec["maxUnavailable"], pods, round_up=True))
         elif "minAvailable" in spec:
             # A budget that also covers other workloads may be satisfied by their pods alone.
             covered = [
-                other.replicas
-                for other in installation.release.workloads
-                if budget in installation.release.budgets_of(other)
+                other.replicas for other in release.workloads if budget in release.budgets_of(other)
             ]
             total = sum(covered)
             allowed.append(total - scaled_value(spec["minAvailable"], total, round_up=True))
@@ -184,6 +185,8 @@ def title_of(cause: Cause, installation: Installation, workload: Workload, impac
     strategy = field(workload.manifest, "spec", "strategy", "type")
     has_hook = any(field(container, "lifecycle", "preStop") for container in workload.containers)
     is_zonal = impact.event == "zone-loss"
+    meant = meant_budget(release, workload)
+    no_budget = budget_miss(meant, workload) if meant else f"{name} has no PodDisruptionBudget"
     titles = {
         Cause.KILLED_AT_START: (
             f"the probes of {name} kill it before its {traits.start_s(workload):g} s start is over"
@@ -211,12 +214,9 @@ def title_of(cause: Cause, installation: Installation, workload: Workload, impac
         Cause.NO_BUDGET: (
             f"the PodDisruptionBudget {rules} lets drains evict too many pods of {name} at once"
             if budgets
-            else f"{name} has no PodDisruptionBudget, so drains may evict all its pods at once"
+            else f"{no_budget}, so drains may evict all its pods at once"
         ),
-        Cause.NOT_SPREAD: (
-            f"nothing keeps the pods of {name} "
-            f"{'in different zones' if is_zonal else 'on different nodes'}"
-        ),
+        Cause.NOT_SPREAD: _why_together(release, workload, is_zonal=is_zonal),
         Cause.TOO_FEW_REPLICAS: (
             f"{name} has a single replica" if pods == 1 else f"{name} needs all its {pods} replicas"
         ),
@@ -233,3 +233,12 @@ def title_of(cause: Cause, installation: Installation, workload: Workload, impac
         return titles[cause]
     effect = impact.stuck or ("it is down" if impact.outage_s else "it loses calls")
     return f"{name} does not survive {impact.description}: {effect}"
+
+
+def _why_together(release: Release, workload: Workload, *, is_zonal: bool) -> str:
+    if slip := meant_spreading(release, workload):
+        return slip[0]
+    if is_zonal and any(workload.spreads_over(HOSTNAME, required=how) for how in (True, False)):
+        return f"the pods of {workload.label} are kept on different nodes, but not zones"
+    where = "in different zones" if is_zonal else "on different nodes"
+    return f"nothing keeps the pods of {workload.label} {where}"

@@ -1,6 +1,6 @@
 """The check of a release from its objects to its result."""
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 
 import attrs
 
@@ -13,7 +13,9 @@ from kactors.resilience.events import EVENTS
 from kactors.resilience.findings import Finding, findings_of
 from kactors.resilience.installation import Installation
 from kactors.resilience.intake import Intake, take_in
-from kactors.resilience.limits import Baseline, Limits
+from kactors.resilience.limits import Baseline, Limits, parse_accepted
+from kactors.resilience.near_misses import budget_miss, meant_budget
+from kactors.resilience.problems import Severity
 from kactors.resilience.release import template_of
 from kactors.resilience.repair import Repair
 from kactors.resilience.result import Result
@@ -21,6 +23,7 @@ from kactors.resilience.services import untested_services
 from kactors.resilience.sizing import like_dump, sized_for
 from kactors.resilience.trial import Progress, Trial, run_trial
 from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.manifest_files import Origin
 from kactors.whatif.dump import Dump
 
 
@@ -34,9 +37,11 @@ class Check:
         dump: the user's cluster; by default one is sized to fit.
         events: the events to run.
         images: the paths of images whose containers are real programs.
-        assume, max_outage, max_lost: the values of the options with these names.
+        assume, max_outage, max_lost, accept, accept_warning, fail_on, fixes, strict: the values of
+            the options with these names.
         processes: the number of events that run at the same time.
         ignored: sentences about input that was not read.
+        origins: the file of each object, by its kind and name.
     """
 
     name: str = "the release"
@@ -49,13 +54,27 @@ class Check:
     assume: Sequence[str] = ()
     max_outage: Sequence[str] = ()
     max_lost: Sequence[str] = ()
+    accept: Sequence[str] = ()
+    accept_warning: Sequence[str] = ()
+    fail_on: Severity = attrs.field(default=Severity.ADVICE, converter=Severity)
+    fixes: bool = True
+    strict: bool = False
     baseline: Baseline | None = None
     seed: int = 0
     processes: int = 1
     ignored: Sequence[str] = ()
+    origins: Mapping[tuple[str, str], Origin] = attrs.field(factory=dict)
 
-    def run(self, objects: Iterable[Object], progress: Progress = lambda _: False) -> Result:
-        """Run all events against a release, and find and verify a patch for each finding.
+    def run(
+        self,
+        objects: Iterable[Object],
+        progress: Progress = lambda _: False,
+        on_table: Callable[[Result], None] = lambda _: None,
+    ) -> Result:
+        """Run all events against a release, and find and verify a fix for each finding.
+
+        Args:
+            on_table: receives the result before the search for fixes.
 
         Raises:
             InvalidScenario: an object or a setting is invalid, or there is no workload.
@@ -66,42 +85,74 @@ class Check:
         )
         installation = self._installation(intake)
         limits = Limits.parse(self.max_outage, self.max_lost, intake.release)
+        accepted = {text: parse_accepted(text, intake.release) for text in self.accept}
         phases = iter(["the events"])
 
         def run(version: Installation, kinds: Collection[str]) -> Trial:
-            phase = next(phases, "verifying patches")
+            phase = next(phases, "verifying fixes")
             return run_trial(
                 version, kinds, seed=self.seed, processes=self.processes,
                 progress=lambda activity: progress(f"{phase}: {activity}"),
             )  # fmt: skip
 
+        def diagnose(trial: Trial) -> list[Finding]:
+            found = findings_of(trial, limits, has_operator=intake.has_custom_resources)
+            for key, finding in found.items():
+                finding.is_known = self.baseline is not None and key in self.baseline.findings
+                finding.is_accepted = any(map(finding.is_in, accepted.values()))
+            return list(found.values())
+
         trial = run(installation, self.events)
-        has_operator = intake.has_custom_resources
-        findings = list(findings_of(trial, limits, has_operator=has_operator).values())
-        repair = Repair(findings, installation, limits, run, self.events, has_operator=has_operator)
-        if trial.is_complete:
+        findings = diagnose(trial)
+        repair = Repair(findings, installation, run, diagnose, self.events)
+        unused = [
+            f"--accept {text} matches no finding"
+            for text, scope in accepted.items()
+            if trial.is_complete and not any(finding.is_in(scope) for finding in findings)
+        ]
+        result = self._result(intake, trial, findings, repair, unused)
+        on_table(attrs.evolve(result, interrupted=progress("the events: done")))
+        if trial.is_complete and self.fixes:
             repair.search()
-        findings.sort(key=lambda f: (not f.was_hidden, -f.severity.rank, f.weight), reverse=True)
-        for finding in findings:
-            finding.is_known = self.baseline is not None and finding.key in self.baseline.findings
+        return attrs.evolve(result, findings=_worst_first(findings), interrupted=progress("done"))
+
+    def _result(
+        self,
+        intake: Intake,
+        trial: Trial,
+        findings: list[Finding],
+        repair: Repair,
+        unused: list[str],
+    ) -> Result:
+        installation = trial.installation
         simulated = filter(installation.is_simulated, intake.release.workloads)
+        warnings = dict.fromkeys(
+            (*self.ignored, *intake.warnings, *self._untested(trial, findings), *unused)
+        )
+        # A terminal wraps a warning, so a copied one has other white space.
+        parts = [" ".join(text.split()) for text in self.accept_warning]
+        accepted = [warning for warning in warnings if any(part in warning for part in parts)]
+        for part in parts:
+            if trial.is_complete and not any(part in warning for warning in accepted):
+                warnings[f"--accept-warning {part!r} matches no warning"] = None
         return Result(
             name=self.name,
             seed=self.seed,
             given=intake.given,
             trial=trial,
-            findings=tuple(findings),
+            findings=_worst_first(findings),
             repair=repair,
             regressions=None if self.baseline is None else dict(_regressions(trial, self.baseline)),
-            warnings=tuple(
-                dict.fromkeys((*self.ignored, *intake.warnings, *self._untested(trial, findings)))
-            ),
+            warnings=tuple(warning for warning in warnings if warning not in accepted),
+            accepted_warnings=tuple(accepted),
             assumptions=(
                 *installation.assumptions.sentences(simulated),
                 *installation.sentences(),
                 *intake.assumptions,
             ),
-            interrupted=progress("done"),
+            origins=self.origins,
+            fail_on=self.fail_on,
+            strict=self.strict,
         )
 
     def _installation(self, intake: Intake) -> Installation:
@@ -145,6 +196,14 @@ class Check:
             yield from _unused_images(installation)
 
 
+def _worst_first(findings: Iterable[Finding]) -> tuple[Finding, ...]:
+    def urgency(finding: Finding) -> tuple[object, ...]:
+        standing = not finding.was_hidden, not finding.is_accepted
+        return *standing, -finding.severity.rank, finding.weight
+
+    return tuple(sorted(findings, key=urgency, reverse=True))
+
+
 def _untested_workloads(
     trial: Trial, findings: Sequence[Finding], events: Collection[str]
 ) -> Iterator[str]:
@@ -165,10 +224,11 @@ def _untested_workloads(
             yield f"{label} had no bad rollout: without a probe or a Service, nothing notices one"
         is_unprotected = workload.kind != "DaemonSet" and not release.budgets_of(workload)
         if is_unprotected and "upgrade" in row and not row["upgrade"].outage_s:
+            meant = meant_budget(release, workload)
             yield (
                 f"{label} has no PodDisruptionBudget, and survived the upgrade only because its "
                 "pods started faster than the nodes were drained"
-            )
+            ) + (f": {budget_miss(meant, workload)}" if meant else "")
         if "upgrade" in row and row["upgrade"].stuck and release.workloads[1:]:
             yield f"the upgrade got stuck at {label}, so the other workloads saw only a part of it"
 

@@ -8,9 +8,6 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import IO, Any, Final
 
-import attrs
-
-from kactors import platforms
 from kactors.errors import KactorsError
 from kactors.plain_text import listed
 from kactors.resilience import page, text
@@ -19,6 +16,7 @@ from kactors.resilience.event_files import event_files
 from kactors.resilience.limits import Baseline
 from kactors.resilience.patches import MARK
 from kactors.resilience.result import Result
+from kactors.resilience.sarif import sarif
 from kactors.safe_output import (
     PRIVATE,
     NewFile,
@@ -44,20 +42,30 @@ class BadOptions(KactorsError):
     """An option does not fit the release."""
 
 
-def check_release(path: Path, options: Mapping[str, Any], look: Callable[[str], bool]) -> Result:
+def check_release(
+    path: Path,
+    options: Mapping[str, Any],
+    look: Callable[[str], bool],
+    on_table: Callable[[Result], None],
+) -> Result:
     """Read a release and check it.
 
     Args:
         look: takes the progress; returns True to end the check early.
+        on_table: takes the result before the search for fixes.
 
     Raises:
         KactorsError: the release or an option is invalid.
     """
     _refuse_foreign_folder(options["patches"])
+    if options["patches"] and not options["fixes"]:
+        raise BadOptions("--patches writes the fixes, so it cannot be used with --no-fixes.")
+    if not all(map(str.strip, options["accept_warning"])):
+        raise BadOptions("--accept-warning needs a part of the warning's text.")
     source, baseline = _read(path, options), options["baseline"]
     chosen = {
         key: options[key]
-        for key in ("namespace", "kubernetes", "seed", "detail", "events")
+        for key in ("namespace", "kubernetes", "seed", "detail", "events", "fail_on")
         if options.get(key)
     }
     check = Check(
@@ -68,12 +76,16 @@ def check_release(path: Path, options: Mapping[str, Any], look: Callable[[str], 
         max_outage=options["max_outage"],
         max_lost=options["max_lost"],
         baseline=baseline and Baseline.parse(baseline.read_bytes(), str(baseline)),
-        processes=platforms.usable_cores(),
+        accept=options["accept"],
+        accept_warning=options["accept_warning"],
+        fixes=options["fixes"],
+        strict=options["strict"],
+        processes=options["jobs"],
+        origins=source.origins,
         ignored=source.ignored,
         **chosen,
     )
-    result = check.run(source.objects, lambda activity: look(f"{check.name}, {activity}"))
-    return attrs.evolve(result, strict=options["strict"])
+    return check.run(source.objects, lambda activity: look(f"{check.name}, {activity}"), on_table)
 
 
 def _refuse_foreign_folder(folder: Path | None) -> None:
@@ -104,7 +116,7 @@ def _read(path: Path, options: Mapping[str, Any]) -> Source:
 def write_files(result: Result, options: Mapping[str, Any]) -> None:
     """Write every file that the options ask for."""
     writers: Mapping[str, Callable[[Result], str]] = {
-        "report": page.draw, "junit": text.junit, "markdown": text.markdown,
+        "report": page.draw, "junit": text.junit, "markdown": text.markdown, "sarif": sarif,
     }  # fmt: skip
     for name, writer in writers.items():
         file: IO[str] | None = options[name]

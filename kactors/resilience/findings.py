@@ -7,11 +7,11 @@ import attrs
 
 from kactors.api.meta import name_of
 from kactors.api.objects import Object
-from kactors.resilience.causes import cause_at_start, causes_of, severity_of, title_of
-from kactors.resilience.impact import Impact, worst_of
+from kactors.resilience.causes import cause_at_start, causes_of, severity_of, subject_of, title_of
+from kactors.resilience.impact import Impact, Obstacle, worst_of
 from kactors.resilience.limits import Limits
 from kactors.resilience.obstacles import obstacles_in
-from kactors.resilience.patches import Change, merged
+from kactors.resilience.patches import Change
 from kactors.resilience.problems import INSTALL, Cause, Problem, Remedy, Severity
 from kactors.resilience.release import Workload
 from kactors.resilience.services import broken_services
@@ -28,11 +28,12 @@ class Finding:
         problem: the report that it stems from; None if `causes` has named the cause.
         impacts: the worst impact of each event in which it showed, the worst of them first.
         dependents: the labels of the workloads that it takes down, too.
-        remedies: the remedy for its cause, followed by those for what showed only afterwards.
+        remedy: the one change that is offered for it.
         verified: whether the trouble was gone when the events were run again with the patch.
         fixed_by: the earlier finding whose patch has removed this one, too.
         was_hidden: whether it showed only when other findings had been fixed.
         is_known: whether the baseline has it.
+        is_accepted: whether the user has accepted it.
     """
 
     workload: str
@@ -43,16 +44,21 @@ class Finding:
     subject: Object = attrs.field(repr=False)
     problem: Problem | None = attrs.field(default=None, repr=False)
     dependents: list[str] = attrs.field(factory=list)
-    remedies: list[Remedy] = attrs.field(factory=list)
+    remedy: Remedy | None = None
     verified: bool = False
     fixed_by: "Finding | None" = None
     was_hidden: bool = False
     is_known: bool = False
+    is_accepted: bool = False
 
     @property
     def key(self) -> tuple[str, str]:
         """The workload and the cause, which identify it in another result."""
         return self.workload, self.cause.value
+
+    def is_in(self, scope: tuple[str, str]) -> bool:
+        """Return whether it has a workload, which may be empty for any, and a cause."""
+        return scope in {self.key, ("", self.cause.value)}
 
     @property
     def events(self) -> list[str]:
@@ -60,9 +66,14 @@ class Finding:
         return [impact.event for impact in self.impacts]
 
     @property
+    def is_brief(self) -> bool:
+        """Whether it shares one line with the others of its cause."""
+        return self.severity is Severity.ADVICE or self.is_accepted or self.was_hidden
+
+    @property
     def changes(self) -> list[Change]:
         """The patch."""
-        return merged(change for remedy in self.remedies for change in remedy.changes)
+        return list(self.remedy.changes) if self.remedy else []
 
     @property
     def weight(self) -> tuple[Any, ...]:
@@ -100,7 +111,8 @@ def findings_of(
             impacts.sort(key=lambda impact: _weight(cause, impact), reverse=True)
             title = title_of(cause, installation, workload, impacts[0])
             severity = severity_of(cause, installation, workload, impacts[0])
-            finding = Finding(workload.label, cause, title, impacts, severity, workload.manifest)
+            subject = subject_of(cause, installation.release, workload)
+            finding = Finding(workload.label, cause, title, impacts, severity, subject)
             findings.setdefault(finding.key, finding)
     _join_dependents(findings)
     return findings
@@ -134,14 +146,16 @@ def _reported(trial: Trial, problems: Iterable[Problem]) -> dict[tuple[str, str]
 
 
 def _at_start(trial: Trial, label: str) -> Impact:
-    return Impact(event=INSTALL, description="the installation", stuck=trial.down.get(label, ""))
+    stuck, obstacle = trial.down.get(label, ""), trial.obstacles.get(label, Obstacle.NONE)
+    return Impact(event=INSTALL, description="the installation", stuck=stuck, obstacle=obstacle)
 
 
 def _diagnoses(trial: Trial, workload: Workload, limits: Limits) -> Iterator[tuple[Cause, Impact]]:
     """Yield each impact on a workload that exceeds the limits, once with each of its causes."""
     installation, label = trial.installation, workload.label
-    if label in trial.down and (cause := cause_at_start(installation, workload, trial.down[label])):
-        yield cause, _at_start(trial, label)
+    start = _at_start(trial, label)
+    if label in trial.down and (cause := cause_at_start(installation, workload, start)):
+        yield cause, start
     for impact in trial.impacts(label):
         for cause in causes_of(installation, workload, impact, limits):
             yield cause, impact

@@ -1,12 +1,27 @@
 """The measured effect of an event on a workload: a cell of the table."""
 
 from collections.abc import Iterable, Mapping
+from enum import Enum, auto
 from math import inf
 from typing import Any
 
 import attrs
 
 from kactors.scenario.why.objects import Cause
+
+
+class Obstacle(Enum):
+    """What keeps a workload from having all its pods ready."""
+
+    NONE = auto()
+    REFUSED = auto()
+    """The API server refuses to create a pod."""
+    DISK = auto()
+    """A pod waits for a ReadWriteOnce volume that another pod has."""
+    NO_NODE = auto()
+    """No node can take a pod."""
+    NOT_READY = auto()
+    """A pod has a node, and does not become ready."""
 
 
 @attrs.frozen
@@ -38,6 +53,7 @@ class Impact:
         waited_for: the labels of the workloads that it needs, and that were down.
         unending: whether it was still down at the end, and only a person could change that.
         stuck: why its rollout or its eviction never ended; empty if it did.
+        obstacle: what its pods were waiting for at the end.
         failures: the calls lost outside of an outage, by the state of the pod that they went to:
             ``stopping``, ``starting``, ``unreachable`` or ``other``.
         chain: the records that lead from the event to its effect.
@@ -53,6 +69,7 @@ class Impact:
     waited_for: tuple[str, ...] = ()
     unending: bool = False
     stuck: str = ""
+    obstacle: Obstacle = Obstacle.NONE
     failures: Mapping[str, int] = attrs.field(factory=dict)
     chain: tuple[Cause, ...] = attrs.field(default=(), repr=False)
 

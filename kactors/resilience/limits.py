@@ -1,8 +1,9 @@
-"""The outages and lost calls that the user accepts, and the comparison with an earlier result."""
+"""The outages, lost calls and findings that the user accepts, and the baseline."""
 
 import json
 import re
 from collections.abc import Callable, Iterable, Mapping
+from difflib import get_close_matches
 from math import inf
 from typing import Any, Final
 
@@ -11,6 +12,7 @@ import attrs
 from kactors.plain_text import parse_seconds
 from kactors.resilience.events import EVENTS
 from kactors.resilience.impact import Impact
+from kactors.resilience.problems import Cause
 from kactors.resilience.release import Release
 from kactors.scenario.errors import InvalidScenario
 
@@ -87,6 +89,29 @@ def _parse(
         except InvalidScenario as problem:
             raise InvalidScenario(f"{option} {setting}: {problem}; {events}") from None
     return limits
+
+
+def parse_accepted(setting: str, release: Release) -> tuple[str, str]:
+    """Return the label and the cause of ``--accept``; the label is empty if it stands for all.
+
+    Raises:
+        InvalidScenario: it names no cause, or nothing in the release.
+    """
+    name, _, cause = (part.strip() for part in setting.rpartition(":"))
+    causes = [known.value for known in Cause]
+    if cause not in causes:
+        choices = ", ".join(get_close_matches(cause, causes) or causes)
+        raise InvalidScenario(
+            f"--accept {setting}: there is no cause {cause!r}; give one of {choices}, or accept a "
+            "warning with --accept-warning"
+        )
+    objects = [f"{obj['kind']}/{obj['metadata']['name']}" for obj in release.objects]
+    try:
+        return release.workload(name).label if name else "", cause
+    except InvalidScenario as problem:
+        if name in objects:
+            return name, cause
+        raise InvalidScenario(f"--accept {setting}: {problem}") from None
 
 
 @attrs.frozen

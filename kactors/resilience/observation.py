@@ -25,6 +25,7 @@ from kactors.api.placement import tolerates
 from kactors.cluster.traffic import Call, CallOutcome, Traffic
 from kactors.controllers.pods import node_of
 from kactors.faults.injector import Injector
+from kactors.node.claimed_volumes import claims_of
 from kactors.node.machine import Life
 from kactors.resilience.chain import chain_of
 from kactors.resilience.events import (
@@ -35,9 +36,9 @@ from kactors.resilience.events import (
     NOTICED_S,
     Event,
 )
-from kactors.resilience.impact import Impact, Second
+from kactors.resilience.impact import Impact, Obstacle, Second
 from kactors.resilience.installation import WORKLOAD, Installation
-from kactors.resilience.release import Workload
+from kactors.resilience.release import Release, Workload
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.why.calls import call_problem
@@ -68,6 +69,26 @@ def pods_by_workload(environment: RunEnvironment) -> dict[str, list[Object]]:
         if label and field(pod, "status", "phase") not in {"Succeeded", "Failed"}:
             pods.setdefault(label, []).append(pod)
     return pods
+
+
+def obstacle_of(environment: RunEnvironment, release: Release, workload: Workload) -> Obstacle:
+    """Return what the pods of a workload are waiting for now."""
+    pods_of = pods_by_workload(environment)
+    pods = pods_of.get(workload.label, ())
+    pod = next((p for p in pods if not is_true(p, "Ready") and not is_being_deleted(p)), None)
+    if pod is None:
+        refusal = not_created(environment.records, workload.namespace, name_of(workload.manifest))
+        return Obstacle.REFUSED if refusal else Obstacle.NONE
+    disks = set(map(name_of, release.disks_of(workload)))
+    if field(pod, "status", "phase") == "Pending" and any(
+        node_of(other) not in {"", node_of(pod)}
+        and namespace_of(other) == workload.namespace
+        and any(claim in disks for _, claim in claims_of(other))
+        for others in pods_of.values()
+        for other in others
+    ):
+        return Obstacle.DISK
+    return Obstacle.NOT_READY if node_of(pod) else Obstacle.NO_NODE
 
 
 class Observation:
@@ -325,6 +346,7 @@ class Observation:
             waited_for=tuple(label for label, states in others.items() if any(states)),
             unending=down[-1],
             stuck=self._why_stuck(workload),
+            obstacle=obstacle_of(self._environment, self._installation.release, workload),
             failures=dict(failures),
             chain=chain_of(
                 self._environment.records, event, workload, nodes, down, examples.values()

@@ -52,6 +52,7 @@ h2 { text-transform: none; letter-spacing: 0; font-size: 14px; }
 .calls { fill: var(--orange); } .key .calls { background: var(--orange); }
 .card { margin: 10px 0; padding: 8px 14px; border-left: 4px solid var(--bad);
   background: var(--band); border-radius: 4px; overflow-wrap: anywhere; }
+.card.brief { border-color: var(--warn); padding: 2px 14px; margin: 4px 0; }
 .card h3 { margin: 0; font-size: 15px; } .card pre { background: var(--page); margin: 6px 0; }
 .card .why { margin: 0; } .notes { margin: 4px 0; padding-left: 20px; overflow-wrap: anywhere; }
 """
@@ -132,7 +133,8 @@ def _table_row(result: Result, label: str) -> str:
         )
         look = "accepted" if impact.outage_s else ""
         if findings:
-            text, look = tag("a", text, href=f"#finding-{result.number_of(findings[0])}"), "found"
+            text = tag("a", text, href=f"#finding-{result.number_of(findings[0])}")
+            look = "accepted" if findings[0].is_brief else "found"
         cells.append(tag("td", text, class_=look, title=title))
     return tag("tr", "".join(cells))
 
@@ -248,8 +250,8 @@ def _findings(result: Result) -> Iterator[str]:
 def _card(result: Result, number: int, group: Sequence[Finding]) -> str:
     impact = group[0].impacts[0]
     caveats = tag("span", escape(wording.caveats(result, group)), class_="soft")
+    title = f"{number}. {wording.heading(group)}"
     parts = [
-        tag("h3", escape(f"{number}. {wording.heading(group)}")),
         _list(wording.effects(group)),
         tag("p", f"{tag('b', escape(wording.fix(result, group)))} {caveats}"),
     ]
@@ -260,15 +262,20 @@ def _card(result: Result, number: int, group: Sequence[Finding]) -> str:
         )
         chain = tag("div", tag("ol", "".join(items)), class_="why")
         parts.append(_fold(f"What happens in {impact.description}", chain))
-    if group[0].remedies:
-        parts.append(_fold("The patch", tag("pre", escape(wording.patch_text(group)))))
-    return tag("section", "".join(parts), class_="card", id=f"finding-{number}")
+    if patch := wording.patch_text(group):
+        parts.append(_fold("The fix", tag("pre", escape(patch))))
+    content, look = tag("h3", escape(title)) + "".join(parts), "card"
+    if group[0].is_brief:
+        content, look = _fold(title, "".join(parts)), "card brief"
+    return tag("section", content, class_=look, id=f"finding-{number}")
 
 
 def _notes(result: Result) -> Iterator[str]:
     yield heading("Assumptions") + _list(result.assumptions)
     if warnings := result.judgement.warnings:
         yield tag("section", heading("Not tested") + _list(warnings), id="untested")
+    if result.accepted_warnings:
+        yield heading("Accepted warnings") + _list(result.accepted_warnings)
 
 
 def _list(sentences: Iterable[str]) -> str:

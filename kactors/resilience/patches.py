@@ -6,7 +6,6 @@ from typing import Final, Literal
 import attrs
 
 from kactors.api.objects import Object
-from kactors.resilience.release import identity_of
 from kactors.wire.yaml_writer import yaml_text
 
 #: The first line of our kustomizations, by which they are told from a user's own.
@@ -41,38 +40,6 @@ def _heading(obj: Object) -> Object:
         key: obj["metadata"][key] for key in ("name", "namespace") if key in obj["metadata"]
     }
     return {"apiVersion": obj["apiVersion"], "kind": obj["kind"], "metadata": metadata}
-
-
-def merged(changes: Iterable[Change]) -> list[Change]:
-    """Return changes in which the patches of one object are joined, as far as they only add."""
-    joined: list[Change] = []
-    for change in changes:
-        same = (n for n, other in enumerate(joined) if _is_same_target(other, change))
-        position = max(same, default=None)
-        document = None if position is None else _joined(joined[position].document, change.document)
-        if position is None or document is None:
-            joined.append(change)
-        else:
-            joined[position] = Change("patch", document)
-    return joined
-
-
-def _is_same_target(one: Change, other: Change) -> bool:
-    is_same = identity_of(one.document) == identity_of(other.document)
-    return is_same and one.action == other.action == "patch"
-
-
-def _joined(first: Object, second: Object) -> Object | None:
-    """Return the union of two patches; None if they differ in a field that both set."""
-    union = dict(first)
-    for key, value in second.items():
-        if isinstance(union.get(key), dict) and isinstance(value, dict):
-            union[key] = _joined(union[key], value)
-            if union[key] is None:
-                return None
-        elif union.setdefault(key, value) != value:
-            return None
-    return union
 
 
 def as_yaml(documents: Iterable[Object], *, short: bool = False) -> str:

@@ -1,4 +1,4 @@
-"""The change to the manifests that removes each cause."""
+"""The smallest change to the manifests that removes each cause."""
 
 from collections.abc import Callable, Iterator, Mapping
 from itertools import count
@@ -7,10 +7,10 @@ from typing import Final
 
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, field
-from kactors.plain_text import listed
 from kactors.resilience.assumptions import HOOK_S, allowed_start_s
 from kactors.resilience.causes import unprobed_containers
 from kactors.resilience.installation import SHARED_CLASS, Installation
+from kactors.resilience.near_misses import meant_budget, meant_spreading, own_selector
 from kactors.resilience.patches import Change, addition, deletion, patch_of
 from kactors.resilience.problems import Cause, Remedy
 from kactors.resilience.release import HOSTNAME, REQUIRED, ZONE, Workload
@@ -21,7 +21,7 @@ _GRACE_S: Final = 30
 _PROBE_PERIOD_S: Final = 5
 _REPLICATES: Final = (
     "This assumes that any replica can serve. A database needs its own replication for that; "
-    "otherwise accept the outage with --max-outage."
+    "otherwise accept the outage with --accept or --max-outage."
 )
 
 
@@ -45,11 +45,6 @@ def _container_patch(workload: Workload, fields: Mapping[str, Object], **spec: o
         key = "containers" if name in main else "initContainers"
         lists.setdefault(key, []).append({"name": name, **container})
     return _pod_patch(workload, spec | lists)
-
-
-def _selector_of(workload: Workload) -> Object:
-    selector = workload.manifest["spec"]["selector"]
-    return {"matchLabels": selector} if workload.kind == "ReplicationController" else selector
 
 
 # -- probes and hooks ------------------------------------------------------------------------------
@@ -131,7 +126,9 @@ def _no_surge(_: Installation, workload: Workload) -> Remedy:
     return Remedy("stop one old pod before its replacement starts", (change,))
 
 
-def _recreate(_: Installation, workload: Workload) -> Remedy:
+def _recreate(installation: Installation, workload: Workload) -> Remedy | None:
+    if workload.replicas > 1:  # these would still have to share a node
+        return _shared_volume(installation, workload)
     patch = {"spec": {"strategy": {"type": "Recreate", "rollingUpdate": None}}}
     caveat = "The rollout then ends, at the price of a short outage."
     return Remedy("use the strategy Recreate", (patch_of(workload.manifest, patch),), caveat)
@@ -155,7 +152,7 @@ def _budget_changes(installation: Installation, workload: Workload) -> Iterator[
             "name": next(n for n in names if n not in taken),
             "namespace": workload.namespace,
         }
-        spec = {"maxUnavailable": 1, "selector": _selector_of(workload)}
+        spec = {"maxUnavailable": 1, "selector": own_selector(workload)}
         yield addition(
             {
                 "apiVersion": "policy/v1",
@@ -170,7 +167,19 @@ def _budget_changes(installation: Installation, workload: Workload) -> Iterator[
 
 
 def _budget(installation: Installation, workload: Workload) -> Remedy:
-    summary = "let one PodDisruptionBudget allow one eviction at a time"
+    release = installation.release
+    budgets, meant = release.budgets_of(workload), meant_budget(release, workload)
+    if not budgets and meant and namespace_of(meant) == workload.namespace:
+        selector = meant["spec"].get("selector") or {}
+        labels = selector.get("matchLabels") or {}
+        right = own_selector(workload)
+        wrong = {key: None for key in labels if labels[key] != workload.pod_labels.get(key)}
+        patch = {**dict.fromkeys(selector), **right}
+        patch["matchLabels"] = wrong | right.get("matchLabels", {})
+        summary = f"let the PodDisruptionBudget {name_of(meant)} select its pods"
+        return Remedy(summary, (patch_of(meant, {"spec": {"selector": patch}}),))
+    verb = "let one PodDisruptionBudget allow" if budgets else "add a PodDisruptionBudget for"
+    summary = f"{verb} one eviction at a time"
     return Remedy(summary, tuple(_budget_changes(installation, workload)))
 
 
@@ -190,80 +199,66 @@ def _controller(_: Installation, workload: Workload) -> Remedy:
 # -- losses ----------------------------------------------------------------------------------------
 
 
-def _redundancy(installation: Installation, workload: Workload) -> tuple[list[str], list[Change]]:
-    """Return the changes after which the loss of one domain leaves enough pods, also in words."""
+def _domains(installation: Installation, workload: Workload) -> tuple[str, int]:
+    """Return the label of the largest domains over which pods can spread, and their number."""
     nodes = installation.cluster.nodes_for(workload)
     zones = len({node.zone for node in nodes})
-    key, domains = (ZONE, zones) if zones > 1 else (HOSTNAME, max(2, len(nodes)))
-    needed = installation.assumptions.of(workload).needed
-    enough = (
-        n
-        for n in range(workload.replicas, 2 * workload.replicas + 4)
-        if n - ceil(n / domains) >= needed(n)
-    )
-    replicas = next(enough, workload.replicas)
-    words: list[str] = []
-    changes: list[Change] = []
+    return (ZONE, zones) if zones > 1 else (HOSTNAME, max(2, len(nodes)))
+
+
+def _more_replicas(installation: Installation, workload: Workload) -> Remedy | None:
+    """Return the fewest replicas of which enough are left after the loss of one domain."""
+    _, domains = _domains(installation, workload)
+    needed, present = installation.assumptions.of(workload).needed, workload.replicas
+    enough = (n for n in range(present, 2 * present + 4) if n - ceil(n / domains) >= needed(n))
+    replicas = next(enough, present)
+    if replicas == present or workload.kind == "DaemonSet":
+        return None
+    change = patch_of(workload.manifest, {"spec": {"replicas": replicas}})
+    if (autoscaler := workload.autoscaler) is not None:
+        most = {"maxReplicas": replicas} if autoscaler["spec"]["maxReplicas"] < replicas else {}
+        change = patch_of(autoscaler, {"spec": {"minReplicas": replicas, **most}})
+    return Remedy(f"run {replicas} replicas", (change,), _REPLICATES)
+
+
+def _spread(installation: Installation, workload: Workload) -> Remedy | None:
     if workload.kind == "DaemonSet":
-        return words, changes
-    if replicas > workload.replicas:
-        words.append(f"run {replicas} replicas")
-        if workload.autoscaler is None:
-            changes.append(patch_of(workload.manifest, {"spec": {"replicas": replicas}}))
-        else:
-            most = max(replicas, workload.autoscaler["spec"]["maxReplicas"])
-            changes.append(
-                patch_of(
-                    workload.autoscaler, {"spec": {"minReplicas": replicas, "maxReplicas": most}}
-                )
-            )
+        return None
+    if slip := meant_spreading(installation.release, workload):
+        return Remedy("let that rule select its own pods", (_pod_patch(workload, slip[1]),))
+    key, _ = _domains(installation, workload)
     constraint = {
         "maxSkew": 1,
         "topologyKey": key,
         "whenUnsatisfiable": "DoNotSchedule",
-        "labelSelector": _selector_of(workload),
+        "labelSelector": own_selector(workload),
     }
     if workload.kind == "Deployment":
         # Otherwise the old pods count during a rollout, and the new ones may end up together.
         constraint["matchLabelKeys"] = ["pod-template-hash"]
     present = workload.spec.get("topologySpreadConstraints", ())
-    if constraint not in present:
-        # A weaker constraint with the same key is replaced, since merging would keep its selector.
-        others = [other for other in present if other["topologyKey"] != key]
-        kept = [{"$patch": "replace"}, *others] if len(others) < len(present) else []
-        words.append(f"spread the pods over {'zones' if key == ZONE else 'nodes'}")
-        changes.append(_pod_patch(workload, {"topologySpreadConstraints": [*kept, constraint]}))
-    return words, changes
-
-
-def _spread(installation: Installation, workload: Workload) -> Remedy:
-    words, changes = _redundancy(installation, workload)
+    if constraint in present:
+        return _more_replicas(installation, workload)
+    # A weaker constraint with the same key is replaced, since merging would keep its selector.
+    others = [other for other in present if other["topologyKey"] != key]
+    kept = [{"$patch": "replace"}, *others] if len(others) < len(present) else []
+    change = _pod_patch(workload, {"topologySpreadConstraints": [*kept, constraint]})
     caveat = "The scheduler usually spreads pods by itself, but not when other nodes are full."
     if workload.manifest["spec"].get("volumeClaimTemplates"):
         caveat += " Volumes that exist already stay in their zones, and their pods with them."
-    return Remedy(listed(words) if words else "", tuple(changes), caveat)
+    return Remedy(f"spread the pods over {'zones' if key == ZONE else 'nodes'}", (change,), caveat)
 
 
-def _more_replicas(installation: Installation, workload: Workload) -> Remedy:
-    words, changes = _redundancy(installation, workload)
-    if budget := list(_budget_changes(installation, workload)):
-        words.append("let a PodDisruptionBudget allow one eviction at a time")
-    return Remedy(listed(words) if words else "", (*changes, *budget), _REPLICATES)
-
-
-def _shared_volume(installation: Installation, workload: Workload) -> Remedy:
+def _shared_volume(installation: Installation, workload: Workload) -> Remedy | None:
+    if workload.replicas == 1:  # it would take another design, which no patch can give
+        return None
     shared = {"spec": {"accessModes": ["ReadWriteMany"], "storageClassName": SHARED_CLASS}}
-    changes = [patch_of(claim, shared) for claim in installation.release.disks_of(workload)]
-    if field(workload.manifest, "spec", "strategy", "type") == "Recreate":
-        changes.append(_rolling_update(workload, maxSurge=1, maxUnavailable=0))
-    replicas = _more_replicas(installation, workload)
+    changes = tuple(patch_of(claim, shared) for claim in installation.release.disks_of(workload))
     caveat = (
         f"Replace {SHARED_CLASS} by a class of your cluster; a PVC cannot be changed, so the data "
-        "must be copied. This assumes that replicas can share their files; otherwise move the "
-        "data to an object store or a database, or accept the outage with --max-outage."
+        "must be copied."
     )
-    summary = "; ".join(filter(None, ("use a ReadWriteMany volume", replicas.summary)))
-    return Remedy(summary, (*changes, *replicas.changes), caveat)
+    return Remedy("use a ReadWriteMany volume", changes, caveat)
 
 
 def _unpin(_: Installation, workload: Workload) -> Remedy | None:

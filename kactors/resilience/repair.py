@@ -1,9 +1,9 @@
-"""Finds a patch for each finding, and verifies it by running the events again.
+"""Finds a fix for each finding, and verifies it by running the events again.
 
-The patches of one workload are applied one after another, so that each has to remove its own
-finding; those of different workloads are tried together. A patch often uncovers the next problem:
-a second replica shows that calls are lost while a pod stops. The remedy for that becomes a part of
-the same patch. At the end all events are run with all patches.
+The fixes of one workload are applied one after another, so that each has to remove its own
+finding; those of different workloads are tried together. A fix often uncovers the next problem: a
+second replica shows that nothing keeps the two apart. That is a hidden finding with a fix of its
+own, and those of a workload are tried together. At the end all events are run with all fixes.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
@@ -13,10 +13,9 @@ import attrs
 
 from kactors.api.patch.strategic import apply_strategic_patch
 from kactors.api.registry import REGISTRY
-from kactors.resilience.findings import Finding, findings_of
+from kactors.resilience.findings import Finding
 from kactors.resilience.installation import Installation
 from kactors.resilience.intake import validated
-from kactors.resilience.limits import Limits
 from kactors.resilience.patches import Change
 from kactors.resilience.problems import INSTALL, Cause, Remedy
 from kactors.resilience.release import Release, identity_of
@@ -25,6 +24,8 @@ from kactors.resilience.trial import Trial
 from kactors.scenario.errors import InvalidScenario
 
 _ORDER: Final = list(Cause)
+#: Their fixes stop an old pod first, which the fix of the resulting outage would undo.
+_NEED_A_GAP: Final = (Cause.DISK_IN_ROLLOUT, Cause.NO_ROOM_FOR_SURGE)
 
 Key = tuple[str, str]
 
@@ -49,76 +50,77 @@ def changed(release: Release, changes: Iterable[Change], minor: int) -> Release:
 
 
 class Repair:
-    """The search for patches.
+    """The search for fixes.
 
     Args:
         findings: those of the user's release; hidden ones are added to this list.
         run: installs a release, and runs the events of some kinds.
+        diagnose: returns the findings of a trial.
         events: all kinds of events that are to be run.
-        has_operator: see `broken_services`.
 
     Attributes:
-        patches: each remedy with its finding, in the order in which they were applied.
-        final: the trial of all events with all patches; None if it was not reached.
-        remaining: the findings of that trial.
+        fixed: the findings with a remedy, in the order in which these were applied.
+        is_done: whether the search has run to its end.
+        final: the trial of all events with all fixes; None if it was not reached.
+        remaining: the findings of that trial, other than accepted ones.
     """
 
     def __init__(
         self,
         findings: list[Finding],
         installation: Installation,
-        limits: Limits,
         run: Callable[[Installation, Collection[str]], Trial],
+        diagnose: Callable[[Trial], list[Finding]],
         events: Collection[str],
-        *,
-        has_operator: bool,
     ) -> None:
-        self.patches: list[tuple[Finding, Remedy]] = []
+        self.fixed: list[Finding] = []
+        self.is_done = False
         self.final: Trial | None = None
         self.remaining: list[Finding] = []
-        self._findings, self._installation, self._limits = findings, installation, limits
-        self._run, self._events, self._has_operator = run, events, has_operator
-        #: The troubles that wait for a remedy, each with the finding whose patch that will join.
-        self._pending: dict[Key, tuple[Finding, Finding]] = {f.key: (f, f) for f in findings}
-        #: Each cause gets one try in a workload, which is what makes the search end.
-        self._seen: set[Key] = set(self._pending)
+        self._findings, self._installation = findings, installation
+        self._run, self._diagnose, self._events = run, diagnose, events
+        self._pending = {finding.key: finding for finding in findings if not finding.is_accepted}
 
     def search(self) -> None:
         """Apply remedies until none is left, or until a trial is interrupted."""
-        while (batch := self._apply_next_remedies()) or (self.patches and self.final is None):
-            kinds: Collection[str] = {event for trouble in batch for event in trouble.events}
+        while (batch := self._apply_next_remedies()) or (self.fixed and self.final is None):
+            kinds: Collection[str] = {event for finding in batch for event in finding.events}
             if not self._pending or INSTALL in kinds:
                 kinds = self._events
             trial = self._run(self._installation, kinds)
             if not trial.is_complete:
                 self.final = None
                 return
-            troubles = findings_of(trial, self._limits, has_operator=self._has_operator)
-            self._judge(batch, troubles, trial, kinds)
+            self.remaining = [found for found in self._diagnose(trial) if not found.is_accepted]
+            self._judge(batch, {found.key: found for found in self.remaining}, trial, kinds)
             self.final = trial if kinds is self._events else None
-            self.remaining = list(troubles.values())
         for finding in self._findings:
             finding.verified &= all(finding.key != trouble.key for trouble in self.remaining)
+        self.is_done = True
 
     def _apply_next_remedies(self) -> list[Finding]:
-        """Apply one remedy to each workload that has one left; return their troubles."""
-        batch: dict[str, Finding] = {}
-        for key in sorted(self._pending, key=lambda key: _ORDER.index(Cause(key[1]))):
-            if key[0] in batch:
+        """Apply the next remedy to each workload that has one left; return their findings."""
+        batch: list[Finding] = []
+        waiting = self._pending.values()
+        for finding in sorted(waiting, key=lambda f: (f.was_hidden, _ORDER.index(f.cause))):
+            if any(other.workload == finding.workload and not other.was_hidden for other in batch):
                 continue
-            trouble, finding = self._pending.pop(key)
-            remedy = self._remedy_for(trouble)
+            del self._pending[finding.key]
+            remedy = self._remedy_for(finding)
             if remedy is not None and self._apply(remedy):
-                batch[trouble.workload] = trouble
-                finding.remedies.append(remedy)
-                self.patches.append((finding, remedy))
-        return list(batch.values())
+                finding.remedy = remedy
+                batch.append(finding)
+                self.fixed.append(finding)
+        return batch
 
-    def _remedy_for(self, trouble: Finding) -> Remedy | None:
-        release = self._installation.release
-        if trouble.problem is not None:
-            return trouble.problem.remedy
-        return remedy_for(trouble.cause, self._installation, release.workload(trouble.workload))
+    def _remedy_for(self, finding: Finding) -> Remedy | None:
+        if finding.problem is not None:
+            return finding.problem.remedy
+        earlier = [other.cause for other in self.fixed if other.workload == finding.workload]
+        if finding.cause is Cause.STRATEGY and any(cause in _NEED_A_GAP for cause in earlier):
+            return None
+        workload = self._installation.release.workload(finding.workload)
+        return remedy_for(finding.cause, self._installation, workload)
 
     def _apply(self, remedy: Remedy) -> bool:
         """Change the release; return False if an API server would refuse that."""
@@ -140,7 +142,7 @@ class Repair:
         kinds: Collection[str],
     ) -> None:
         """Note which troubles are gone after a trial, and which have appeared."""
-        latest = {finding.workload: finding for finding, _ in self.patches}
+        latest = {finding.workload: finding for finding in self.fixed}
 
         def is_gone(trouble: Finding) -> bool:
             was_run = all(event == INSTALL or event in kinds for event in trouble.events)
@@ -148,18 +150,16 @@ class Repair:
 
         for trouble in batch:
             trouble.verified = is_gone(trouble)
-        for key, (trouble, _) in list(self._pending.items()):
+        for key, trouble in list(self._pending.items()):
             if trouble.workload in latest and is_gone(trouble):
                 del self._pending[key]
                 trouble.fixed_by, trouble.verified = latest[trouble.workload], True
             elif key in troubles:
                 trouble.problem = troubles[key].problem
+        # Each cause gets one try in a workload, which is what makes the search end.
+        seen = {finding.key for finding in self._findings}
         for key, trouble in troubles.items():
-            if key in self._seen:
-                continue
-            self._seen.add(key)
-            owner = latest.get(trouble.workload)
-            if owner is None or INSTALL in owner.events:
-                owner, trouble.was_hidden = trouble, True
+            if key not in seen:
+                trouble.was_hidden = True
                 self._findings.append(trouble)
-            self._pending[key] = (trouble, owner)
+                self._pending[key] = trouble

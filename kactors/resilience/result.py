@@ -12,9 +12,11 @@ from kactors.evidence.verdict import Coverage, Judgement, judge
 from kactors.resilience.events import EVENTS
 from kactors.resilience.findings import Finding
 from kactors.resilience.patches import kustomization
+from kactors.resilience.problems import Severity
 from kactors.resilience.release import Workload
 from kactors.resilience.repair import Repair
 from kactors.resilience.trial import Trial
+from kactors.scenario.manifest_files import Origin
 
 
 @attrs.frozen(kw_only=True, eq=False, slots=False)
@@ -28,7 +30,10 @@ class Result:
         regressions: how a cell is worse than in the baseline, by workload and event; None without
             a baseline.
         warnings: a sentence for each part that was not tested.
+        accepted_warnings: those that the user has accepted, which ``warnings`` lacks.
         assumptions: a sentence for each property of the application that was assumed.
+        origins: the file of each object, by its kind and name.
+        fail_on: the mildest severity that violates.
         strict: whether warnings make the result inconclusive.
     """
 
@@ -41,6 +46,9 @@ class Result:
     regressions: Mapping[tuple[str, str], str] | None
     warnings: tuple[str, ...]
     assumptions: tuple[str, ...]
+    accepted_warnings: tuple[str, ...]
+    origins: Mapping[tuple[str, str], Origin] = attrs.field(repr=False)
+    fail_on: Severity
     interrupted: bool = False
     strict: bool = False
 
@@ -51,9 +59,9 @@ class Result:
 
     @property
     def judgement(self) -> Judgement:
-        """The verdict: violated by a finding or a cell that the baseline does not excuse."""
+        """The verdict: violated by a finding that fails, or by a worse cell that has no excuse."""
         trial = self.trial
-        violated = bool(self.regressions) or any(not finding.is_known for finding in self.findings)
+        violated = any(map(self.fails, self.findings)) or bool(self.failing_cells)
         idle = ""
         if trial.down:
             idle = f"{next(iter(trial.down))} did not come up"
@@ -64,6 +72,26 @@ class Result:
             coverage, violated=violated, interrupted=self.interrupted, warnings=self.warnings,
             strict=self.strict,
         )  # fmt: skip
+
+    def fails(self, finding: Finding) -> bool:
+        """Return whether a finding violates. A hidden one is about another release."""
+        return self._matters(finding) and not (finding.is_known or finding.was_hidden)
+
+    def _matters(self, finding: Finding) -> bool:
+        return finding.severity.rank <= self.fail_on.rank and not finding.is_accepted
+
+    @property
+    def failing_cells(self) -> dict[tuple[str, str], str]:
+        """The regressions, other than those whose findings are all accepted or too mild."""
+        return {
+            cell: text
+            for cell, text in (self.regressions or {}).items()
+            if not (found := self.findings_in(*cell)) or any(map(self._matters, found))
+        }
+
+    def origin_of(self, obj: Object) -> Origin | None:
+        """Return the file of an object; None if it has none."""
+        return self.origins.get((obj["kind"], name_of(obj)))
 
     def findings_in(self, label: str, event: str) -> list[Finding]:
         """Return the findings that show in a cell of the table."""
@@ -77,18 +105,12 @@ class Result:
 
     @cached_property
     def groups(self) -> list[list[Finding]]:
-        """The findings as people see them: the same mistake in several workloads is one entry."""
+        """The entries that people see: one for each mistake, and one for each cause of advice."""
         groups: dict[object, list[Finding]] = {}
         for finding in self.findings:
-            mistake = finding.title.replace(finding.workload, "")
-            standing = (
-                finding.severity,
-                finding.is_known,
-                finding.was_hidden,
-                finding.verified,
-                not finding.remedies,
-            )
-            groups.setdefault((mistake, standing), []).append(finding)
+            mistake = "" if finding.is_brief else finding.title.replace(finding.workload, "")
+            standing = finding.severity, finding.is_known, finding.is_accepted, finding.was_hidden
+            groups.setdefault((finding.cause, mistake, standing), []).append(finding)
         return list(groups.values())
 
     def number_of(self, finding: Finding) -> int:
@@ -98,8 +120,8 @@ class Result:
     def patched_files(self) -> dict[str, str]:
         """Return the files of a kustomization of the release with all patches, by their names."""
         patches = [
-            (f"{step:02}-{finding.workload.replace('/', '-')}-{finding.cause}", remedy.changes)
-            for step, (finding, remedy) in enumerate(self.repair.patches, 1)
+            (f"{step:02}-{finding.workload.replace('/', '-')}-{finding.cause}", finding.changes)
+            for step, finding in enumerate(self.repair.fixed, 1)
         ]
         return kustomization(self.given, patches)
 
@@ -125,6 +147,7 @@ class Result:
                 {"workload": label, "event": event, "text": text}
                 for (label, event), text in (self.regressions or {}).items()
             ],
+            "accepted_warnings": list(self.accepted_warnings),
             "assumptions": list(self.assumptions),
         }
 
@@ -141,22 +164,25 @@ class Result:
         }
 
     def _finding_json(self, finding: Finding) -> dict[str, Any]:
+        origin, remedies = self.origin_of(finding.subject), [*filter(None, [finding.remedy])]
         return {
             "number": self.number_of(finding),
             "workload": finding.workload,
             "cause": finding.cause.value,
             "severity": finding.severity.value,
             "title": finding.title,
+            "file": origin and str(origin.file),
             "events": finding.events,
             "dependents": finding.dependents,
             "chain": [
                 {"at_s": cause.at_s, "text": cause.text} for cause in finding.impacts[0].chain
             ],
-            "fix": [remedy.summary for remedy in finding.remedies],
-            "caveats": [remedy.caveat for remedy in finding.remedies if remedy.caveat],
+            "fix": [remedy.summary for remedy in remedies],
+            "caveats": [remedy.caveat for remedy in remedies if remedy.caveat],
             "patch": [attrs.asdict(change) for change in finding.changes],
             "verified": finding.verified,
             "fixed_by": finding.fixed_by and self.number_of(finding.fixed_by),
             "hidden": finding.was_hidden,
             "known": finding.is_known,
+            "accepted": finding.is_accepted,
         }

@@ -15,8 +15,8 @@ _WIDTH: Final = 96
 _MARKUP: Final = re.compile(r"[\\`*_\[\]<>|&#~$@]")
 
 
-def terminal_lines(result: Result) -> Iterator[str]:
-    """Yield the answer, the table, the findings, and what they rest on."""
+def table_lines(result: Result) -> Iterator[str]:
+    """Yield the answer and the table, which are known before the search for fixes."""
     yield f"{result.name}: {result.judgement.headline}"
     yield wording.answer(result)
     yield ""
@@ -24,18 +24,30 @@ def terminal_lines(result: Result) -> Iterator[str]:
     yield ""
     yield from _wrapped(wording.legend(result) + " A * marks a finding." * bool(result.findings))
     yield from wording.regressions(result)
+
+
+def finding_lines(result: Result) -> Iterator[str]:
+    """Yield the findings with their fixes, and what they rest on."""
+    was_brief = False
     for number, group in enumerate(result.groups, 1):
-        yield ""
-        yield from _wrapped(wording.heading(group), f"{number}. ")
-        yield from (f"   {line}" for line in _finding_lines(result, group))
+        first = group[0]
+        yield from [""] * (not (was_brief and first.is_brief))
+        if was_brief := first.is_brief:
+            fix = f" {wording.fix(result, group)}" * any(finding.remedy for finding in group)
+            yield from _wrapped(f"{wording.heading(group)}.{fix}", f"{number}. ")
+        else:
+            yield from _wrapped(wording.heading(group), f"{number}. ")
+            yield from (f"   {line}" for line in _details(result, group))
     yield ""
     if outlook := wording.outlook(result):
-        yield from _wrapped(f"{outlook} --patches DIR writes them as a kustomization.")
+        yield from _wrapped(f"{outlook} --patches DIR writes the fixes.")
     yield "Assumptions:"
     for sentence in result.assumptions:
         yield from _wrapped(sentence, "- ")
     for warning in result.judgement.warnings:
         yield from _wrapped(warning, "warning: ")
+    for warning in result.accepted_warnings:
+        yield from _wrapped(warning, "accepted: ")
     yield wording.conditions(result)
 
 
@@ -47,7 +59,7 @@ def _wrapped(text: str, prefix: str = "") -> list[str]:
     )  # fmt: skip
 
 
-def _finding_lines(result: Result, group: Sequence[Finding]) -> Iterator[str]:
+def _details(result: Result, group: Sequence[Finding]) -> Iterator[str]:
     """Yield the details of a mistake, with the chain and the patch of its worst workload."""
     for effect in wording.effects(group):
         yield from _wrapped(effect, "- " if group[1:] else "")
@@ -94,19 +106,27 @@ def markdown(result: Result) -> str:
     for sentence in wording.regressions(result):
         lines += [_escaped(sentence), ""]
     for number, group in enumerate(result.groups, 1):
-        lines += [f"**{number}\\. {_escaped(wording.heading(group))}**", ""]
-        lines += [*(f"- {_escaped(effect)}" for effect in wording.effects(group)), ""]
-        lines += [_escaped(f"{wording.fix(result, group)} {wording.caveats(result, group)}"), ""]
-        chain = [f"- {c.at_s:.1f} s: {_escaped(c.text)}" for c in group[0].impacts[0].chain]
-        patch = _fenced(wording.patch_text(group)) if group[0].remedies else []
-        lines += _folded("What happens, and the patch", [*chain, "", *patch])
+        lines += _markdown_finding(result, number, group)
     notes = [*result.assumptions, *(f"Warning: {text}" for text in result.judgement.warnings)]
+    notes += [f"Accepted: {text}" for text in result.accepted_warnings]
     lines += [_escaped(wording.outlook(result)), ""]
     summary = f"Assumptions and warnings ({len(result.judgement.warnings)})"
     lines += _folded(
         summary, [f"- {_escaped(text)}" for text in (*notes, wording.conditions(result))]
     )
     return "\n".join(lines)
+
+
+def _markdown_finding(result: Result, number: int, group: Sequence[Finding]) -> list[str]:
+    title = f"{number}\\. {_escaped(wording.heading(group))}"
+    summary = [*(f"- {_escaped(effect)}" for effect in wording.effects(group)), ""]
+    summary += [_escaped(f"{wording.fix(result, group)} {wording.caveats(result, group)}"), ""]
+    details = [f"- {c.at_s:.1f} s: {_escaped(c.text)}" for c in group[0].impacts[0].chain]
+    if patch := wording.patch_text(group):
+        details += ["", *_fenced(patch)]
+    if group[0].is_brief:
+        return [title, "", *_folded("Details", [*summary, *details])]
+    return [f"**{title}**", "", *summary, *_folded("What happens, and the fix", details)]
 
 
 def _escaped(text: str) -> str:
@@ -131,14 +151,14 @@ def junit(result: Result) -> str:
 
 
 def _cases(result: Result, label: str) -> Iterator[Case]:
-    new = [f for f in result.findings if f.workload == label and not f.is_known]
+    new = [f for f in result.findings if f.workload == label and result.fails(f)]
     events = {*(event for finding in new for event in finding.events), *result.trial.row(label)}
     for event in sorted(
         events, key=list(dict.fromkeys(["install", *EVENTS, *sorted(events)])).index
     ):
         shown = [finding for finding in new if event in finding.events]
         messages = [finding.title for finding in shown]
-        if worse := (result.regressions or {}).get((label, event)):
+        if worse := result.failing_cells.get((label, event)):
             messages.append(f"worse than the baseline: {worse}")
-        details = "\n\n".join("\n".join(_finding_lines(result, [finding])) for finding in shown)
+        details = "\n\n".join("\n".join(_details(result, [finding])) for finding in shown)
         yield Case(event, "failure" if messages else "passed", "; ".join(messages), details)

@@ -11,9 +11,9 @@ from kactors.api.meta import is_true, name_of
 from kactors.controllers.pods import node_of
 from kactors.forks.forked_process import Death, in_copies
 from kactors.resilience.events import Event, events_for
-from kactors.resilience.impact import Impact, worst_of
+from kactors.resilience.impact import Impact, Obstacle, worst_of
 from kactors.resilience.installation import Installation
-from kactors.resilience.observation import Observation, pods_by_workload
+from kactors.resilience.observation import Observation, obstacle_of, pods_by_workload
 from kactors.safe_output import printable
 from kactors.scenario.runner.run import Options, prepare
 from kactors.scenario.runner.run_environment import RunEnvironment
@@ -32,6 +32,7 @@ class Trial:
     Attributes:
         runs: each event that was run, with its impact on each workload by the label.
         down: why each workload that did not come up did not, by its label.
+        obstacles: the kind of each of these reasons.
         warnings: a sentence for each run that was lost, and each limit that was met.
         is_complete: whether all events that were asked for were run.
     """
@@ -39,6 +40,7 @@ class Trial:
     installation: Installation
     runs: list[tuple[Event, Mapping[str, Impact]]] = attrs.field(factory=list)
     down: dict[str, str] = attrs.field(factory=dict)
+    obstacles: dict[str, Obstacle] = attrs.field(factory=dict)
     warnings: list[str] = attrs.field(factory=list)
     is_complete: bool = False
 
@@ -116,6 +118,9 @@ def _placement(environment: RunEnvironment, trial: Trial) -> dict[str, list[str]
             trial.down[workload.label] = refusal or "too few of its pods were created"
         elif pods:
             placement[workload.label] = sorted(map(node_of, pods))
+        if workload.label in trial.down:
+            release = trial.installation.release
+            trial.obstacles[workload.label] = obstacle_of(environment, release, workload)
     return placement
 
 

@@ -1,5 +1,6 @@
 """The sentences about a result that the terminal, Markdown, JUnit and the page have in common."""
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final
 
@@ -8,7 +9,7 @@ from kactors.resilience.events import EVENTS, LOSSES
 from kactors.resilience.findings import Finding
 from kactors.resilience.impact import Impact
 from kactors.resilience.patches import as_yaml
-from kactors.resilience.problems import INSTALL, Cause
+from kactors.resilience.problems import INSTALL, Cause, Severity
 from kactors.resilience.result import Result
 
 LEGEND: Final = (
@@ -21,32 +22,45 @@ _LOST_NODE: Final = (
     "manifests say; clients must retry them."
 )
 _BLOCKS: Final = (Cause.BUDGET_BLOCKS, Cause.DISK_IN_ROLLOUT, Cause.NO_ROOM_FOR_SURGE)
+_NO_SMALL_FIX: Final = (
+    "No small change removes this. Keep the data outside of the pod and run more replicas, or "
+    "accept it with --accept."
+)
 _LOSES_CALLS: Final = (Cause.STOPS_TOO_EARLY, Cause.LOST_NODE_CALLED)
 
 
 def answer(result: Result) -> str:
-    """Return the result in one sentence."""
-    groups = result.groups
+    """Return the result in one sentence, which the search for fixes does not change."""
+    groups = [group for group in result.groups if not group[0].was_hidden]
     if result.regressions is not None and (groups or result.regressions):
         if result.judgement.verdict != "violated":
-            return f"Nothing is worse than in the baseline: {_count(len(groups), 'known finding')}."
-        worse = _count(len(result.regressions), "worse cell")
-        new = _count(sum(not group[0].is_known for group in groups), "new finding")
+            return f"Nothing fails against the baseline: {_count(len(groups), 'finding')}."
+        worse = _count(len(result.failing_cells), "worse cell")
+        new = _count(sum(result.fails(group[0]) for group in groups), "new finding")
         return f"It is worse than the baseline: {worse}, and {new}."
     if not groups:
         return _survival(result)
-    troubled = {label for f in result.findings for label in (f.workload, *f.dependents)}
-    subject = f"{len(troubled)} of {len(result.workloads)} workloads do not survive"
-    if len(troubled) == 1:
-        subject = f"{groups[0][0].workload} does not survive"
-    elif len(troubled) == len(result.workloads):
+    kinds = Counter("accepted" if g[0].is_accepted else g[0].severity.value for g in groups)
+    counts = f"{_count(len(groups), 'finding')} ({', '.join(f'{n} {k}' for k, n in kinds.items())})"
+    if not any(map(result.fails, result.findings)) and kinds["accepted"] < len(groups):
+        counts += f", none of which reaches --fail-on {result.fail_on}"
+    serious = [
+        f for g in groups for f in g if f.severity is not Severity.ADVICE and not f.is_accepted
+    ]
+    troubled = list(dict.fromkeys(label for f in serious for label in (f.workload, *f.dependents)))
+    if not troubled:
+        other = " else" if kinds["accepted"] else ""
+        return f"Nothing{other} is certain to break or go down: {counts}."
+    labels = {workload.label for workload in result.workloads}
+    subject = f"{len(troubled)} of {len(labels)} workloads do not survive"
+    if not labels.issuperset(troubled):
+        subject = "The release does not survive"
+    elif len(troubled) == 1:
+        subject = f"{troubled[0]} does not survive"
+    elif len(troubled) == len(labels):
         none = "Neither" if len(troubled) == 2 else "None"
         subject = f"{none} of the {len(troubled)} workloads survives"
-    fixed = sum(group[0].verified for group in groups)
-    patches = f"{fixed} of them with a verified patch"
-    if fixed in {0, len(groups)}:
-        patches = f"{'each ' * (fixed > 1)}{'with' if fixed else 'without'} a verified patch"
-    return f"{subject} every event: {_count(len(groups), 'finding')}, {patches}."
+    return f"{subject} every event: {counts}."
 
 
 def _survival(result: Result) -> str:
@@ -121,8 +135,7 @@ def _effect(finding: Finding) -> str:
         by_effect.setdefault(_effect_of(finding.cause, impact), []).append(impact.event)
     parts = (f"{what} ({', '.join(events)})" for what, events in by_effect.items())
     others = f" That also takes down {listed(finding.dependents)}." if finding.dependents else ""
-    hidden = " This shows only when the other findings are fixed." if finding.was_hidden else ""
-    return f"{'; '.join(parts)}.{others}{hidden}"
+    return f"{'; '.join(parts)}.{others}"
 
 
 def _effect_of(cause: Cause, impact: Impact) -> str:
@@ -135,34 +148,36 @@ def _effect_of(cause: Cause, impact: Impact) -> str:
 
 def fix(result: Result, group: Sequence[Finding]) -> str:
     """Return the remedy of a mistake, and whether it works."""
-    finding = group[0]
-    if finding.fixed_by is not None:
-        return f"The patch of finding {result.number_of(finding.fixed_by)} fixes this, too."
-    if not finding.remedies:
-        is_searched = result.trial.is_complete and not result.interrupted
-        return "No patch is known for this." if is_searched else "No patch was searched for."
+    first, remedies = group[0], [(f.workload, f.remedy) for f in group if f.remedy]
+    if not remedies:
+        if first.fixed_by is not None:
+            return f"The fix of finding {result.number_of(first.fixed_by)} removes this, too."
+        if not result.repair.is_done or first.is_accepted:
+            return "No fix was searched for."
+        return _NO_SMALL_FIX if first.cause is Cause.ONE_DISK else "No fix is known for this."
     needing: dict[str, list[str]] = {}
-    for member in group:
-        for remedy in member.remedies:
-            needing.setdefault(remedy.summary, []).append(member.workload)
+    for label, remedy in remedies:
+        needing.setdefault(remedy.summary, []).append(label)
     text = "; ".join(
         summary if len(labels) == len(group) else f"{summary} (only {listed(labels)})"
         for summary, labels in needing.items()
     )
-    if finding.verified:
+    failed = [finding.workload for finding in group if finding.remedy and not finding.verified]
+    if not failed:
         return f"Fix, verified by running the events again: {text}."
     problem = "the command was interrupted" if result.interrupted else "the finding remained"
-    return f"Possible fix, NOT verified, as {problem}: {text}."
+    where = f" for {listed(failed)}" if len(failed) < len(remedies) else ""
+    return f"Possible fix, NOT verified{where}, as {problem}: {text}."
 
 
 def caveats(result: Result, group: Sequence[Finding]) -> str:
-    """Return the conditions under which the patch for a mistake is right; may be empty."""
-    earlier: dict[str, None] = {}
-    for finding in filter(lambda finding: finding.remedies, group):
-        own = [other for other, _ in result.repair.patches if other.workload == finding.workload]
-        earlier |= {str(result.number_of(other)): None for other in own[: own.index(finding)]}
-    order = [f"It was applied after the patch of finding {listed(earlier)}."] if earlier else []
-    conditions = dict.fromkeys(remedy.caveat for finding in group for remedy in finding.remedies)
+    """Return the conditions under which the fix of a mistake is right; may be empty."""
+    earlier: dict[int, None] = {}
+    for finding in filter(lambda finding: finding.remedy, group):
+        own = [other for other in result.repair.fixed if other.workload == finding.workload]
+        earlier |= {result.number_of(other): None for other in own[: own.index(finding)]}
+    order = [f"It was applied after the fix of finding {listed(earlier)}."] if earlier else []
+    conditions = dict.fromkeys(finding.remedy.caveat for finding in group if finding.remedy)
     return " ".join(filter(None, (*conditions, *order)))
 
 
@@ -178,29 +193,35 @@ def regressions(result: Result) -> Iterator[str]:
 
 
 def outlook(result: Result) -> str:
-    """Return what happens with all patches together; empty if there are none."""
+    """Return what happens with all fixes together; empty if there are none."""
     repair = result.repair
-    if not repair.patches:
+    if not repair.fixed:
         return ""
     if repair.final is None:
-        return "The patches were not tried together."
+        return "The fixes were not tried together."
     if repair.final.down:
-        return f"With all patches together, {listed(repair.final.down)} did not come up."
+        return f"With all fixes together, {listed(repair.final.down)} did not come up."
     if not repair.remaining:
-        return "With all patches together, all events were run again without a finding."
-    return (
-        f"With all patches together, this remains: {'; '.join(f.title for f in repair.remaining)}."
-    )
+        return "With all fixes together, all events were run again without a finding."
+    return f"With all fixes together, this remains: {'; '.join(f.title for f in repair.remaining)}."
 
 
 def heading(group: Sequence[Finding]) -> str:
     """Return the title of a mistake, with the other workloads that have it."""
     first, *others = group
-    # A title may begin with the name of a workload, which must keep its spelling.
-    title = first.title if first.title.startswith(first.workload) else capitalized(first.title)
-    notes = [f"likewise {listed(other.workload for other in others)}"] if others else []
+    notes = [first.cause.value]
+    notes += [f"likewise {listed(other.workload for other in others)}"] if others else []
+    notes += ["accepted"] if first.is_accepted else []
+    notes += ["shows only after other fixes"] if first.was_hidden else []
     notes += ["known from the baseline"] if first.is_known else []
-    return f"[{first.severity}] {title}" + (f" ({'; '.join(notes)})" if notes else "")
+    return f"[{first.severity}] {title(first)} ({'; '.join(notes)})"
+
+
+def title(finding: Finding) -> str:
+    """Return a title with a capital letter, unless it begins with the name of the workload."""
+    return (
+        finding.title if finding.title.startswith(finding.workload) else capitalized(finding.title)
+    )
 
 
 def capitalized(text: str) -> str:

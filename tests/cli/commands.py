@@ -40,7 +40,7 @@ def output_options(name: str) -> dict[str, bool]:
 
 #: The options of ``kactors run`` that only scenarios have, and those that only manifests have.
 FOR_SCENARIOS = ("--replays", "--trace", "--timeline", "--logs")
-FOR_MANIFESTS = ("--markdown", "--patches", "--write-events")
+FOR_MANIFESTS = ("--markdown", "--sarif", "--patches", "--write-events")
 
 
 def output_words(words: list[str], folder: str) -> list[str]:

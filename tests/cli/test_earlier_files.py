@@ -90,12 +90,6 @@ def _inputs(tmp_path, monkeypatch):
         Path(name).write_text(text)
 
 
-@pytest.fixture
-def _without_patches(monkeypatch):
-    """Spare the runs that verify patches."""
-    monkeypatch.setattr("kactors.resilience.check.Repair.search", lambda _repair: None)
-
-
 def with_earlier_files(name: str, arguments: str) -> list[str]:
     """Return a command line with all output options, whose files and folders exist."""
     words = [*name.split(), *shlex.split(arguments)]
@@ -180,7 +174,7 @@ def test_an_interrupted_check_keeps_the_files_that_later_commands_read(monkeypat
     monkeypatch.setattr(
         release_command,
         "check_release",
-        lambda path, options, _look: check_release(path, options, lambda _progress: True),
+        lambda path, options, _look, show: check_release(path, options, lambda _: True, show),
     )
 
     done = CliRunner().invoke(main, [*words, "--baseline", "out/baseline.json"])
@@ -191,9 +185,8 @@ def test_an_interrupted_check_keeps_the_files_that_later_commands_read(monkeypat
     assert Path("out/patches/kustomization.yaml") in before
 
 
-@pytest.mark.usefixtures("_without_patches")
 def test_a_baseline_is_renewed_only_by_a_check_that_ran_and_a_failure_says_so() -> None:
-    words = ["--event", "node-loss", "--json", "baseline.json"]
+    words = ["--event", "node-loss", "--no-fixes", "--json", "baseline.json"]
     Path("baseline.json").write_text(earlier := '{"findings": [], "workloads": []}')
     variable = "{name: A, valueFrom: {configMapKeyRef: {name: kube-root-ca.crt, key: missing}}}"
     Path("down.yaml").write_text(WEB.replace('"web:1"', f'"web:1", env: [{variable}]'))

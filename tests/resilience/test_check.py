@@ -16,7 +16,7 @@ from kactors.whatif.dump import Dump
 from tests.resilience.releases import HOSTNAME, MISTAKES, ZONE, Web
 
 SINGLE = MISTAKES["single_replica"].objects()
-DRAIN = Check(events=("drain",))
+DRAIN = Check(events=("drain",), fixes=False)
 
 
 def check(objects, **settings):
@@ -73,8 +73,8 @@ def test_an_application_that_outlives_sigterm_needs_no_hook():
 
 
 def test_calls_to_a_lost_node_are_a_finding_only_with_a_limit():
-    (finding,) = check(Web().objects, events=("node-loss",), max_lost=["1%"]).findings
-    assert (finding.cause, finding.remedies, finding.verified) == ("lost-node-called", [], False)
+    (finding,) = check(Web().objects, events=("node-loss",), max_lost=["1%"], fixes=True).findings
+    assert (finding.cause, finding.remedy, finding.verified) == ("lost-node-called", None, False)
 
 
 def test_the_outage_of_a_dependency_is_one_finding_with_its_dependents():
@@ -88,7 +88,7 @@ def test_the_outage_of_a_dependency_is_one_finding_with_its_dependents():
 def test_a_finding_that_a_blocked_upgrade_has_hidden_is_reported():
     blocking = MISTAKES["budget_needs_all_pods"].objects(name="blocking")
     hidden = MISTAKES["budget_for_other_pods"].objects(name="hidden")
-    result = check([*blocking, *hidden], events=("upgrade",))
+    result = check([*blocking, *hidden], events=("upgrade",), fixes=True)
     assert [(f.workload, f.was_hidden) for f in result.findings] == [
         ("blocking", False),
         ("hidden", True),
@@ -101,7 +101,7 @@ def test_a_patch_that_does_not_help_is_not_called_verified(monkeypatch):
         return Remedy("hope", (patch_of(workload.manifest, {"spec": {"minReadySeconds": 1}}),))
 
     monkeypatch.setattr("kactors.resilience.repair.remedy_for", useless)
-    result = check(SINGLE)
+    result = check(SINGLE, fixes=True)
     assert "NOT verified, as the finding remained" in wording.fix(result, result.findings)
     assert "this remains: web has a single replica" in wording.outlook(result)
 
@@ -124,7 +124,7 @@ def test_a_workload_that_the_simulation_cannot_start_makes_the_result_inconclusi
 
 
 def test_an_interruption_keeps_the_findings_so_far():
-    result = DRAIN.run(deep_copy(SINGLE), lambda activity: activity != "the events: installing")
+    result = Check(events=("drain",)).run(deep_copy(SINGLE), lambda doing: "verifying" in doing)
     assert (result.judgement.verdict, result.findings[0].verified) == ("violated", False)
 
 
@@ -156,7 +156,7 @@ def dump_of(zones, cpu):
 def test_a_given_cluster_without_room_for_a_surge_stops_the_rollout():
     web = Web()
     web.container["resources"] = {"requests": {"cpu": "1500m"}}
-    result = check(web.objects, dump=dump_of("ab", "2"), events=("rollout",))
+    result = check(web.objects, dump=dump_of("ab", "2"), events=("rollout",), fixes=True)
     assert [(f.cause, f.verified) for f in result.findings] == [("no-room-for-surge", True)]
 
 

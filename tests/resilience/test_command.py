@@ -62,7 +62,7 @@ def test_the_written_patches_remove_the_findings_when_kustomize_applies_them(nam
 
 
 def test_manifests_come_from_standard_input_and_json_goes_to_standard_output():
-    result = kactors("run - --event rollout --json - --strict", EXAMPLE)
+    result = kactors("run - --event rollout --json - --strict -j 1", EXAMPLE)
     assert (result.exit_code, json.loads(result.stdout)["verdict"]) == (3, "inconclusive")
 
 
@@ -85,6 +85,11 @@ def test_a_manifest_is_not_read_as_python():
         ("run web.yaml --values web.yaml", "are for charts, and web.yaml is not one"),
         ("run web.yaml --baseline web.yaml", "web.yaml is not a result"),
         ("run web.yaml --cluster web.yaml", "the dump has no nodes"),
+        ("run zone-loss --no-fixes", "--no-fixes is for charts and manifests"),
+        ("run web.yaml --patches new --no-fixes", "cannot be used with --no-fixes"),
+        ("run web.yaml --accept no-budgte", "give one of no-budget"),
+        ("run web.yaml --accept wb:no-budget", "no workload is called 'wb'"),
+        ("run web.yaml --accept-warning=", "needs a part of the warning's text"),
         ("run web.yaml --patches .", "contains YAML files that kactors did not write"),
     ],
 )

@@ -11,11 +11,13 @@ def test_a_mistake_is_found_in_its_event_and_its_patch_removes_it(name):
     mistake = MISTAKES[name]
     events = () if mistake.event == "install" else (mistake.event,)
     result = Check(events=events, assume=mistake.assume).run(mistake.objects())
-    (finding,) = result.findings
+    finding, *uncovered = result.findings
+    assert all(other.was_hidden for other in uncovered)
     assert (finding.cause, finding.events) == (mistake.cause, [mistake.event])
     assert finding.verified
-    assert finding.changes
-    assert result.repair.remaining == []
+    assert len(finding.changes) == (2 if mistake.cause == "no-controller" else 1)
+    price = ["one-disk"] if mistake.cause == "multi-attach" else []  # the outage of Recreate
+    assert [other.cause for other in result.repair.remaining] == price
     assert result.judgement.verdict == "violated"
 
 

@@ -1,0 +1,90 @@
+"""A result in SARIF 2.1.0, from which code scanning annotates the files of a release."""
+
+import json
+import os
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final
+from urllib.parse import quote
+
+from kactors import __version__
+from kactors.api.meta import name_of
+from kactors.resilience import wording
+from kactors.resilience.findings import Finding
+from kactors.resilience.problems import Severity
+from kactors.resilience.result import Result
+
+_LEVELS: Final = {Severity.BROKEN: "error", Severity.OUTAGE: "error", Severity.ADVICE: "note"}
+
+
+def sarif(result: Result) -> str:
+    """Return the findings of the release as it is, each at the object that has to change."""
+    findings = [finding for finding in result.findings if not finding.was_hidden]
+    rules = [
+        {"id": cause, "shortDescription": {"text": wording.capitalized(cause.replace("-", " "))}}
+        for cause in dict.fromkeys(finding.cause.value for finding in findings)
+    ]
+    judgement = result.judgement
+    invocation = {
+        "executionSuccessful": judgement.verdict != "inconclusive",
+        "toolExecutionNotifications": [
+            {"level": "warning", "message": {"text": _escaped(text)}}
+            for text in (judgement.reason, *wording.regressions(result), *judgement.warnings)
+            if text
+        ],
+    }
+    run = {
+        "tool": {"driver": {"name": "kactors", "version": __version__, "rules": rules}},
+        "invocations": [invocation],
+        "results": [dict(_fields(result, finding)) for finding in findings],
+    }
+    schema = "https://json.schemastore.org/sarif-2.1.0.json"
+    return json.dumps({"$schema": schema, "version": "2.1.0", "runs": [run]}, indent=2) + "\n"
+
+
+def _fields(result: Result, finding: Finding) -> Iterator[tuple[str, Any]]:
+    group = [finding]
+    sentences = (f"{wording.title(finding)}.", *wording.effects(group), wording.fix(result, group))
+    location: dict[str, Any] = {
+        "logicalLocations": [{"name": f"{finding.subject['kind']}/{name_of(finding.subject)}"}]
+    }
+    if origin := result.origin_of(finding.subject):
+        location["physicalLocation"] = {
+            "artifactLocation": {"uri": _uri(origin.file)},
+            "region": {"startLine": _line_of_kind(*origin, finding.subject["kind"])},
+        }
+    yield "ruleId", finding.cause.value
+    yield "level", _LEVELS[finding.severity]
+    yield "message", {"text": _escaped(" ".join(sentences))}
+    yield "locations", [location]
+    yield "partialFingerprints", {"workloadAndCause/v1": ":".join(finding.key)}
+    yield "properties", {"severity": finding.severity.value, "events": finding.events}
+    if result.regressions is not None:
+        yield "baselineState", "unchanged" if finding.is_known else "new"
+    if finding.is_accepted:
+        yield "suppressions", [{"kind": "external", "justification": "--accept"}]
+
+
+def _escaped(text: str) -> str:
+    """Return a text in which SARIF finds no link."""
+    return re.sub(r"[\\\[\]]", r"\\\g<0>", text)
+
+
+def _uri(file: Path) -> str:
+    """Return a path relative to the working directory, which in CI is the repository."""
+    absolute = Path(os.path.abspath(file))  # noqa: PTH100 - links keep their names in a repository
+    if absolute.is_relative_to(Path.cwd()):
+        return quote(os.fsencode(absolute.relative_to(Path.cwd()).as_posix()))
+    return absolute.as_uri()
+
+
+def _line_of_kind(file: Path, line: int, kind: str) -> int:
+    """Return the line of an object; in a template, that is the first one with its kind."""
+    if "templates" in file.parts and line == 1:
+        with suppress(OSError):  # a template of a packaged chart
+            for number, text in enumerate(file.read_bytes().split(b"\n"), 1):
+                if re.match(rb"kind: *[\"']?(%s\b|\{\{)" % re.escape(kind.encode()), text):
+                    return number
+    return line

@@ -1,0 +1,149 @@
+"""Severities, acceptance, near misses and SARIF."""
+
+import json
+from pathlib import Path
+
+import attrs
+import pytest
+
+from kactors.resilience import page, text, wording
+from kactors.resilience.check import Check
+from kactors.resilience.intake import take_in
+from kactors.resilience.near_misses import budget_miss, meant_budget, meant_spreading
+from kactors.resilience.patches import as_yaml
+from kactors.resilience.problems import Severity
+from kactors.resilience.sarif import sarif
+from kactors.scenario.manifest_files import Origin, read_source
+from tests.resilience.releases import MISTAKES, ZONE, Web
+
+ROLLOUT = Check(events=("rollout",), fixes=False)
+#: These need no event to be found.
+WRONG_PORT = MISTAKES["misspelt_port"]
+
+
+@pytest.fixture(scope="module")
+def mixed():
+    """Return the result for one outage, and for the same advice in two workloads."""
+    hasty = [MISTAKES["no_pre_stop_delay"].objects(name=name) for name in ("api", "shop")]
+    return ROLLOUT.run([*hasty[0], *hasty[1], *MISTAKES["recreate"].objects()])
+
+
+def release_of(*objects):
+    return take_in(objects, namespace="default", minor=37).release
+
+
+def test_the_worst_comes_first_and_advice_is_one_entry_for_each_cause(mixed):
+    outage, advice = "\n".join(text.finding_lines(mixed)).split("\n\n")[:2]
+    assert outage.startswith("\n1. [outage] The strategy Recreate")
+    assert advice.startswith("2. [advice] ")
+    assert "(stops-too-early; likewise " in " ".join(advice.split())
+    assert "the rollout begins" in outage
+    assert "the rollout begins" not in advice
+    assert page.draw(mixed).count('class="card brief"') == 1
+    assert wording.answer(mixed).startswith("web does not survive every event: 2 findings")
+
+
+@pytest.mark.parametrize(("fail_on", "failures"), [("broken", 0), ("outage", 1), ("advice", 3)])
+def test_a_finding_fails_from_the_chosen_severity_on(mixed, fail_on, failures):
+    result = attrs.evolve(mixed, fail_on=Severity(fail_on))
+    assert result.judgement.verdict == ("violated" if failures else "held")
+    assert text.junit(result).count("<failure") == failures
+
+
+def test_a_worse_cell_fails_only_if_its_finding_would(mixed):
+    worse = {("api", "rollout"): "more calls are lost"}
+    assert attrs.evolve(mixed, regressions=worse).failing_cells == worse
+    assert not attrs.evolve(mixed, regressions=worse, fail_on=Severity.OUTAGE).failing_cells
+
+
+def test_a_finding_is_accepted_for_one_workload_and_gets_no_fix():
+    objects = [*WRONG_PORT.objects(name="shop-db"), *WRONG_PORT.objects()]
+    result = Check(events=(), accept=["db:service-port", "pinned"]).run(objects)
+    assert [(f.workload, result.fails(f), bool(f.remedy)) for f in result.findings] == [
+        ("web", True, True),
+        ("shop-db", False, False),
+    ]
+    assert "--accept pinned matches no finding" in result.warnings
+    assert ["suppressions" in r for r in json.loads(sarif(result))["runs"][0]["results"]] == [
+        False,
+        True,
+    ]
+
+
+@pytest.mark.parametrize(("more", "verdict"), [((), "held"), (("Ingress",), "inconclusive")])
+def test_strict_mode_allows_accepted_warnings_and_no_stale_acceptance(more, verdict):
+    check = Check(events=("drain",), strict=True, accept_warning=["were not\n  selected", *more])
+    result = check.run(Web().objects)
+    assert (result.judgement.verdict, len(result.accepted_warnings)) == (verdict, 1)
+
+
+def test_the_table_comes_before_the_search_and_does_not_change():
+    seen = []
+    result = Check(events=("drain",)).run(
+        MISTAKES["budget_needs_all_pods"].objects(),
+        lambda doing: seen.append(doing.partition(":")[0]) or False,
+        lambda early: seen.append(list(text.table_lines(early))),
+    )
+    assert seen.index(list(text.table_lines(result))) < seen.index("verifying fixes")
+
+
+def test_a_budget_that_selects_nothing_is_named_and_its_selector_is_the_one_fix():
+    web = Web()
+    web.budget["selector"]["matchLabels"]["instance"] = "shop"
+    (finding,) = Check(events=("upgrade",)).run(web.objects).findings
+    assert "PodDisruptionBudget web selects `instance: shop`" in finding.title
+    assert (finding.subject["kind"], finding.verified) == ("PodDisruptionBudget", True)
+    assert [change.document["spec"] for change in finding.changes] == [
+        {"selector": {"matchLabels": {"instance": None, "app": "web"}}}
+    ]
+
+
+@pytest.mark.parametrize(
+    ("metadata", "selector", "miss"),
+    [
+        ({"name": "x"}, {"matchLabels": {"app": "wbe"}}, "`app: wbe`, but the pods of web have"),
+        ({"name": "web-pdb"}, None, "has no selector"),
+        ({"name": "web"}, {"matchExpressions": [{"key": "a", "operator": "Exists"}]}, "`a Exists`"),
+        ({"name": "x", "namespace": "b"}, {"matchLabels": {"app": "web"}}, "in the namespace b"),
+        ({"name": "postgres"}, {"matchLabels": {"app": "postgres"}}, None),
+    ],
+)
+def test_only_a_budget_that_resembles_a_workload_was_meant_for_it(metadata, selector, miss):
+    web = Web()
+    web.objects[2]["metadata"], web.budget["selector"] = metadata, selector
+    release = release_of(*web.objects, *Web("cache").objects)
+    workload, other = release.workloads
+    budget = meant_budget(release, workload)
+    assert miss in budget_miss(budget, workload) if miss else budget is None
+    assert meant_budget(release, other) is None
+
+
+def test_an_anti_affinity_is_a_slip_only_if_it_selects_no_workload():
+    web = Web()
+    web.keep_apart(ZONE, "cache")
+    alone, both = release_of(*web.objects), release_of(*web.objects, *Web("cache").objects)
+    assert (
+        "anti-affinity of web selects `app: cache`" in meant_spreading(alone, *alone.workloads)[0]
+    )
+    assert meant_spreading(both, both.workloads[0]) is None
+
+
+def test_sarif_has_the_line_of_the_object_in_a_manifest_or_a_template(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("my web.yaml").write_text(manifests := as_yaml(WRONG_PORT.objects()))
+    source = read_source(Path("my web.yaml"))
+    result = Check(events=(), fixes=False, origins=source.origins).run(source.objects)
+
+    def place(origins):
+        (found,) = json.loads(sarif(attrs.evolve(result, origins=origins)))["runs"][0]["results"]
+        assert (found["ruleId"], found["level"]) == ("service-port", "error")
+        where = found["locations"][0]["physicalLocation"]
+        return where["artifactLocation"]["uri"], where["region"]["startLine"]
+
+    line = manifests.splitlines().index("kind: Service") + 1
+    uri, start = place(source.origins)
+    assert uri == "my%20web.yaml"
+    assert line - 2 <= start < line  # the beginning of its document
+    Path("templates").mkdir()
+    template = Path("my web.yaml").rename("templates/all.yaml")
+    assert place({("Service", "web"): Origin(template)}) == ("templates/all.yaml", line)
