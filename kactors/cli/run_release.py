@@ -134,7 +134,7 @@ _OPTIONS: Final[dict[str, Callable[[Any], Any]]] = {
         "--patches",
         type=click.Path(file_okay=False, path_type=Path),
         metavar="DIR",
-        help="Manifests: write a kustomization of the release with all patches to DIR.",
+        help="Manifests: write all fixes to DIR, as a kustomization and a chart's values.yaml.",
     ),
     "write_events": click.option(
         "--write-events",

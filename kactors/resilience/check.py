@@ -1,6 +1,7 @@
 """The check of a release from its objects to its result."""
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from functools import partial
 
 import attrs
 
@@ -22,6 +23,7 @@ from kactors.resilience.result import Result
 from kactors.resilience.services import untested_services
 from kactors.resilience.sizing import like_dump, sized_for
 from kactors.resilience.trial import Progress, Trial, run_trial
+from kactors.resilience.value_search import ValueSearch
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import Origin
 from kactors.whatif.dump import Dump
@@ -42,6 +44,7 @@ class Check:
         processes: the number of events that run at the same time.
         ignored: sentences about input that was not read.
         origins: the file of each object, by its kind and name.
+        chart: the search for values in the chart from which the objects are, if there is one.
     """
 
     name: str = "the release"
@@ -64,6 +67,7 @@ class Check:
     processes: int = 1
     ignored: Sequence[str] = ()
     origins: Mapping[tuple[str, str], Origin] = attrs.field(factory=dict)
+    chart: ValueSearch | None = None
 
     def run(
         self,
@@ -80,9 +84,10 @@ class Check:
             InvalidScenario: an object or a setting is invalid, or there is no workload.
         """
         minor = minor_of(self.kubernetes)
-        intake = take_in(
-            objects, namespace=self.namespace, minor=minor, has_programs=bool(self.images)
+        intake_of = partial(
+            take_in, namespace=self.namespace, minor=minor, has_programs=bool(self.images)
         )
+        intake = intake_of(objects)
         installation = self._installation(intake)
         limits = Limits.parse(self.max_outage, self.max_lost, intake.release)
         accepted = {text: parse_accepted(text, intake.release) for text in self.accept}
@@ -104,7 +109,16 @@ class Check:
 
         trial = run(installation, self.events)
         findings = diagnose(trial)
-        repair = Repair(findings, installation, run, diagnose, self.events)
+        repair = Repair(
+            findings,
+            installation,
+            run,
+            diagnose,
+            self.events,
+            progress=progress,
+            take_in=intake_of,
+            chart=self.chart,
+        )
         unused = [
             f"--accept {text} matches no finding"
             for text, scope in accepted.items()

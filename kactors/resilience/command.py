@@ -17,6 +17,7 @@ from kactors.resilience.limits import Baseline
 from kactors.resilience.patches import MARK
 from kactors.resilience.result import Result
 from kactors.resilience.sarif import sarif
+from kactors.resilience.value_search import ValueSearch
 from kactors.safe_output import (
     PRIVATE,
     NewFile,
@@ -28,7 +29,7 @@ from kactors.safe_output import (
     write_json,
     write_text,
 )
-from kactors.scenario.manifest_files import Source, parse_source, read_source
+from kactors.scenario.manifest_files import Source, chart_at, parse_source, read_source
 from kactors.scenario.manifest_rendering import ChartOptions, is_chart
 from kactors.scenario.path_kinds import STDIN
 from kactors.whatif.dump import read_dump
@@ -82,6 +83,9 @@ def check_release(
         strict=options["strict"],
         processes=options["jobs"],
         origins=source.origins,
+        chart=ValueSearch(chart, _chart_options(options), source)
+        if (chart := chart_at(path))
+        else None,
         ignored=source.ignored,
         **chosen,
     )
@@ -109,8 +113,12 @@ def _read(path: Path, options: Mapping[str, Any]) -> Source:
     if path == STDIN or path.is_fifo():
         data = sys.stdin.buffer.read() if path == STDIN else path.read_bytes()
         return parse_source(data, "standard input" if path == STDIN else str(path))
-    chosen = {key: options[key] for key in (*_OF_CHARTS, "namespace", "kubernetes") if options[key]}
-    return read_source(path, ChartOptions(**chosen))
+    return read_source(path, _chart_options(options))
+
+
+def _chart_options(options: Mapping[str, Any]) -> ChartOptions:
+    keys = (*_OF_CHARTS, "namespace", "kubernetes")
+    return ChartOptions(**{key: options[key] for key in keys if options[key]})
 
 
 def write_files(result: Result, options: Mapping[str, Any]) -> None:

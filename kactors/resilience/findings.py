@@ -29,6 +29,7 @@ class Finding:
         impacts: the worst impact of each event in which it showed, the worst of them first.
         dependents: the labels of the workloads that it takes down, too.
         remedy: the one change that is offered for it.
+        values: the values with which the chart makes that change; empty if it has none.
         verified: whether the trouble was gone when the events were run again with the patch.
         fixed_by: the earlier finding whose patch has removed this one, too.
         was_hidden: whether it showed only when other findings had been fixed.
@@ -45,6 +46,7 @@ class Finding:
     problem: Problem | None = attrs.field(default=None, repr=False)
     dependents: list[str] = attrs.field(factory=list)
     remedy: Remedy | None = None
+    values: Object = attrs.field(factory=dict)
     verified: bool = False
     fixed_by: "Finding | None" = None
     was_hidden: bool = False

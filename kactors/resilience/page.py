@@ -245,6 +245,8 @@ def _findings(result: Result) -> Iterator[str]:
         yield from (tag("p", escape(sentence)) for sentence in wording.regressions(result))
         yield from (_card(result, number, group) for number, group in enumerate(result.groups, 1))
         yield tag("p", escape(wording.outlook(result)))
+    if values := wording.values_file(result):
+        yield heading("The values of all fixes") + tag("pre", escape(values))
 
 
 def _card(result: Result, number: int, group: Sequence[Finding]) -> str:
@@ -262,7 +264,7 @@ def _card(result: Result, number: int, group: Sequence[Finding]) -> str:
         )
         chain = tag("div", tag("ol", "".join(items)), class_="why")
         parts.append(_fold(f"What happens in {impact.description}", chain))
-    if patch := wording.patch_text(group):
+    if patch := wording.patch_text(result, group):
         parts.append(_fold("The fix", tag("pre", escape(patch))))
     content, look = tag("h3", escape(title)) + "".join(parts), "card"
     if group[0].is_brief:

@@ -11,17 +11,20 @@ from typing import Final
 
 import attrs
 
+from kactors.api.objects import Object
 from kactors.api.patch.strategic import apply_strategic_patch
 from kactors.api.registry import REGISTRY
 from kactors.resilience.findings import Finding
 from kactors.resilience.installation import Installation
-from kactors.resilience.intake import validated
+from kactors.resilience.intake import Intake, validated
 from kactors.resilience.patches import Change
 from kactors.resilience.problems import INSTALL, Cause, Remedy
 from kactors.resilience.release import Release, identity_of
 from kactors.resilience.remedies import remedy_for
-from kactors.resilience.trial import Trial
+from kactors.resilience.trial import Progress, Trial
+from kactors.resilience.value_search import Goal, ValueSearch, budget_goal, patch_goals
 from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.manifest_files import Source
 
 _ORDER: Final = list(Cause)
 #: Their fixes stop an old pod first, which the fix of the resulting outage would undo.
@@ -44,6 +47,8 @@ def changed(release: Release, changes: Iterable[Change], minor: int) -> Release:
             continue
         resource = REGISTRY.of_object(document)
         if change.action == "patch":
+            if identity not in objects:
+                raise InvalidScenario(f"there is no {' '.join(identity)} to patch")
             document = apply_strategic_patch(objects[identity], document, resource.schema)
         objects[identity], _ = validated(document, resource, minor)
     return attrs.evolve(release, objects=tuple(objects.values()))
@@ -57,6 +62,9 @@ class Repair:
         run: installs a release, and runs the events of some kinds.
         diagnose: returns the findings of a trial.
         events: all kinds of events that are to be run.
+        progress: see `Progress`.
+        take_in: makes a release of a chart's objects.
+        chart: the search for values; None if the release is no chart.
 
     Attributes:
         fixed: the findings with a remedy, in the order in which these were applied.
@@ -72,7 +80,12 @@ class Repair:
         run: Callable[[Installation, Collection[str]], Trial],
         diagnose: Callable[[Trial], list[Finding]],
         events: Collection[str],
+        *,
+        progress: Progress,
+        take_in: Callable[[Iterable[Object]], Intake],
+        chart: ValueSearch | None,
     ) -> None:
+        self.chart, self.take_in, self._progress = chart, take_in, progress
         self.fixed: list[Finding] = []
         self.is_done = False
         self.final: Trial | None = None
@@ -96,7 +109,7 @@ class Repair:
             self.final = trial if kinds is self._events else None
         for finding in self._findings:
             finding.verified &= all(finding.key != trouble.key for trouble in self.remaining)
-        self.is_done = True
+        self.is_done = not self._pending
 
     def _apply_next_remedies(self) -> list[Finding]:
         """Apply the next remedy to each workload that has one left; return their findings."""
@@ -105,9 +118,11 @@ class Repair:
         for finding in sorted(waiting, key=lambda f: (f.was_hidden, _ORDER.index(f.cause))):
             if any(other.workload == finding.workload and not other.was_hidden for other in batch):
                 continue
+            if self.chart and self._progress(f"searching values: {finding.workload}"):
+                break
             del self._pending[finding.key]
             remedy = self._remedy_for(finding)
-            if remedy is not None and self._apply(remedy):
+            if remedy is not None and self._apply(finding, remedy):
                 finding.remedy = remedy
                 batch.append(finding)
                 self.fixed.append(finding)
@@ -122,7 +137,7 @@ class Repair:
         workload = self._installation.release.workload(finding.workload)
         return remedy_for(finding.cause, self._installation, workload)
 
-    def _apply(self, remedy: Remedy) -> bool:
+    def _apply(self, finding: Finding, remedy: Remedy) -> bool:
         """Change the release; return False if an API server would refuse that."""
         installation = self._installation
         try:
@@ -131,8 +146,33 @@ class Repair:
             )
         except InvalidScenario:
             return False
+        if self.chart is not None:
+            goals = self._goals(finding, remedy, release)
+            finding.values, release = self.chart.find(goals, self._rendered) or ({}, release)
         self._installation = installation.with_release(release)
         return True
+
+    def _goals(self, finding: Finding, remedy: Remedy, patched: Release) -> list[Goal]:
+        """Return what values must achieve in place of a remedy; nothing if none can."""
+        release, changes = self._installation.release, remedy.changes
+        is_slip = changes[0].action == "patch" and "selector" in changes[0].document.get("spec", ())
+        if finding.cause in {Cause.NO_BUDGET, Cause.BUDGET_BLOCKS} and not is_slip:
+            workload = release.workload(finding.workload)
+            needed = self._installation.assumptions.of(workload).needed(workload.replicas)
+            return [budget_goal(release, workload, workload.replicas - needed)]
+        if any(change.action != "patch" for change in changes):
+            return []
+        return [goal for change in changes for goal in patch_goals(change, release, patched)]
+
+    def _rendered(self, source: Source) -> Release:
+        """Return the release of a chart with other values, and with the patches so far."""
+        present = self._installation.release
+        release = attrs.evolve(present, objects=self.take_in(source.objects).release.objects)
+        patches = [change for done in self.fixed if not done.values for change in done.changes]
+        release = changed(release, patches, self._installation.cluster.topology.minor)
+        for workload in present.workloads:
+            release.workload(workload.label)  # removing a workload is no fix
+        return release
 
     def _judge(
         self,

@@ -11,7 +11,7 @@ from kactors.api.objects import Object
 from kactors.evidence.verdict import Coverage, Judgement, judge
 from kactors.resilience.events import EVENTS
 from kactors.resilience.findings import Finding
-from kactors.resilience.patches import kustomization
+from kactors.resilience.patches import as_yaml, kustomization
 from kactors.resilience.problems import Severity
 from kactors.resilience.release import Workload
 from kactors.resilience.repair import Repair
@@ -91,7 +91,8 @@ class Result:
 
     def origin_of(self, obj: Object) -> Origin | None:
         """Return the file of an object; None if it has none."""
-        return self.origins.get((obj["kind"], name_of(obj)))
+        origins = self.repair.chart.source.origins if self.repair.chart else self.origins
+        return origins.get((obj["kind"], name_of(obj)))
 
     def findings_in(self, label: str, event: str) -> list[Finding]:
         """Return the findings that show in a cell of the table."""
@@ -118,12 +119,16 @@ class Result:
         return next(number for number, group in enumerate(self.groups, 1) if finding in group)
 
     def patched_files(self) -> dict[str, str]:
-        """Return the files of a kustomization of the release with all patches, by their names."""
+        """Return the files of a kustomization of the release with all fixes, by their names."""
         patches = [
             (f"{step:02}-{finding.workload.replace('/', '-')}-{finding.cause}", finding.changes)
             for step, finding in enumerate(self.repair.fixed, 1)
+            if not finding.values
         ]
-        return kustomization(self.given, patches)
+        if (chart := self.repair.chart) is None:
+            return kustomization(self.given, patches)
+        rendered = self.repair.take_in(chart.source.objects).given
+        return kustomization(rendered, patches) | {"values.yaml": as_yaml([chart.found])}
 
     def as_json(self) -> dict[str, Any]:
         """Return the JSON object of ``kactors run PATH --json``; see the manual."""
@@ -143,6 +148,7 @@ class Result:
             "workloads": [self._workload_json(workload) for workload in self.workloads],
             "findings": [self._finding_json(finding) for finding in self.findings],
             "remaining": None if final is None else [f.title for f in self.repair.remaining],
+            "values": self.repair.chart and self.repair.chart.found,
             "regressions": [
                 {"workload": label, "event": event, "text": text}
                 for (label, event), text in (self.regressions or {}).items()
@@ -180,6 +186,7 @@ class Result:
             "fix": [remedy.summary for remedy in remedies],
             "caveats": [remedy.caveat for remedy in remedies if remedy.caveat],
             "patch": [attrs.asdict(change) for change in finding.changes],
+            "values": finding.values or None,
             "verified": finding.verified,
             "fixed_by": finding.fixed_by and self.number_of(finding.fixed_by),
             "hidden": finding.was_hidden,

@@ -39,6 +39,8 @@ def finding_lines(result: Result) -> Iterator[str]:
             yield from _wrapped(wording.heading(group), f"{number}. ")
             yield from (f"   {line}" for line in _details(result, group))
     yield ""
+    if values := wording.values_file(result):
+        yield from ("The values of all fixes:", *indent(values, "    ").splitlines(), "")
     if outlook := wording.outlook(result):
         yield from _wrapped(f"{outlook} --patches DIR writes the fixes.")
     yield "Assumptions:"
@@ -66,7 +68,7 @@ def _details(result: Result, group: Sequence[Finding]) -> Iterator[str]:
     for cause in group[0].impacts[0].chain:
         yield from _wrapped(cause.text, f"{cause.at_s:7.1f} s  ")
     yield from _wrapped(f"{wording.fix(result, group)} {wording.caveats(result, group)}")
-    yield from indent(wording.patch_text(group[:1]), "    ").splitlines()
+    yield from indent(wording.patch_text(result, group[:1]), "    ").splitlines()
 
 
 def _table(result: Result, *, mark: str) -> list[list[str]]:
@@ -109,6 +111,8 @@ def markdown(result: Result) -> str:
         lines += _markdown_finding(result, number, group)
     notes = [*result.assumptions, *(f"Warning: {text}" for text in result.judgement.warnings)]
     notes += [f"Accepted: {text}" for text in result.accepted_warnings]
+    if values := wording.values_file(result):
+        lines += ["The values of all fixes:", "", *_fenced(values), ""]
     lines += [_escaped(wording.outlook(result)), ""]
     summary = f"Assumptions and warnings ({len(result.judgement.warnings)})"
     lines += _folded(
@@ -122,7 +126,7 @@ def _markdown_finding(result: Result, number: int, group: Sequence[Finding]) -> 
     summary = [*(f"- {_escaped(effect)}" for effect in wording.effects(group)), ""]
     summary += [_escaped(f"{wording.fix(result, group)} {wording.caveats(result, group)}"), ""]
     details = [f"- {c.at_s:.1f} s: {_escaped(c.text)}" for c in group[0].impacts[0].chain]
-    if patch := wording.patch_text(group):
+    if patch := wording.patch_text(result, group):
         details += ["", *_fenced(patch)]
     if group[0].is_brief:
         return [title, "", *_folded("Details", [*summary, *details])]

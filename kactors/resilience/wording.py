@@ -2,9 +2,11 @@
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from functools import reduce
 from typing import Final
 
 from kactors.plain_text import listed
+from kactors.resilience.chart_values import joined
 from kactors.resilience.events import EVENTS, LOSSES
 from kactors.resilience.findings import Finding
 from kactors.resilience.impact import Impact
@@ -178,12 +180,37 @@ def caveats(result: Result, group: Sequence[Finding]) -> str:
         earlier |= {result.number_of(other): None for other in own[: own.index(finding)]}
     order = [f"It was applied after the fix of finding {listed(earlier)}."] if earlier else []
     conditions = dict.fromkeys(finding.remedy.caveat for finding in group if finding.remedy)
+    if result.repair.chart and any(
+        f.cause is Cause.TOO_FEW_REPLICAS and f.remedy and not f.values for f in group
+    ):
+        conditions["A chart that has no value for this often means that only one may run."] = None
     return " ".join(filter(None, (*conditions, *order)))
 
 
-def patch_text(group: Sequence[Finding]) -> str:
-    """Return the patches for a mistake as YAML."""
-    return as_yaml((change.document for finding in group for change in finding.changes), short=True)
+def patch_text(result: Result, group: Sequence[Finding]) -> str:
+    """Return the fixes of a mistake as YAML: a chart's values, and patches where it has none."""
+    texts = []
+    if values := reduce(joined, (finding.values for finding in group)):
+        texts.append(f"# values\n{as_yaml([values])}")
+    for change in (change for f in group if not f.values for change in f.changes):
+        origin, note = result.origin_of(change.document), ""
+        if result.repair.chart is not None:
+            place = f"change {' '.join(str(origin.file).split())}" if origin else "add a template"
+            note = f"# No value was found for this, so {place}:\n"
+        texts.append(note + as_yaml([change.document], short=True))
+    return "---\n".join(texts)
+
+
+def values_file(result: Result) -> str:
+    """Return the values of all fixes as YAML; empty if there are none."""
+    chart = result.repair.chart
+    if chart is None or not chart.found:
+        return ""
+    dropped = chart.overridden_settings()
+    note = (
+        f"# Leave out --set for {listed(dropped, len(dropped))}, or it wins.\n" if dropped else ""
+    )
+    return f"# Pass this with --values, after your own files.\n{note}{as_yaml([chart.found])}"
 
 
 def regressions(result: Result) -> Iterator[str]:

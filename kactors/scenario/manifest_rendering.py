@@ -111,7 +111,7 @@ def render_chart(chart: Path, options: ChartOptions) -> bytes:
     command += [f"--set={setting}" for setting in _settings_left(options)]
     # Helm splits the path of a values file at commas and parses it as a URL, so it gets copies.
     files = [*map(Path, options.values)]
-    texts = [*map(_values_in, files), *map(json.dumps, options.overrides)]
+    texts = [*map(values_in, files), *map(json.dumps, options.overrides)]
     names = [f"kactors-values-{number}.yaml" for number in range(len(texts))]
     command += [f"--values={name}" for name in names]
     try:
@@ -185,7 +185,7 @@ def _redactor_of(chart: Path, settings: Sequence[str], values: Sequence[str]) ->
     return redactor
 
 
-def _values_in(file: Path) -> str:
+def values_in(file: Path) -> str:
     """Return the text of a values file, which may be in UTF-16, unlike those that Helm 4 reads."""
     try:
         return decoded(file.read_bytes() if file.is_file() else _read_once(file))
