@@ -2,8 +2,9 @@
 
 import io
 import re
+import signal
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, redirect_stderr, redirect_stdout
+from contextlib import contextmanager, redirect_stderr, redirect_stdout, suppress
 from typing import TYPE_CHECKING, Any, Final
 
 import attrs
@@ -58,6 +59,23 @@ class _Discarded(io.TextIOBase):
 def _quiet() -> Iterator[None]:
     with redirect_stdout(_Discarded()), redirect_stderr(_Discarded()):
         yield
+
+
+@contextmanager
+def _signals_held() -> Iterator[list[int]]:
+    """Hold back Ctrl-C and SIGTERM, because many Rafts catch `KeyboardInterrupt` themselves."""
+    held: list[int] = []
+    before = {}
+    with suppress(ValueError):  # not the main thread, to which signals go
+        for number in (signal.SIGINT, signal.SIGTERM):
+            before[number] = signal.signal(number, lambda number, _: held.append(number))
+    try:
+        yield held
+    finally:
+        for number, handler in before.items():
+            signal.signal(number, handler)
+        if held:
+            signal.raise_signal(held.pop())
 
 
 class _DiskLatency:
@@ -171,11 +189,11 @@ class HostedWorld(World):
 
     def _run(self, end_ns: int, is_done: Callable[[], bool]) -> None:
         def must_stop() -> bool:
-            return bool(self.observer.broken or self.is_exhausted or is_done())
+            return bool(self.observer.broken or self.is_exhausted or signals or is_done())
 
         while self.now_ns < end_ns and not is_done() and not self.is_exhausted:
             try:
-                with _quiet(), preempting():
+                with _signals_held() as signals, _quiet(), preempting():
                     self._kernel.run(end_ns, must_stop)
             except (LivelockError, NeverAwaitsError) as error:
                 self.unsupported = error

@@ -2,6 +2,7 @@
 
 import copyreg
 import re
+import signal
 from importlib import import_module
 
 import pytest
@@ -163,6 +164,22 @@ def test_a_raft_that_never_replicates_says_why(tmp_path, monkeypatch):
 
     assert "No command was replicated even without faults" in raft.summary
     assert "AttributeError" in raft.summary
+
+
+def test_ctrl_c_ends_the_test_although_the_raft_catches_it(tmp_path, monkeypatch):
+    pressed = (
+        "    def see(self, term):\n",
+        (
+            "    def see(self, term):\n"
+            "        try: __import__('ctypes').pythonapi.PyErr_SetInterrupt(); len([])\n"
+            "        except KeyboardInterrupt: pass\n"
+        ),
+    )
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)
+
+    with pytest.raises(KeyboardInterrupt):
+        load_variant(tmp_path, monkeypatch, pressed)
+    signal.signal(signal.SIGINT, before)
 
 
 def test_a_raft_for_five_members_is_surveyed_with_five(tmp_path, monkeypatch):
