@@ -1,3 +1,7 @@
+# To check a chart in each pull request (docs/platforms.md has the whole workflow):
+#
+#   - uses: OWNER/kactors@main
+#   - run: kactors run ./chart --values production.yaml --fail-on outage --sarif findings.sarif
 name: Set up kactors
 description: Installs kactors into the job's Python, and permits what executables and images need.
 inputs:

@@ -129,7 +129,8 @@ def _weight(cause: Cause, impact: Impact) -> tuple[Any, ...]:
 
 def _problems(trial: Trial, *, has_operator: bool) -> Iterator[Problem]:
     """Yield the problems that other modules report with their causes."""
-    yield from broken_services(trial.installation.release, has_operator=has_operator)
+    release = trial.installation.release
+    yield from broken_services(release, has_operator=has_operator, programs=trial.programs)
     yield from obstacles_in(trial)
 
 

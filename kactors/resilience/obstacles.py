@@ -19,7 +19,8 @@ from kactors.resilience.intake import references_in
 from kactors.resilience.patches import patch_of
 from kactors.resilience.probes import wrong_probes
 from kactors.resilience.problems import INSTALL, Cause, Problem, Remedy, Severity
-from kactors.resilience.references import keys_of, wrong_references
+from kactors.resilience.real_programs import problems_of_program
+from kactors.resilience.references import is_own_name, keys_of, wrong_references
 from kactors.resilience.release import Release, Workload
 from kactors.resilience.replacement import hindered_replacements
 from kactors.resilience.trial import Trial
@@ -34,6 +35,8 @@ def obstacles_in(trial: Trial) -> Iterator[Problem]:
     """Yield the problems of all these kinds."""
     release = trial.installation.release
     for workload in release.workloads:
+        if workload.label in trial.down and workload.label in trial.programs:
+            yield from problems_of_program(release, workload, trial.programs[workload.label])
         yield from wrong_probes(trial, workload)
         yield from hindered_replacements(trial, workload)
         yield from _tolerated_cordon(trial, workload)
@@ -124,10 +127,13 @@ def _unreachable_webhook(release: Release, webhook: Webhook) -> Iterator[Problem
     names = [f"{namespace_of(s)}/{name_of(s)}" for s in release.of_kind("Service")]
     wanted = f"{named['namespace']}/{named['name']}"
     title = f"the webhook {webhook.spec['name']} calls Service {wanted}"
-    severity = Severity.ADVICE
+    is_sure = webhook.service is not None or (
+        is_own_name(release, named["name"]) and not release.has_operator
+    )
+    is_required = webhook.spec.get("failurePolicy") != "Ignore"
+    severity = Severity.BROKEN if is_sure and is_required else Severity.ADVICE
     if webhook.service is not None:
         title += f" at the port {named.get('port', 443)}, which it does not have"
-        severity = severity if webhook.spec.get("failurePolicy") == "Ignore" else Severity.BROKEN
     elif near := get_close_matches(wanted, names, n=1):
         title += f", but the release has only {near[0]}"
     else:

@@ -99,7 +99,7 @@ def _unknown_ports(trial: Trial, probes: list[_Probe]) -> Iterator[Problem]:
     first = min(probes, key=lambda probe: probe.number != -1)
     workload, container, is_name = first.workload, first.container, first.number == -1
     is_down = workload.label in trial.down
-    if not is_name and not is_down and trial.installation.is_real(container["image"]):
+    if not is_name and trial.installation.is_real(container["image"]):
         return
     choices = [port["containerPort"] for port in container.get("ports") or ()]
     if not choices and len(workload.containers) == 1:
@@ -108,9 +108,8 @@ def _unknown_ports(trial: Trial, probes: list[_Probe]) -> Iterator[Problem]:
     if len({*choices}) == 1:
         remedy = _remedy(f"probe the port {choices[0]}", probes, {"port": choices[0]})
     # A kubelet discards the result of a probe without a port, so a liveness probe kills nothing.
-    is_fatal = is_down and first.kind != "livenessProbe"
+    is_sure = is_name and is_down and first.kind != "livenessProbe"
     effect = "the probe is never run" if is_name else "it fails unless the program listens there"
-    is_sure = is_fatal and (is_name or trial.installation.is_real(container["image"]))
     yield Problem(
         Severity.BROKEN if is_sure else Severity.ADVICE, Cause.PROBE_PORT,
         f"{first.name} names the port {first.spec['port']}, which its container "

@@ -1,7 +1,7 @@
 """Finds the Services that no event is needed to break, because their calls reach no listener."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from difflib import SequenceMatcher
 from typing import Final
 
@@ -13,6 +13,7 @@ from kactors.plain_text import listed
 from kactors.resilience.patches import patch_of
 from kactors.resilience.problems import Cause, Problem, Remedy, Severity
 from kactors.resilience.program_settings import is_auxiliary
+from kactors.resilience.real_programs import Program
 from kactors.resilience.release import Release, ServicePort, Workload
 
 #: Labels that say which application a pod belongs to, and words in labels that state its role.
@@ -20,13 +21,20 @@ _IDENTITY: Final = re.compile(r"app|name|component|release|k8s-app|app\.kubernet
 _ROLE: Final = re.compile("leader|primary|master|active|standby|follower|replica|role")
 
 
-def broken_services(release: Release, *, has_operator: bool) -> Iterator[Problem]:
+def broken_services(
+    release: Release, *, has_operator: bool, programs: Mapping[str, Program] | None = None
+) -> Iterator[Problem]:
     """Yield the Services with a wrong port or selector, or that a NetworkPolicy blocks.
 
     Args:
         has_operator: whether the release has custom resources, which may stand for further pods.
+        programs: what real programs were seen to do, by the labels of their workloads.
     """
-    problems = [problem for port in release.all_ports for problem in _of_port(release, port)]
+    heard = [(label, n) for label, program in (programs or {}).items() for n in program.ports]
+    ports = [
+        p for p in release.all_ports if p.is_open or (p.workloads[0].label, p.target) not in heard
+    ]
+    problems = [problem for port in ports for problem in _of_port(release, port)]
     yield from sorted(problems, key=lambda problem: problem.severity.rank)
     for service in release.of_kind("Service"):
         if service["spec"].get("selector") and not release.behind(service) and not has_operator:

@@ -8,12 +8,15 @@ from typing import Final
 import attrs
 
 from kactors.api.meta import is_true, name_of
+from kactors.api.objects import Object
 from kactors.controllers.pods import node_of
 from kactors.forks.forked_process import Death, in_copies
 from kactors.resilience.events import Event, events_for
 from kactors.resilience.impact import Impact, Obstacle, worst_of
 from kactors.resilience.installation import Installation
 from kactors.resilience.observation import Observation, obstacle_of, pods_by_workload
+from kactors.resilience.real_programs import Program
+from kactors.resilience.release import Workload
 from kactors.safe_output import printable
 from kactors.scenario.runner.run import Options, prepare
 from kactors.scenario.runner.run_environment import RunEnvironment
@@ -33,6 +36,7 @@ class Trial:
         runs: each event that was run, with its impact on each workload by the label.
         down: why each workload that did not come up did not, by its label.
         obstacles: the kind of each of these reasons.
+        programs: the state of one pod of each workload whose containers are all real.
         warnings: a sentence for each run that was lost, and each limit that was met.
         is_complete: whether all events that were asked for were run.
     """
@@ -41,6 +45,7 @@ class Trial:
     runs: list[tuple[Event, Mapping[str, Impact]]] = attrs.field(factory=list)
     down: dict[str, str] = attrs.field(factory=dict)
     obstacles: dict[str, Obstacle] = attrs.field(factory=dict)
+    programs: dict[str, Program] = attrs.field(factory=dict)
     warnings: list[str] = attrs.field(factory=list)
     is_complete: bool = False
 
@@ -105,6 +110,7 @@ def _placement(environment: RunEnvironment, trial: Trial) -> dict[str, list[str]
     for workload in trial.installation.release.workloads:
         pods = pods_of.get(workload.label, [])
         unready = [pod for pod in pods if not is_true(pod, "Ready")]
+        program = _note_program(environment, trial, workload, [*unready, *pods])
         if unready:
             trial.down[workload.label] = reason_of(environment.records, unready[0])[0]
             if any(trial.installation.is_real(c["image"]) for c in workload.containers):
@@ -116,12 +122,29 @@ def _placement(environment: RunEnvironment, trial: Trial) -> dict[str, list[str]
                 environment.records, workload.namespace, name_of(workload.manifest)
             )
             trial.down[workload.label] = refusal or "too few of its pods were created"
+        elif program and program.missed_port(trial.installation.release, workload):
+            trial.down[workload.label] = "its program listens at no port that a Service calls"
         elif pods:
             placement[workload.label] = sorted(map(node_of, pods))
         if workload.label in trial.down:
             release = trial.installation.release
             trial.obstacles[workload.label] = obstacle_of(environment, release, workload)
     return placement
+
+
+def _note_program(
+    environment: RunEnvironment, trial: Trial, workload: Workload, pods: list[Object]
+) -> Program | None:
+    if not pods or trial.installation.is_simulated(workload):
+        return None
+    program = trial.programs[workload.label] = Program.of(environment, pods[0])
+    for port in trial.installation.release.ports:
+        if not port.is_open and workload in port.workloads and port.target in program.ports:
+            trial.warnings.append(
+                f"no calls were made to Service {name_of(port.service)}: declare the port "
+                f"{port.target}, at which {workload.label} listens"
+            )
+    return program
 
 
 def _observe(

@@ -162,6 +162,12 @@ class PodNetworks:
             stack.listener(port, stack.network.nowhere), Backlog
         )
 
+    def program_ports(self, pod_uid: str) -> tuple[int, ...]:
+        """Return all ports for which `program_listens` is true."""
+        stack = self._pods[pod_uid].stack if self.has_programs(pod_uid) else None
+        bound = sorted({binding.port for binding in stack.ports}) if stack else ()
+        return tuple(port for port in bound if self.program_listens(pod_uid, port))
+
     def host_port(self, ip: str, port: int, protocol: str) -> tuple[SandboxStatus, int] | None:
         """Return the sandbox and the port to which a ``hostPort`` of the node leads."""
         for network in reversed(self._pods.values()):
