@@ -172,7 +172,9 @@ def _look_for_needed() -> None:
         for name in todo:
             scanned.add(name)
             top = name.partition(".")[0]
-            if top not in sys.stdlib_module_names and top not in _AROUND:
+            # A stub that a program has put into the table must not make its modules shared.
+            is_imported = getattr(sys.modules[name], "__spec__", None) is not None
+            if is_imported and top not in sys.stdlib_module_names and top not in _AROUND:
                 needed.update(_used_by(sys.modules[name]))
         _TABLE.needed |= needed.keys()
         todo = [name for name in sys.modules if name not in scanned and not is_private(name)]
@@ -363,7 +365,8 @@ def _remember_shared() -> None:
     for name, module in tuple(sys.modules.items()):
         top = name.partition(".")[0]
         if (
-            module in known
+            not isinstance(module, ModuleType)
+            or module in known
             or top in _SIMULATOR_PACKAGES
             or any(part in name for part in _STATELESS)
         ):

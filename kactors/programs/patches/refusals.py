@@ -85,6 +85,7 @@ _INSTEAD: Final = {
     "grpc": (_CHANNELS, "grpclib"),
     "grpc.aio": (_CHANNELS, "grpclib"),
     "confluent_kafka": (("Producer", "Consumer"), "aiokafka"),
+    "gevent.monkey": (("patch_all",), "threads or asyncio"),
 }
 """For each module, the names that open connections, and the library to use instead."""
 

@@ -35,7 +35,7 @@ _CHECK_LIMIT_S: Final = 60.0
 _NOT_REPEATED: Final = f"This failure did not happen again: {NOT_REPEATABLE}."
 _CHECK_FAILED: Final = (
     "This is one of the first checks, which have no fault but a restart, so the mistake is "
-    "probably in the basic protocol, or in how the implementation is connected."
+    "probably in the basic protocol, in how it syncs its state, or in how it is connected."
 )
 
 

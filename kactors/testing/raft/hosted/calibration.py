@@ -250,6 +250,8 @@ def _layout_of(samples: Sequence[Sample], latest: Sequence[Sample]) -> Layout:
     for path, column in sorted(_columns(latest, "role").items(), key=lambda item: _rank(item[1])):
         if _rank(column) < 3:
             paths["role"], roles = path, _roles_of(column)
+            if column[0] in ("True", "False") and (flags := _columns(latest, "candidacy")):
+                paths["candidacy"] = next(iter(flags))
             break
     terms = _columns(latest, "term").get(paths.get("term", ()), [None])
     shape = None

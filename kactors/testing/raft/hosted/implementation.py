@@ -142,6 +142,8 @@ class HostedRaft(Adapter):
         )
         timeout = f"{'' if self._is_timed else 'guessed '}election timeout"
         text = f"{self.name}: {timeout} {self.timeout_ms / 1000:g} s; {places or 'no state found'}"
+        if places and self.unobserved:
+            text += f"; not observed: {', '.join(self.unobserved).replace('_', ' ')}"
         if not self.start_ms:
             causes = "".join(f"; a member did not handle {error}" for error in self._errors[:3])
             text += f"\nNo command was replicated even without faults{causes}."

@@ -26,6 +26,7 @@ NAMES: Final[Mapping[str, tuple[str, ...]]] = {
     "term": ("current_term", "term"),
     "vote": ("voted_for", "vote"),
     "commit_index": names.COMMIT_INDEX,
+    "candidacy": ("is_candidate",),
 }  # fmt: skip
 #: Their other spellings, such as ``term_number`` and ``commitidx``.
 _SPELLINGS: Final = {
@@ -279,6 +280,8 @@ class StateReader:
         layout = self._layout
         key = role_key(self._get("role"))
         role = layout.roles.get(key) or named_role(key)
+        if role is Role.FOLLOWER and self._get("candidacy"):
+            role = Role.CANDIDATE
         try:
             vote = vote_key(self._get("vote"))
         except (AttributeError, KeyError):  # some roles, and some new disks, have none

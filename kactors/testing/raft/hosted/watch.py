@@ -23,6 +23,10 @@ _COMPACTED: Final = (
     "the log was compacted, so the rules about logs were not checked after that: let STATE point "
     "to 'first_index', a number that grows by one with each entry that is dropped"
 )
+_NO_CANDIDATES: Final = (
+    "no member was seen as a candidate, so one vote in a term was not checked: let STATE point to "
+    "a 'role' that tells candidates from followers"
+)
 
 
 class _Blocked(BaseException):
@@ -47,7 +51,6 @@ class Watch:
         #: The candidate that it has voted for in each term, and the term of the latest vote.
         self._votes: dict[int, str] = {}
         self._voted_in: int | None = None
-        self._vote: int | None = None
 
     def started(self, life: "Life") -> None:
         """Begin to watch a life of the member."""
@@ -118,14 +121,12 @@ class Watch:
         if not is_new and world.sees_logs:
             commit = max(commit, before.commit_index)
         self.state = state = state._replace(commit_index=commit)
-        if is_new or state.term != before.term:
-            self._vote = None
         if not is_new and "term" in world.implementation.layout.paths:
             self._check_vote(before, state)
         last = state.entry(state.last_index)
         view = MemberView(
-            state.role, state.term, self._vote, commit, state.dropped + 1, state.last_index,
-            last.term if last else 0, tuple(world.processes),
+            state.role, state.term, world.candidates.get(state.vote or ""), commit,
+            state.dropped + 1, state.last_index, last.term if last else 0, tuple(world.processes),
         )  # fmt: skip
         member.view = view
         self._tell_observer(view, is_new=is_new)
@@ -178,11 +179,13 @@ class Watch:
         """
         world, member, term, vote = self._world, self._member.member, state.term, state.vote
         is_candidate = state.role is not Role.FOLLOWER and state[:2] != before[:2]
+        if is_candidate and vote is not None and vote == before.vote and not world.candidates:
+            world.limits[_NO_CANDIDATES] = None
         if vote is None or (vote == before.vote and not is_candidate):
             return
         if is_candidate and vote != before.vote:
             world.candidates.setdefault(vote, member)
-        self._vote = candidate = world.candidates.get(vote)
+        candidate = world.candidates.get(vote)
         if candidate not in (None, member):
             world.last_voter = member
         leader = world.observer.leaders.get(term)

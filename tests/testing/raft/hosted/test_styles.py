@@ -3,6 +3,7 @@
 import copyreg
 import re
 import signal
+import sys
 from importlib import import_module
 
 import pytest
@@ -14,6 +15,8 @@ from kactors.testing.raft import PROFILES, Fault, Kind, Knobs, RaftMachine, Sche
 from kactors.testing.raft.hosted.glue import command_text, commands_in
 from kactors.testing.raft.hosted.network import readable
 from kactors.testing.raft.load import NoImplementation
+from kactors.testing.raft.recorder import Recorder
+from kactors.testing.raft.transcript import transcript
 from tests.testing.raft.hosted.variants import GUIDES, MISTAKES, STYLES, load_variant
 
 pytestmark = [
@@ -64,6 +67,7 @@ def test_rules_whose_state_is_missing_are_named_and_the_others_still_run(tmp_pat
     outcome = run(STORM, raft)
 
     assert outcome.violation is None
+    assert raft.summary.endswith("not observed: role, log, commit index")
     assert any("log" in text and "log matching" in text for text in outcome.limits)
     assert any("role" in text and "one leader in a term" in text for text in outcome.limits)
     assert "linearizability" in run(Schedule(Knobs(load_ms=20)), stale).violation.invariant
@@ -110,6 +114,10 @@ def test_a_call_that_cannot_be_simulated_ends_a_run_with_a_warning(tmp_path, mon
         ("try: os.fork()\nexcept OSError: pass", "did without a call: a member calls os.fork"),
         ("async def read(node, key): return 'NOT_FOUND'", "results of read() had no value"),
         ("STATE = {'vote': lambda node: 1 // (node.term != 2)}", "state could not be read"),
+        (
+            "STATE = {'role': lambda node: node.role == 'leader'}",
+            "no member was seen as a candidate",
+        ),
         ("STATE = {'log': lambda n: n.log[n.commit_index // 12 * 8 :]}", "the log was compacted"),
     ],
 )
@@ -180,6 +188,33 @@ def test_ctrl_c_ends_the_test_although_the_raft_catches_it(tmp_path, monkeypatch
     with pytest.raises(KeyboardInterrupt):
         load_variant(tmp_path, monkeypatch, pressed)
     signal.signal(signal.SIGINT, before)
+
+
+def test_a_stub_of_a_module_does_not_make_the_members_share_theirs(tmp_path, monkeypatch):
+    stubs = """
+import sys, types
+STARTS, plain_start = [], start
+sys.modules["stub_a"], sys.modules["stub_b"] = types.ModuleType("stub_a"), types.SimpleNamespace()
+sys.modules["stub_a"].function = plain_start
+
+async def start(address, peers, folder):
+    STARTS.append(address)
+    assert len(STARTS) == 1
+    return await plain_start(address, peers, folder)
+"""
+    for name in ("stub_a", "stub_b"):
+        monkeypatch.setitem(sys.modules, name, None)
+
+    assert load_variant(tmp_path, monkeypatch, glue=stubs).limits == []
+
+
+def test_a_member_shows_its_vote_after_a_restart(tmp_path, monkeypatch):
+    raft, recorder = load_variant(tmp_path, monkeypatch), Recorder()
+
+    run(Schedule(faults=(Fault(Kind.REBOOT),), wind_down_ms=500), raft, recorder=recorder)
+
+    after_restart = transcript(recorder, raft, most_lines=999).split("start boot 2")[1]
+    assert re.search(r"vote (.),", after_restart)[1] != "-"
 
 
 def test_a_raft_for_five_members_is_surveyed_with_five(tmp_path, monkeypatch):

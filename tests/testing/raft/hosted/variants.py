@@ -189,6 +189,13 @@ STYLES = {
         ('"leader"', "9"),
         ("{8: self", '{"candidate": self'),
     ),
+    "flags as roles": (
+        (
+            "Node.is_leader = property(lambda node: node.office == 'leader')\n"
+            "Node.is_candidate = property(lambda node: node.office == 'candidate')"
+        ),
+        (".role", ".office"),
+    ),
     "an initial term of -1 and private names": (
         "",
         ("(0, None, [])", "(-1, -1, [])"),
