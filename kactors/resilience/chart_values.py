@@ -26,10 +26,12 @@ class ChartValues:
     Attributes:
         defaults: the values without any of the user's.
         mentions: the keys that each template reads, by its path as Helm prints it.
+        folders: the folder of each dependency, by the one that Helm prints, which has its alias.
     """
 
     defaults: Object
     mentions: Mapping[Key, list[Key]]
+    folders: Mapping[Key, Key]
 
     @classmethod
     def read(cls, chart: Path) -> "ChartValues":
@@ -93,19 +95,27 @@ def _values_of(files: Mapping[Key, bytes]) -> ChartValues:
     declared: list[Any] = []
     for index in ("Chart.yaml", "requirements.yaml"):
         declared += parse_values(files.get((index,))).get("dependencies") or ()
-    for inner in _dependencies(files):
+    folders: dict[Key, Key] = {}
+    for folder, inner in _dependencies(files):
         name, values = parse_values(inner.get(("Chart.yaml",))).get("name"), _values_of(inner)
+        own = ("charts", folder or str(name))
         aliases = [entry.get("alias") or name for entry in declared if entry.get("name") == name]
         for alias in map(str, aliases or [name]):
             defaults = joined({alias: values.defaults}, defaults)
+            for printed, real in {(): (), **values.folders}.items():
+                folders["charts", alias, *printed] = (*own, *real)
             for path, keys in values.mentions.items():
                 mentions["charts", alias, *path] = [(alias, *key) for key in keys]
-    return ChartValues(defaults, mentions)
+    return ChartValues(defaults, mentions, folders)
 
 
-def _dependencies(files: Mapping[Key, bytes]) -> Iterator[Mapping[Key, bytes]]:
+def _dependencies(files: Mapping[Key, bytes]) -> Iterator[tuple[str, Mapping[Key, bytes]]]:
+    """Yield the files of each dependency with its folder, which is empty for an archive."""
     for path, data in files.items():
         if path[:1] == ("charts",) and len(path) == 2 and path[1].endswith(".tgz"):
-            yield _unpacked(data)
+            yield "", _unpacked(data)
         elif path[:1] == ("charts",) and path[2:] == ("Chart.yaml",):
-            yield {key[2:]: content for key, content in files.items() if key[:2] == path[:2]}
+            yield (
+                path[1],
+                {key[2:]: content for key, content in files.items() if key[:2] == path[:2]},
+            )

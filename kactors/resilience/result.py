@@ -91,8 +91,8 @@ class Result:
 
     def origin_of(self, obj: Object) -> Origin | None:
         """Return the file of an object; None if it has none."""
-        origins = self.repair.chart.source.origins if self.repair.chart else self.origins
-        return origins.get((obj["kind"], name_of(obj)))
+        chart = self.repair.chart
+        return chart.origin_of(obj) if chart else self.origins.get((obj["kind"], name_of(obj)))
 
     def findings_in(self, label: str, event: str) -> list[Finding]:
         """Return the findings that show in a cell of the table."""

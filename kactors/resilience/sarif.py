@@ -15,6 +15,7 @@ from kactors.resilience import wording
 from kactors.resilience.findings import Finding
 from kactors.resilience.problems import Severity
 from kactors.resilience.result import Result
+from kactors.scenario.manifest_files import Origin
 
 _LEVELS: Final = {Severity.BROKEN: "error", Severity.OUTAGE: "error", Severity.ADVICE: "note"}
 
@@ -47,14 +48,15 @@ def sarif(result: Result) -> str:
 def _fields(result: Result, finding: Finding) -> Iterator[tuple[str, Any]]:
     group = [finding]
     sentences = (f"{wording.title(finding)}.", *wording.effects(group), wording.fix(result, group))
-    location: dict[str, Any] = {
-        "logicalLocations": [{"name": f"{finding.subject['kind']}/{name_of(finding.subject)}"}]
-    }
-    if origin := result.origin_of(finding.subject):
-        location["physicalLocation"] = {
+    # Code scanning refuses a result without a file.
+    origin = result.origin_of(finding.subject) or Origin(Path(result.name))
+    location = {
+        "logicalLocations": [{"name": f"{finding.subject['kind']}/{name_of(finding.subject)}"}],
+        "physicalLocation": {
             "artifactLocation": {"uri": _uri(origin.file)},
             "region": {"startLine": _line_of_kind(*origin, finding.subject["kind"])},
-        }
+        },
+    }
     yield "ruleId", finding.cause.value
     yield "level", _LEVELS[finding.severity]
     yield "message", {"text": _escaped(" ".join(sentences))}

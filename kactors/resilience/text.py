@@ -62,13 +62,15 @@ def _wrapped(text: str, prefix: str = "") -> list[str]:
 
 
 def _details(result: Result, group: Sequence[Finding]) -> Iterator[str]:
-    """Yield the details of a mistake, with the chain and the patch of its worst workload."""
+    """Yield the details of a mistake, with the chain and the patch of only one workload."""
     for effect in wording.effects(group):
         yield from _wrapped(effect, "- " if group[1:] else "")
     for cause in group[0].impacts[0].chain:
         yield from _wrapped(cause.text, f"{cause.at_s:7.1f} s  ")
     yield from _wrapped(f"{wording.fix(result, group)} {wording.caveats(result, group)}")
-    yield from indent(wording.patch_text(result, group[:1]), "    ").splitlines()
+    patched = [finding for finding in group if finding.remedy and not finding.values]
+    shown = [finding for finding in group if finding not in patched[1:]]
+    yield from indent(wording.patch_text(result, shown), "    ").splitlines()
 
 
 def _table(result: Result, *, mark: str) -> list[list[str]]:

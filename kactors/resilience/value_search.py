@@ -22,7 +22,7 @@ from kactors.resilience.causes import evicted_at_once
 from kactors.resilience.chart_values import ChartValues, Key, joined, parse_values, prefix_of
 from kactors.resilience.patches import Change
 from kactors.resilience.release import Release, Workload, identity_of
-from kactors.scenario.manifest_files import Source, leaves_of, read_source
+from kactors.scenario.manifest_files import Origin, Source, leaves_of, read_source
 from kactors.scenario.manifest_rendering import ChartOptions, values_in
 from kactors.wire.yaml_writer import yaml_text
 
@@ -216,6 +216,16 @@ class ValueSearch:
         return [
             name for name in given if any(f"{name}.".startswith(".".join((*k, ""))) for k in keys)
         ]
+
+    def origin_of(self, obj: Object) -> Origin | None:
+        """Return the template of an object; unlike Helm, name a dependency's folder."""
+        origin = self.source.origins.get((obj["kind"], name_of(obj)))
+        if origin is None or origin.file.exists():
+            return origin
+        path = origin.file.relative_to(self.chart).parts
+        printed = path[: 2 * len(prefix_of(path))]
+        folder = self._values.folders.get(printed, printed)
+        return Origin(self.chart.joinpath(*folder, *path[len(printed) :]))
 
     def _set_keys(self) -> list[str]:
         return re.findall(r"(?:^|,)([^,=\[]+)[\[=]", ",".join(self.options.settings))

@@ -178,12 +178,16 @@ def caveats(result: Result, group: Sequence[Finding]) -> str:
     for finding in filter(lambda finding: finding.remedy, group):
         own = [other for other in result.repair.fixed if other.workload == finding.workload]
         earlier |= {result.number_of(other): None for other in own[: own.index(finding)]}
-    order = [f"It was applied after the fix of finding {listed(earlier)}."] if earlier else []
+    order = (
+        [f"It was applied after the fix of finding {listed(sorted(earlier))}."] if earlier else []
+    )
     conditions = dict.fromkeys(finding.remedy.caveat for finding in group if finding.remedy)
-    if result.repair.chart and any(
-        f.cause is Cause.TOO_FEW_REPLICAS and f.remedy and not f.values for f in group
-    ):
-        conditions["A chart that has no value for this often means that only one may run."] = None
+    fixed = [f.workload for f in group if f.remedy and not f.values]
+    if result.repair.chart and fixed and group[0].cause is Cause.TOO_FEW_REPLICAS:
+        doubt = (
+            f"No value sets the replicas of {listed(fixed)}, so the chart may rely on their number."
+        )
+        conditions[doubt] = None
     return " ".join(filter(None, (*conditions, *order)))
 
 

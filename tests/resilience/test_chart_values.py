@@ -160,7 +160,10 @@ def test_the_values_of_a_packaged_dependency_are_below_its_alias(chart):
     with tarfile.open(shop / "charts" / "web-1.0.0.tgz", "w:gz") as archive:
         archive.add(chart)
     assert ChartValues.read(shop).defaults["front"]["server"]["replicaCount"] == 1
-    assert find(*search_in(shop), {"replicas": 2})[0] == {"front": {"server": {"replicaCount": 2}}}
+    search, release = search_in(shop)
+    assert find(search, release, {"replicas": 2})[0] == {"front": {"server": {"replicaCount": 2}}}
+    origin = search.origin_of(release.workload("web").manifest)
+    assert origin.file == Path("shop/charts/web/templates/web.yaml")
 
 
 def rollout(chart):

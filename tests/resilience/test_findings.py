@@ -144,6 +144,7 @@ def test_sarif_has_the_line_of_the_object_in_a_manifest_or_a_template(tmp_path, 
     uri, start = place(source.origins)
     assert uri == "my%20web.yaml"
     assert line - 2 <= start < line  # the beginning of its document
+    assert place({}) == ("the%20release", 1)
     Path("templates").mkdir()
     template = Path("my web.yaml").rename("templates/all.yaml")
     assert place({("Service", "web"): Origin(template)}) == ("templates/all.yaml", line)
