@@ -365,7 +365,7 @@ def _remember_shared() -> None:
     for name, module in tuple(sys.modules.items()):
         top = name.partition(".")[0]
         if (
-            not isinstance(module, ModuleType)
+            not issubclass(type(module), ModuleType)  # a stub may be any object
             or module in known
             or top in _SIMULATOR_PACKAGES
             or any(part in name for part in _STATELESS)

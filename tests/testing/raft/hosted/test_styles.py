@@ -217,6 +217,14 @@ def test_a_member_shows_its_vote_after_a_restart(tmp_path, monkeypatch):
     assert re.search(r"vote (.),", after_restart)[1] != "-"
 
 
+def test_a_library_with_real_sockets_is_refused_wherever_it_is_installed(tmp_path, monkeypatch):
+    (tmp_path / "gevent").mkdir()
+    (tmp_path / "gevent" / "monkey.py").write_text("def patch_all(): ...")
+
+    with pytest.raises(NoImplementation, match="use threads or asyncio"):
+        load_variant(tmp_path, monkeypatch, glue="from gevent import monkey\nmonkey.patch_all()")
+
+
 def test_a_raft_for_five_members_is_surveyed_with_five(tmp_path, monkeypatch):
     raft = load_variant(
         tmp_path, monkeypatch, ("await node.start()", "peers[3]\n    await node.start()")
