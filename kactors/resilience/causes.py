@@ -11,6 +11,7 @@ from kactors.api.objects import Object, field
 from kactors.controllers.deployment.rolling import limits_of
 from kactors.controllers.fields import scaled_value
 from kactors.plain_text import listed
+from kactors.resilience.application import why_not_application
 from kactors.resilience.assumptions import allowed_start_s
 from kactors.resilience.events import DRAINS, LOSSES, ROLLOUTS
 from kactors.resilience.impact import Impact, Obstacle
@@ -78,7 +79,7 @@ def severity_of(
     if cause in _NEVER_ENDS or impact.event == INSTALL or (cause is Cause.UNKNOWN and impact.stuck):
         return Severity.BROKEN
     is_assumed = cause in _OF_PROGRAMS and installation.is_simulated(workload)
-    is_unnoticed = installation.release.why_not_application(workload)
+    is_unnoticed = why_not_application(installation.release, workload)
     return Severity.ADVICE if is_assumed or is_unnoticed else Severity.OUTAGE
 
 

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from difflib import get_close_matches
 from typing import Final
 
-from kactors.api.meta import name_of
+from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object
 from kactors.plain_text import listed
 from kactors.resilience.network_policies import blocker_of, blocker_of_dns
@@ -43,12 +43,17 @@ def _of_address(
     services = {name_of(service): service for service in release.of_kind("Service", namespace)}
     start = f"the settings of {caller.label} name"
     if name not in services:
+        known = [f"{name_of(s)}.{namespace_of(s)}" for s in release.of_kind("Service")]
         is_pod = re.search(r"-\d+$", name)
-        if services and is_own_name(release, name) and not is_pod and not release.has_operator:
-            (near,) = get_close_matches(name, services, n=1, cutoff=0)
+        if known and is_own_name(release, name) and not is_pod and not release.has_operator:
+            name = f"{name}.{namespace}"
+            (near,) = get_close_matches(name, known, n=1, cutoff=0)
             title = f"{start} the host {name}, which is no Service; the closest one is {near}"
             yield _advice(Cause.ADDRESS, title, caller.manifest, caller)
         return
+    if caller.spec.get("hostNetwork") and caller.spec.get("dnsPolicy") == "ClusterFirst":
+        title = f"{start} Service {name}, which hostNetwork without ClusterFirstWithHostNet hides"
+        yield _advice(Cause.ADDRESS, title, caller.manifest, caller)
     spec = services[name]["spec"]
     numbers = [port["port"] for port in spec.get("ports") or ()]
     is_proxied = spec.get("selector") and spec.get("clusterIP") != "None"

@@ -14,6 +14,7 @@ from kactors.api.volume_binding import default_storage_class as default_class_of
 from kactors.cluster.dns import node_local_dns_manifests
 from kactors.cluster.manifests import default_storage_class, zonal_disks
 from kactors.plain_text import listed
+from kactors.resilience.application import why_not_application
 from kactors.resilience.assumptions import HOOK_S, Assumptions
 from kactors.resilience.network_policies import with_test_clients
 from kactors.resilience.release import (
@@ -200,7 +201,7 @@ class Installation:
         if release.of_kind("NetworkPolicy"):
             yield "The clients of a port are among the peers that its NetworkPolicies admit."
         for workload in workloads:
-            if reason := release.why_not_application(workload):
+            if reason := why_not_application(release, workload):
                 yield f"An outage of {workload.label} is only advice: {reason}."
         hooked = [
             workload.label

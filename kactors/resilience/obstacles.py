@@ -1,6 +1,6 @@
 """Finds the objects of a release that stand in the way of its own pods.
 
-These are keys of Secrets, tolerations, Jobs, webhooks and autoscalers. A problem is worse than
+These are containers, tolerations, Jobs, webhooks and autoscalers. A problem is worse than
 advice only if a run has shown its effect, or if the object can never work.
 """
 
@@ -11,24 +11,20 @@ from typing import Final
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import field
 from kactors.api.placement import tolerates
-from kactors.api.pods import amounts_of
-from kactors.node.pods.security import security_context
 from kactors.resilience.connections import failing_connections
+from kactors.resilience.containers import wrong_containers
 from kactors.resilience.events import DRAINS, LOSSES
-from kactors.resilience.intake import references_in
 from kactors.resilience.patches import patch_of
 from kactors.resilience.probes import wrong_probes
 from kactors.resilience.problems import INSTALL, Cause, Problem, Remedy, Severity
 from kactors.resilience.real_programs import problems_of_program
-from kactors.resilience.references import is_own_name, keys_of, wrong_references
+from kactors.resilience.references import is_own_name, wrong_references
 from kactors.resilience.release import Release, Workload
 from kactors.resilience.replacement import hindered_replacements
 from kactors.resilience.trial import Trial
 from kactors.resilience.webhooks import Webhook, all_webhooks
 
 _CORDON: Final = {"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}
-#: No container runtime starts in fewer bytes. Such a limit has the wrong unit, as in ``512m``.
-_LEAST_MEMORY: Final = 1 << 20
 
 
 def obstacles_in(trial: Trial) -> Iterator[Problem]:
@@ -41,38 +37,13 @@ def obstacles_in(trial: Trial) -> Iterator[Problem]:
         yield from hindered_replacements(trial, workload)
         yield from _tolerated_cordon(trial, workload)
         yield from _jobs_in_budgets(trial, workload)
-        yield from _refused_containers(trial, workload)
+        yield from wrong_containers(trial, workload)
     for webhook in all_webhooks(release):
         yield from _unreachable_webhook(release, webhook)
         yield from _blocked_servers(trial, webhook)
     yield from _idle_autoscalers(release)
     yield from wrong_references(release)
     yield from failing_connections(release)
-
-
-def _refused_containers(trial: Trial, workload: Workload) -> Iterator[Problem]:
-    """Yield the settings for which a kubelet does not start a container."""
-    release, label, reasons = trial.installation.release, workload.label, []
-    for container in (*workload.spec.get("initContainers", ()), *workload.spec["containers"]):
-        context = security_context({"spec": workload.spec}, container)
-        if context.get("runAsNonRoot") and context.get("runAsUser") == 0:
-            text = f"container {container['name']} of {label} has runAsNonRoot and runAsUser 0"
-            reasons.append((Severity.BROKEN, text))
-        limits = field(container, "resources", "limits", default={})
-        if 0 < amounts_of(limits).get("memory", 0) < _LEAST_MEMORY:
-            text = f"container {container['name']} of {label} has a memory limit of only "
-            reasons.append((Severity.BROKEN, f"{text}{limits['memory']}"))
-    for kind, name, keys in references_in(workload.spec) if label in trial.down else ():
-        for obj in release.of_kind(kind, workload.namespace):
-            present = keys_of(obj)
-            for key in (key for key in keys if name_of(obj) == name and key not in present):
-                text = f"{label} needs the key {key} of {kind} {name}, which "
-                near = get_close_matches(key, present, n=1)
-                text += f"has {near[0]} instead" if near else "lacks it"
-                # An empty object is usually filled by a Job or a controller.
-                reasons.append((Severity.BROKEN if present else Severity.ADVICE, text))
-    for severity, text in reasons[:1]:
-        yield Problem(severity, Cause.CONTAINER_CONFIG, text, workload.manifest, workload=label)
 
 
 def _tolerated_cordon(trial: Trial, workload: Workload) -> Iterator[Problem]:

@@ -10,7 +10,7 @@ from typing import Final
 
 import attrs
 
-from kactors.api.objects import Object
+from kactors.api.objects import Object, field
 from kactors.node.runtime.addresses import port_of_probe
 from kactors.resilience.assumptions import allowed_start_s
 from kactors.resilience.patches import patch_of
@@ -21,6 +21,10 @@ from kactors.resilience.trial import Trial
 
 _KINDS: Final = ("startupProbe", "readinessProbe", "livenessProbe")
 _LOOPBACK: Final = r"(?:127\.0\.0\.1|localhost)"
+_PORT_SETTING: Final = re.compile(
+    r"(?im)^(-*(?:(?:http|server|web|app)[-_.])?(?:port|listen(?:[-_.]?(?:port|addr|address))?))"
+    r"[=\s](?:[\d.]*:)?(\d{2,5})$"
+)
 #: A setting that gives a certificate or switches TLS on, and signs that it is for a client.
 _SERVES_TLS: Final = re.compile(
     r"(?im)^([\w.-]*(?:tls|ssl|https)[\w.-]*?(?:cert|crt|enabled?)[\w.-]*)(?:=(?!false|0$|no$|$)|$)"
@@ -64,11 +68,16 @@ def wrong_probes(trial: Trial, workload: Workload) -> Iterator[Problem]:
             for action in ("httpGet", "tcpSocket", "grpc")
             if action in container.get(kind, ())
         ]
+        command = " ".join(field(container, "readinessProbe", "exec", "command", default=()))
+        for number in re.findall(rf"{_LOOPBACK}:(\d+)", command)[:1]:
+            probe = _Probe(workload, container, "readinessProbe", "exec", int(number))
+            yield from _unknown_ports(trial, [probe] if _is_unknown(release, probe) else [])
         yield from _unknown_ports(trial, [p for p in probes if _is_unknown(release, p)])
         # Of a real program, the run has shown whether it answers.
         if workload.label in trial.down or not trial.installation.is_real(container["image"]):
             yield from _wrong_schemes([p for p in probes if p.action == "httpGet"])
             yield from _wrong_hosts(release, workload, container, probes)
+            yield from _unused_port_setting(release, workload, container)
             yield from _impatient_liveness(workload, container)
     yield from _shared_ports(workload)
 
@@ -105,14 +114,14 @@ def _unknown_ports(trial: Trial, probes: list[_Probe]) -> Iterator[Problem]:
     if not choices and len(workload.containers) == 1:
         choices = [port.target for port in trial.installation.release.ports_of(workload)]
     remedy = None
-    if len({*choices}) == 1:
+    if len({*choices}) == 1 and first.action != "exec":
         remedy = _remedy(f"probe the port {choices[0]}", probes, {"port": choices[0]})
     # A kubelet discards the result of a probe without a port, so a liveness probe kills nothing.
     is_sure = is_name and is_down and first.kind != "livenessProbe"
     effect = "the probe is never run" if is_name else "it fails unless the program listens there"
     yield Problem(
         Severity.BROKEN if is_sure else Severity.ADVICE, Cause.PROBE_PORT,
-        f"{first.name} names the port {first.spec['port']}, which its container "
+        f"{first.name} names the port {first.spec.get('port', first.number)}, which its container "
         f"{container['name']} does not declare",
         workload.manifest, workload=workload.label, remedy=remedy,
         effect="no pod ever becomes ready" if is_sure else effect,
@@ -163,6 +172,20 @@ def _wrong_hosts(
                 f"the port {number}, which a probe or a Service calls from outside"
             )
             yield _advice(Cause.LOOPBACK, workload, title, "these calls are refused")
+
+
+def _unused_port_setting(
+    release: Release, workload: Workload, container: Object
+) -> Iterator[Problem]:
+    """Yield the container that is told to listen at another port than the only one it declares."""
+    declared = [port["containerPort"] for port in container.get("ports") or ()]
+    told = _PORT_SETTING.search(settings_in(container))
+    if told and len(declared) == 1 and not release.mentions(workload, declared[0]):
+        title = (
+            f"container {container['name']} of {workload.label} declares the port {declared[0]}, "
+            f"but its setting {told[1]} is {told[2]}"
+        )
+        yield _advice(Cause.TARGET_PORT, workload, title, "calls to that port are refused")
 
 
 def _impatient_liveness(workload: Workload, container: Object) -> Iterator[Problem]:

@@ -36,6 +36,7 @@ class Cause(StrEnum):
     SELECTS_OTHERS = "service-selects-others"
     BACKEND = "missing-backend"
     SERVICE_NAME = "service-name"
+    UNREADY = "unready-addresses"
     ADDRESS = "wrong-address"
     MISSING_OBJECT = "missing-object"
     PERMISSIONS = "permissions"

@@ -30,6 +30,11 @@ def settings_of_pod(spec: Object, config_maps: Iterable[Object]) -> str:
     return "\n".join(lines)
 
 
+def repository_of(container: Object) -> str:
+    """Return the image of a container without its tag and its digest."""
+    return re.sub(r"(:[^/]*)?(@.*)?$", "", container["image"])
+
+
 def elects_leader(settings: str) -> bool:
     """Return whether settings switch on leader election, or configure it."""
     return bool(_LEADER_ELECTION.search(settings))

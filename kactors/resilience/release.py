@@ -17,8 +17,7 @@ from kactors.node.runtime.addresses import ports_of
 from kactors.resilience.network_policies import admits_anyone
 from kactors.resilience.program_settings import (
     MONITORING,
-    elects_leader,
-    is_auxiliary,
+    repository_of,
     settings_of_pod,
 )
 from kactors.scenario.errors import InvalidScenario
@@ -35,7 +34,6 @@ _CONTROLLERS: Final = (
 )  # fmt: skip
 #: Labels that a StatefulSet gives to one of its pods.
 _OF_ONE_POD: Final = ("statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index")
-_CALLERS: Final = re.compile("Ingress$|Route$|WebhookConfiguration|APIService|ResourceDefinition")
 #: The API groups of custom resources that stand for no pods and no Services.
 _PASSIVE_GROUPS: Final = re.compile(r"cert-manager|networking|secrets|traefik|route|cilium")
 _PASSIVE_KINDS: Final = re.compile(r".*(Monitor|Monitoring|Rule|Scrape|Autoscaler|Policy|Config)")
@@ -403,33 +401,6 @@ class Release:
             for group in [obj["apiVersion"].rpartition("/")[0]]
         )
 
-    def why_not_application(self, workload: Workload) -> str:
-        """Return why no client notices that a workload is away; empty if one may."""
-        ports = [
-            ServicePort(service, port, (workload,))
-            for service in self.of_kind("Service", workload.namespace)
-            if workload in self.behind(service)
-            for port in service["spec"].get("ports") or ()
-        ]
-        called = [port.service for port in ports if not port.is_for_monitoring]
-        has_lease = workload.spec.get("serviceAccountName") and self.permits("leases", "update")
-        is_elected = elects_leader(self.settings_of(workload)) or (has_lease and not called)
-        has_clients = called and (workload.kind != "Deployment" or any(map(self._is_used, called)))
-        if is_elected and not has_clients:
-            return "it is a controller that elects a leader, whose work only waits"
-        declared = [port for c in workload.containers for port in c.get("ports") or ()]
-        is_watched = ports or (declared and all(map(is_auxiliary, declared)))
-        return "it only serves metrics" if is_watched and not called else ""
-
-    def _is_used(self, service: Object) -> bool:
-        """Return whether a Service is exposed, or a webhook, an Ingress or a program names it."""
-        users = [obj for obj in (*self.objects, *self.left_out) if _CALLERS.search(obj["kind"])]
-        texts = [repr(obj.get("spec") or obj.get("webhooks")) for obj in users]
-        texts += [self.settings_of(w) for w in self.workloads if w not in self.behind(service)]
-        pattern = rf"(?<![\w-]){re.escape(name_of(service))}(?![\w-])"
-        is_exposed = service["spec"].get("type") in {"NodePort", "LoadBalancer"}
-        return is_exposed or any(re.search(pattern, text) for text in texts)
-
     def ports_of(self, workload: Workload) -> list[ServicePort]:
         """Return the ports at which clients reach a workload."""
         return [port for port in self.ports if workload in port.workloads and not port.is_broken]
@@ -466,7 +437,7 @@ class Release:
 def _program_of(workload: Workload) -> list[str]:
     """Return the image and the command line of a workload's first container."""
     main = workload.containers[0]
-    return [main["image"], *main.get("command", ()), *main.get("args", ())]
+    return [repository_of(main), *main.get("command", ()), *main.get("args", ())]
 
 
 def is_shared(claim: Object) -> bool:

@@ -12,7 +12,7 @@ from kactors.api.objects import Object, field
 from kactors.plain_text import listed
 from kactors.resilience.patches import patch_of
 from kactors.resilience.problems import Cause, Problem, Remedy, Severity
-from kactors.resilience.program_settings import is_auxiliary
+from kactors.resilience.program_settings import is_auxiliary, repository_of
 from kactors.resilience.real_programs import Program
 from kactors.resilience.release import Release, ServicePort, Workload
 
@@ -37,10 +37,10 @@ def broken_services(
     problems = [problem for port in ports for problem in _of_port(release, port)]
     yield from sorted(problems, key=lambda problem: problem.severity.rank)
     for service in release.of_kind("Service"):
-        if service["spec"].get("selector") and not release.behind(service) and not has_operator:
-            candidates = list(_meant_workloads(release, service))
-            if len(candidates) == 1 and not _labels_at_run_time(release, service):
-                yield _with_wrong_selector(service, candidates[0])
+        if release.behind(service):
+            yield from _unready_addresses(release, service)
+        elif not has_operator and not _labels_at_run_time(release, service):
+            yield from _without_pods(release, service)
 
 
 def untested_services(release: Release) -> Iterator[str]:
@@ -102,19 +102,21 @@ def _of_port(release: Release, port: ServicePort) -> Iterator[Problem]:
 
 
 def _with_other_programs(port: ServicePort) -> Iterator[Problem]:
-    """Yield the Service that shares its calls among different programs with the same port."""
+    """Yield the Service that shares its calls among workloads which may not be alike."""
+    alone = {w: attrs.evolve(port, workloads=(w,)) for w in port.workloads}
     wanted = name_of(port.service)
-    meant = max(port.workloads, key=lambda w: SequenceMatcher(None, wanted, w.label).ratio())
+    meant = max(
+        alone, key=lambda w: (alone[w].is_declared, SequenceMatcher(None, wanted, w.label).ratio())
+    )
     for other in port.workloads:
-        if _repository_of(port, other) != _repository_of(port, meant):
-            own = attrs.evolve(port, workloads=(meant,))
-            problem = _with_strays(own, other, "run another image")
-            effect = "some calls go to the wrong program"
-            yield attrs.evolve(problem, severity=Severity.ADVICE, effect=effect)
-
-
-def _repository_of(port: ServicePort, workload: Workload) -> str:
-    return re.sub(r"(:[^/]*)?(@.*)?$", "", port.served_by(workload)[0]["image"])
+        if repository_of(port.served_by(other)[0]) != repository_of(port.served_by(meant)[0]):
+            why = "run another image"
+        elif alone[meant].is_declared and not alone[other].is_declared:
+            why = f"do not declare the port {port.target}"
+        else:
+            continue
+        problem, effect = _with_strays(alone[meant], other, why), "some calls may go astray"
+        yield attrs.evolve(problem, severity=Severity.ADVICE, effect=effect)
 
 
 def _selected_jobs(release: Release, port: ServicePort) -> Iterator[Workload]:
@@ -207,25 +209,77 @@ def _with_wrong_port(port: ServicePort, severity: Severity) -> Problem:
     )
 
 
-def _meant_workloads(release: Release, service: Object) -> Iterator[Workload]:
-    """Yield the workloads that no Service selects, and that have all ports of this one.
+def _unready_addresses(release: Release, service: Object) -> Iterator[Problem]:
+    """Yield the Service that shows unready pods to clients, or hides them from their peers."""
+    spec, name, workload = service["spec"], name_of(service), release.behind(service)[0]
+    is_headless = spec.get("clusterIP") == "None"
+    publishes = bool(spec.get("publishNotReadyAddresses"))
+    if not release.main_container(workload).get("readinessProbe"):
+        return
+    if publishes and not is_headless and not release.ports_of(workload):
+        title = f"Service {name} also sends calls to pods of {workload.label} that are not ready"
+        effect = "these calls fail whenever a pod starts"
+    elif (
+        is_headless
+        and not publishes
+        and workload.replicas > 1
+        and workload.manifest["spec"].get("serviceName") == name
+        and re.search(rf"\.{re.escape(name)}(?![\w-])", release.settings_of(workload))
+    ):
+        title = f"the pods of {workload.label} find each other by Service {name} only once ready"
+        effect = "if they need their peers to become ready, they wait for each other forever"
+    else:
+        return
+    change = patch_of(service, {"spec": {"publishNotReadyAddresses": not publishes}})
+    remedy = Remedy(f"set publishNotReadyAddresses to {str(not publishes).lower()}", (change,))
+    yield Problem(
+        Severity.ADVICE, Cause.UNREADY, title, service, workload=workload.label, effect=effect,
+        remedy=remedy,
+    )  # fmt: skip
 
-    Programs also label their own pods, as a leader does. Then another Service selects them all.
+
+def _without_pods(release: Release, service: Object) -> Iterator[Problem]:
+    """Yield the problem of a Service that selects nothing, if it is clear what it should select.
+
+    It may instead belong to a component that the values have switched off.
     """
+    selector, ports = service["spec"].get("selector") or {}, service["spec"].get("ports") or ()
+    owners = (*release.workloads, *release.jobs)
+    if matching := [w for w in owners if selector.items() <= w.pod_labels.items()]:
+        if selector and all(w.namespace != namespace_of(service) for w in matching):
+            title = (
+                f"Service {name_of(service)} is in the namespace {namespace_of(service)}, but the "
+                f"pods of {matching[0].label} are in {matching[0].namespace}"
+            )
+            effect = "it has no endpoints"
+            yield Problem(Severity.OUTAGE, Cause.SELECTOR, title, service, effect=effect)
+        return
     selected = {w for other in release.of_kind("Service") for w in release.behind(other)}
-    for workload in release.workloads:
-        ports = [
-            ServicePort(service, port, (workload,)) for port in service["spec"].get("ports", ())
-        ]
-        if (
-            workload.namespace == namespace_of(service)
-            and workload not in selected
-            and workload.replicas
-            and workload.pod_labels
-            and ports
-            and all(workload.container_at(port.target, port.protocol) for port in ports)
-        ):
-            yield workload
+    fitting = [
+        w
+        for w in release.workloads
+        if w.namespace == namespace_of(service) and w.replicas and w.pod_labels and ports
+        if all(ServicePort(service, port, (w,)).is_declared for port in ports)
+        or name_of(w.manifest) == name_of(service)
+    ]
+    named = [w for w in fitting if name_of(w.manifest) == name_of(service)]
+    candidates = named or [w for w in fitting if w not in selected]
+    near = [w for w in fitting if _almost_has(w, selector)]
+    if len(candidates) == 1:
+        yield _with_wrong_selector(service, candidates[0])
+    elif len(near) == 1:
+        yield attrs.evolve(_with_wrong_selector(service, near[0]), severity=Severity.ADVICE)
+
+
+def _almost_has(workload: Workload, selector: Object) -> bool:
+    """Return whether pods lack one of several labels, or have similar values for all."""
+    labels = workload.pod_labels
+    absent = [key for key in selector if key not in labels]
+    return len(absent) < min(2, len(selector)) and all(
+        SequenceMatcher(None, labels[key], value).ratio() > 0.8
+        for key, value in selector.items()
+        if key in labels
+    )
 
 
 def _with_wrong_selector(service: Object, workload: Workload) -> Problem:

@@ -154,6 +154,16 @@ def two_programs_with_one_port(web, right):
     web.objects.append(other.workload)
 
 
+@mistake("advice", "service-selects-others", "do not declare the port 8080")
+def worker_of_the_same_image(web, right):
+    worker = Web("worker")
+    worker.container |= {} if right else {"image": "web:2", "ports": [], "readinessProbe": None}
+    for part in (web, worker):
+        part.spec["template"]["metadata"] = {"labels": {"app": part.name, "shop": "a"}}
+    web.service |= {"selector": {"shop": "a"}, "ports": [{"port": 8080}]}
+    web.objects.append(worker.workload)
+
+
 @mistake("outage", "service-selector", "selects no pod")
 def wrong_selector_beside_a_monitor(web, right):
     web.service["selector"]["app"] = "wbe"
@@ -230,6 +240,67 @@ def affinity_to_nothing(web, right):
 @mistake("advice", "grace-period", "all of its grace period of 5 s")
 def hook_as_long_as_the_grace_period(web, right):
     web.pod["terminationGracePeriodSeconds"] = 6 if right else 5
+
+
+@mistake("advice", "container-config", "mounts the file web.yml, which ConfigMap web lacks")
+def sub_path_without_its_key(web, right):
+    add(web, "v1", "ConfigMap", "web", data={"web.yml" if right else "web.yaml": ""})
+    web.pod["volumes"] = [{"name": "a", "configMap": {"name": "web"}}]
+    web.container["volumeMounts"] = [{"name": "a", "mountPath": "/a", "subPath": "web.yml"}]
+
+
+@mistake("advice", "container-config", "without an fsGroup")
+def disk_that_only_root_may_write(web, right):
+    web.mount("ReadWriteMany")
+    web.container["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
+    web.pod["securityContext"] = {"runAsUser": 1000} | ({"fsGroup": 1000} if right else {})
+
+
+@mistake("advice", "container-config", "uses $(B) in A")
+def variable_before_its_definition(web, right):
+    variables = [{"name": "A", "value": "$(B)"}, {"name": "B", "value": "b"}]
+    web.container["env"] = variables[::-1] if right else variables
+
+
+@mistake("advice", "probe-port", "names the port 3000")
+def command_that_probes_another_port(web, right):
+    url = f"http://localhost:{8080 if right else 3000}/"
+    web.container["readinessProbe"] = {"exec": {"command": ["curl", url]}}
+
+
+@mistake("advice", "service-port", "its setting PORT is 3000")
+def program_told_another_port(web, right):
+    web.container["env"] = [{"name": "PORT", "value": "8080" if right else "3000"}]
+
+
+@mistake("advice", "wrong-address", "ClusterFirstWithHostNet")
+def host_network_without_cluster_dns(web, right):
+    add_database(web)
+    web.roll(maxUnavailable=1)
+    web.pod |= {"hostNetwork": True, "dnsPolicy": "ClusterFirst" + "WithHostNet" * right}
+
+
+@mistake("advice", "unready-addresses", "that are not ready")
+def clients_sent_to_unready_pods(web, right):
+    web.service["publishNotReadyAddresses"] = not right
+
+
+@mistake("advice", "unready-addresses", "only once ready")
+def peers_hidden_until_ready(web, right):
+    web.as_kind("StatefulSet")
+    web.spec["serviceName"], web.container["args"] = "web", ["--join=web-0.web"]
+    web.service |= {"clusterIP": "None", "publishNotReadyAddresses": right}
+
+
+@mistake("outage", "service-selector", "is in the namespace other")
+def service_in_another_namespace(web, right):
+    web.objects[1]["metadata"]["namespace"] = "default" if right else "other"
+
+
+@mistake("advice", "service-selector", "lack the label app=webs")
+def second_service_with_a_wrong_selector(web, right):
+    selector = {"app": "switched-off" if right else "webs"}
+    web.add("v1", "Service", web.service | {"selector": selector}, "external")
 
 
 def release_with(name, *, right):

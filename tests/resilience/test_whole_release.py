@@ -3,6 +3,7 @@
 import pytest
 
 from kactors.api.objects import deep_copy
+from kactors.resilience.application import why_not_application
 from kactors.resilience.assumptions import Assumptions
 from kactors.resilience.check import Check
 from kactors.resilience.installation import Installation
@@ -130,14 +131,14 @@ def test_a_metrics_port_gets_no_calls_and_is_not_the_application():
     web.service["ports"][0]["name"] = "http-metrics"
     release = release_of(web.objects)
     assert release.ports == ()
-    assert release.why_not_application(release.workloads[0]) == "it only serves metrics"
+    assert why_not_application(release, release.workloads[0]) == "it only serves metrics"
 
 
 def test_a_controller_without_a_service_and_with_only_a_metrics_port_is_not_the_application():
     web = Web()
     web.container["ports"][0]["name"] = "metrics"
     release = release_of([web.workload])
-    assert release.why_not_application(release.workloads[0]) == "it only serves metrics"
+    assert why_not_application(release, release.workloads[0]) == "it only serves metrics"
 
 
 def test_a_controller_that_elects_a_leader_is_the_application_only_if_it_is_called():
@@ -145,8 +146,8 @@ def test_a_controller_that_elects_a_leader_is_the_application_only_if_it_is_call
     add_webhook(web)
     web.container["args"] = ["--leader-elect"]
     called, alone = release_of(web.objects), release_of(web.objects[:2])
-    assert not called.why_not_application(called.workloads[0])
-    assert "elects a leader" in alone.why_not_application(alone.workloads[0])
+    assert not why_not_application(called, called.workloads[0])
+    assert "elects a leader" in why_not_application(alone, alone.workloads[0])
 
 
 def test_the_time_to_come_up_allows_one_node_to_pull_every_image():

@@ -1,0 +1,41 @@
+"""Tells the application from the workloads whose outage no client notices."""
+
+import re
+from typing import Final
+
+from kactors.api.meta import name_of
+from kactors.api.objects import Object
+from kactors.resilience.program_settings import elects_leader, is_auxiliary
+from kactors.resilience.release import Release, ServicePort, Workload
+
+_CALLERS: Final = re.compile("Ingress$|Route$|WebhookConfiguration|APIService|ResourceDefinition")
+
+
+def why_not_application(release: Release, workload: Workload) -> str:
+    """Return why no client notices that a workload is away; empty if one may."""
+    ports = [
+        ServicePort(service, port, (workload,))
+        for service in release.of_kind("Service", workload.namespace)
+        if workload in release.behind(service)
+        for port in service["spec"].get("ports") or ()
+    ]
+    called = [port.service for port in ports if not port.is_for_monitoring]
+    has_lease = workload.spec.get("serviceAccountName") and release.permits("leases", "update")
+    is_elected = elects_leader(release.settings_of(workload)) or (has_lease and not called)
+    is_used = any(_is_used(release, service) for service in called)
+    has_clients = called and (workload.kind != "Deployment" or is_used)
+    if is_elected and not has_clients:
+        return "it is a controller that elects a leader, whose work only waits"
+    declared = [port for c in workload.containers for port in c.get("ports") or ()]
+    is_watched = ports or (declared and all(map(is_auxiliary, declared)))
+    return "it only serves metrics" if is_watched and not called else ""
+
+
+def _is_used(release: Release, service: Object) -> bool:
+    """Return whether a Service is exposed, or a webhook, an Ingress or a program names it."""
+    users = [obj for obj in (*release.objects, *release.left_out) if _CALLERS.search(obj["kind"])]
+    texts = [repr(obj.get("spec") or obj.get("webhooks")) for obj in users]
+    texts += [release.settings_of(w) for w in release.workloads if w not in release.behind(service)]
+    pattern = rf"(?<![\w-]){re.escape(name_of(service))}(?![\w-])"
+    is_exposed = service["spec"].get("type") in {"NodePort", "LoadBalancer"}
+    return is_exposed or any(re.search(pattern, text) for text in texts)
