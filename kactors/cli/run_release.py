@@ -29,6 +29,7 @@ _FILE: Final = click.Path(exists=True, dir_okay=False, path_type=Path)
 #: Those of `kactors.resilience.events`, which the help should not wait for.
 EVENT_NAMES: Final = (
     "rollout", "bad-rollout", "drain", "upgrade", "node-loss", "zone-loss", "control-plane",
+    "helm-upgrade", "helm-rollback",
 )  # fmt: skip
 #: The options that only manifests have, by the names of their parameters.
 _OPTIONS: Final[dict[str, Callable[[Any], Any]]] = {
@@ -41,6 +42,27 @@ _OPTIONS: Final[dict[str, Callable[[Any], Any]]] = {
         metavar="KEY=VALUE",
         multiple=True,
         help="Chart: set one value, as for helm.",
+    ),
+    "previous": click.option(
+        "--from",
+        "previous",
+        metavar="OLD",
+        type=click.Path(exists=True, path_type=Path),
+        help="Manifests: also upgrade from this chart, folder or file, and roll back to it.",
+    ),
+    "previous_values": click.option(
+        "--from-values",
+        "previous_values",
+        type=_FILE,
+        multiple=True,
+        help="Chart: a values file for --from.  [default: those of --values and --set]",
+    ),
+    "previous_settings": click.option(
+        "--from-set",
+        "previous_settings",
+        metavar="KEY=VALUE",
+        multiple=True,
+        help="Chart: set one value for --from.",
     ),
     "release": click.option(
         "--release", metavar="NAME", help="Chart: the name of the release.  [default: release]"

@@ -18,6 +18,8 @@ from kactors.scenario.why.unready import short
 _BEGINNINGS: Final = {
     "rollout": "the rollout begins",
     "bad-rollout": "the rollout of a version that never listens begins",
+    "helm-upgrade": "the upgrade from the old release begins",
+    "helm-rollback": "the rollback to the old release begins",
     "drain": "the drain of node {place} begins",
     "upgrade": "the upgrade begins: the nodes are drained one after another",
     "node-loss": "node {place} loses power",

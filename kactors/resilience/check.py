@@ -10,10 +10,11 @@ from kactors.api.releases import DEFAULT_RELEASE, minor_of
 from kactors.cluster.topology import FAST
 from kactors.plain_text import listed
 from kactors.resilience.assumptions import Assumptions
-from kactors.resilience.events import EVENTS
+from kactors.resilience.events import ALL_EVENTS
 from kactors.resilience.findings import Finding, findings_of
 from kactors.resilience.installation import Installation
 from kactors.resilience.intake import Intake, take_in
+from kactors.resilience.lifecycle import Lifecycle
 from kactors.resilience.limits import Baseline, Limits, parse_accepted
 from kactors.resilience.near_misses import budget_miss, meant_budget
 from kactors.resilience.problems import Severity
@@ -38,6 +39,7 @@ class Check:
         namespace: the namespace of objects without one.
         dump: the user's cluster; by default one is sized to fit.
         events: the events to run.
+        lifecycle: the old release, and what a chart renders for an upgrade.
         images: the paths of images whose containers are real programs.
         assume, max_outage, max_lost, accept, accept_warning, fail_on, fixes, strict: the values of
             the options with these names.
@@ -52,7 +54,8 @@ class Check:
     kubernetes: str = DEFAULT_RELEASE
     detail: str = FAST
     dump: Dump | None = None
-    events: Collection[str] = tuple(EVENTS)
+    events: Collection[str] = tuple(ALL_EVENTS)
+    lifecycle: Lifecycle = attrs.field(factory=Lifecycle)
     images: tuple[str, ...] = ()
     assume: Sequence[str] = ()
     max_outage: Sequence[str] = ()
@@ -181,7 +184,12 @@ class Check:
         cluster = sized_for(release) if self.dump is None else like_dump(self.dump, release)
         topology = attrs.evolve(cluster.topology, kubernetes=self.kubernetes, detail=self.detail)
         cluster = attrs.evolve(cluster, topology=topology)
-        installation = Installation(release, cluster, Assumptions.parse(self.assume, release))
+        take = partial(
+            take_in, namespace=self.namespace, minor=topology.minor, has_programs=bool(self.images)
+        )
+        lifecycle = self.lifecycle.taken_in(release.objects, lambda o: take(o).release.objects)
+        assumptions = Assumptions.parse(self.assume, release)
+        installation = Installation(release, cluster, assumptions, lifecycle=lifecycle)
         if not self.images:
             return installation
         from kactors.images import load_images
@@ -202,7 +210,7 @@ class Check:
         yield from untested_services(release)
         yield from installation.warnings()
         yield from _untested_workloads(trial, findings, self.events)
-        if left_out := [event for event in EVENTS if event not in self.events]:
+        if left_out := [event for event in trial.columns if event not in self.events]:
             yield f"these events were not selected: {', '.join(left_out)}"
         if "zone-loss" in self.events and len({n.zone for n in installation.cluster.nodes}) == 1:
             yield "the loss of a zone was not tested, because the cluster has only one"

@@ -13,6 +13,8 @@ from kactors.plain_text import listed
 from kactors.resilience import page, text
 from kactors.resilience.check import Check
 from kactors.resilience.event_files import event_files
+from kactors.resilience.events import CHANGES
+from kactors.resilience.lifecycle import read_lifecycle
 from kactors.resilience.limits import Baseline
 from kactors.resilience.patches import MARK
 from kactors.resilience.result import Result
@@ -64,6 +66,7 @@ def check_release(
     if not all(map(str.strip, options["accept_warning"])):
         raise BadOptions("--accept-warning needs a part of the warning's text.")
     source, baseline = _read(path, options), options["baseline"]
+    old = _read_previous(options)
     chosen = {
         key: options[key]
         for key in ("namespace", "kubernetes", "seed", "detail", "events", "fail_on")
@@ -86,7 +89,8 @@ def check_release(
         chart=ValueSearch(chart, _chart_options(options), source)
         if (chart := chart_at(path))
         else None,
-        ignored=source.ignored,
+        ignored=(*source.ignored, *(old.ignored if old else ())),
+        lifecycle=read_lifecycle(path, _chart_options(options), source, old),
         **chosen,
     )
     return check.run(source.objects, lambda activity: look(f"{check.name}, {activity}"), on_table)
@@ -102,6 +106,27 @@ def _refuse_foreign_folder(folder: Path | None) -> None:
             f"--patches: {folder} contains YAML files that kactors did not write; give a new "
             "folder."
         )
+
+
+def _read_previous(options: Mapping[str, Any]) -> Source | None:
+    """Read the release of ``--from``, with the values of the new one unless it has its own."""
+    path = options["previous"]
+    own = {key: options[f"previous_{key}"] for key in ("values", "settings")}
+    if any(own.values()) and not (path and chart_at(path)):
+        raise BadOptions("--from-values and --from-set need --from with a chart.")
+    if path is None:
+        if events := [event for event in options["events"] if event in CHANGES]:
+            raise BadOptions(f"--event {events[0]} needs the old release: give it with --from.")
+        return None
+    if path.is_fifo():
+        source = parse_source(path.read_bytes(), str(path))
+    else:
+        source = read_source(
+            path, _chart_options({**options, **own} if any(own.values()) else options)
+        )
+    if not source.objects:
+        raise BadOptions(f"--from: {path} has no objects.")
+    return source
 
 
 def _read(path: Path, options: Mapping[str, Any]) -> Source:

@@ -41,7 +41,7 @@ def _with_goals(
 ) -> Scenario:
     """Return an event as a scenario that lasts as long as its run did, and judges the same."""
     scenario = event.scenario
-    seconds = max(len(impact.seconds) for impact in impacts.values())
+    seconds = max((len(impact.seconds) for impact in impacts.values()), default=60)
     # Goals know calls by their Service, so each keeps only its first port.
     calls = {calls.service: calls for calls in reversed(scenario.calls)}
     served_from_s = BEGIN_S + NOTICED_S if event.kind in LOSSES else 0

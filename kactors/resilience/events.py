@@ -1,7 +1,7 @@
 """The events that every production cluster sees, as scenarios for an installed release."""
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final
 
 import attrs
@@ -13,7 +13,9 @@ from kactors.faults.host import Bounce
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import At, For
 from kactors.resilience.installation import Installation
-from kactors.resilience.release import PREFERRED, Workload
+from kactors.resilience.lifecycle import ROLLBACK, UPGRADE
+from kactors.resilience.release import PREFERRED, Release, Workload
+from kactors.resilience.upgrades import Upgrade, self_upgrade
 from kactors.scenario.clients import Calls
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.script.node_steps import DrainInTurn
@@ -29,7 +31,13 @@ EVENTS: Final = {
     "zone-loss": "the loss of a zone",
     "control-plane": "the loss of the control plane",
 }
-ROLLOUTS: Final = ("rollout", "bad-rollout")
+#: The further events of a release that replaces an old one.
+CHANGES: Final = {
+    UPGRADE: "the upgrade from the old release",
+    ROLLBACK: "the rollback to the old release",
+}
+ALL_EVENTS: Final = EVENTS | CHANGES
+ROLLOUTS: Final = ("rollout", "bad-rollout", *CHANGES)
 DRAINS: Final = ("drain", "upgrade")
 LOSSES: Final = ("node-loss", "zone-loss")
 
@@ -40,6 +48,8 @@ NOTICED_S: Final = 70
 #: Well beyond the five minutes for which pods tolerate a lost node by default.
 LOSS_S: Final = 900
 CONTROL_PLANE_LOSS_S: Final = 120
+#: The image of a version that starts and never listens.
+BAD_IMAGE: Final = "never-ready:1"
 #: No run lasts longer, however slow its pods are.
 _LONGEST_S: Final = 4 * 3600
 #: Calls per second to each Service. A pod that stops too early loses calls for about a second.
@@ -56,10 +66,12 @@ class Event:
     """One run of an event.
 
     Attributes:
-        kind: a key of `EVENTS`.
+        kind: a key of `ALL_EVENTS`.
         place: the node or the zone that it strikes, if it is one.
         tested: the labels of the workloads to which it applies.
         hosts: the hosts that it takes down.
+        prelude: the steps that lead from the installed release to its beginning.
+        moved: the labels of the workloads whose port it changes.
     """
 
     kind: str
@@ -67,11 +79,13 @@ class Event:
     tested: tuple[str, ...]
     scenario: Scenario
     hosts: tuple[str, ...] = ()
+    prelude: tuple[Step, ...] = ()
+    moved: tuple[str, ...] = ()
 
     @property
     def description(self) -> str:
         """The event in a sentence, with its place."""
-        text = EVENTS[self.kind]
+        text = ALL_EVENTS[self.kind]
         if self.kind == "drain":
             return f"{text} of node {self.place}"
         return f"{text.replace(' a ', ' ')} {self.place}" if self.place else text
@@ -87,8 +101,8 @@ def events_for(installation: Installation, placement: Placement) -> Iterator[Eve
     release = installation.release
     zones = {node.name: node.zone for node in installation.cluster.nodes}
     rolling = [w for w in release.workloads if w.label in placement and w.rolls_out]
-    if rolling:
-        yield plan.event("rollout", steps=map(plan.rollout, rolling), only=rolling)
+    if steps := self_upgrade(installation, [(w, plan.rollout(w)) for w in rolling], BEGIN_S):
+        yield plan.event("rollout", steps=steps, only=rolling)
     # Without a probe or a client, a version that does not work cannot be told from one that does.
     observed = [
         workload
@@ -109,6 +123,41 @@ def events_for(installation: Installation, placement: Placement) -> Iterator[Eve
     for zone in _worst_places(by_zone) if len({*zones.values()}) > 1 else ():
         yield plan.event("zone-loss", zone, hosts=[node for node in zones if zones[node] == zone])
     yield plan.event("control-plane", hosts=installation.cluster.topology.master_names)
+
+
+def changes_for(upgrade: Upgrade, labels: Collection[str]) -> Iterator[Event]:
+    """Yield the upgrade from the old release and its rollback, under calls to their common ports.
+
+    Args:
+        labels: those of the workloads that have come up in both releases.
+    """
+    plan = _Planner(upgrade.new, dict.fromkeys(labels, ()))
+    old, new = upgrade.old.release, upgrade.new.release
+    common = {(port.host, port.called_port) for port in old.ports if not port.is_broken}
+    moved = tuple(
+        after.label
+        for before, after in upgrade.pairs
+        if main_port(old, before) != main_port(new, after)
+    )
+    for kind in CHANGES:
+        event = plan.event(kind, steps=upgrade.steps(BEGIN_S, rollback=kind == ROLLBACK))
+        calls = [calls for calls in event.scenario.calls if (calls.service, calls.port) in common]
+        start = upgrade.scenario if kind == UPGRADE else upgrade.new.scenario
+        scenario = attrs.evolve(
+            start, name=kind, script=event.scenario.script, calls=calls, chaos_s=_LONGEST_S
+        )
+        prelude = tuple(upgrade.steps(BEGIN_S)) if kind == ROLLBACK else ()
+        yield attrs.evolve(event, scenario=scenario, prelude=prelude, moved=moved)
+
+
+def main_port(release: Release, workload: Workload) -> tuple[int, str] | None:
+    """Return the number and the protocol of the port by which a workload is seen to serve."""
+    for port in release.ports_of(workload):
+        container, number = port.served_by(workload)
+        # The runtime knows only the TCP ports of real programs.
+        if container is release.main_container(workload) and port.protocol == "TCP":
+            return number, port.protocol
+    return None
 
 
 def _worst_places(placement: Placement) -> list[str]:
@@ -187,7 +236,7 @@ class _Planner:
 def _bad_rollout(workload: Workload) -> Patch:
     """Return the change to a version that starts and never listens; it is always simulated."""
     main = workload.spec["containers"]
-    containers = [{"name": container["name"], "image": "never-ready:1"} for container in main]
+    containers = [{"name": container["name"], "image": BAD_IMAGE} for container in main]
     metadata = {"annotations": {f"{PREFIX}up-seconds": "never"}}
     return _patch_template(workload, {"metadata": metadata, "spec": {"containers": containers}})
 

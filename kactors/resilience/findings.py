@@ -9,6 +9,7 @@ from kactors.api.meta import name_of
 from kactors.api.objects import Object
 from kactors.resilience.causes import cause_at_start, causes_of, severity_of, subject_of, title_of
 from kactors.resilience.impact import Impact, Obstacle, worst_of
+from kactors.resilience.install_problems import install_problems
 from kactors.resilience.limits import Limits
 from kactors.resilience.obstacles import obstacles_in
 from kactors.resilience.patches import Change
@@ -16,6 +17,7 @@ from kactors.resilience.problems import INSTALL, Cause, Problem, Remedy, Severit
 from kactors.resilience.release import Workload
 from kactors.resilience.services import broken_services
 from kactors.resilience.trial import Trial
+from kactors.resilience.upgrade_problems import upgrade_problems
 
 
 @attrs.define(eq=False)
@@ -132,6 +134,8 @@ def _problems(trial: Trial, *, has_operator: bool) -> Iterator[Problem]:
     release = trial.installation.release
     yield from broken_services(release, has_operator=has_operator, programs=trial.programs)
     yield from obstacles_in(trial)
+    yield from install_problems(trial)
+    yield from upgrade_problems(trial)
 
 
 def _reported(trial: Trial, problems: Iterable[Problem]) -> dict[tuple[str, str], Finding]:

@@ -54,6 +54,7 @@ class Impact:
         unending: whether it was still down at the end, and only a person could change that.
         stuck: why its rollout or its eviction never ended; empty if it did.
         obstacle: what its pods were waiting for at the end.
+        stays_broken: whether the rollback of a bad version has left one of its pods.
         failures: the calls lost outside of an outage, by the state of the pod that they went to:
             ``stopping``, ``starting``, ``unreachable`` or ``other``.
         chain: the records that lead from the event to its effect.
@@ -70,6 +71,7 @@ class Impact:
     unending: bool = False
     stuck: str = ""
     obstacle: Obstacle = Obstacle.NONE
+    stays_broken: bool = False
     failures: Mapping[str, int] = attrs.field(factory=dict)
     chain: tuple[Cause, ...] = attrs.field(default=(), repr=False)
 

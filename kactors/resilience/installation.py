@@ -16,6 +16,7 @@ from kactors.cluster.manifests import default_storage_class, zonal_disks
 from kactors.plain_text import listed
 from kactors.resilience.application import why_not_application
 from kactors.resilience.assumptions import HOOK_S, Assumptions
+from kactors.resilience.lifecycle import Lifecycle
 from kactors.resilience.network_policies import with_test_clients
 from kactors.resilience.release import (
     HOSTNAME,
@@ -25,13 +26,16 @@ from kactors.resilience.release import (
     Workload,
     identity_of,
     is_shared,
+    is_stand_in,
     template_of,
     usual_key,
 )
 from kactors.resilience.sizing import Cluster, sized_for, with_node_selector
 from kactors.resilience.webhooks import KINDS, Webhook, all_webhooks, webhooks_of
 from kactors.scenario.manifest_files import leaves_of
+from kactors.scenario.manifest_rendering import in_release
 from kactors.scenario.scenario import Scenario
+from kactors.scenario.script.helm import phases_of, stays
 
 #: The annotation of a pod with the label of its workload.
 WORKLOAD: Final = "kactors.dev/workload"
@@ -44,6 +48,7 @@ _ANNOTATION_NAME_MAX: Final = 63
 #: The longest pull of a simulated image, and more than the start of a real program usually takes.
 _PULL_S: Final = 7
 _PROGRAM_START_S: Final = 90
+_HELM_TIMEOUT_S: Final = 300
 
 
 @attrs.frozen(eq=False, slots=False)
@@ -60,18 +65,43 @@ class Installation:
     assumptions: Assumptions
     images: tuple[str, ...] = ()
     is_real: Callable[[str], bool] = lambda _: False
+    lifecycle: Lifecycle = attrs.field(factory=Lifecycle, kw_only=True)
+
+    @cached_property
+    def uses_helm(self) -> bool:
+        """Whether the release is a chart, or has hooks."""
+        return self.lifecycle.is_chart or any(map(phases_of, self.release.objects))
+
+    @cached_property
+    def helm_timeout_s(self) -> float:
+        """How long Helm waits for each hook and for the workloads; its default for programs."""
+        return max(60 + self._start_s, _HELM_TIMEOUT_S if self.images else 0)
+
+    @property
+    def _start_s(self) -> float:
+        """A time within which all workloads start."""
+        in_turn = (self.patience_s(w) * _pods_in_turn(w) for w in self.release.workloads)
+        return max(in_turn, default=0) + self._pulls_s
 
     @cached_property
     def scenario(self) -> Scenario:
         """The scenario in which the release comes up, and nothing else happens."""
         objects = list(map(self.as_simulated, self.release.objects))
+        if self.uses_helm:
+            objects = [obj if is_stand_in(obj) else in_release(obj) for obj in objects]
         objects += [_first_job(self.as_simulated(job.manifest)) for job in self._started_cron_jobs]
         # Applied with the rest, a webhook could refuse the objects that its own pods need.
-        webhooks = [obj for obj in objects if SIMULATED_WEBHOOKS in annotations_of(obj)]
+        webhooks = [
+            obj for obj in objects if SIMULATED_WEBHOOKS in annotations_of(obj) and stays(obj)
+        ]
         objects = [obj for obj in objects if obj not in webhooks]
         known = set(map(identity_of, objects))
         objects += [obj for obj in self.cluster.objects if identity_of(obj) not in known]
-        in_turn = (self.patience_s(w) * _pods_in_turn(w) for w in self.release.workloads)
+        hooks = sum(
+            phase.endswith("-install") and obj["kind"] in {"Job", "Pod"}
+            for obj in objects
+            for phase in phases_of(obj)
+        )
         return Scenario(
             name="release",
             topology=self.cluster.topology,
@@ -84,7 +114,7 @@ class Installation:
             ),
             setup_s=1 + max(map(self._unnoticed_start_s, self.release.workloads), default=0),
             images=self.images,
-            come_up_s=120 + max(in_turn, default=0) + self._pulls_s,
+            come_up_s=120 + self._start_s + hooks * self.helm_timeout_s,
         )
 
     @property

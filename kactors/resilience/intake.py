@@ -22,13 +22,13 @@ from kactors.plain_text import listed
 from kactors.resilience.release import STAND_IN, Release, identity_of, keeps_running, template_of
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import leaves_of
+from kactors.scenario.script.helm import HOOK, phases_of
 from kactors.whatif.kinds import is_known, modernised
 
 #: Each event runs in a cluster of its own, and again for each patch. At these sizes that is slow.
 _PODS_MAX: Final = 2_000
 _WORKLOADS_MAX: Final = 300
 _OBJECTS_MAX: Final = 5_000
-_HOOK: Final = "helm.sh/hook"
 #: Set by an API server; files that were saved with ``kubectl get`` have them.
 _SERVER_FIELDS: Final = (
     "uid", "resourceVersion", "generation", "creationTimestamp", "managedFields", "selfLink",
@@ -104,7 +104,9 @@ def take_in(
         resource = _resource_of(obj)
         located = _in_namespace(obj, namespace, resource is None or resource.namespaced)
         name, identity = f"{obj['kind']} {name_of(obj)}", identity_of(located)
-        if identity in given:
+        if identity in given and (phases_of(located) or phases_of(given[identity])):
+            located = _joined_hooks(given[identity], located)
+        elif identity in given:
             left_out.setdefault(
                 "of several objects with the same name, the last one was used", []
             ).append(name)
@@ -137,6 +139,24 @@ def take_in(
         if names
         else (),
         release.has_operator,
+    )
+
+
+def _joined_hooks(first: Object, second: Object) -> Object:
+    """Return one object for two of the same name that Helm creates at different times."""
+    phases = [*phases_of(first), *phases_of(second)]
+    obj = min((second, first), key=lambda twin: (bool(phases_of(twin)), _is_never_run(twin)))
+    marks = {HOOK: ",".join(dict.fromkeys(phases))} if phases_of(obj) else {}
+    if not marks and "pre-install" in phases and not template_of(obj):
+        marks = {STAND_IN: "true"}  # which exists before the hooks, and afterwards
+    return {**obj, "metadata": {**obj["metadata"], "annotations": annotations_of(obj) | marks}}
+
+
+def _is_never_run(obj: Object) -> bool:
+    """Return whether an object is a hook of tests or of the release's deletion only."""
+    phases = phases_of(obj)
+    return bool(phases) and not any(
+        p.endswith(("-install", "-upgrade", "-rollback")) for p in phases
     )
 
 
@@ -177,6 +197,8 @@ def validated(obj: Object, resource: Resource, minor: int) -> tuple[Object, Sequ
     if faults:
         text = Redactor(obj).mask("; ".join(faults[:5]))
         raise InvalidScenario(f"{obj['kind']} {name_of(obj)} is invalid: {text}")
+    if keeps_running(conformed.obj) and obj["spec"].get("replicas") is None:
+        conformed.obj["spec"].pop("replicas", None)  # an upgrade resets only a given number
     if obj["kind"] == "Service":
         _forget_addresses(conformed.obj.setdefault("spec", {}))
     return conformed.obj, [*map(Redactor(obj).mask, conformed.unknown)] if conformed.unknown else []
@@ -224,6 +246,14 @@ def _resource_of(obj: Object) -> Resource | None:
     )
 
 
+def as_stored(obj: Object, namespace: str) -> Object:
+    """Return an object with the namespace that it gets, if its kind has namespaces."""
+    try:
+        return _in_namespace(obj, namespace, REGISTRY.of_object(obj).namespaced)
+    except UnknownKind:
+        return _in_namespace(obj, namespace, True)
+
+
 def _in_namespace(obj: Object, namespace: str, namespaced: bool) -> Object:
     metadata = {key: value for key, value in obj["metadata"].items() if key != "namespace"}
     if namespaced:
@@ -240,9 +270,8 @@ def _why_left_out(
         if has_programs and has_definitions:
             return None
         return "custom resources had no operator, so whatever it would create was not tested"
-    hooks = annotations_of(obj).get(_HOOK)
-    if hooks is not None and "install" not in hooks:
-        return ""  # a test, or part of a later upgrade or deletion
+    if _is_never_run(obj):
+        return ""
     if kind in _NOT_TESTED:
         return _NOT_TESTED[kind]
     if has_programs or keeps_running(obj):
@@ -258,23 +287,20 @@ def _missing_objects(objects: Sequence[Object]) -> list[Object]:
     present = {*map(identity_of, objects), *_BUILT_IN}
     missing: dict[tuple[str, str, str], Object] = {}
     for obj in objects:
-        template = template_of(obj)
-        needed = [_new("Namespace", namespace_of(obj))] if namespace_of(obj) else []
-        if template is not None:
-            needed += _needs_of(template["spec"], namespace_of(obj), _claim_templates(obj))
-        for stand_in in needed:
+        namespaces = [_new("Namespace", namespace_of(obj))] if namespace_of(obj) else []
+        for stand_in in (*namespaces, *needs_of(obj)):
             if identity_of(stand_in) not in present:
                 known = missing.setdefault(identity_of(stand_in), stand_in)
                 known.get("data", {}).update(stand_in.get("data", {}))
     return list(missing.values())
 
 
-def _claim_templates(obj: Object) -> list[str]:
-    return list(map(name_of, obj["spec"].get("volumeClaimTemplates") or ()))
-
-
-def _needs_of(spec: Object, namespace: str, templates: Sequence[str]) -> Iterator[Object]:
-    """Yield a stand-in for each object that a pod spec names."""
+def needs_of(obj: Object) -> Iterator[Object]:
+    """Yield a stand-in for each object that the pods of an object need."""
+    if (template := template_of(obj)) is None:
+        return
+    spec, namespace = template["spec"], namespace_of(obj)
+    templates = list(map(name_of, obj["spec"].get("volumeClaimTemplates") or ()))
     account = spec.get("serviceAccountName") or spec.get("serviceAccount") or "default"
     if account != "default":
         yield _new("ServiceAccount", account, namespace)

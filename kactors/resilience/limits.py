@@ -10,7 +10,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.plain_text import parse_seconds
-from kactors.resilience.events import EVENTS
+from kactors.resilience.events import ALL_EVENTS
 from kactors.resilience.impact import Impact
 from kactors.resilience.problems import Cause
 from kactors.resilience.release import Release
@@ -76,13 +76,13 @@ def _parse(
     for setting in settings:
         subject, _, text = (part.strip() for part in setting.rpartition("="))
         name, colon, event = subject.partition(":")
-        if not colon and subject in EVENTS:
+        if not colon and subject in ALL_EVENTS:
             name, event = "", subject
         value = inf if text == "any" else parse_value(text)
         if value is None:
             raise InvalidScenario(f"{option} {setting}: give {wanted}, or 'any'")
-        events = f"the events are {', '.join(EVENTS)}"
-        if colon and event not in EVENTS:
+        events = f"the events are {', '.join(ALL_EVENTS)}"
+        if colon and event not in ALL_EVENTS:
             raise InvalidScenario(f"{option} {setting}: there is no event {event!r}; {events}")
         try:
             limits[release.workload(name).label if name else "", event] = value

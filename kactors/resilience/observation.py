@@ -22,6 +22,7 @@ from kactors.api.meta import (
 )
 from kactors.api.objects import Object, field
 from kactors.api.placement import tolerates
+from kactors.client.resources import JSON_PATCH
 from kactors.cluster.traffic import Call, CallOutcome, Traffic
 from kactors.controllers.pods import node_of
 from kactors.faults.injector import Injector
@@ -29,18 +30,23 @@ from kactors.node.claimed_volumes import claims_of
 from kactors.node.machine import Life
 from kactors.resilience.chain import chain_of
 from kactors.resilience.events import (
+    BAD_IMAGE,
     BEGIN_S,
+    CHANGES,
     CONTROL_PLANE_LOSS_S,
     DRAINS,
     LOSSES,
     NOTICED_S,
     Event,
+    main_port,
 )
 from kactors.resilience.impact import Impact, Obstacle, Second
 from kactors.resilience.installation import WORKLOAD, Installation
-from kactors.resilience.release import Release, Workload
+from kactors.resilience.release import Release, Workload, identity_of
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.runner.run_environment import RunEnvironment
+from kactors.scenario.script.helm import HelmUpgrade, is_ready
+from kactors.scenario.script.steps import Patch
 from kactors.scenario.why.calls import call_problem
 from kactors.scenario.why.objects import Cause
 from kactors.scenario.why.unready import not_created, reason_of
@@ -51,6 +57,8 @@ _AFTERMATH_S: Final = 4
 _RESUMED_S: Final = 75
 #: Kubelets that have backed off see the changes of their pods within this time after that return.
 _CAUGHT_UP_S: Final = 180
+#: A controller that will replace a pod has begun to within this time.
+_REACTION_S: Final = 5
 #: Calls that fail this close to an outage belong to it.
 _MARGIN_S: Final = 3
 _FAILURES: Final = {
@@ -105,8 +113,12 @@ class Observation:
         release = installation.release
         self._pods = self._first_pods = pods_by_workload(environment)
         self._workloads = [w for w in release.workloads if w.label in self._first_pods]
-        self._patience_s = max(map(installation.patience_s, self._workloads))
-        self._ports = {workload.label: self._main_port(workload) for workload in self._workloads}
+        self._patience_s = max(map(installation.patience_s, self._workloads), default=0)
+        self._ports = {
+            w.label: None if w.label in event.moved else main_port(release, w)
+            for w in self._workloads
+        }
+        self._has_helm = any(isinstance(step, HelmUpgrade) for step in event.scenario.script)
         self._serving: dict[str, list[int]] = {label: [] for label in self._ports}
         #: The uids of the pods that served last, and the seconds in which all of them had changed.
         self._last_serving: dict[str, set[str]] = {}
@@ -140,9 +152,37 @@ class Observation:
             environment.second()
             self._sample()
             over_for_s = over_for_s + 1 if self._is_over() else 0
-        return {
-            w.label: self._impact_on(w) for w in self._workloads if w.label in self._event.tested
-        }
+        tested = [workload for workload in self._workloads if workload.label in self._event.tested]
+        impacts = {workload.label: self._impact_on(workload) for workload in tested}
+        for label in self._roll_back(tested) if self._event.kind == "bad-rollout" else ():
+            impacts[label] = attrs.evolve(impacts[label], stays_broken=True)
+        return impacts
+
+    def _roll_back(self, workloads: list[Workload]) -> Iterator[str]:
+        """Undo a bad rollout of StatefulSets; yield the labels of those that keep a bad pod.
+
+        The other controllers replace a pod whether it is ready or not.
+        """
+        environment = self._environment
+        installed = {identity_of(obj): obj for obj in self._event.scenario.workload}
+        sets = [workload for workload in workloads if workload.kind == "StatefulSet"]
+        for workload in sets:
+            template = installed[identity_of(workload.manifest)]["spec"]["template"]
+            step = Patch(
+                name_of(workload.manifest), kind="statefulsets", namespace=workload.namespace,
+                patch=[{"op": "replace", "path": "/spec/template", "value": template}],
+                content_type=JSON_PATCH, at_s=0.0,
+            )  # fmt: skip
+            environment.admin.start([step])
+        for _ in range(_REACTION_S if sets else 0):
+            environment.second()
+        pods_of = pods_by_workload(environment)
+        for workload in sets:
+            pods = pods_of.get(workload.label, ())
+            bad = [pod for pod in pods if pod["spec"]["containers"][0]["image"] == BAD_IMAGE]
+            unready = [pod for pod in pods if not is_true(pod, "Ready")]
+            if unready and all(pod in bad and not is_being_deleted(pod) for pod in unready):
+                yield workload.label
 
     # -- following the run -----------------------------------------------------------------
 
@@ -157,15 +197,6 @@ class Observation:
             target = attrs.evolve(calls.target, name=name)
             traffic = self._environment.cluster.add_traffic(target, calls.hosts)
             self._traffic.append((traffic, behind[calls.service]))
-
-    def _main_port(self, workload: Workload) -> tuple[int, str] | None:
-        release = self._installation.release
-        for port in release.ports_of(workload):
-            container, number = port.served_by(workload)
-            # The runtime knows only the TCP ports of real programs.
-            if container is release.main_container(workload) and port.protocol == "TCP":
-                return number, port.protocol
-        return None
 
     def _note_change(self, change: Change) -> None:
         pod = change.after or change.before or {}
@@ -226,6 +257,9 @@ class Observation:
         down = [w for w in self._workloads if self._serving[w.label][-1] < self._needed(w)]
         if kind == "control-plane":
             return now_s > BEGIN_S + CONTROL_PLANE_LOSS_S + _RESUMED_S and not down
+        if self._has_helm and self._environment.admin.pending:
+            self._progress_s = now_s  # Helm has its own timeouts
+            return False
         quiet = now_s - self._progress_s > self._patience_s
         if kind in LOSSES:
             is_hopeless = quiet and not any(map(self._may_recover, down))
@@ -256,8 +290,13 @@ class Observation:
     def _is_busy(self, workload: Workload) -> bool:
         """Return whether the event has not yet left a workload with all its pods serving."""
         first, pods = self._first_pods[workload.label], self._pods.get(workload.label, ())
+        if self._event.kind in CHANGES:
+            key = workload.namespace, name_of(workload.manifest)
+            stored = self._environment.truth.get(f"{workload.kind.lower()}s", *key)
+            is_serving = self._serving[workload.label][-1] == len(pods) > 0
+            return not (is_ready(stored) and is_serving) or any(map(is_being_deleted, pods))
         is_rolled = self._event.kind == "rollout" and workload.label in self._event.tested
-        if is_rolled and set(map(uid_of, first)) & set(map(uid_of, pods)):
+        if is_rolled and workload.rolls_out and set(map(uid_of, first)) & set(map(uid_of, pods)):
             return True
         return self._serving[workload.label][-1] < len(first) or any(map(is_being_deleted, pods))
 
@@ -266,7 +305,7 @@ class Observation:
         environment, pods = self._environment, self._pods.get(workload.label, ())
         unready = [pod for pod in pods if not is_true(pod, "Ready") and not is_being_deleted(pod)]
         reason = reason_of(environment.records, unready[0])[0] if unready else ""
-        if self._event.kind == "rollout" and self._is_busy(workload):
+        if self._event.kind in {"rollout", *CHANGES} and self._is_busy(workload):
             return reason or self._failed_creation(workload) or "its old pods are not replaced"
         if (
             self._event.kind in DRAINS

@@ -7,7 +7,7 @@ from typing import Final
 
 from kactors.html_page import html_page
 from kactors.resilience import wording
-from kactors.resilience.events import BEGIN_S, EVENTS
+from kactors.resilience.events import ALL_EVENTS, BEGIN_S
 from kactors.resilience.findings import Finding
 from kactors.resilience.impact import Impact, Second
 from kactors.resilience.result import Result
@@ -31,6 +31,7 @@ _TICKS_S: Final = (1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1800)
 _HEADS: Final = {
     "rollout": "Rollout", "bad-rollout": "Bad rollout", "drain": "Drain", "upgrade": "Upgrade",
     "node-loss": "Node lost", "zone-loss": "Zone lost", "control-plane": "Control plane lost",
+    "helm-upgrade": "Helm upgrade", "helm-rollback": "Helm rollback",
 }  # fmt: skip
 _STYLE: Final = """
 body { max-width: 1280px; } h1 { font-size: 21px; font-weight: 600; overflow-wrap: anywhere; }
@@ -98,7 +99,7 @@ def _table(result: Result) -> str:
         tag(
             "tr",
             tag("th", "Workload")
-            + "".join(tag("th", text, title=EVENTS[event]) for event, text in _HEADS.items()),
+            + "".join(tag("th", _HEADS[e], title=ALL_EVENTS[e]) for e in result.trial.columns),
         ),
     )
 
@@ -122,7 +123,7 @@ def _worst_first(result: Result) -> list[str]:
 
 def _table_row(result: Result, label: str) -> str:
     impacts, cells = result.trial.row(label), [tag("th", escape(label), title=label)]
-    for event in EVENTS:
+    for event in result.trial.columns:
         if event not in impacts:
             cells.append(tag("td", "not tested"))
             continue

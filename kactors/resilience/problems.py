@@ -31,6 +31,16 @@ class Severity(StrEnum):
 class Cause(StrEnum):
     """The causes of findings, in the order in which the patches of one workload are applied."""
 
+    REFUSED = "refused"
+    HOOK_ORDER = "hook-order"
+    HOOK_FAILS = "hook-fails"
+    NEVER_READY = "never-ready"
+    IMMUTABLE = "immutable-field"
+    VERSION_LABEL = "version-label"
+    NEW_SECRET = "new-secret"  # noqa: S105
+    REPLICAS_RESET = "replicas-reset"
+    NO_OVERLAP = "no-overlap"
+    OLD_RELEASE = "old-release"
     SELECTOR = "service-selector"
     TARGET_PORT = "service-port"
     SELECTS_OTHERS = "service-selects-others"
@@ -67,6 +77,7 @@ class Cause(StrEnum):
     NOT_SPREAD = "not-spread"
     TOO_FEW_REPLICAS = "too-few-replicas"
     ONE_DISK = "one-disk"
+    NO_RECOVERY = "no-recovery"
     DEPENDENCY = "dependency"
     LOST_NODE_CALLED = "lost-node-called"
     UNKNOWN = "unknown"

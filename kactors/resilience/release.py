@@ -21,6 +21,7 @@ from kactors.resilience.program_settings import (
     settings_of_pod,
 )
 from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.script.helm import phases_of, stays
 
 HOSTNAME: Final = "kubernetes.io/hostname"
 ZONE: Final = "topology.kubernetes.io/zone"
@@ -257,17 +258,21 @@ class Release:
     left_out: tuple[Object, ...] = attrs.field(default=(), kw_only=True)
 
     def of_kind(self, kind: str, namespace: str | None = None) -> list[Object]:
-        """Return the objects of a kind, in one namespace or in all."""
+        """Return the objects of a kind that an installation leaves, in one namespace or all."""
         return [
             obj
             for obj in self.objects
-            if obj["kind"] == kind and namespace in {None, namespace_of(obj)}
+            if obj["kind"] == kind and namespace in {None, namespace_of(obj)} and stays(obj)
         ]
 
     @cached_property
     def workloads(self) -> tuple[Workload, ...]:
         """The workloads, in the order of the objects."""
-        manifests = list(filter(keeps_running, self.objects))
+        manifests = [
+            obj
+            for obj in self.objects
+            if keeps_running(obj) and stays(obj) and not _is_awaited(obj)
+        ]
         labels = _labels_for(manifests)
         return tuple(
             Workload(label, manifest, self._autoscaler_of(manifest))
@@ -438,6 +443,11 @@ def _program_of(workload: Workload) -> list[str]:
     """Return the image and the command line of a workload's first container."""
     main = workload.containers[0]
     return [repository_of(main), *main.get("command", ()), *main.get("args", ())]
+
+
+def _is_awaited(obj: Object) -> bool:
+    """Return whether an object is a pod whose end Helm waits for."""
+    return obj["kind"] == "Pod" and bool(phases_of(obj))
 
 
 def is_shared(claim: Object) -> bool:

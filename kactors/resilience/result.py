@@ -9,7 +9,6 @@ import attrs
 from kactors.api.meta import name_of
 from kactors.api.objects import Object
 from kactors.evidence.verdict import Coverage, Judgement, judge
-from kactors.resilience.events import EVENTS
 from kactors.resilience.findings import Finding
 from kactors.resilience.patches import as_yaml, kustomization
 from kactors.resilience.problems import Severity
@@ -144,7 +143,7 @@ class Result:
                 "zones": len({node.zone for node in cluster.nodes}),
                 "kubernetes": cluster.topology.kubernetes,
             },
-            "events": list(EVENTS),
+            "events": self.trial.columns,
             "workloads": [self._workload_json(workload) for workload in self.workloads],
             "findings": [self._finding_json(finding) for finding in self.findings],
             "remaining": None if final is None else [f.title for f in self.repair.remaining],

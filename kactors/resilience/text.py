@@ -6,7 +6,6 @@ from textwrap import indent, wrap
 from typing import Final
 
 from kactors.resilience import wording
-from kactors.resilience.events import EVENTS
 from kactors.resilience.findings import Finding
 from kactors.resilience.result import Result
 from kactors.search.junit import Case, junit_xml
@@ -74,10 +73,10 @@ def _details(result: Result, group: Sequence[Finding]) -> Iterator[str]:
 
 
 def _table(result: Result, *, mark: str) -> list[list[str]]:
-    rows = [["workload", *EVENTS]]
+    rows = [["workload", *result.trial.columns]]
     for workload in result.workloads:
         row, cells = result.trial.row(workload.label), [workload.label]
-        for event in EVENTS:
+        for event in result.trial.columns:
             if event not in row:
                 cells.append("-")
                 continue
@@ -102,7 +101,7 @@ def markdown(result: Result) -> str:
     header, *rows = _table(result, mark="!")
     lines = [f"### {_escaped(f'{result.name}: {result.judgement.headline}')}", ""]
     lines += [_escaped(wording.answer(result)), "", f"| {' | '.join(header)} |"]
-    lines.append("|---|" + "--:|" * len(EVENTS))
+    lines.append("|---|" + "--:|" * len(result.trial.columns))
     for name, *cells in rows:
         marked = (f"**{cell[1:]}**" if cell.startswith("!") else cell for cell in cells)
         lines.append(f"| {' | '.join((_escaped(name), *marked))} |")
@@ -160,7 +159,7 @@ def _cases(result: Result, label: str) -> Iterator[Case]:
     new = [f for f in result.findings if f.workload == label and result.fails(f)]
     events = {*(event for finding in new for event in finding.events), *result.trial.row(label)}
     for event in sorted(
-        events, key=list(dict.fromkeys(["install", *EVENTS, *sorted(events)])).index
+        events, key=list(dict.fromkeys(["install", *result.trial.columns, *sorted(events)])).index
     ):
         shown = [finding for finding in new if event in finding.events]
         messages = [finding.title for finding in shown]

@@ -1,25 +1,32 @@
 """Installs a release once, and runs events in copies of that cluster."""
 
-from collections.abc import Callable, Collection, Iterator, Mapping
-from contextlib import closing
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 import attrs
 
-from kactors.api.meta import is_true, name_of
+from kactors.api.meta import is_being_deleted, is_true, name_of, namespace_of
 from kactors.api.objects import Object
+from kactors.api.registry import REGISTRY
 from kactors.controllers.pods import node_of
 from kactors.forks.forked_process import Death, in_copies
-from kactors.resilience.events import Event, events_for
+from kactors.resilience.events import ALL_EVENTS, CHANGES, EVENTS, Event, changes_for, events_for
 from kactors.resilience.impact import Impact, Obstacle, worst_of
 from kactors.resilience.installation import Installation
 from kactors.resilience.observation import Observation, obstacle_of, pods_by_workload
+from kactors.resilience.problems import INSTALL
 from kactors.resilience.real_programs import Program
-from kactors.resilience.release import Workload
+from kactors.resilience.release import Workload, template_of
+from kactors.resilience.upgrades import Upgrade
 from kactors.safe_output import printable
+from kactors.scenario.manifest_files import versions_defined_by
+from kactors.scenario.runner.convergence import unsettled
 from kactors.scenario.runner.run import Options, prepare
 from kactors.scenario.runner.run_environment import RunEnvironment
+from kactors.scenario.scenario import Scenario
+from kactors.scenario.script.helm import Failure, HelmFailed
 from kactors.scenario.why.unready import not_created, reason_of
 
 _LOG_LINES: Final = 5
@@ -33,21 +40,42 @@ class Trial:
     """The results of the events for one version of a release.
 
     Attributes:
+        kinds: the events that were asked for.
         runs: each event that was run, with its impact on each workload by the label.
         down: why each workload that did not come up did not, by its label.
         obstacles: the kind of each of these reasons.
         programs: the state of one pod of each workload whose containers are all real.
         warnings: a sentence for each run that was lost, and each limit that was met.
+        failures: each reason for which Helm has failed, with its event.
         is_complete: whether all events that were asked for were run.
     """
 
     installation: Installation
+    kinds: Collection[str] = ()
     runs: list[tuple[Event, Mapping[str, Impact]]] = attrs.field(factory=list)
     down: dict[str, str] = attrs.field(factory=dict)
     obstacles: dict[str, Obstacle] = attrs.field(factory=dict)
     programs: dict[str, Program] = attrs.field(factory=dict)
     warnings: list[str] = attrs.field(factory=list)
+    failures: list[tuple[str, Failure]] = attrs.field(factory=list)
     is_complete: bool = False
+
+    @property
+    def columns(self) -> list[str]:
+        """The events that apply to the release."""
+        return list(EVENTS if self.installation.lifecycle.previous is None else ALL_EVENTS)
+
+    def is_at_fault(self, failure: Failure) -> bool:
+        """Return whether a failure of Helm is due to the release, and not to the simulation."""
+        template = template_of(failure.obj)
+        if failure.reason == "hook" and template is not None:
+            is_real = all(
+                self.installation.is_real(c["image"]) for c in template["spec"]["containers"]
+            )
+            return is_real or "could not create a pod" in failure.text
+        defined = (v for obj in self.installation.release.objects for v in versions_defined_by(obj))
+        version = failure.obj["apiVersion"]
+        return version in {*defined, *(resource.api_version for resource in REGISTRY)}
 
     def impacts(self, label: str) -> Iterator[Impact]:
         """Yield the impacts of all runs on a workload."""
@@ -74,33 +102,108 @@ def run_trial(
     Raises:
         InvalidScenario: the API server refuses an object.
     """
-    trial = Trial(installation)
-    # The oracles check Kubernetes itself, which is not under test here.
-    options = Options(
-        oracles=(), each_second=lambda started: not started.is_up and progress("installing")
-    )
-    with prepare(installation.scenario, seed, options) as environment:
-        environment.come_up()
-        if not environment.is_up and not environment.begin_unsettled():
-            trial.warnings += [violation.text for violation in environment.violations]
-            return trial
-        placement = _placement(environment, trial)
-        events = [e for e in events_for(installation, placement) if e.kind in kinds and placement]
-        runs = [partial(_observe, environment, installation, event) for event in events]
+    trial = Trial(installation, kinds)
+
+    def run(environment: RunEnvironment, version: Installation, events: list[Event]) -> bool:
+        """Run events in copies of a cluster; return whether all have ended."""
+        runs = [partial(_observe, environment, version, event) for event in events]
         results = {}
         with closing(in_copies(runs, processes)) as finished:
             for number, result in finished:
                 results[number] = result
                 if progress(f"{len(results)} of {len(events)} events"):
                     break
-    for number, result in sorted(results.items()):
-        if isinstance(result, Death):
-            trial.warnings.append(f"the run of {events[number].description} {result.why}")
-        else:
-            trial.runs.append((events[number], result[0]))
-            trial.warnings += result[1]
-    trial.is_complete = len(trial.runs) == len(events)
+        before = len(trial.runs)
+        for number, result in sorted(results.items()):
+            _note(trial, events[number], result)
+        return len(trial.runs) - before == len(events)
+
+    with _installed(installation, installation.scenario, seed, progress) as environment:
+        if not environment.is_up:
+            trial.warnings += [violation.text for violation in environment.violations]
+            return trial
+        _note_failures(trial, INSTALL, _failures_in(environment))
+        placement = _placement(environment, trial)
+        events = [e for e in events_for(installation, placement) if e.kind in kinds and placement]
+        trial.is_complete = run(environment, installation, events)
+    if trial.is_complete and installation.lifecycle.previous is not None and CHANGES.keys() & kinds:
+        upgrade = Upgrade(installation)
+        with _installed(upgrade.old, upgrade.scenario, seed, progress) as environment:
+            events = list(_changes(environment, upgrade, trial)) if environment.is_up else []
+            trial.is_complete = environment.is_up and run(environment, upgrade.new, events)
     return trial
+
+
+@contextmanager
+def _installed(
+    installation: Installation, scenario: Scenario, seed: int, progress: Progress
+) -> Iterator[RunEnvironment]:
+    """Yield a cluster at time 0, even if not all workloads have come up."""
+    # The oracles check Kubernetes itself, which is not under test here.
+    options = Options(
+        oracles=(), each_second=lambda started: not started.is_up and progress("installing")
+    )
+    with prepare(scenario, seed, options) as environment:
+        environment.admin.helm_patience_s = installation.helm_timeout_s
+        environment.come_up()
+        if not environment.is_up:
+            environment.begin_unsettled()
+        yield environment
+
+
+def _changes(environment: RunEnvironment, upgrade: Upgrade, trial: Trial) -> Iterator[Event]:
+    """Yield the upgrade and the rollback of the workloads that have come up in both releases."""
+    pods_of, labels = pods_by_workload(environment), []
+    for failure in environment.admin.helm_failures:
+        trial.warnings.append(f"the old release does not install: {HelmFailed([failure])}")
+    for old, new in upgrade.pairs:
+        pods = pods_of.get(new.label, ())
+        if len(pods) < old.replicas or not all(is_true(pod, "Ready") for pod in pods):
+            trial.warnings.append(
+                f"the upgrade of {new.label} was not measured: its old version did not come up"
+            )
+        elif pods and new.replicas and new.label not in trial.down:
+            labels.append(new.label)
+    return (event for event in changes_for(upgrade, labels) if event.kind in trial.kinds)
+
+
+def _failures_in(environment: RunEnvironment) -> list[Failure]:
+    """Remove and return the failures of Helm, with what is known about the pods of hooks."""
+    failures, records = [], environment.records
+    for failure in environment.admin.helm_failures:
+        namespace, name, reasons = namespace_of(failure.obj), name_of(failure.obj), [failure.text]
+        if failure.reason == "hook":
+            reasons.append(not_created(records, namespace, name))
+            pods = [pod for pod in records.names("pods") if f"{pod[1]}-".startswith(f"{name}-")]
+            for pod in pods[-1:]:
+                states = [change.after for change in records.history("pods", *pod) if change.after]
+                living = [state for state in states if not is_being_deleted(state)]
+                reasons += [reason_of(records, state)[0] for state in living[-1:]]
+                for tail in environment.logs.tails_of_pod(*pod):
+                    reasons += [printable(line.text) for line in tail.lines[-_LOG_LINES:]]
+        text = environment.redactor.mask(": ".join(filter(None, reasons)))
+        failures.append(attrs.evolve(failure, text=text))
+    environment.admin.helm_failures.clear()
+    return failures
+
+
+def _note_failures(trial: Trial, event: str, failures: Iterable[Failure]) -> None:
+    for failure in failures:
+        trial.failures.append((event, failure))
+        is_explained = failure.missing or failure.reason == "not-ready"
+        if not (is_explained or trial.is_at_fault(failure)):
+            trial.warnings.append(
+                f"Helm has failed, perhaps only in the simulation: {HelmFailed([failure])}"
+            )
+
+
+def _note(trial: Trial, event: Event, result: "_Observed | Death") -> None:
+    if isinstance(result, Death):
+        trial.warnings.append(f"the run of {event.description} {result.why}")
+    else:
+        trial.runs.append((event, result.impacts))
+        trial.warnings += result.warnings
+        _note_failures(trial, event.kind, result.failures)
 
 
 def _placement(environment: RunEnvironment, trial: Trial) -> dict[str, list[str]]:
@@ -147,12 +250,44 @@ def _note_program(
     return program
 
 
+class _Observed(NamedTuple):
+    impacts: dict[str, Impact]
+    warnings: tuple[str, ...]
+    failures: Sequence[Failure] = ()
+
+
 def _observe(
     environment: RunEnvironment, installation: Installation, event: Event
-) -> tuple[dict[str, Impact], tuple[str, ...]] | Death:
-    impacts: dict[str, Impact] = {}
+) -> _Observed | Death:
+    results: list[_Observed] = []
     with environment.bugs_found():
-        impacts |= Observation(environment, installation, event).run()
-    if not impacts:
-        return Death(f"hit a bug in kactors: {environment.violations[-1].text}")
-    return impacts, environment.limits_met
+        environment.admin.helm_failures.clear()
+        if event.prelude and not _has_upgraded(environment, installation, event):
+            warning = "the rollback was not tested, as the upgrade has failed"
+            results.append(_Observed({}, (warning,)))
+        else:
+            impacts = Observation(environment, installation, event).run()
+            results.append(_Observed(impacts, environment.limits_met, _failures_in(environment)))
+    if results:
+        return results[0]
+    return Death(f"hit a bug in kactors: {environment.violations[-1].text}")
+
+
+def _has_upgraded(environment: RunEnvironment, installation: Installation, event: Event) -> bool:
+    """Run the steps before an event, and begin time 0 again; return whether they succeeded."""
+    environment.admin.start(event.prelude)
+    while environment.admin.pending:
+        environment.second()
+    if any(failure.reason != "not-ready" for failure in _failures_in(environment)):
+        return False
+    scenario, calm_s = installation.scenario, 0
+    for _ in range(
+        round(
+            scenario.come_up_s
+            * max((w.replicas for w in installation.release.workloads), default=1)
+        )
+    ):
+        calm_s = 0 if any(unsettled(environment.second())) else calm_s + 1
+        if calm_s > scenario.setup_s + 1:
+            return environment.begin_unsettled()
+    return False

@@ -7,7 +7,7 @@ from typing import Final
 
 from kactors.plain_text import listed
 from kactors.resilience.chart_values import joined
-from kactors.resilience.events import EVENTS, LOSSES
+from kactors.resilience.events import ALL_EVENTS, LOSSES
 from kactors.resilience.findings import Finding
 from kactors.resilience.impact import Impact
 from kactors.resilience.patches import as_yaml
@@ -74,8 +74,8 @@ def _survival(result: Result) -> str:
     subject = f"{share} {len(tested)} workloads survive" if tested[1:] else f"{tested[0]} survives"
     events = len({event.kind for event, _ in trial.runs})
     scope = f"all {events} events"
-    if events < len(EVENTS):
-        scope = f"the {events} of {len(EVENTS)} events that were run"
+    if events < len(trial.columns):
+        scope = f"the {events} of {len(trial.columns)} events that were run"
     has_outage = any(impact.outage_s for label in tested for impact in trial.impacts(label))
     return f"{subject} {scope}, {'within the limits' if has_outage else 'without an outage'}."
 
@@ -220,7 +220,7 @@ def values_file(result: Result) -> str:
 def regressions(result: Result) -> Iterator[str]:
     """Yield a sentence for each cell that is worse than in the baseline."""
     for (label, event), text in (result.regressions or {}).items():
-        yield f"Worse than the baseline: {label} in {EVENTS[event]}: {text}."
+        yield f"Worse than the baseline: {label} in {ALL_EVENTS[event]}: {text}."
 
 
 def outlook(result: Result) -> str:

@@ -105,7 +105,7 @@ def autoscaler_down_to_one(web, right):
 @mistake("too-few-replicas", "rollout", "quorum=majority")
 def quorum_of_two(web, right):
     web.as_kind("StatefulSet")
-    web.spec["replicas"] = 3 if right else 2
+    web.spec |= {"replicas": 3 if right else 2, "podManagementPolicy": "Parallel"}
 
 
 @mistake("no-readiness-probe", "bad-rollout")

@@ -13,7 +13,7 @@ from kactors.cli import run_release
 from kactors.cli.main import main
 from kactors.resilience import page, text
 from kactors.resilience.check import Check
-from kactors.resilience.events import EVENTS
+from kactors.resilience.events import ALL_EVENTS
 from kactors.resilience.patches import as_yaml
 from kactors.resilience.problems import Cause
 from tests.resilience.releases import MISTAKES, Web
@@ -110,5 +110,6 @@ def test_the_text_of_users_stays_text_in_pages_and_summaries():
 
 
 def test_the_help_and_the_guide_know_every_event_and_cause():
-    assert tuple(EVENTS) == run_release.EVENT_NAMES
-    assert [name for name in (*EVENTS, *Cause) if f"`{name}`" not in GUIDE] == []
+    assert tuple(ALL_EVENTS) == run_release.EVENT_NAMES
+    guides = GUIDE + (Path(__file__).parents[2] / "docs/guides/upgrades.md").read_text()
+    assert [name for name in (*ALL_EVENTS, *Cause) if f"`{name}`" not in guides] == []

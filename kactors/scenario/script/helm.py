@@ -18,9 +18,11 @@ from kactors.client.rest import Client
 from kactors.cluster.manifests import ensure_exists, located, patch_three_way
 from kactors.runtime import move_on_after, sleep
 from kactors.scenario.errors import StepFailed
+from kactors.scenario.manifest_files import texts_in
 from kactors.scenario.script.steps import Apply, object_tuple
 
 HOOK: Final = "helm.sh/hook"
+WEIGHT: Final = "helm.sh/hook-weight"
 _POLICY: Final = "helm.sh/hook-delete-policy"
 #: Helm's order, but with CRDs first, as for those of the folder ``crds``. Other kinds come last.
 _KINDS: Final = (
@@ -33,6 +35,10 @@ _KINDS: Final = (
     "ValidatingWebhookConfiguration",
 )  # fmt: skip
 _AWAITED: Final = ("DaemonSet", "Pod", "ReplicaSet", "Deployment", "StatefulSet")
+_NAMED_BY_PODS: Final = (
+    "ServiceAccount", "Secret", "ConfigMap", "PersistentVolumeClaim", "PriorityClass",
+    "RuntimeClass",
+)  # fmt: skip
 _POLL_S: Final = 1.0
 
 
@@ -44,6 +50,8 @@ class Failure:
         phase: the kind of hook, such as ``pre-install``, or else ``install``, ``upgrade`` or
             ``rollback``.
         fields: the fields that the API server refuses to change.
+        old: the object in the installed release, if it is refused as a change.
+        missing: the objects of the release whose names a failed hook has, and that did not exist.
     """
 
     reason: Literal["refused", "immutable", "exists", "hook", "not-ready"]
@@ -51,6 +59,8 @@ class Failure:
     obj: Object = attrs.field(repr=False)
     text: str
     fields: tuple[str, ...] = ()
+    old: Object | None = attrs.field(default=None, repr=False)
+    missing: tuple[Object, ...] = attrs.field(default=(), repr=False)
 
 
 class HelmFailed(StepFailed):
@@ -76,12 +86,14 @@ def stays(obj: Object) -> bool:
 
 def hooks_in_order(objects: Iterable[Object], phase: str) -> list[Object]:
     """Return the hooks of a phase by their weights, and then by their names and kinds."""
+    hooks = (obj for obj in _by_kind(objects) if phase in phases_of(obj))
+    return sorted(hooks, key=lambda hook: (weight_of(hook), name_of(hook)))
 
-    def key(hook: Object) -> tuple[int, str]:
-        weight = str(annotations_of(hook).get("helm.sh/hook-weight"))
-        return int(weight) if re.fullmatch(r"[+-]?[0-9]{1,18}", weight) else 0, name_of(hook)
 
-    return sorted((obj for obj in _by_kind(objects) if phase in phases_of(obj)), key=key)
+def weight_of(hook: Object) -> int:
+    """Return the weight of a hook; 0 if it is no number."""
+    weight = str(annotations_of(hook).get(WEIGHT))
+    return int(weight) if re.fullmatch(r"[+-]?[0-9]{1,18}", weight) else 0
 
 
 def _words(obj: Object, key: str) -> list[str]:
@@ -162,7 +174,8 @@ class _Run:
             return
         # Like Helm, this tries all objects, so a failed upgrade leaves a mixture of both releases.
         rest = objects[len(definitions) :]
-        if not all([await self._write(obj, old.get(_key(obj)), action) for obj in rest]):
+        is_written = all([await self._write(obj, old.get(_key(obj)), action) for obj in rest])
+        if not is_written and (old or not step.keep_going):
             return
         kept = set(map(_key, objects))
         for key, obj in old.items():
@@ -200,6 +213,7 @@ class _Run:
         if is_replaced and await self._delete(hook) and await self._first_late([hook], _is_gone):
             text = "its previous copy cannot be deleted"
         elif not await self._write(hook, None, phase):
+            self.failures[-1] = attrs.evolve(self.failures[-1], missing=await self._missing(hook))
             return False
         elif hook["kind"] in {"Job", "Pod"}:
             if await self._first_late([hook], _has_ended):
@@ -207,8 +221,14 @@ class _Run:
             elif _has_failed(await self._stored(hook) or {}):
                 text = "it has failed"
         if text:
-            self.failures.append(Failure("hook", phase, hook, text))
+            missing = await self._missing(hook)
+            self.failures.append(Failure("hook", phase, hook, text, missing=missing))
         return not text
+
+    async def _missing(self, hook: Object) -> tuple[Object, ...]:
+        names = set(texts_in(hook.get("spec")))
+        named = (obj for obj in self.step.manifests if obj["kind"] in _NAMED_BY_PODS)
+        return tuple([o for o in named if name_of(o) in names and not await self._stored(o)])
 
     async def _write(self, obj: Object, old: Object | None, phase: str) -> bool:
         """Create or change an object; return whether the API server has accepted that."""
@@ -238,7 +258,7 @@ class _Run:
             is_change = isinstance(problem, Invalid) and old is not None
             fields = tuple(cause.field for cause in problem.details.causes) if is_change else ()
             reason: Literal["immutable", "refused"] = "immutable" if fields else "refused"
-            self.failures.append(Failure(reason, phase, obj, str(problem), fields))
+            self.failures.append(Failure(reason, phase, obj, str(problem), fields, old))
         else:
             return True
         return False

@@ -1,0 +1,139 @@
+"""The other versions of a release: the one that it replaces, and its renderings for upgrades."""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+import attrs
+
+from kactors.api.meta import name_of
+from kactors.api.objects import Object
+from kactors.resilience.intake import as_stored
+from kactors.resilience.problems import INSTALL
+from kactors.resilience.release import identity_of
+from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.manifest_files import Source, chart_at, read_source, versions_defined_by
+from kactors.scenario.manifest_rendering import ChartOptions
+from kactors.scenario.script.helm import phases_of, stays
+
+#: The events in which a release is upgraded to itself, upgraded from an older one, and rolled back.
+ROLLOUT: Final = "rollout"
+UPGRADE: Final = "helm-upgrade"
+ROLLBACK: Final = "helm-rollback"
+_ABSENT: Final = object()
+
+
+class Refusal(NamedTuple):
+    """The reason for which Helm gives up in an event before it changes anything."""
+
+    event: str
+    subject: Object
+    text: str
+
+
+@attrs.frozen(eq=False, kw_only=True)
+class Lifecycle:
+    """What is known about a release besides its objects.
+
+    Attributes:
+        rendered: the objects for an installation, before any patch.
+        upgrades: the objects that the chart renders for an upgrade, by its event.
+        previous: the objects of the old release; None if there is none.
+    """
+
+    is_chart: bool = False
+    rendered: Sequence[Object] = ()
+    upgrades: Mapping[str, Sequence[Object]] = attrs.field(factory=dict)
+    previous: Sequence[Object] | None = None
+    refusals: Sequence[Refusal] = ()
+
+    def taken_in(
+        self, objects: Sequence[Object], take: Callable[[Sequence[Object]], Sequence[Object]]
+    ) -> "Lifecycle":
+        """Return it with valid objects, like those of the release itself.
+
+        Raises:
+            InvalidScenario: an object of the old release is invalid.
+        """
+        try:
+            previous = None if self.previous is None else take(self.previous)
+        except InvalidScenario as problem:
+            raise InvalidScenario(f"--from: {problem}") from None
+        upgrades, refusals = {}, [*self.refusals]
+        for event, given in self.upgrades.items():
+            try:
+                upgrades[event] = take(given)
+            except InvalidScenario as problem:
+                refusals.append(Refusal(event, given[0], f"in an upgrade, {problem}"))
+        return attrs.evolve(
+            self, rendered=objects, upgrades=upgrades, previous=previous, refusals=refusals
+        )
+
+    def upgraded(self, objects: Sequence[Object], event: str) -> tuple[Object, ...]:
+        """Return the release's objects, which may have been patched, as an upgrade has them."""
+        if event not in self.upgrades:
+            return tuple(objects)
+        versions = (self.rendered, objects, self.upgrades[event])
+        return tuple(_merged(*({identity_of(o): o for o in given} for given in versions)).values())
+
+
+def _merged(base: Any, patched: Any, upgraded: Any) -> Any:
+    """Return a value with the changes of two others that stem from it."""
+    versions = (base, patched, upgraded)
+    if base in (upgraded, patched):
+        return patched if upgraded == base else upgraded
+    if all(isinstance(version, dict) for version in versions):
+        merged = {
+            key: _merged(*(version.get(key, _ABSENT) for version in versions))
+            for key in patched | upgraded
+        }
+        return {key: value for key, value in merged.items() if value is not _ABSENT}
+    if all(isinstance(version, list) and len(version) == len(base) for version in versions):
+        return list(map(_merged, *versions))
+    return upgraded
+
+
+def read_lifecycle(
+    path: Path, options: ChartOptions, source: Source, old: Source | None
+) -> Lifecycle:
+    """Render a chart again for its upgrades; manifests are the same in each.
+
+    Args:
+        source: the objects that the path stands for.
+        old: the release that it replaces.
+    """
+    previous = None if old is None else old.objects
+    if not chart_at(path) or not source.objects:
+        return Lifecycle(previous=previous)
+    upgrades, refusals = {}, list(_undefined_kinds(source))
+    for event, installed in ((ROLLOUT, source.objects), (UPGRADE, previous)):
+        if installed is None:
+            continue
+        found = [as_stored(obj, options.namespace or "default") for obj in filter(stays, installed)]
+        try:
+            again = attrs.evolve(options, is_upgrade=True, installed=found)
+            upgrades[event] = read_source(path, again).objects
+        except InvalidScenario as problem:
+            reason = " ".join(str(problem).partition("\n")[2].split("Use --debug")[0].split())
+            chart = {"kind": "Chart", "metadata": {"name": path.resolve().name}}
+            text = f"the chart does not render for an upgrade: {reason or problem}"
+            refusals.append(Refusal(event, chart, text))
+    return Lifecycle(is_chart=True, upgrades=upgrades, previous=previous, refusals=refusals)
+
+
+def _undefined_kinds(source: Source) -> Iterator[Refusal]:
+    """Yield the custom resources whose CRD is a template: Helm looks up all kinds beforehand."""
+    definitions = {
+        version: obj
+        for obj in source.objects
+        if not source.is_in_crds(obj)
+        for version in versions_defined_by(obj)
+    }
+    for obj in source.objects:
+        definition = definitions.get(f"{obj['apiVersion']}/{obj['kind']}")
+        if definition is not None and not phases_of(obj):
+            text = (
+                f"Helm does not know the kind of {obj['kind']} {name_of(obj)}, because its CRD is "
+                "a template, and not in the folder crds"
+            )
+            yield Refusal(INSTALL, definition, text)

@@ -1,0 +1,275 @@
+"""Finds the reasons for which a release cannot be upgraded or rolled back, or suffers from it."""
+
+from collections.abc import Iterator
+from typing import Final
+
+from kactors.api.meta import labels_of, name_of
+from kactors.api.objects import Object, deep_copy, field, put
+from kactors.plain_text import listed
+from kactors.resilience.intake import references_in
+from kactors.resilience.lifecycle import ROLLBACK, ROLLOUT, UPGRADE
+from kactors.resilience.patches import patch_of
+from kactors.resilience.problems import Cause, Problem, Remedy, Severity
+from kactors.resilience.release import Release, Workload, identity_of, template_of
+from kactors.resilience.trial import Trial
+from kactors.resilience.upgrades import Upgrade, is_upgrade_hook, upgraded
+from kactors.scenario.script.helm import Failure, phases_of
+
+#: The labels that charts conventionally give the version of the chart or of the application.
+_VERSIONS: Final = ("helm.sh/chart", "app.kubernetes.io/version", "chart")
+#: The fields of a StatefulSet that cannot change; the API server names only its whole spec.
+_FIXED: Final = ("selector", "serviceName", "volumeClaimTemplates", "podManagementPolicy")
+_OF_ROLLOUTS: Final = (
+    Cause.STRATEGY, Cause.NO_READINESS, Cause.TOO_FEW_REPLICAS, Cause.ONE_DISK, Cause.PINNED,
+    Cause.DISK_IN_ROLLOUT, Cause.NO_ROOM_FOR_SURGE,
+)  # fmt: skip
+
+
+def upgrade_problems(trial: Trial) -> Iterator[Problem]:
+    """Yield the problems of all these kinds, in the events that were run."""
+    release = trial.installation.release
+    for event, failure in trial.failures:
+        if failure.reason == "immutable":
+            yield _immutable(trial, event, failure)
+    for workload in release.workloads:
+        yield from _no_recovery(trial, workload)
+    if ROLLOUT in trial.kinds:
+        yield from _version_labels(release)
+        yield from _new_secrets(trial)
+        for workload in release.workloads:
+            yield from _reset_replicas(trial, workload)
+            impact = trial.row(workload.label).get(ROLLOUT)
+            if impact and impact.outage_s and is_upgrade_hook(workload.manifest):
+                title = f"{workload.label} is a hook, which each upgrade deletes and creates again"
+                yield _no_overlap(title, workload.manifest, workload, ROLLOUT)
+    if trial.installation.lifecycle.previous is not None:
+        upgrade = Upgrade(trial.installation)
+        for old, new in upgrade.pairs:
+            yield from _between(trial, upgrade, old, new)
+
+
+def _immutable(trial: Trial, event: str, failure: Failure) -> Problem:
+    installation, key = trial.installation, identity_of(failure.obj)
+    release, kind = installation.release, failure.obj["kind"]
+    subject = next((obj for obj in release.objects if identity_of(obj) == key), failure.obj)
+    old = next((o for o in installation.lifecycle.previous or () if identity_of(o) == key), None)
+    fields = list(dict.fromkeys(failure.fields))
+    if kind == "StatefulSet" and "spec" in fields and failure.old is not None:
+        specs = failure.old["spec"], failure.obj["spec"]
+        fields = [f"spec.{n}" for n in _FIXED if specs[0].get(n) != specs[1].get(n)] or fields
+    verb = "rollback" if event == ROLLBACK else "upgrade"
+    title = f"the {verb} changes {listed(fields)} of {kind} {key[2]}, which is immutable"
+    title += ": the chart renders it differently each time" * (event == ROLLOUT)
+    effect, remedy, severity = f"helm {verb} fails halfway", None, Severity.BROKEN
+    if kind == "Job":
+        change = patch_of(subject, {})
+        change.document["metadata"]["annotations"] = {"helm.sh/hook": "post-install,post-upgrade"}
+        remedy = Remedy("make the Job a hook, which Helm creates anew", (change,))
+        if "ttlSecondsAfterFinished" in subject["spec"]:
+            effect, severity = f"{effect} while the finished Job still exists", Severity.ADVICE
+    elif old is not None and event == UPGRADE:
+        remedy = _kept(subject, old, fields)
+    label = next((w.label for w in release.workloads if w.manifest is subject), "")
+    return Problem(
+        severity, Cause.IMMUTABLE, title, subject,
+        workload=label, event=event, effect=effect, remedy=remedy, replaces=_OF_ROLLOUTS,
+    )  # fmt: skip
+
+
+def _kept(new: Object, old: Object, fields: list[str]) -> Remedy | None:
+    """Return the change that leaves fields as they are in the old release."""
+    patch: Object = {}
+    for path in (name.split("[")[0].split(".") for name in fields):
+        if path[-1] in {"spec", "data"} or field(old, *path) == field(new, *path):
+            return None  # a patch would show a whole object, or the values of a Secret
+        value = deep_copy(field(old, *path))
+        put(patch, value | {"$patch": "replace"} if isinstance(value, dict) else value, *path)
+    if "spec.selector" in fields and template_of(new):
+        labels = field(old, "spec", "selector", "matchLabels", default={})
+        put(patch, labels, "spec", "template", "metadata", "labels")
+    caveat = "Otherwise delete the object with --cascade=orphan before the upgrade."
+    summary = f"keep {listed(fields)} as in the old release"
+    return Remedy(summary, (patch_of(new, patch),), caveat * bool(template_of(new)))
+
+
+def _version_labels(release: Release) -> Iterator[Problem]:
+    """Yield the versions in fields that the next version cannot change, or not without a gap."""
+    owners = {w.label: w.manifest for w in release.workloads if w.kind != "Pod"}
+    for label, obj in owners.items():
+        claims = obj["spec"].get("volumeClaimTemplates") or ()
+        places = {"selector": field(obj, "spec", "selector", "matchLabels", default={})}
+        places["volumeClaimTemplates"] = {k: v for c in claims for k, v in labels_of(c).items()}
+        for place, labels in places.items():
+            is_sure, key = _version_in(labels)
+            if key and not phases_of(obj) and labels[key] not in name_of(obj):
+                yield Problem(
+                    Severity.BROKEN if is_sure else Severity.ADVICE, Cause.VERSION_LABEL,
+                    f"the immutable {place} of {label} has the label {key}",
+                    obj, workload=label, event=ROLLOUT,
+                    effect="the upgrade to any version with another value fails",
+                )  # fmt: skip
+    for job in release.jobs:
+        is_sure, key = _version_in(job.pod_labels)
+        spec = job.manifest["spec"]
+        is_kept = not phases_of(job.manifest) and "ttlSecondsAfterFinished" not in spec
+        if is_sure and is_kept and job.kind == "Job":
+            yield Problem(
+                Severity.ADVICE, Cause.VERSION_LABEL,
+                f"the immutable template of Job {job.label} has the label {key}",
+                job.manifest, event=ROLLOUT,
+                effect="the upgrade to another version fails, unless the Job gets another name",
+            )  # fmt: skip
+    for service in {name_of(port.service): port.service for port in release.ports}.values():
+        is_sure, key = _version_in(service["spec"]["selector"])
+        if is_sure:
+            change = patch_of(service, {"spec": {"selector": {key: None}}})
+            yield Problem(
+                Severity.OUTAGE, Cause.VERSION_LABEL,
+                f"Service {name_of(service)} selects the label {key}",
+                service, event=ROLLOUT, remedy=Remedy("do not select that label", (change,)),
+                effect="an upgrade to another version leaves it no pod until a new one is ready",
+            )  # fmt: skip
+
+
+def _version_in(labels: dict[str, str]) -> tuple[bool, str]:
+    """Return whether a label surely changes with the version, and its key; empty if none may."""
+    keys = [key for key in (*_VERSIONS, "version") if any(map(str.isdigit, labels.get(key, "")))]
+    # A service mesh tells workloads apart by labels such as "version: v1", which never change.
+    keys = [key for key in keys if "." in labels[key] or labels[key].isdigit() or "/" in key]
+    return (keys[0] in _VERSIONS, keys[0]) if keys else (False, "")
+
+
+def _new_secrets(trial: Trial) -> Iterator[Problem]:
+    """Yield the Secrets that each upgrade fills anew, though pods or disks keep the old values."""
+    release, target = trial.installation.release, upgraded(trial.installation, ROLLOUT).release
+    after = {identity_of(obj): obj for obj in target.objects}
+    for secret in release.of_kind("Secret"):
+        other = after.get(identity_of(secret), secret)
+        if all(secret.get(part) == other.get(part) for part in ("data", "stringData")):
+            continue
+        if phases_of(secret) and not is_upgrade_hook(secret):
+            continue
+        users = [
+            w.label
+            for w in release.workloads
+            if any(ref[:2] == ("Secret", name_of(secret)) for ref in references_in(w.spec))
+            and template_of(after.get(identity_of(w.manifest), secret)) == template_of(w.manifest)
+        ]
+        if users:
+            yield Problem(
+                Severity.ADVICE, Cause.NEW_SECRET,
+                f"each upgrade gives Secret {name_of(secret)} new random values",
+                secret, event=ROLLOUT,
+                effect=f"it does not restart {listed(users)}, whose pods may keep the old ones",
+            )  # fmt: skip
+
+
+def _reset_replicas(trial: Trial, workload: Workload) -> Iterator[Problem]:
+    replicas, autoscaler = workload.manifest["spec"].get("replicas"), workload.autoscaler
+    if autoscaler is None or not replicas or phases_of(workload.manifest):
+        return
+    if replicas == workload.replicas == autoscaler["spec"]["maxReplicas"]:
+        return
+    impact = trial.row(workload.label).get(ROLLOUT)
+    effect, is_lower = "an upgrade under load takes away the pods that were added", False
+    if impact is not None and replicas < workload.replicas:
+        least = min(second.serving for second in impact.seconds)
+        effect, is_lower = f"the serving pods drop from {workload.replicas} to {least}", True
+    change = patch_of(workload.manifest, {"spec": {"replicas": None}})
+    caveat = "The upgrade that removes the field scales to one pod for a moment."
+    yield Problem(
+        Severity.OUTAGE if is_lower else Severity.ADVICE, Cause.REPLICAS_RESET,
+        f"each upgrade resets {workload.label} to replicas: {replicas}, against its autoscaler",
+        workload.manifest, workload=workload.label, event=ROLLOUT,
+        effect=f"{effect}; Helm 4 may fail with a conflict instead",
+        remedy=Remedy("leave replicas to the autoscaler", (change,), caveat),
+    )  # fmt: skip
+
+
+def _no_recovery(trial: Trial, workload: Workload) -> Iterator[Problem]:
+    impact = trial.row(workload.label).get("bad-rollout")
+    if impact is None or not impact.stays_broken:
+        return
+    change = patch_of(workload.manifest, {"spec": {"podManagementPolicy": "Parallel"}})
+    caveat = (
+        "Its pods then start at the same time. The field is immutable, so an installed StatefulSet "
+        "must be deleted with --cascade=orphan first."
+    )
+    previous = map(identity_of, trial.installation.lifecycle.previous or ())
+    is_installed = identity_of(workload.manifest) in previous
+    yield Problem(
+        Severity.BROKEN, Cause.NO_RECOVERY,
+        f"{workload.label} is an OrderedReady StatefulSet, so a rollback does not replace a pod "
+        "that is not ready",
+        workload.manifest, workload=workload.label, event="bad-rollout",
+        effect="the pod keeps the bad version until somebody deletes it",
+        remedy=None if is_installed else Remedy("manage its pods in parallel", (change,), caveat),
+    )  # fmt: skip
+
+
+def _no_overlap(title: str, subject: Object, workload: Workload, event: str) -> Problem:
+    return Problem(
+        Severity.OUTAGE, Cause.NO_OVERLAP, title, subject,
+        workload=workload.label, event=event, replaces=(*_OF_ROLLOUTS, Cause.STOPS_TOO_EARLY),
+    )  # fmt: skip
+
+
+def _between(trial: Trial, upgrade: Upgrade, old: Workload, new: Workload) -> Iterator[Problem]:
+    """Yield what happens to a workload because its two versions differ."""
+    row, label = trial.row(new.label), new.label
+    for event in (event for event in (UPGRADE, ROLLBACK) if event in row):
+        impact = row[event]
+        is_replaced = identity_of(old.manifest) != identity_of(new.manifest)
+        before, after = (old, upgrade.new) if event == UPGRADE else (new, upgrade.old)
+        has_ports = before.containers[0].get("ports")
+        switched = [
+            port.service
+            for port in after.release.ports_of(new if event == UPGRADE else old)
+            if not port.service["spec"]["selector"].items() <= before.pod_labels.items()
+            or (has_ports and not before.container_at(port.target, port.protocol))
+        ]
+        is_slow = impact.stuck or impact.outage_s or "starting" in impact.failures
+        if is_replaced and (impact.outage_s or impact.lost):
+            title = (
+                f"{new.kind} {label} replaces {old.kind} {old.label}, and Helm deletes the one "
+                "before the other is ready"
+            )
+            yield _no_overlap(title, new.manifest, new, event)
+        elif switched and impact.lost:
+            title = (
+                f"the selector or the port of Service {name_of(switched[0])} changes, so it leaves "
+                f"the running pods of {label} before others are ready"
+            )
+            yield _no_overlap(title, switched[0], new, event)
+        elif event == UPGRADE and "stopping" in impact.failures and _stop_of(old) != _stop_of(new):
+            title = f"the old pods of {label} stop while they still get calls"
+            yield _of_old(title, new, event, (Cause.STOPS_TOO_EARLY,))
+        elif event == ROLLBACK and is_slow and _start_of(old) != _start_of(new):
+            title = f"a rollback brings back the old strategy, replicas or probes of {label}"
+            yield _of_old(title, new, event, _OF_ROLLOUTS)
+    had = old.manifest["spec"].get("replicas", 1)
+    if UPGRADE in row and new.autoscaler and "replicas" not in new.manifest["spec"] and had > 1:
+        yield Problem(
+            Severity.ADVICE, Cause.REPLICAS_RESET,
+            f"the upgrade removes the replicas of {label}, which resets them from {had} to 1",
+            new.manifest, workload=label, event=UPGRADE,
+            effect="one pod is left until the autoscaler notices",
+        )  # fmt: skip
+
+
+def _of_old(title: str, new: Workload, event: str, replaces: tuple[Cause, ...]) -> Problem:
+    return Problem(
+        Severity.ADVICE, Cause.OLD_RELEASE, title, new.manifest,
+        workload=new.label, event=event, replaces=replaces,
+    )  # fmt: skip
+
+
+def _stop_of(workload: Workload) -> list[object]:
+    hooks = [container.get("lifecycle") for container in workload.containers]
+    return [*hooks, workload.spec.get("terminationGracePeriodSeconds")]
+
+
+def _start_of(workload: Workload) -> list[object]:
+    spec = workload.manifest["spec"]
+    probes = [bool(container.get("readinessProbe")) for container in workload.containers]
+    return [*probes, workload.replicas, spec.get("strategy"), spec.get("updateStrategy")]

@@ -1,0 +1,221 @@
+"""A release is installed, upgraded and rolled back as by Helm."""
+
+
+import pytest
+from click.testing import CliRunner
+
+from kactors.api.objects import deep_copy
+from kactors.cli.main import main
+from kactors.resilience.assumptions import Assumptions
+from kactors.resilience.check import Check
+from kactors.resilience.install_problems import install_problems
+from kactors.resilience.installation import Installation
+from kactors.resilience.intake import take_in
+from kactors.resilience.lifecycle import Lifecycle, read_lifecycle
+from kactors.resilience.sizing import sized_for
+from kactors.resilience.trial import Trial
+from kactors.resilience.upgrade_problems import upgrade_problems
+from kactors.scenario.manifest_files import read_source
+from kactors.scenario.manifest_rendering import ChartOptions
+from kactors.wire.yaml_writer import yaml_text
+from tests.resilience.releases import Web
+from tests.scenario.test_helm import CHART, DEFINITION, needs_helm, plain
+from tests.scenario.test_manifest_sources import write
+
+BOTH = ("helm-upgrade", "helm-rollback")
+CLAIM = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+
+
+def check(web, *events, old=None, fixes=False):
+    lifecycle = Lifecycle(previous=old and deep_copy(old.objects))
+    return Check(events=events, lifecycle=lifecycle, fixes=fixes).run(deep_copy(web.objects))
+
+
+def found(result):
+    return [(f.severity, f.cause, *f.events) for f in result.findings]
+
+
+def without_a_run(objects, lifecycle=None):
+    """Return the severities and causes of what follows from the manifests of a chart alone."""
+
+    def take(given):
+        return take_in(deep_copy(list(given)), namespace="default", minor=34).release
+
+    release = take(objects)
+    lifecycle = lifecycle or Lifecycle(is_chart=True)
+    lifecycle = lifecycle.taken_in(release.objects, lambda given: take(given).objects)
+    installation = Installation(release, sized_for(release), Assumptions({}), lifecycle=lifecycle)
+    trial = Trial(installation, ["rollout"])
+    return [f"{p.severity} {p.cause}" for p in (*install_problems(trial), *upgrade_problems(trial))]
+
+
+def add_job(web, name, *args, pod=None, **annotations):
+    container = {"name": "job", "image": "web:1", "args": list(args)}
+    spec = {"restartPolicy": "Never", "containers": [container], **(pod or {})}
+    job = web.add("batch/v1", "Job", {"template": {"spec": spec}}, name)
+    job["metadata"] = plain("Job", name, **annotations)["metadata"]
+
+
+def versioned(version, key="version"):
+    web = Web()
+    web.container["image"] = f"web:{version}"
+    web.spec["selector"] = {"matchLabels": {"app": "web", key: version}}
+    web.spec["template"]["metadata"] = {"labels": {"app": "web", key: version}}
+    return web
+
+
+def test_hooks_fail_without_later_objects_and_in_their_own_way_and_deleted_ones_are_no_rows():
+    web, setup = Web(), Web("setup").workload
+    policy = {"hook": "pre-install", "hook_delete_policy": "hook-succeeded"}
+    setup["metadata"] = plain("Deployment", "setup", **policy)["metadata"]
+    web.objects += [plain("ServiceAccount", "web"), setup]
+    add_job(web, "migrate", pod={"serviceAccountName": "web"}, hook="pre-install")
+    add_job(web, "seed", hook="post-install,post-upgrade", hook_delete_policy="hook-failed")
+    result = check(web, "rollout", fixes=True)
+    assert found(result) == [
+        ("broken", "hook-order", "install"),
+        ("broken", "hook-fails", "rollout"),
+    ]
+    assert "Job migrate needs ServiceAccount web" in result.findings[0].title
+    assert all(finding.verified for finding in result.findings)
+    assert [workload.label for workload in result.workloads] == ["web"]
+
+
+def test_a_changed_selector_is_a_finding_and_the_old_one_can_be_upgraded_and_rolled_back():
+    result = check(versioned("2"), *BOTH, old=versioned("1"), fixes=True)
+    assert found(result) == [("broken", "immutable-field", "helm-upgrade")]
+    assert "spec.selector of Deployment web" in result.findings[0].title
+    assert result.findings[0].verified
+    for impact in map(result.repair.final.row("web").get, BOTH):
+        assert (impact.calls > 100, impact.lost) == (True, 0)
+        assert any("marked as ready" in cause.text for cause in impact.chain)
+
+
+def test_a_renamed_workload_is_down_in_the_upgrade_and_a_job_cannot_change_its_command():
+    old, new = Web(), Web()
+    new.workload["metadata"]["name"] = "site"
+    assert found(check(new, "helm-upgrade", old=old)) == [("outage", "no-overlap", "helm-upgrade")]
+    new = Web()
+    add_job(old, "migrate", "--to=1")
+    add_job(new, "migrate", "--to=2")
+    (finding,) = check(new, "helm-upgrade", old=old).findings
+    assert "spec.template of Job migrate" in finding.title
+
+
+def test_calls_that_the_old_pods_lose_are_not_blamed_on_the_new_release():
+    old = Web()
+    del old.container["lifecycle"]
+    assert found(check(Web(), *BOTH, old=old)) == [("advice", "old-release", "helm-upgrade")]
+
+
+def test_an_upgrade_resets_the_replicas_of_an_autoscaled_workload():
+    web = Web()
+    web.autoscale(3)
+    assert without_a_run(web.objects) == []
+    web.spec["replicas"] = 3
+    assert without_a_run(web.objects) == ["advice replicas-reset"]
+    web.spec["replicas"] = 1
+    web.container["resources"] = {"requests": {"cpu": "100m"}}
+    result = check(web, "rollout")
+    assert found(result) == [("outage", "replicas-reset", "rollout")]
+    assert "from 3 to 1" in result.findings[0].problem.effect
+
+
+def test_only_a_parallel_stateful_set_recovers_from_a_bad_rollout():
+    web = Web()
+    web.as_kind("StatefulSet")
+    result = check(web, "bad-rollout", fixes=True)
+    assert found(result) == [("broken", "no-recovery", "bad-rollout")]
+    assert result.findings[0].verified
+
+
+@pytest.mark.parametrize(
+    ("key", "value", "problems"),
+    [
+        ("helm.sh/chart", "web-1.0.0", ["broken version-label"]),
+        ("version", "1.2", ["advice version-label"]),
+        ("version", "v1", []),
+    ],
+)
+def test_a_version_in_a_selector_is_found_without_the_old_release(key, value, problems):
+    assert without_a_run(versioned(value, key).objects) == problems
+
+
+@pytest.mark.parametrize(("phase", "problems"), [("post", ["broken hook-order"]), ("pre", [])])
+def test_a_workload_cannot_wait_for_the_secret_of_a_post_install_hook(phase, problems):
+    web = Web()
+    web.pod["volumes"] = [{"name": "tls", "secret": {"secretName": "web-tls"}}]
+    add_job(web, "certificate", "--secret-name=web-tls", hook=f"{phase}-install")
+    rules = [{"apiGroups": [""], "resources": ["secrets"], "verbs": ["create"]}]
+    role = plain("Role", "hook") | {"apiVersion": "rbac.authorization.k8s.io/v1", "rules": rules}
+    assert without_a_run([*web.objects, role]) == problems
+
+
+@pytest.mark.parametrize(("phase", "problems"), [("pre", ["advice hook-order"]), ("post", [])])
+def test_a_pre_install_hook_cannot_reach_the_database_of_the_release(phase, problems):
+    db = Web("db")
+    db.as_kind("StatefulSet")
+    add_job(db, "migrate", "postgres://db:80/shop", hook=f"{phase}-install")
+    assert without_a_run(db.objects) == problems
+
+
+def test_helm_waits_in_vain_for_a_completed_pod_and_for_an_unused_claim():
+    web = Web()
+    web.mount("ReadWriteMany")
+    assert without_a_run(web.objects) == []
+    web.add("v1", "Pod", {"restartPolicy": "Never", "containers": [web.container]}, "setup")
+    web.add("v1", "PersistentVolumeClaim", CLAIM, "backups")
+    assert without_a_run(web.objects) == ["broken never-ready", "advice never-ready"]
+
+
+SECRET = "apiVersion: v1\nkind: Secret\nmetadata: {name: key}\ndata: {key: {{ %s }} }\n"
+KEPT = '(lookup "v1" "Secret" "default" "key") | dig "data" "key" (randAlpha 9 | b64enc)'
+THING = yaml_text(DEFINITION, plain("Thing", "thing"))
+
+
+@needs_helm
+@pytest.mark.parametrize(
+    ("template", "problems"),
+    [
+        (SECRET % "randAlpha 9 | b64enc", ["advice new-secret"]),
+        (SECRET % KEPT, []),
+        (THING + '{{ if .Release.IsUpgrade }}{{ fail "no" }}{{ end }}', ["broken refused"] * 2),
+    ],
+    ids=["random", "kept", "refused"],
+)
+def test_a_chart_is_rendered_again_for_its_upgrade(tmp_path, template, problems):
+    web = Web()
+    web.container["envFrom"] = [{"secretRef": {"name": "key"}}]
+    files = {"templates/web.yaml": yaml_text(*web.objects), "templates/a.yaml": template}
+    source = read_source(write(tmp_path, CHART | files))
+    lifecycle = read_lifecycle(tmp_path, ChartOptions(), source, None)
+    assert without_a_run(source.objects, lifecycle) == problems
+
+
+def test_a_patch_of_the_release_is_kept_in_its_upgrade():
+    def config(**data):
+        return plain("ConfigMap", "a") | {"data": data}
+
+    hook = plain("Secret", "hook")
+    lifecycle = Lifecycle(
+        rendered=[config(a=1, b=1)], upgrades={"rollout": [config(a=2, b=1), hook]}
+    )
+    assert lifecycle.upgraded([config(a=1, c=3)], "rollout") == (config(a=2, c=3), hook)
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        (["--event", "helm-upgrade"], "needs the old release"),
+        (["--from", "web.yaml", "--from-set", "a=b"], "need --from with a chart"),
+        (["--from", "old.yaml"], "--from: Deployment web is invalid"),
+    ],
+)
+def test_a_bad_old_release_is_a_usage_error(tmp_path, monkeypatch, options, message):
+    old = Web()
+    old.spec["replicas"] = -1
+    files = {"web.yaml": yaml_text(*Web().objects), "old.yaml": yaml_text(*old.objects)}
+    monkeypatch.chdir(write(tmp_path, files))
+    result = CliRunner().invoke(main, ["run", "web.yaml", *options])
+    assert result.exit_code == 2
+    assert message in result.output
