@@ -29,6 +29,7 @@ from kactors.scenario.manifest_files import Source
 _ORDER: Final = list(Cause)
 #: Their fixes stop an old pod first, which the fix of the resulting outage would undo.
 _NEED_A_GAP: Final = (Cause.DISK_IN_ROLLOUT, Cause.NO_ROOM_FOR_SURGE)
+_OF_BUDGETS: Final = (Cause.NO_BUDGET, Cause.BUDGET_BLOCKS)
 
 Key = tuple[str, str]
 
@@ -116,16 +117,13 @@ class Repair:
         batch: list[Finding] = []
         waiting = self._pending.values()
         for finding in sorted(waiting, key=lambda f: (f.was_hidden, _ORDER.index(f.cause))):
-            if any(other.workload == finding.workload and not other.was_hidden for other in batch):
+            is_taken = any(f.workload == finding.workload and not f.was_hidden for f in batch)
+            if is_taken or finding in batch:
                 continue
             if self.chart and self._progress(f"searching values: {finding.workload}"):
                 break
             del self._pending[finding.key]
-            remedy = self._remedy_for(finding)
-            if remedy is not None and self._apply(finding, remedy):
-                finding.remedy = remedy
-                batch.append(finding)
-                self.fixed.append(finding)
+            batch += self._apply(finding)
         return batch
 
     def _remedy_for(self, finding: Finding) -> Remedy | None:
@@ -137,26 +135,43 @@ class Repair:
         workload = self._installation.release.workload(finding.workload)
         return remedy_for(finding.cause, self._installation, workload)
 
-    def _apply(self, finding: Finding, remedy: Remedy) -> bool:
-        """Change the release; return False if an API server would refuse that."""
-        installation = self._installation
+    def _apply(self, finding: Finding) -> list[Finding]:
+        """Change the release; return the findings that have got their fix by that."""
+        if (plan := self._plan(finding)) is None:
+            return []
+        finding.remedy, release, goals = plan
+        fixed = [finding]
+        if self.chart and (found := self.chart.find(goals, self._rendered)):
+            finding.values, release = found
+            # Charts often have one value for several workloads.
+            for other in [f for f in self._pending.values() if f.cause is finding.cause]:
+                plan = self._plan(other)
+                if plan and plan[2] and all(goal.is_met(release) for goal in plan[2]):
+                    other.remedy, other.values = plan[0], finding.values
+                    fixed.append(self._pending.pop(other.key))
+        self._installation = self._installation.with_release(release)
+        self.fixed += fixed
+        return fixed
+
+    def _plan(self, finding: Finding) -> tuple[Remedy, Release, list[Goal]] | None:
+        """Return a remedy, the patched release, and the goals for values; None if there is none."""
+        installation, remedy = self._installation, self._remedy_for(finding)
+        if remedy is None:
+            return None
+        minor = installation.cluster.topology.minor
         try:
-            release = changed(
-                installation.release, remedy.changes, installation.cluster.topology.minor
-            )
-        except InvalidScenario:
-            return False
-        if self.chart is not None:
-            goals = self._goals(finding, remedy, release)
-            finding.values, release = self.chart.find(goals, self._rendered) or ({}, release)
-        self._installation = installation.with_release(release)
-        return True
+            release = changed(installation.release, remedy.changes, minor)
+        except InvalidScenario:  # an API server would refuse it
+            return None
+        return remedy, release, self._goals(finding, remedy, release) if self.chart else []
 
     def _goals(self, finding: Finding, remedy: Remedy, patched: Release) -> list[Goal]:
         """Return what values must achieve in place of a remedy; nothing if none can."""
         release, changes = self._installation.release, remedy.changes
-        is_slip = changes[0].action == "patch" and "selector" in changes[0].document.get("spec", ())
-        if finding.cause in {Cause.NO_BUDGET, Cause.BUDGET_BLOCKS} and not is_slip:
+        is_slip = any(
+            c.action == "patch" and "selector" in c.document.get("spec", ()) for c in changes
+        )
+        if finding.cause in _OF_BUDGETS and finding.problem is None and not is_slip:
             workload = release.workload(finding.workload)
             needed = self._installation.assumptions.of(workload).needed(workload.replicas)
             return [budget_goal(release, workload, workload.replicas - needed)]

@@ -170,15 +170,18 @@ def rollout(chart):
     words = ["run", str(chart), "--event", "rollout", "--patches", "fixed", "--json", "r.json"]
     output = CliRunner().invoke(main, words, catch_exceptions=False).stdout
     findings = json.loads(Path("r.json").read_text())["findings"]
-    (finding,) = [finding for finding in findings if finding["fix"]]
-    assert (finding["cause"], finding["verified"]) == ("multi-attach", True)
-    assert finding["fix"] == ["use the strategy Recreate"]
-    return output, finding, yaml.safe_load(Path("fixed/values.yaml").read_text())
+    fixed = [finding for finding in findings if finding["fix"]]
+    for finding in fixed:
+        assert (finding["cause"], finding["verified"]) == ("multi-attach", True)
+        assert finding["fix"] == ["use the strategy Recreate"]
+    return output, fixed, yaml.safe_load(Path("fixed/values.yaml").read_text())
 
 
-def test_a_chart_that_needs_only_recreate_gets_that_one_value(chart):
-    output, finding, written = rollout(chart)
-    assert finding["values"] == written == {"server": {"strategyType": "Recreate"}}
+def test_a_chart_that_needs_only_recreate_gets_that_one_value_for_all_its_workloads(chart):
+    twin = f"{WEB}---{DISK}".replace("web", "api").replace(": data}", ": other}")
+    (chart / "templates" / "api.yaml").write_text(twin)
+    output, (api, web), written = rollout(chart)
+    assert api["values"] == web["values"] == written == {"server": {"strategyType": "Recreate"}}
     assert "    server:\n      strategyType: Recreate\n" in output
     assert "type: Recreate" in Path("fixed/manifests.yaml").read_text()
 
@@ -186,6 +189,6 @@ def test_a_chart_that_needs_only_recreate_gets_that_one_value(chart):
 def test_a_chart_without_the_value_gets_a_patch_that_names_the_template(chart):
     template = chart / "templates" / "web.yaml"
     template.write_text(WEB.replace(".Values.server.strategyType", '""'))
-    output, finding, written = rollout(chart)
+    output, (finding,), written = rollout(chart)
     assert (finding["values"], written, finding["file"]) == (None, {}, str(template))
     assert f"No value was found for this, so change {template}:" in output
