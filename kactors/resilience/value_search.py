@@ -212,7 +212,7 @@ class ValueSearch:
     def overridden_settings(self) -> list[str]:
         """Return the keys of ``--set`` that would win over a file with the found values."""
         keys = [key for key, value in _keys_of(self.found) if not isinstance(value, dict)]
-        given = self._set_keys()
+        given = self._settings()
         return [
             name for name in given if any(f"{name}.".startswith(".".join((*k, ""))) for k in keys)
         ]
@@ -227,8 +227,10 @@ class ValueSearch:
         folder = self._values.folders.get(printed, printed)
         return Origin(self.chart.joinpath(*folder, *path[len(printed) :]))
 
-    def _set_keys(self) -> list[str]:
-        return re.findall(r"(?:^|,)([^,=\[]+)[\[=]", ",".join(self.options.settings))
+    def _settings(self) -> dict[str, Any]:
+        """Return the values of ``--set`` by their keys; the items of lists are not read."""
+        pairs = re.findall(r"(?:^|,)([^,=\[]+)(?:\[|=([^,]*))", ",".join(self.options.settings))
+        return {key: _setting_value(text) for key, text in pairs}
 
     def _render(
         self, values: Object, build: Callable[[Source], Release]
@@ -245,12 +247,12 @@ class ValueSearch:
         return ChartValues.read(self.chart)
 
     def _present(self) -> Object:
-        """Return the values in effect; those of ``--set`` count as unknown."""
+        """Return the values in effect."""
         present = self._values.defaults
         for file in self.options.values:
             present = joined(present, parse_values(values_in(Path(file))))
-        for name in self._set_keys():
-            present = joined(present, _nested(tuple(name.split(".")), ...))
+        for name, value in self._settings().items():
+            present = joined(present, _nested(tuple(name.split(".")), value))
         return joined(present, self.found)
 
     def _candidates(self, goal: Goal) -> Iterator[Object]:
@@ -282,6 +284,13 @@ class ValueSearch:
                         if (candidate := _news_in(_nested(key, form), present)) not in seen:
                             seen.append(candidate)
                             yield candidate
+
+
+def _setting_value(text: str) -> Any:
+    if not text or text.startswith("{"):
+        return ...  # it differs from every guess
+    words = {"true": True, "false": False, "null": None}
+    return int(text) if text.isdecimal() else words.get(text, text)
 
 
 def _nested(key: Key, value: Any) -> Object:

@@ -139,6 +139,12 @@ def test_the_release_gets_all_that_a_value_changes_and_a_setting_in_its_way_is_n
     assert search.overridden_settings() == ["server.replicaCount"]
 
 
+def test_a_setting_shows_the_form_of_a_value_as_the_default_does(chart):
+    strategy = {"strategy": {"type": "Recreate", "rollingUpdate": None}}
+    values, _ = find(*search_in(chart, "server.strategyType=RollingUpdate"), strategy)
+    assert values == {"server": {"strategyType": "Recreate"}}
+
+
 @pytest.mark.parametrize(
     ("setting", "spare", "rule"),
     [

@@ -1,6 +1,5 @@
 """A release is installed, upgraded and rolled back as by Helm."""
 
-
 import pytest
 from click.testing import CliRunner
 
