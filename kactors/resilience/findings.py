@@ -98,12 +98,13 @@ def findings_of(
         has_operator: see `broken_services`.
     """
     installation = trial.installation
-    problems = list(_problems(trial, has_operator=has_operator))
+    problems = sorted(_problems(trial, has_operator=has_operator), key=lambda p: p.severity.rank)
     findings = _reported(trial, problems)
     explained = {
         (problem.workload, problem.event, cause)
         for problem in problems
         for cause in (*problem.replaces, Cause.UNKNOWN, Cause.DOES_NOT_START)
+        if cause is not Cause.DOES_NOT_START or problem.severity is not Severity.ADVICE
     }
     for workload in installation.release.workloads:
         by_cause: dict[Cause, dict[str, list[Impact]]] = {}
@@ -117,7 +118,8 @@ def findings_of(
             severity = severity_of(cause, installation, workload, impacts[0])
             subject = subject_of(cause, installation.release, workload)
             finding = Finding(workload.label, cause, title, impacts, severity, subject)
-            findings.setdefault(finding.key, finding)
+            if severity.rank < findings.setdefault(finding.key, finding).severity.rank:
+                findings[finding.key] = finding
     _join_dependents(findings)
     return findings
 
@@ -132,7 +134,11 @@ def _weight(cause: Cause, impact: Impact) -> tuple[Any, ...]:
 def _problems(trial: Trial, *, has_operator: bool) -> Iterator[Problem]:
     """Yield the problems that other modules report with their causes."""
     release = trial.installation.release
-    yield from broken_services(release, has_operator=has_operator, programs=trial.programs)
+    for problem in broken_services(release, has_operator=has_operator, programs=trial.programs):
+        yield problem
+        if problem.cause is Cause.SELECTS_OTHERS:  # the pods of hooks get calls in an upgrade
+            row = trial.row(problem.workload)
+            yield from (attrs.evolve(problem, event=e) for e in row if "other" in row[e].failures)
     yield from obstacles_in(trial)
     yield from install_problems(trial)
     yield from upgrade_problems(trial)

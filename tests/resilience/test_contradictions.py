@@ -2,10 +2,15 @@
 
 import pytest
 
-from kactors.resilience.impact import Impact
+from kactors.resilience.assumptions import Assumptions
+from kactors.resilience.findings import findings_of
+from kactors.resilience.impact import Impact, Obstacle
+from kactors.resilience.installation import Installation
+from kactors.resilience.limits import Limits
 from kactors.resilience.obstacles import obstacles_in
 from kactors.resilience.repair import changed
 from kactors.resilience.services import broken_services
+from kactors.resilience.sizing import sized_for
 from kactors.resilience.trial import Trial
 from tests.resilience.releases import HOSTNAME, Web
 from tests.resilience.test_whole_release import installation_of, release_of
@@ -319,6 +324,17 @@ def test_a_contradiction_is_named_and_is_gone_with_its_remedy_and_in_its_twin(na
     if problem.remedy is not None:
         assert problems_of(changed(release, problem.remedy.changes, 37)) == []
     assert problems_of(release_with(name, right=True)) == []
+
+
+@pytest.mark.parametrize(
+    ("setting", "cause"), [("start=5s", "does-not-start"), ("start=90s", "killed-at-start")]
+)
+def test_advice_does_not_hide_that_a_workload_is_broken(setting, cause):
+    release = release_with("liveness_before_readiness", right=False)
+    installation = Installation(release, sized_for(release), Assumptions.parse([setting], release))
+    trial = Trial(installation, down={"web": "it is refused"}, obstacles={"web": Obstacle.REFUSED})
+    findings = findings_of(trial, Limits.parse((), (), release), has_operator=False)
+    assert findings["web", cause].severity == "broken"
 
 
 def test_two_daemon_sets_cannot_have_the_same_host_port():
