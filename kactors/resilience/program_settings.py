@@ -1,4 +1,4 @@
-"""What the manifests tell a program, and what its names and flags tell about it."""
+"""The settings of a program: its arguments, variables and ConfigMaps, read as text."""
 
 import re
 from collections.abc import Iterable

@@ -1,4 +1,4 @@
-"""What the real program of a pod is seen to do once it is installed, and what follows from it.
+"""Real programs: the ports at which they listen once installed, and the probes that kill them.
 
 A simulated container listens where its manifest says so, and starts in time. A real one may not.
 """
