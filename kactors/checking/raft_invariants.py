@@ -92,12 +92,14 @@ class RaftObserver:
         broken: the first violation; ``None`` if there is none.
         leaders: ``{term: member}`` of all leaders so far.
         highest: the highest index known to be committed.
+        unseen: members that have run without being observed, and so may hold any entry.
     """
 
     def __init__(self) -> None:
         self.broken: Violation | None = None
         self.leaders: dict[int, int] = {}
         self.highest = 0
+        self.unseen: set[int] = set()
         self._seen: dict[int, _Seen] = {}
         self._disks: dict[int, DurableState] = {}
         #: Wiped disks, whose entries counted towards quorums while they existed.
@@ -138,6 +140,7 @@ class RaftObserver:
     def started(self, member: int, view: MemberView, log: LogView, disk: DurableState) -> None:
         """Record that a member has started with the state on ``disk``."""
         self._disks[member] = disk
+        self.unseen.discard(member)
         floor = self._durable.get(member, (view.term,))[0]
         if view.term < floor:
             self.note(
@@ -358,7 +361,7 @@ class RaftObserver:
         held = list(self._disks.items())
         for member, graves in self._graves.items():
             held.extend((member, grave) for grave in graves)
-        return sorted({member for member, disk in held if holds(disk, index, term)})
+        return sorted({member for member, disk in held if holds(disk, index, term)} | self.unseen)
 
     def _check_leader(self, member: int, view: MemberView, log: LogView) -> None:
         first = self.leaders.setdefault(view.term, member)

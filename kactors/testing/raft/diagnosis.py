@@ -29,7 +29,8 @@ def repetitions(recorder: Recorder, implementation: Implementation) -> str:
     if not steps:
         return ""
     lines = [*_elections(steps), *_restarts(steps), *_exchanges(steps, recorder, implementation)]
-    span = f"the last {(steps[-1].at_ns - steps[0].at_ns) / 1e9:.3g} s"
+    span_s = (steps[-1].at_ns - steps[0].at_ns) / 1e9
+    span = f"the last {span_s:{'.3g' if span_s < 100 else ',.0f'}} s"
     if not lines:
         sent = sum(step.kind == "send" for step in steps)
         return f"Nothing repeats: the members have sent {sent} messages in {span}."

@@ -112,8 +112,8 @@ class HostedRaft(Adapter):
             )
         elif not self.answers:
             limits.append(
-                "submit() confirmed no write, so the answers to clients were not checked: let it "
-                "return True once its command is committed"
+                "submit() confirmed no write, so the answers to clients were not checked, and each "
+                "commit counts as one: let it return True once its command is committed"
             )
         limits += [f"the members did without a call: {reason}" for reason in self.tolerated]
         if found.shadowed:
@@ -141,7 +141,8 @@ class HostedRaft(Adapter):
             for part, path in self.layout.paths.items()
         )
         timeout = f"{'' if self._is_timed else 'guessed '}election timeout"
-        text = f"{self.name}: {timeout} {self.timeout_ms / 1000:g} s; {places or 'no state found'}"
+        text = f"{self.name}: {timeout} about {self.timeout_ms / 1000:g} s; "
+        text += places or "no state found"
         if places and self.unobserved:
             text += f"; not observed: {', '.join(self.unobserved).replace('_', ' ')}"
         if not self.start_ms:

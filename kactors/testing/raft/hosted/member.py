@@ -50,6 +50,10 @@ _UNCLEAR_READS: Final = (
 _ORDINARY: Final = (ConnectionError, TimeoutError, EOFError, asyncio.CancelledError)
 
 
+class ProcessExit(Exception):
+    """A member's process has ended by itself, without an exception."""
+
+
 class _HostClocks(Clocks):
     """Passes the faults of clocks on to a simulated host."""
 
@@ -103,6 +107,7 @@ class HostedProcess(Process):
         if not self.host.machine.up:
             self.host.machine.restart()
         self.world.note(self.member, "start", f"boot {self.boot}")
+        self.world.observer.unseen.add(self.member)  # until `start` of the user's module returns
         self.core = Life(self)
         self.host.machine.spawn(self.core.live, name="member")
 
@@ -212,9 +217,8 @@ class Life:
         error = end.error
         if not isinstance(error, Exception):
             last_lines = self._program.output.strip().splitlines()[-_LINES_SHOWN:] or [""]
-            error = RuntimeError(
-                f"the process has exited with status {end.status}: {last_lines[-1]}"
-            )
+            text = f"the process has exited with status {end.status}: {last_lines[-1]}"
+            error = ProcessExit(text).with_traceback(error and error.__traceback__)
             error.add_note("\n".join(("Its last output:", *last_lines)))
         self._world.after(0, self._world.ended, self._member, self, error)
 

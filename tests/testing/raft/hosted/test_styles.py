@@ -225,6 +225,17 @@ def test_a_library_with_real_sockets_is_refused_wherever_it_is_installed(tmp_pat
         load_variant(tmp_path, monkeypatch, glue="from gevent import monkey\nmonkey.patch_all()")
 
 
+def test_members_whose_start_has_not_returned_count_for_a_quorum(tmp_path, monkeypatch):
+    late = ("    return node\n", "    await asyncio.sleep(2 * address.number)\n    return node\n")
+    raft = load_variant(tmp_path, monkeypatch, late, glue="ELECTION_TIMEOUT = 0.5")
+
+    outcomes = [
+        run(Schedule(warm_up_ms=7000, wind_down_ms=0, seed=seed), raft) for seed in range(3)
+    ]
+
+    assert [outcome.violation for outcome in outcomes] == [None] * 3
+
+
 def test_a_raft_for_five_members_is_surveyed_with_five(tmp_path, monkeypatch):
     raft = load_variant(
         tmp_path, monkeypatch, ("await node.start()", "peers[3]\n    await node.start()")
