@@ -61,6 +61,7 @@ class Runner:
         interrupted, out_of_time: why it has ended early, if it has.
         shrinking_cut_short: whether Ctrl-C or the time limit has ended the shrinking of a schedule.
         lost: the runs whose workers have died.
+        skipped: sentences about other work that the time limit has prevented.
     """
 
     jobs: Workers = 1
@@ -73,6 +74,7 @@ class Runner:
     out_of_time: bool = False
     shrinking_cut_short: bool = False
     lost: list[tuple[Group, int]] = attrs.field(factory=list)
+    skipped: list[str] = attrs.field(factory=list)
     _began: float = attrs.field(factory=monotonic, init=False)
 
     @property
@@ -176,7 +178,7 @@ class Runner:
         Args:
             warnings: further parts that were not tested.
         """
-        missing = []
+        missing = list(self.skipped)
         if self.out_of_time and not campaign.failures and campaign.runs < (self.wanted or 0):
             missing.append(
                 f"the time limit ended the search after {campaign.runs:,} of {self.wanted:,} runs"

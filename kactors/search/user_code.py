@@ -54,7 +54,7 @@ def load_named(text: str) -> Any:
 
 def is_standard(file: str) -> bool:
     """Return whether a file of source code belongs to Python's standard library."""
-    is_installed = "-packages" in file  # site-packages may be within the standard library
+    is_installed = "site-packages" in Path(file).parts  # that may be within the standard library
     return file.startswith(("<frozen ", _STANDARD_LIBRARY)) and not is_installed
 
 

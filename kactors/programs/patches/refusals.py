@@ -131,5 +131,6 @@ def refuse_in_libraries() -> None:
         ("multiprocessing.pool", "Pool", "_check_running", _PROCESSES, for_all_code),
         ("concurrent.futures.process", "ProcessPoolExecutor", "submit", _PROCESSES, for_all_code),
         ("concurrent.futures.thread", "ThreadPoolExecutor", "submit", NEEDS_LOOP, for_plain_code),
+        ("zmq.sugar.context", "Context", "socket", "use sockets or asyncio", for_all_code),
     ):
         when_imported(name, partial(_refuse_method, kind, method, instead, dispatch))

@@ -14,6 +14,9 @@ from kactors.testing.raft.protocol import Capability
 from kactors.testing.raft.schedule import Moment
 from kactors.testing.raft.snapshot_coverage import SnapshotCoverage, snapshot_states
 
+#: Counted beside the states: a run that could not be simulated to its end.
+ENDED_EARLY: Final = "ended early"
+
 
 class Place(StrEnum):
     """A member's place in the configuration that it knows."""

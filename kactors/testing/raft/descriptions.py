@@ -6,6 +6,8 @@ from pathlib import Path
 from traceback import TracebackException
 from typing import Any, Final
 
+from kactors.search.user_code import is_standard
+
 _ADDRESS: Final = re.compile(r" at 0x[0-9a-fA-F]+(?=>)")
 _HARNESS: Final = Path(__file__).parents[1]
 #: Levels of nested objects that are shown; a message may refer to itself.
@@ -55,7 +57,8 @@ def describe_exception(problem: BaseException) -> str:
             frames = [
                 frame
                 for frame in part.stack
-                if hidden not in Path(frame.filename).parents and "importlib" not in frame.filename
+                if hidden not in Path(frame.filename).parents
+                and not (is_standard(frame.filename) and "importlib" in frame.filename)
             ]
             if frames:
                 break

@@ -12,7 +12,7 @@ from kactors.search.campaign import Campaign
 from kactors.search.runner import Runner
 from kactors.search.subject_hunt import untested_faults, verdict_text
 from kactors.testing.raft.adapter_check import untested_sizes
-from kactors.testing.raft.coverage import possible_states
+from kactors.testing.raft.coverage import ENDED_EARLY, possible_states
 from kactors.testing.raft.load import load_implementation
 from kactors.testing.raft.protocol import Capability
 from kactors.testing.raft.run import KNOWN
@@ -42,11 +42,13 @@ def conclude(
     warnings = [*untested_faults(campaign, labels), *unmatched(scope.known, body["known"])]
     if any(result.seed >= 0 for result in campaign.results):  # and not only a failed first check
         warnings += untested_sizes(tested, scope.members)
-    if source.implementation and not body["acknowledged"]:
-        # A cluster that does nothing is safe, and its liveness may have been left out.
+    # A cluster that does nothing is safe, and its liveness may have been left out.
+    idle = "no write was ever committed" * bool(source.implementation and not body["acknowledged"])
+    if campaign.probes.get(ENDED_EARLY, -1) == campaign.runs:
+        idle = "every run was ended early"
+    if idle:
         campaign.coverage = {
-            name: attrs.evolve(coverage, idle="no write was ever committed")
-            for name, coverage in campaign.coverage.items()
+            name: attrs.evolve(coverage, idle=idle) for name, coverage in campaign.coverage.items()
         }
     return body, runner.judge(campaign, warnings)
 

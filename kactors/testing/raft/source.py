@@ -1,8 +1,8 @@
 """A Raft implementation by its name: its checks before a hunt, and the files of its failures."""
 
 import sys
-from collections.abc import Callable, Iterator
-from contextlib import suppress
+from collections.abc import Callable, Generator
+from contextlib import closing, suppress
 from pathlib import Path
 from shlex import join
 from typing import Any, Final, Self
@@ -102,19 +102,25 @@ class RaftSource(SubjectSource):
         subject = RaftSubject(self.implementation, self.scope)
         tested = subject.implementation
 
-        def in_time(checks: list[Schedule]) -> Iterator[Schedule]:
+        def in_time(checks: list[Schedule]) -> Generator[Schedule]:
             with runner.display.progress("making the first checks", len(checks)) as advance:
-                for check in checks:
-                    if not runner.is_late():
-                        yield check
-                        advance(1, "")
+                for done, check in enumerate(checks):
+                    if runner.is_late():
+                        text = (
+                            f"the time limit ended the first checks after {done} of {len(checks)}"
+                        )
+                        runner.skipped.append(text)
+                        return
+                    yield check
+                    advance(1, "")
 
         try:
             # Programs are slower, and their world has its own limits.
             with endless_loops_end(_CHECK_LIMIT_S * (10 if hasattr(tested, "world_class") else 1)):
                 count = len(first_checks(working_sizes(tested, self.scope.members)))
                 checks = [subject.draw(0, -1 - index) for index in range(count)]
-                outcome = check_adapter(tested, in_time(list(dict.fromkeys(checks))))
+                with closing(in_time(list(dict.fromkeys(checks)))) as timely:
+                    outcome = check_adapter(tested, timely)
         except EndlessLoop as endless:
             raise BrokenImplementation(f"{tested.name} cannot be tested: {endless}") from None
         return None if outcome is None else (-1 - checks.index(outcome.schedule), outcome)

@@ -4,7 +4,7 @@ import asyncio
 import inspect
 import re
 import sys
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent.futures import Future
 from importlib import import_module
 from pathlib import Path
@@ -84,9 +84,9 @@ class Glue:
         self.election_timeout: float | None = getattr(module, "ELECTION_TIMEOUT", None)
         for function, (counts, form) in _SIGNATURES.items():
             value = functions[function]
-            if (value is not None or function != "read") and _count(value) not in counts:
+            if (value is not None or function != "read") and not _count(value, counts):
                 raise BadGlue(f"{name} needs a function {form}")
-        self.has_keys = _count(self.submit) == 3
+        self.has_keys = _count(self.submit, (3,) if self.read else (2, 3)) == 3
         self.takes_rpc = "rpc" in inspect.signature(self.start).parameters
         self.takes_answer = "answer" in inspect.signature(self.submit).parameters
         if self.read is not None and not self.has_keys:
@@ -108,15 +108,17 @@ class Glue:
         )
 
 
-def _count(function: Any) -> int:
-    """Return the number of parameters that the harness fills by position."""
+def _count(function: Any, counts: Iterable[int]) -> int:
+    """Return the first of some numbers of arguments that a function takes; 0 if it takes none."""
     if not callable(function):
         return 0
-    return sum(
-        parameter.kind in (parameter.POSITIONAL_ONLY, parameter.POSITIONAL_OR_KEYWORD)
-        and name not in {"rpc", "answer"}
+    is_required = [
+        parameter.default is parameter.empty
         for name, parameter in inspect.signature(function).parameters.items()
-    )
+        if parameter.kind in (parameter.POSITIONAL_ONLY, parameter.POSITIONAL_OR_KEYWORD)
+        and name not in {"rpc", "answer"}
+    ]
+    return next((count for count in counts if sum(is_required) <= count <= len(is_required)), 0)
 
 
 def command_text(number: int) -> str:

@@ -75,6 +75,7 @@ class HostedRaft(Adapter):
             self.capabilities = frozenset({Capability.READS})
         measured_ms = None if found.timeout else failover_ms(self, found.members)
         self.timeout_ms = measured_ms or round(1000 * (found.timeout or 0)) or self.start_ms or 1000
+        self._needs_five = found.members == 5
         self._is_timed = bool(measured_ms or found.timeout)
         self.limits = self._limits(found)
 
@@ -145,6 +146,8 @@ class HostedRaft(Adapter):
         text += places or "no state found"
         if places and self.unobserved:
             text += f"; not observed: {', '.join(self.unobserved).replace('_', ' ')}"
+        if self._needs_five:
+            text += "\nIt does not start with three members, so it may need --members 5."
         if not self.start_ms:
             causes = "".join(f"; a member did not handle {error}" for error in self._errors[:3])
             text += f"\nNo command was replicated even without faults{causes}."

@@ -7,7 +7,7 @@ from contextlib import suppress
 from copy import copy
 from enum import Enum
 from functools import cache, lru_cache
-from itertools import pairwise, repeat
+from itertools import pairwise
 from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
@@ -305,7 +305,10 @@ class StateReader:
             ([], raw) if not isinstance(log, Mapping) else (sorted(log), [*map(itemgetter(1), raw)])
         )
         # Compared with copies, because an entry may be changed in place.
-        fields = list(map(getattr, values, repeat("__dict__"), values))
+        fields = [
+            one if isinstance(one, dict | list | tuple) else getattr(one, "__dict__", one)
+            for one in values
+        ]
         if fields != self._fields or keys != self._keys:
             count = len(self._fields)
             is_longer = fields[:count] == self._fields and keys[:count] == self._keys

@@ -168,7 +168,9 @@ class Watch:
             or state.last_index < self.state.commit_index
             or state.entry(1) != observer.decided(1)
         )
-        if has_moved or is_short:
+        rest, earlier = state.log[1:], self.state.log
+        is_suffix = len(state.log) < len(earlier) and earlier[-len(rest) :] == rest
+        if has_moved or is_short or (is_suffix and any(entry.commands for entry in rest)):
             self._world.lose_sight_of_logs(_COMPACTED)
 
     def _check_vote(self, before: State, state: State) -> None:

@@ -13,9 +13,10 @@ from kactors import actors
 from kactors.programs.errors import NotSimulated
 from kactors.runtime.sim.errors import LivelockError, NeverAwaitsError
 from kactors.storage.sim_disk import SimDisk
+from kactors.testing.raft.coverage import ENDED_EARLY
 from kactors.testing.raft.errors import HarnessError
 from kactors.testing.raft.hosted.busy_loops import preempting
-from kactors.testing.raft.hosted.glue import Address, commands_in
+from kactors.testing.raft.hosted.glue import Address, BadGlue, commands_in
 from kactors.testing.raft.hosted.member import HostedProcess, Life
 from kactors.testing.raft.hosted.network import HostedNetwork, Packet
 from kactors.testing.raft.hosted.recovery import recover
@@ -206,7 +207,10 @@ class HostedWorld(World):
 
     def give_up(self, error: BaseException) -> None:
         """End the run without a verdict, because the fault may be the simulation's."""
+        if isinstance(error, BadGlue):
+            self.stopped_by(1, HarnessError(error))  # whose text names no member
         self.observer.broken = None
+        self.coverage.states[ENDED_EARLY] = 1
         reason = reason_of(error)
         self.limits[f"some runs were ended early, so their rest was not tested: {reason}"] = None
 

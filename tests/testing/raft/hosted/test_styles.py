@@ -11,13 +11,19 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import run_state_machine_as_test
 
+from kactors.search.campaign import Campaign, run_of
+from kactors.search.runner import Runner
 from kactors.testing.raft import PROFILES, Fault, Kind, Knobs, RaftMachine, Schedule, run
 from kactors.testing.raft.hosted.glue import command_text, commands_in
 from kactors.testing.raft.hosted.network import readable
+from kactors.testing.raft.hosted.state import Layout, LogShape, StateReader
+from kactors.testing.raft.hunt_report import conclude
 from kactors.testing.raft.load import NoImplementation
 from kactors.testing.raft.recorder import Recorder
+from kactors.testing.raft.source import RaftSource
+from kactors.testing.raft.subject import RaftSubject, Scope
 from kactors.testing.raft.transcript import transcript
-from tests.testing.raft.hosted.variants import GUIDES, MISTAKES, STYLES, load_variant
+from tests.testing.raft.hosted.variants import GUIDES, MISTAKES, STYLES, load_variant, write_variant
 
 pytestmark = [
     pytest.mark.thorough,
@@ -185,9 +191,11 @@ def test_ctrl_c_ends_the_test_although_the_raft_catches_it(tmp_path, monkeypatch
     )
     before = signal.signal(signal.SIGINT, signal.default_int_handler)
 
-    with pytest.raises(KeyboardInterrupt):
-        load_variant(tmp_path, monkeypatch, pressed)
-    signal.signal(signal.SIGINT, before)
+    try:
+        with pytest.raises(KeyboardInterrupt):
+            load_variant(tmp_path, monkeypatch, pressed)
+    finally:
+        signal.signal(signal.SIGINT, before)
 
 
 def test_a_stub_of_a_module_does_not_make_the_members_share_theirs(tmp_path, monkeypatch):
@@ -241,7 +249,57 @@ def test_a_raft_for_five_members_is_surveyed_with_five(tmp_path, monkeypatch):
         tmp_path, monkeypatch, ("await node.start()", "peers[3]\n    await node.start()")
     )
 
+    assert "--members 5" in raft.summary
     assert run(Schedule(Knobs(members=5), warm_up_ms=0), raft).violation is None
+
+
+@pytest.mark.parametrize("kind", [type("Row", (tuple,), {}), type("Row", (list,), {})])
+def test_a_replaced_entry_is_read_again_whatever_its_class(kind):
+    member = {"log": [kind((1, command_text(1)))]}
+    reader = StateReader(Layout({"log": ("log",)}, shape=LogShape((0,), None, 0)), {}, member)
+    reader.read()
+
+    member["log"][0] = kind((2, command_text(2)))
+
+    assert reader.read().log == ((2, command_text(2)),)
+
+
+def test_parameters_with_defaults_are_left_alone(tmp_path, monkeypatch):
+    glue = (
+        "del read\nplain = submit\ndef submit(node, text, key='k'): return plain(node, key, text)"
+    )
+
+    raft = load_variant(
+        tmp_path, monkeypatch, ("peers, folder):", "peers, folder, a=1):"), glue=glue
+    )
+
+    assert raft.limits == []
+
+
+def test_a_wrong_call_of_rpc_after_a_fault_is_no_pass(tmp_path, monkeypatch):
+    glue = STYLES["rpc"][0].replace('"handle", term', '"handle" if term < 3 else "handel", term')
+    raft = load_variant(tmp_path, monkeypatch, glue=f"{glue}\nELECTION_TIMEOUT = 0.5")
+
+    assert "handel" in run(STORM, raft).violation.text
+
+
+def test_a_hunt_whose_runs_all_end_early_is_inconclusive(tmp_path, monkeypatch):
+    late = (
+        "    def see(self, term):\n",
+        "    def see(self, term):\n        len(self.log) < 12 or os.fork()\n",
+    )
+    name = write_variant(tmp_path, late, glue="ELECTION_TIMEOUT = 0.5")
+    monkeypatch.syspath_prepend(tmp_path)
+    source, runner = RaftSource(name, Scope(members=(3,))), Runner(until=0)
+    campaign = Campaign(name)
+    subject = RaftSubject(name, source.scope)
+
+    assert source.failed_check(runner) is None
+    campaign.add(run_of(subject, 0, run(STORM, subject.implementation)))
+    _, judgement = conclude(source, campaign, runner, 1, "")
+
+    assert (judgement.verdict, judgement.reason) == ("inconclusive", "every run was ended early")
+    assert "ended the first checks after 0 of" in judgement.warnings[0]
 
 
 def test_a_process_that_exits_is_a_failure(tmp_path, monkeypatch):
