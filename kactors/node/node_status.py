@@ -9,7 +9,7 @@ from typing import Any, Final
 from kactors import __version__
 from kactors.api.meta import get_condition
 from kactors.api.objects import Object, field
-from kactors.api.quantity import Quantity, format_quantity, parse_quantity
+from kactors.api.quantity import Quantity, canonical, format_quantity, parse_quantity
 from kactors.api.releases import full_version
 from kactors.api.service_addresses import IPV6, family_of
 from kactors.api.times import format_time
@@ -112,7 +112,8 @@ def node_status(
     now = format_time(now_ns)
     largest = sorted((images or {}).items(), key=lambda item: (-item[1], item[0]))[:_IMAGES_MAX]
     status: Object = {
-        "capacity": dict(config.capacity),
+        # As the API server stores them: another spelling would be news in every period.
+        "capacity": {name: canonical(text) for name, text in config.capacity.items()},
         "allocatable": allocatable_of(config),
         "nodeInfo": {
             "machineID": config.node,

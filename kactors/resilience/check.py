@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from functools import partial
+from typing import Final
 
 import attrs
 
@@ -28,6 +29,9 @@ from kactors.resilience.value_search import ValueSearch
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import Origin
 from kactors.whatif.dump import Dump
+
+#: Leaders renew their Leases half as often, which is most of the work of an idle cluster.
+_KNOBS: Final = {"election.retry_period": 4.0}
 
 
 @attrs.frozen(kw_only=True)
@@ -182,7 +186,9 @@ class Check:
                 + "".join(f"; {sentence}" for sentence in self.ignored)
             )
         cluster = sized_for(release) if self.dump is None else like_dump(self.dump, release)
-        topology = attrs.evolve(cluster.topology, kubernetes=self.kubernetes, detail=self.detail)
+        topology = attrs.evolve(
+            cluster.topology, kubernetes=self.kubernetes, detail=self.detail, knobs=_KNOBS
+        )
         cluster = attrs.evolve(cluster, topology=topology)
         take = partial(
             take_in, namespace=self.namespace, minor=topology.minor, has_programs=bool(self.images)

@@ -53,7 +53,7 @@ from kactors.scenario.why.unready import not_created, reason_of
 
 #: A run goes on for this long after its end, for the calls that are still under way.
 _AFTERMATH_S: Final = 4
-#: After the return of the control plane, a new leader needs 20 s, and then gives nodes 50 s.
+#: After the return of the control plane, a new leader needs 24 s, and then gives nodes 50 s.
 _RESUMED_S: Final = 75
 #: Kubelets that have backed off see the changes of their pods within this time after that return.
 _CAUGHT_UP_S: Final = 180
@@ -265,10 +265,23 @@ class Observation:
             is_hopeless = quiet and not any(map(self._may_recover, down))
             return now_s > BEGIN_S + NOTICED_S + 10 and (not down or is_hopeless)
         if now_s <= BEGIN_S or kind == "bad-rollout":
-            return quiet
+            return quiet or (now_s > BEGIN_S and not down and self._has_stalled())
         return quiet or not (
             self._environment.admin.pending or any(map(self._is_busy, self._workloads))
         )
+
+    def _has_stalled(self) -> bool:
+        """Return whether each bad rollout only waits for a probe, which can never succeed."""
+        if self._environment.clock.now_s - self._progress_s < _REACTION_S:
+            return False
+        for workload in (w for w in self._workloads if w.label in self._event.tested):
+            main, pods = workload.spec["containers"][0], self._pods.get(workload.label, ())
+            waiting = [pod for pod in pods if not is_true(pod, "Ready")]
+            if not (waiting and main.get("readinessProbe")) or any(map(is_being_deleted, pods)):
+                return False
+            if any(field(pod, "status", "phase") != "Running" for pod in waiting):
+                return False
+        return True
 
     def _may_recover(self, workload: Workload) -> bool:
         """Return whether a pod of a workload will still be evicted from a lost node.

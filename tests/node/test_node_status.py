@@ -67,3 +67,8 @@ def test_the_largest_images_are_told_and_not_more_than_fifty() -> None:
     told = status(images=images)["images"]
     assert len(told) == 50
     assert told[0] == {"names": ["image-79"], "sizeBytes": 79}
+
+
+def test_the_spelling_of_a_capacity_is_no_news() -> None:
+    stored = status(config=config(capacity={"cpu": "4"}))
+    assert not is_news(stored, status(stored, config=config(capacity={"cpu": "4000m"})))

@@ -90,21 +90,20 @@ def test_a_changed_selector_is_a_finding_and_the_old_one_can_be_upgraded_and_rol
         assert any("marked as ready" in cause.text for cause in impact.chain)
 
 
-def test_a_renamed_workload_is_down_in_the_upgrade_and_a_job_cannot_change_its_command():
+def test_a_renamed_workload_is_down_in_the_upgrade():
     old, new = Web(), Web()
     new.workload["metadata"]["name"] = "site"
     assert found(check(new, "helm-upgrade", old=old)) == [("outage", "no-overlap", "helm-upgrade")]
-    new = Web()
+
+
+def test_a_job_cannot_change_its_command_and_calls_that_old_pods_lose_are_not_the_new_ones_fault():
+    old, new = Web(), Web()
+    del old.container["lifecycle"]
     add_job(old, "migrate", "--to=1")
     add_job(new, "migrate", "--to=2")
-    (finding,) = check(new, "helm-upgrade", old=old).findings
-    assert "spec.template of Job migrate" in finding.title
-
-
-def test_calls_that_the_old_pods_lose_are_not_blamed_on_the_new_release():
-    old = Web()
-    del old.container["lifecycle"]
-    assert found(check(Web(), *BOTH, old=old)) == [("advice", "old-release", "helm-upgrade")]
+    job, calls = check(new, "helm-upgrade", old=old).findings
+    assert "spec.template of Job migrate" in job.title
+    assert (calls.severity, calls.cause) == ("advice", "old-release")
 
 
 def test_an_upgrade_resets_the_replicas_of_an_autoscaled_workload():
