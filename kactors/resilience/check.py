@@ -1,6 +1,6 @@
 """The check of a release from its objects to its result."""
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import partial
 from typing import Final
 
@@ -27,7 +27,7 @@ from kactors.resilience.sizing import like_dump, sized_for
 from kactors.resilience.trial import Progress, Trial, run_trial
 from kactors.resilience.value_search import ValueSearch
 from kactors.scenario.errors import InvalidScenario
-from kactors.scenario.manifest_files import Origin
+from kactors.scenario.manifest_files import Origins
 from kactors.whatif.dump import Dump
 
 #: Leaders renew their Leases half as often, which is most of the work of an idle cluster.
@@ -49,7 +49,7 @@ class Check:
             the options with these names.
         processes: the number of events that run at the same time.
         ignored: sentences about input that was not read.
-        origins: the file of each object, by its kind and name.
+        origins: the file of each object.
         chart: the search for values in the chart from which the objects are, if there is one.
     """
 
@@ -73,7 +73,7 @@ class Check:
     seed: int = 0
     processes: int = 1
     ignored: Sequence[str] = ()
-    origins: Mapping[tuple[str, str], Origin] = attrs.field(factory=dict)
+    origins: Origins = attrs.field(factory=dict)
     chart: ValueSearch | None = None
 
     def run(
@@ -109,8 +109,9 @@ class Check:
 
         def diagnose(trial: Trial) -> list[Finding]:
             found = findings_of(trial, limits, has_operator=intake.has_custom_resources)
+            baseline = self.baseline
             for key, finding in found.items():
-                finding.is_known = self.baseline is not None and key in self.baseline.findings
+                finding.is_known = bool(baseline and baseline.knows(key, finding.severity))
                 finding.is_accepted = any(map(finding.is_in, accepted.values()))
             return list(found.values())
 

@@ -6,10 +6,11 @@ from pathlib import Path
 import attrs
 
 from kactors.api.meta import name_of
-from kactors.resilience.events import BEGIN_S, LOSSES, NOTICED_S, Event
+from kactors.resilience.events import BEGIN_S, CHANGES, LOSSES, NOTICED_S, Event
 from kactors.resilience.impact import Impact
 from kactors.resilience.installation import Installation
 from kactors.resilience.patches import as_yaml
+from kactors.resilience.release import identity_of
 from kactors.resilience.trial import Trial
 from kactors.resilience.wording import capitalized
 from kactors.scenario.assertions.client_predicates import Served
@@ -50,7 +51,7 @@ def _with_goals(
             Always(f"{name} serves every call", Served(name), after=served_from_s)
             for name in sorted(calls)
         ),
-        *_enough_pods(installation, impacts),
+        *_enough_pods(installation, event, impacts),
     ]
     return attrs.evolve(
         scenario,
@@ -63,10 +64,14 @@ def _with_goals(
     )
 
 
-def _enough_pods(installation: Installation, impacts: Mapping[str, Impact]) -> Iterator[Goal]:
+def _enough_pods(
+    installation: Installation, event: Event, impacts: Mapping[str, Impact]
+) -> Iterator[Goal]:
+    previous = set(map(identity_of, installation.lifecycle.previous or ()))
     for label, impact in impacts.items():
         workload = installation.release.workload(label)
-        if workload.kind not in {"Pod", "ReplicationController"}:
+        is_renamed = event.kind in CHANGES and identity_of(workload.manifest) not in previous
+        if workload.kind not in {"Pod", "ReplicationController"} and not is_renamed:
             needed = installation.assumptions.of(workload).needed(len(impact.nodes))
             kind = f"{workload.kind.lower()}s"
             ready = Ready(name_of(workload.manifest), needed, kind, workload.namespace)

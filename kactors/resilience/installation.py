@@ -49,6 +49,8 @@ _ANNOTATION_NAME_MAX: Final = 63
 _PULL_S: Final = 7
 _PROGRAM_START_S: Final = 90
 _HELM_TIMEOUT_S: Final = 300
+#: Below any limit that a real container could live with.
+_MEMORY_BYTES: Final = "1000000"
 
 
 @attrs.frozen(eq=False, slots=False)
@@ -289,6 +291,8 @@ class Installation:
                 new_port = {"containerPort": number, "protocol": port.protocol}
                 declared += [] if new_port in declared else [new_port]
         if workload not in self.release.workloads:
+            memory = {f"{PREFIX}memory-bytes": _MEMORY_BYTES}
+            put(template, memory | annotations_of(template), "metadata", "annotations")
             if workload.kind == "CronJob" and self.is_simulated(workload):
                 manifest["spec"]["suspend"] = True  # its schedule would only make runs differ
             return manifest
@@ -305,7 +309,7 @@ class Installation:
         settings = {
             "up-seconds": f"{traits.start_s(workload):g}",
             "stop-seconds": f"{traits.stop:g}",
-            "memory-bytes": "1000000",  # below any limit that a real container could live with
+            "memory-bytes": _MEMORY_BYTES,
             "cpu-milli": "0",  # so that autoscalers stay at their minimum
         }
         for container in workload.containers:

@@ -12,7 +12,7 @@ import attrs
 from kactors.plain_text import parse_seconds
 from kactors.resilience.events import ALL_EVENTS
 from kactors.resilience.impact import Impact
-from kactors.resilience.problems import Cause
+from kactors.resilience.problems import Cause, Severity
 from kactors.resilience.release import Release
 from kactors.scenario.errors import InvalidScenario
 
@@ -105,7 +105,8 @@ def parse_accepted(setting: str, release: Release) -> tuple[str, str]:
             f"--accept {setting}: there is no cause {cause!r}; give one of {choices}, or accept a "
             "warning with --accept-warning"
         )
-    objects = [f"{obj['kind']}/{obj['metadata']['name']}" for obj in release.objects]
+    given = (*release.objects, *release.left_out)
+    objects = [f"{obj['kind']}/{obj['metadata']['name']}" for obj in given]
     try:
         return release.workload(name).label if name else "", cause
     except InvalidScenario as problem:
@@ -119,11 +120,11 @@ class Baseline:
     """The findings and the table of an earlier result.
 
     Attributes:
-        findings: the workload and the cause of each finding.
+        findings: the severity of each finding, by its workload and its cause.
         cells: the outage and the share of lost calls, and whether the event was stuck.
     """
 
-    findings: frozenset[tuple[str, str]]
+    findings: Mapping[tuple[str, str], Severity]
     cells: Mapping[Scope, tuple[float, float, bool]]
 
     @classmethod
@@ -135,7 +136,11 @@ class Baseline:
         """
         try:
             document = json.loads(text)
-            findings = {(entry["workload"], entry["cause"]) for entry in document["findings"]}
+            findings = {
+                # Earlier releases wrote no severity.
+                (entry["workload"], entry["cause"]): Severity(entry.get("severity", "broken"))
+                for entry in document["findings"]
+            }
             cells = {
                 (workload["name"], event): _parse_cell(cell)
                 for workload in document["workloads"]
@@ -145,7 +150,11 @@ class Baseline:
             raise InvalidScenario(
                 f"{name} is not a result of `kactors run PATH --json FILE` for manifests"
             ) from None
-        return cls(frozenset(findings), cells)
+        return cls(findings, cells)
+
+    def knows(self, key: tuple[str, str], severity: Severity) -> bool:
+        """Return whether it has a finding, with at least this severity."""
+        return key in self.findings and self.findings[key].rank <= severity.rank
 
     def regression(self, label: str, impact: Impact) -> str:
         """Return how an impact is worse than before; empty if it is not, or is new."""

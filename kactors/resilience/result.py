@@ -15,7 +15,7 @@ from kactors.resilience.problems import Severity
 from kactors.resilience.release import Workload
 from kactors.resilience.repair import Repair
 from kactors.resilience.trial import Trial
-from kactors.scenario.manifest_files import Origin
+from kactors.scenario.manifest_files import Origin, Origins, origin_in
 
 
 @attrs.frozen(kw_only=True, eq=False, slots=False)
@@ -31,7 +31,7 @@ class Result:
         warnings: a sentence for each part that was not tested.
         accepted_warnings: those that the user has accepted, which ``warnings`` lacks.
         assumptions: a sentence for each property of the application that was assumed.
-        origins: the file of each object, by its kind and name.
+        origins: the file of each object.
         fail_on: the mildest severity that violates.
         strict: whether warnings make the result inconclusive.
     """
@@ -46,7 +46,7 @@ class Result:
     warnings: tuple[str, ...]
     assumptions: tuple[str, ...]
     accepted_warnings: tuple[str, ...]
-    origins: Mapping[tuple[str, str], Origin] = attrs.field(repr=False)
+    origins: Origins = attrs.field(repr=False)
     fail_on: Severity
     interrupted: bool = False
     strict: bool = False
@@ -91,7 +91,7 @@ class Result:
     def origin_of(self, obj: Object) -> Origin | None:
         """Return the file of an object; None if it has none."""
         chart = self.repair.chart
-        return chart.origin_of(obj) if chart else self.origins.get((obj["kind"], name_of(obj)))
+        return chart.origin_of(obj) if chart else origin_in(self.origins, obj)
 
     def findings_in(self, label: str, event: str) -> list[Finding]:
         """Return the findings that show in a cell of the table."""

@@ -22,7 +22,7 @@ from kactors.resilience.causes import evicted_at_once
 from kactors.resilience.chart_values import ChartValues, Key, joined, parse_values, prefix_of
 from kactors.resilience.patches import Change
 from kactors.resilience.release import Release, Workload, identity_of
-from kactors.scenario.manifest_files import Origin, Source, leaves_of, read_source
+from kactors.scenario.manifest_files import Origin, Source, leaves_of, origin_in, read_source
 from kactors.scenario.manifest_rendering import ChartOptions, values_in
 from kactors.wire.yaml_writer import yaml_text
 
@@ -219,7 +219,7 @@ class ValueSearch:
 
     def origin_of(self, obj: Object) -> Origin | None:
         """Return the template of an object; unlike Helm, name a dependency's folder."""
-        origin = self.source.origins.get((obj["kind"], name_of(obj)))
+        origin = origin_in(self.source.origins, obj)
         if origin is None or origin.file.exists():
             return origin
         path = origin.file.relative_to(self.chart).parts
@@ -257,7 +257,7 @@ class ValueSearch:
 
     def _candidates(self, goal: Goal) -> Iterator[Object]:
         """Yield different values that may meet a goal, the likeliest first."""
-        origins = (self.source.origins.get((o["kind"], name_of(o))) for o in goal.subjects)
+        origins = (origin_in(self.source.origins, o) for o in goal.subjects)
         templates = [origin.file.relative_to(self.chart).parts for origin in origins if origin]
         if not templates:
             return

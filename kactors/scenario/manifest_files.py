@@ -12,6 +12,7 @@ import attrs
 from kactors.api.manifest_folders import NAMED_MAX, FolderContents, folder_contents, warn_ignored
 from kactors.api.manifests import MalformedManifest, ManifestEntry, manifest_entries
 from kactors.api.objects import Object, deep_copy, field
+from kactors.errors import UntestedWarning
 from kactors.plain_text import listed
 from kactors.scenario.chart_copies import templates_of
 from kactors.scenario.errors import InvalidScenario
@@ -71,7 +72,7 @@ def manifests(
     return tuple(objects)
 
 
-class UnrepeatableChart(UserWarning):
+class UnrepeatableChart(UntestedWarning):
     """A chart has random or current values, so the same seed gives another run."""
 
 
@@ -82,19 +83,23 @@ class Origin(NamedTuple):
     line: int = 1
 
 
+Origins = Mapping[tuple[str, str, str], Origin]
+
+
 @attrs.frozen
 class Source:
     """The objects that a path stands for.
 
     Attributes:
         ignored: a sentence for each part of a folder that was not read.
-        origins: the origin of each object by its kind and name. The template of a packaged chart
+        origins: the origin of each object by its kind, namespace and name.
+            The template of a packaged chart
             has a path as if the archive were unpacked.
     """
 
     objects: tuple[Object, ...]
     ignored: tuple[str, ...] = ()
-    origins: Mapping[tuple[str, str], Origin] = attrs.field(factory=dict)
+    origins: Origins = attrs.field(factory=dict)
 
     def is_in_crds(self, obj: Object) -> bool:
         """Return whether an object is from a folder ``crds``, which Helm installs first."""
@@ -183,8 +188,15 @@ def _source_of(found: Iterable[tuple[Object, Origin]], ignored: tuple[str, ...] 
     return Source(tuple(deep_copy(obj) for obj, _ in pairs), ignored, origins)
 
 
-def _key_of(obj: Object) -> tuple[str, str]:
-    return obj["kind"], obj["metadata"]["name"]
+def _key_of(obj: Object) -> tuple[str, str, str]:
+    return obj["kind"], obj["metadata"].get("namespace") or "", obj["metadata"]["name"]
+
+
+def origin_in(origins: Origins, obj: Object) -> Origin | None:
+    """Return the origin of an object, which may have got or lost a namespace since it was read."""
+    kind, _, name = key = _key_of(obj)
+    others = (origin for other, origin in origins.items() if other[::2] == (kind, name))
+    return origins.get(key) or origins.get((kind, "", name)) or next(others, None)
 
 
 def _contents_of(folder: Path) -> FolderContents:

@@ -9,11 +9,12 @@ import pytest
 from kactors.resilience import page, text, wording
 from kactors.resilience.check import Check
 from kactors.resilience.intake import take_in
+from kactors.resilience.limits import Baseline, parse_accepted
 from kactors.resilience.near_misses import budget_miss, meant_budget, meant_spreading
 from kactors.resilience.patches import as_yaml
 from kactors.resilience.problems import Severity
 from kactors.resilience.sarif import sarif
-from kactors.scenario.manifest_files import Origin, read_source
+from kactors.scenario.manifest_files import Origin, origin_in, read_source
 from tests.resilience.releases import MISTAKES, ZONE, Web
 
 ROLLOUT = Check(events=("rollout",), fixes=False)
@@ -147,4 +148,29 @@ def test_sarif_has_the_line_of_the_object_in_a_manifest_or_a_template(tmp_path, 
     assert place({}) == ("the%20release", 1)
     Path("templates").mkdir()
     template = Path("my web.yaml").rename("templates/all.yaml")
-    assert place({("Service", "web"): Origin(template)}) == ("templates/all.yaml", line)
+    assert place({("Service", "", "web"): Origin(template)}) == ("templates/all.yaml", line)
+
+
+@pytest.mark.parametrize(
+    ("earlier", "is_known"),
+    [({"severity": "advice"}, False), ({"severity": "outage"}, True), ({}, True)],
+)
+def test_a_baseline_excuses_no_worse_severity_than_it_has(earlier, is_known):
+    entry = {"workload": "web", "cause": "service-port", **earlier}
+    baseline = Baseline.parse(json.dumps({"findings": [entry], "workloads": []}), "baseline.json")
+    assert baseline.knows(("web", "service-port"), Severity.OUTAGE) == is_known
+
+
+def test_a_finding_about_an_object_that_is_not_installed_can_be_accepted():
+    route = {"apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute", "spec": {}}
+    release = release_of(*WRONG_PORT.objects(), route | {"metadata": {"name": "web"}})
+    assert parse_accepted("HTTPRoute/web:missing-backend", release)[0] == "HTTPRoute/web"
+
+
+def test_objects_of_one_name_in_two_namespaces_keep_their_files(tmp_path):
+    for name in "ab":
+        metadata = {"name": "web", "namespace": name}
+        obj = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata}
+        (tmp_path / f"{name}.yaml").write_text(json.dumps(obj))
+    source = read_source(tmp_path)
+    assert [origin_in(source.origins, obj).file.stem for obj in source.objects] == ["a", "b"]

@@ -50,6 +50,7 @@ def without_a_run(objects, lifecycle=None):
 
 def add_job(web, name, *args, pod=None, **annotations):
     container = {"name": "job", "image": "web:1", "args": list(args)}
+    container["resources"] = {"limits": {"memory": "16Mi"}}  # less than a simulated one's default
     spec = {"restartPolicy": "Never", "containers": [container], **(pod or {})}
     job = web.add("batch/v1", "Job", {"template": {"spec": spec}}, name)
     job["metadata"] = plain("Job", name, **annotations)["metadata"]

@@ -164,4 +164,4 @@ def test_the_messages_of_helm_around_its_manifests_are_skipped(output):
 
 def test_an_object_of_a_file_has_its_line(tmp_path):
     file = write(tmp_path, {"a.yaml": CONFIG_MAP % "a" + "---\n" + CONFIG_MAP % "b"}) / "a.yaml"
-    assert read_source(file).origins["ConfigMap", "b"] == (file, 5)
+    assert read_source(file).origins["ConfigMap", "", "b"] == (file, 5)
