@@ -34,6 +34,7 @@ class Finding:
         values: the values with which the chart makes that change; empty if it has none.
         verified: whether the trouble was gone when the events were run again with the patch.
         fixed_by: the earlier finding whose patch has removed this one, too.
+        brings: the new finding that its patch causes in the installation or the upgrade.
         was_hidden: whether it showed only when other findings had been fixed.
         is_known: whether the baseline has it.
         is_accepted: whether the user has accepted it.
@@ -51,6 +52,7 @@ class Finding:
     values: Object = attrs.field(factory=dict)
     verified: bool = False
     fixed_by: "Finding | None" = None
+    brings: "Finding | None" = attrs.field(default=None, repr=False)
     was_hidden: bool = False
     is_known: bool = False
     is_accepted: bool = False

@@ -100,6 +100,11 @@ def _earlier(missing: list[Object], user: Object) -> Remedy:
             _annotated(obj, {HOOK: ",".join(dict.fromkeys(phases)), WEIGHT: str(weight)})
         )
     caveat = "Helm does not delete hooks when it uninstalls the release."
+    if ordinary := [obj for obj in missing if not phases_of(obj)]:
+        caveat += (
+            f" The upgrade of an installed release deletes {_names(ordinary)}, unless an earlier "
+            "upgrade has added the annotation helm.sh/resource-policy: keep."
+        )
     return Remedy(f"make {_names(missing)} a hook with a lower weight", tuple(changes), caveat)
 
 

@@ -36,6 +36,7 @@ class Cause(StrEnum):
     HOOK_FAILS = "hook-fails"
     NEVER_READY = "never-ready"
     IMMUTABLE = "immutable-field"
+    DELETED = "deleted-object"
     VERSION_LABEL = "version-label"
     NEW_SECRET = "new-secret"  # noqa: S105
     REPLICAS_RESET = "replicas-reset"

@@ -17,8 +17,9 @@ from kactors.api.registry import REGISTRY
 from kactors.resilience.findings import Finding
 from kactors.resilience.installation import Installation
 from kactors.resilience.intake import Intake, validated
+from kactors.resilience.lifecycle import UPGRADE
 from kactors.resilience.patches import Change
-from kactors.resilience.problems import INSTALL, Cause, Remedy
+from kactors.resilience.problems import INSTALL, Cause, Remedy, Severity
 from kactors.resilience.release import Release, identity_of
 from kactors.resilience.remedies import remedy_for
 from kactors.resilience.trial import Progress, Trial
@@ -99,6 +100,8 @@ class Repair:
         """Apply remedies until none is left, or until a trial is interrupted."""
         while (batch := self._apply_next_remedies()) or (self.fixed and self.final is None):
             kinds: Collection[str] = {event for finding in batch for event in finding.events}
+            # Any fix may break the upgrade from the old release.
+            kinds = {*kinds, *({UPGRADE} & {*self._events})}
             if not self._pending or INSTALL in kinds:
                 kinds = self._events
             trial = self._run(self._installation, kinds)
@@ -110,6 +113,7 @@ class Repair:
             self.final = trial if kinds is self._events else None
         for finding in self._findings:
             finding.verified &= all(finding.key != trouble.key for trouble in self.remaining)
+            finding.verified &= (finding.fixed_by or finding).brings is None
         self.is_done = not self._pending
 
     def _apply_next_remedies(self) -> list[Finding]:
@@ -218,3 +222,18 @@ class Repair:
                 trouble.was_hidden = True
                 self._findings.append(trouble)
                 self._pending[key] = trouble
+                for culprit in self._culprits(trouble, batch):
+                    culprit.brings, culprit.verified = trouble, False
+
+    def _culprits(self, trouble: Finding, batch: Sequence[Finding]) -> list[Finding]:
+        """Return the findings whose fixes have caused a new one, and not merely uncovered it."""
+        # The causes that any rollout has, such as a lack of replicas, come without a problem.
+        is_of_helm = INSTALL in trouble.events or (UPGRADE in trouble.events and trouble.problem)
+        was_masked = trouble.cause not in {Cause.DELETED, Cause.IMMUTABLE} and any(
+            fixed.workload == trouble.workload and INSTALL in fixed.events for fixed in batch
+        )
+        if trouble.severity is Severity.ADVICE or was_masked or not is_of_helm:
+            return []
+        subject = identity_of(trouble.subject)
+        direct = [f for f in batch if any(identity_of(c.document) == subject for c in f.changes)]
+        return direct or [fixed for fixed in batch if fixed.workload == trouble.workload]

@@ -1,18 +1,20 @@
 """Finds the reasons for which a release cannot be upgraded or rolled back, or suffers from it."""
 
+import re
 from collections.abc import Iterator
 from typing import Final
 
-from kactors.api.meta import labels_of, name_of
+from kactors.api.meta import annotations_of, labels_of, name_of
 from kactors.api.objects import Object, deep_copy, field, put
 from kactors.plain_text import listed
-from kactors.resilience.intake import references_in
+from kactors.resilience.intake import needs_of, references_in
 from kactors.resilience.lifecycle import ROLLBACK, ROLLOUT, UPGRADE
 from kactors.resilience.patches import patch_of
 from kactors.resilience.problems import Cause, Problem, Remedy, Severity
-from kactors.resilience.release import Release, Workload, identity_of, template_of
+from kactors.resilience.release import Release, Workload, identity_of, is_stand_in, template_of
 from kactors.resilience.trial import Trial
 from kactors.resilience.upgrades import Upgrade, is_upgrade_hook, upgraded
+from kactors.scenario.manifest_files import texts_in
 from kactors.scenario.script.helm import Failure, phases_of
 
 #: The labels that charts conventionally give the version of the chart or of the application.
@@ -44,8 +46,44 @@ def upgrade_problems(trial: Trial) -> Iterator[Problem]:
                 yield _no_overlap(title, workload.manifest, workload, ROLLOUT)
     if trial.installation.lifecycle.previous is not None:
         upgrade = Upgrade(trial.installation)
+        if UPGRADE in trial.kinds:
+            yield from _deleted(upgrade.old.release, upgrade.new.release)
         for old, new in upgrade.pairs:
             yield from _between(trial, upgrade, old, new)
+
+
+def _deleted(old: Release, new: Release) -> Iterator[Problem]:
+    """Yield the objects that pods of the new release need, and that the upgrade deletes."""
+    after = {identity_of(obj): obj for obj in new.objects if not is_stand_in(obj)}
+    gone = {}
+    for obj in old.objects:
+        key, policy = identity_of(obj), annotations_of(obj).get("helm.sh/resource-policy")
+        phases = phases_of(after.get(key, obj))
+        # Helm deletes after the pre-upgrade hooks, and a claim that comes back has lost its data.
+        is_back = "post-upgrade" in phases and obj["kind"] != "PersistentVolumeClaim"
+        is_left = is_stand_in(obj) or phases_of(obj) or policy == "keep"
+        if (phases or key not in after) and not (is_back or is_left):
+            gone[key] = after.get(key, obj)
+    makers = {*texts_in(list(new.left_out))}
+    if new.permits("secrets", "create") or new.permits("configmaps", "create"):
+        makers |= {word for job in new.jobs for word in re.split(r"[^\w.-]", new.settings_of(job))}
+    for user in (*new.workloads, *(job for job in new.jobs if job.kind == "CronJob")):
+        keys = [
+            key for key in dict.fromkeys(map(identity_of, needs_of(user.manifest))) if key in gone
+        ]
+        sure = [k for k in keys if k[0] not in {"Secret", "ConfigMap"} or k[2] not in makers]
+        if keys := sure or keys:
+            names = listed(f"{kind} {name}" for kind, _, name in keys)
+            why = "has become a hook" if keys[0] in after else "is no longer in the release"
+            yield Problem(
+                Severity.BROKEN if sure else Severity.ADVICE, Cause.DELETED,
+                f"the upgrade deletes {names}, which {user.label} still needs",
+                gone[keys[0]] if keys[0] in after else user.manifest,
+                workload=user.label, event=UPGRADE, replaces=_OF_ROLLOUTS,
+                effect=f"new pods cannot start{'' if sure else ' unless a program makes it again'}:"
+                f" {keys[0][0]} {keys[0][2]} {why}, and the installed one lacks the annotation "
+                "helm.sh/resource-policy: keep",
+            )  # fmt: skip
 
 
 def _immutable(trial: Trial, event: str, failure: Failure) -> Problem:

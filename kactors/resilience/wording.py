@@ -168,6 +168,8 @@ def fix(result: Result, group: Sequence[Finding]) -> str:
     if not failed:
         return f"Fix, verified by running the events again: {text}."
     problem = "the command was interrupted" if result.interrupted else "the finding remained"
+    if brought := [finding.brings for finding in group if finding.brings]:
+        problem = f"it causes finding {result.number_of(brought[0])}"
     where = f" for {listed(failed)}" if len(failed) < len(remedies) else ""
     return f"Possible fix, NOT verified{where}, as {problem}: {text}."
 

@@ -5,6 +5,7 @@ from click.testing import CliRunner
 
 from kactors.api.objects import deep_copy
 from kactors.cli.main import main
+from kactors.resilience import wording
 from kactors.resilience.assumptions import Assumptions
 from kactors.resilience.check import Check
 from kactors.resilience.install_problems import install_problems
@@ -34,7 +35,7 @@ def found(result):
     return [(f.severity, f.cause, *f.events) for f in result.findings]
 
 
-def without_a_run(objects, lifecycle=None):
+def without_a_run(objects, lifecycle=None, event="rollout"):
     """Return the severities and causes of what follows from the manifests of a chart alone."""
 
     def take(given):
@@ -44,7 +45,7 @@ def without_a_run(objects, lifecycle=None):
     lifecycle = lifecycle or Lifecycle(is_chart=True)
     lifecycle = lifecycle.taken_in(release.objects, lambda given: take(given).objects)
     installation = Installation(release, sized_for(release), Assumptions({}), lifecycle=lifecycle)
-    trial = Trial(installation, ["rollout"])
+    trial = Trial(installation, [event])
     return [f"{p.severity} {p.cause}" for p in (*install_problems(trial), *upgrade_problems(trial))]
 
 
@@ -218,3 +219,35 @@ def test_a_bad_old_release_is_a_usage_error(tmp_path, monkeypatch, options, mess
     result = CliRunner().invoke(main, ["run", "web.yaml", *options])
     assert result.exit_code == 2
     assert message in result.output
+
+
+@pytest.mark.parametrize(
+    ("policy", "hook", "problems"),
+    [
+        ("", "pre-install", ["broken deleted-object"]),
+        ("", "pre-install,pre-upgrade", ["broken deleted-object"]),
+        ("", None, ["broken deleted-object"]),
+        ("", "pre-install,post-upgrade", []),
+        ("keep", "pre-install", []),
+    ],
+)
+def test_an_upgrade_deletes_what_has_become_a_hook_or_was_dropped(policy, hook, problems):
+    web = Web()
+    web.pod["serviceAccountName"] = "web"
+    account = plain("ServiceAccount", "web")
+    account["metadata"]["annotations"] = {"helm.sh/resource-policy": policy}
+    new = [*web.objects, plain("ServiceAccount", "web", hook=hook)] if hook else web.objects
+    assert without_a_run(new, Lifecycle(previous=[*web.objects, account]), BOTH[0]) == problems
+
+
+def test_a_fix_that_makes_the_upgrade_delete_an_object_is_not_verified():
+    old, new = Web(), Web()
+    for web in (old, new):
+        web.pod["serviceAccountName"] = "web"
+        web.objects.append(plain("ServiceAccount", "web"))
+    add_job(new, "migrate", pod={"serviceAccountName": "web"}, hook="pre-install")
+    result = check(new, "helm-upgrade", old=old, fixes=True)
+    order, deleted = result.findings
+    assert (order.cause, order.verified, deleted.cause) == ("hook-order", False, "deleted-object")
+    assert "as it causes finding 2" in wording.fix(result, [order])
+    assert "resource-policy: keep" in order.remedy.caveat
