@@ -128,6 +128,7 @@ def run_trial(
         trial.is_complete = run(environment, installation, events)
     if trial.is_complete and installation.lifecycle.previous is not None and CHANGES.keys() & kinds:
         upgrade = Upgrade(installation)
+        trial.warnings += upgrade.warnings()
         with _installed(upgrade.old, upgrade.scenario, seed, progress) as environment:
             events = list(_changes(environment, upgrade, trial)) if environment.is_up else []
             trial.is_complete = environment.is_up and run(environment, upgrade.new, events)

@@ -12,7 +12,14 @@ from kactors.api.patch.strategic import apply_strategic_patch
 from kactors.api.registry import REGISTRY
 from kactors.resilience.installation import WORKLOAD, Installation
 from kactors.resilience.lifecycle import ROLLOUT, UPGRADE, Lifecycle
-from kactors.resilience.release import Release, Workload, identity_of, is_stand_in, template_of
+from kactors.resilience.release import (
+    Release,
+    ServicePort,
+    Workload,
+    identity_of,
+    is_stand_in,
+    template_of,
+)
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.script.helm import HelmUpgrade, phases_of
 from kactors.scenario.script.steps import Apply, Patch, Step
@@ -119,6 +126,23 @@ class Upgrade:
             label = labels.get(key, f"{workload.label} (old)")
             put(template, label, "metadata", "annotations", WORKLOAD)
         return attrs.evolve(self.old.scenario, workload=objects)
+
+    def warnings(self) -> Iterator[str]:
+        """Yield a sentence for each port of the old release that the new one lacks."""
+        new = self.new.release
+        kept = {(port.host, port.called_port, port.protocol) for port in new.all_ports}
+        kept |= {
+            (port.host, port.port["port"], port.protocol)
+            for service in filter(new.why_not_called, new.of_kind("Service"))
+            for spec in service["spec"].get("ports") or ()
+            for port in [ServicePort(service, spec, ())]
+        }
+        for port in self.old.release.ports:
+            if not port.is_broken and (port.host, port.called_port, port.protocol) not in kept:
+                yield (
+                    f"the new release lacks {port.host}:{port.called_port} ({port.protocol}), so "
+                    "the upgrade was not tested with calls to it, and cuts off its clients"
+                )
 
     def steps(self, at_s: float, *, rollback: bool = False) -> list[Step]:
         """Return the steps of the upgrade, or of its rollback."""

@@ -15,6 +15,7 @@ from kactors.resilience.lifecycle import Lifecycle, read_lifecycle
 from kactors.resilience.sizing import sized_for
 from kactors.resilience.trial import Trial
 from kactors.resilience.upgrade_problems import upgrade_problems
+from kactors.resilience.upgrades import Upgrade
 from kactors.scenario.manifest_files import read_source
 from kactors.scenario.manifest_rendering import ChartOptions
 from kactors.wire.yaml_writer import yaml_text
@@ -35,17 +36,19 @@ def found(result):
     return [(f.severity, f.cause, *f.events) for f in result.findings]
 
 
-def without_a_run(objects, lifecycle=None, event="rollout"):
-    """Return the severities and causes of what follows from the manifests of a chart alone."""
-
+def installation_of(objects, lifecycle=None):
     def take(given):
         return take_in(deep_copy(list(given)), namespace="default", minor=34).release
 
     release = take(objects)
     lifecycle = lifecycle or Lifecycle(is_chart=True)
     lifecycle = lifecycle.taken_in(release.objects, lambda given: take(given).objects)
-    installation = Installation(release, sized_for(release), Assumptions({}), lifecycle=lifecycle)
-    trial = Trial(installation, [event])
+    return Installation(release, sized_for(release), Assumptions({}), lifecycle=lifecycle)
+
+
+def without_a_run(objects, lifecycle=None, event="rollout"):
+    """Return the severities and causes of what follows from the manifests of a chart alone."""
+    trial = Trial(installation_of(objects, lifecycle), [event])
     return [f"{p.severity} {p.cause}" for p in (*install_problems(trial), *upgrade_problems(trial))]
 
 
@@ -251,3 +254,11 @@ def test_a_fix_that_makes_the_upgrade_delete_an_object_is_not_verified():
     assert (order.cause, order.verified, deleted.cause) == ("hook-order", False, "deleted-object")
     assert "as it causes finding 2" in wording.fix(result, [order])
     assert "resource-policy: keep" in order.remedy.caveat
+
+
+@pytest.mark.parametrize(("name", "port", "count"), [("web", 80, 0), ("web", 81, 1), ("a", 80, 1)])
+def test_a_port_that_the_new_release_lacks_is_a_warning(name, port, count):
+    new = Web()
+    new.objects[1]["metadata"]["name"], new.service["ports"][0]["port"] = name, port
+    upgrade = Upgrade(installation_of(new.objects, Lifecycle(previous=Web().objects)))
+    assert ["lacks web.default:80" in text for text in upgrade.warnings()] == [True] * count
