@@ -16,6 +16,7 @@ from kactors.api.meta import (
     annotations_of,
     is_being_deleted,
     is_true,
+    labels_of,
     name_of,
     namespace_of,
     uid_of,
@@ -222,6 +223,7 @@ class Observation:
                 uid_of(pod)
                 for pod in self._pods.get(label, ())
                 if _serves(pod, lives.get(node_of(pod)), self._ports[label])
+                and not self._is_cut_off(label, pod)
             ]
             if counts and counts[-1] and self._last_serving[label].isdisjoint(serving):
                 self._handovers[label].add(len(counts))
@@ -236,6 +238,20 @@ class Observation:
                 called = annotations_of(self._pod_of(call) or {}).get(WORKLOAD, "")
                 for owner in [called] if called in labels else labels:
                     self._calls[owner].append((call.began_s - zero_s, call))
+
+    def _is_cut_off(self, label: str, pod: Object) -> bool:
+        """Return whether an upgrade that has failed halfway has left a pod without its Services."""
+        environment = self._environment
+        if not any(failure.reason == "immutable" for failure in environment.admin.helm_failures):
+            return False
+        selectors = [
+            field(environment.truth.get("services", *calls.service_key) or {}, "spec", "selector")
+            for calls, (_, labels) in zip(self._event.scenario.calls, self._traffic, strict=True)
+            if label in labels
+        ]
+        return bool(selectors) and not any(
+            selector and selector.items() <= labels_of(pod).items() for selector in selectors
+        )
 
     def _pod_of(self, call: Call) -> Object | None:
         """Return the pod that a call went to, or was meant to."""

@@ -1,7 +1,7 @@
 """Finds the reasons for which a release cannot be upgraded or rolled back, or suffers from it."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from kactors.api.meta import annotations_of, labels_of, name_of
@@ -99,6 +99,7 @@ def _immutable(trial: Trial, event: str, failure: Failure) -> Problem:
     title = f"the {verb} changes {listed(fields)} of {kind} {key[2]}, which is immutable"
     title += ": the chart renders it differently each time" * (event == ROLLOUT)
     effect, remedy, severity = f"helm {verb} fails halfway", None, Severity.BROKEN
+    workload = next((w for w in release.workloads if w.manifest is subject), None)
     if kind == "Job":
         change = patch_of(subject, {})
         change.document["metadata"]["annotations"] = {"helm.sh/hook": "post-install,post-upgrade"}
@@ -107,7 +108,15 @@ def _immutable(trial: Trial, event: str, failure: Failure) -> Problem:
             effect, severity = f"{effect} while the finished Job still exists", Severity.ADVICE
     elif old is not None and event == UPGRADE:
         remedy = _kept(subject, old, fields)
-    label = next((w.label for w in release.workloads if w.manifest is subject), "")
+        if workload and (left := _leaving(release, workload, old)):
+            if services := [name_of(obj) for obj in left if obj["kind"] == "Service"]:
+                effect += (
+                    f", and Service {listed(services)} selects none of the running pods until "
+                    "somebody steps in"
+                )
+            if remedy and "spec.selector" in fields:
+                remedy = _with_selectors(remedy, left, installation.lifecycle.previous or ())
+    label = workload.label if workload else ""
     return Problem(
         severity, Cause.IMMUTABLE, title, subject,
         workload=label, event=event, effect=effect, remedy=remedy, replaces=_OF_ROLLOUTS,
@@ -128,6 +137,34 @@ def _kept(new: Object, old: Object, fields: list[str]) -> Remedy | None:
     caveat = "Otherwise delete the object with --cascade=orphan before the upgrade."
     summary = f"keep {listed(fields)} as in the old release"
     return Remedy(summary, (patch_of(new, patch),), caveat * bool(template_of(new)))
+
+
+def _leaving(release: Release, workload: Workload, old: Object) -> list[Object]:
+    """Return the Services and budgets that select the new pods of a workload, and not the old."""
+    before = Release((old,))
+    services = release.of_kind("Service")
+    return [
+        *(s for s in services if workload in release.behind(s) and not before.behind(s)),
+        *(
+            budget
+            for budget in release.budgets_of(workload)
+            if not Workload("", old).is_selected_by(budget["spec"]["selector"])
+        ),
+    ]
+
+
+def _with_selectors(remedy: Remedy, objects: list[Object], old: Sequence[Object]) -> Remedy | None:
+    """Return a remedy that also keeps the selectors of some objects; None if one is new."""
+    before, changes = {identity_of(obj): obj for obj in old}, list(remedy.changes)
+    for obj in objects:
+        selector = field(before.get(identity_of(obj), {}), "spec", "selector")
+        if not selector or selector == obj["spec"]["selector"]:
+            return None
+        if obj["kind"] == "Service":  # that of a budget is replaced as a whole
+            selector = dict.fromkeys(obj["spec"]["selector"]) | selector
+        changes.append(patch_of(obj, {"spec": {"selector": deep_copy(selector)}}))
+    names = listed(f"{obj['kind']} {name_of(obj)}" for obj in objects)
+    return Remedy(f"{remedy.summary}, also in {names}", tuple(changes), remedy.caveat)
 
 
 def _version_labels(release: Release) -> Iterator[Problem]:
@@ -255,6 +292,7 @@ def _no_overlap(title: str, subject: Object, workload: Workload, event: str) -> 
 def _between(trial: Trial, upgrade: Upgrade, old: Workload, new: Workload) -> Iterator[Problem]:
     """Yield what happens to a workload because its two versions differ."""
     row, label = trial.row(new.label), new.label
+    refused = [(e, identity_of(f.obj)) for e, f in trial.failures if f.reason == "immutable"]
     for event in (event for event in (UPGRADE, ROLLBACK) if event in row):
         impact = row[event]
         is_replaced = identity_of(old.manifest) != identity_of(new.manifest)
@@ -274,6 +312,8 @@ def _between(trial: Trial, upgrade: Upgrade, old: Workload, new: Workload) -> It
             )
             yield _no_overlap(title, new.manifest, new, event)
         elif switched and impact.lost:
+            if (event, identity_of(new.manifest)) in refused and impact.unending:
+                continue  # no gap, but a part of the failed upgrade
             title = (
                 f"the selector or the port of Service {name_of(switched[0])} changes, so it leaves "
                 f"the running pods of {label} before others are ready"

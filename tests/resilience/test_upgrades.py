@@ -86,7 +86,16 @@ def test_hooks_fail_without_later_objects_and_in_their_own_way_and_deleted_ones_
 
 
 def test_a_changed_selector_is_a_finding_and_the_old_one_can_be_upgraded_and_rolled_back():
-    result = check(versioned("2"), *BOTH, old=versioned("1"), fixes=True)
+    old, new = versioned("1"), versioned("2")
+    for web, version in ((old, "a"), (new, "b")):
+        for labels in (web.spec["selector"], web.budget["selector"]):
+            labels["matchLabels"]["line"] = version
+        web.service["selector"]["line"] = version
+        web.spec["template"]["metadata"]["labels"]["line"] = version
+    result = check(new, *BOTH, old=old, fixes=True)
+    assert result.trial.row("web")["helm-upgrade"].unending
+    assert "until somebody steps in" in result.findings[0].problem.effect
+    assert "Service web and PodDisruptionBudget web" in result.findings[0].remedy.summary
     assert found(result) == [("broken", "immutable-field", "helm-upgrade")]
     assert "spec.selector of Deployment web" in result.findings[0].title
     assert result.findings[0].verified
