@@ -3,10 +3,10 @@
 import re
 from typing import Final
 
-from kactors.api.meta import name_of
+from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object
 from kactors.resilience.program_settings import elects_leader, is_auxiliary
-from kactors.resilience.release import Release, ServicePort, Workload
+from kactors.resilience.release import Release, ServicePort, Workload, identity_of
 
 _CALLERS: Final = re.compile("Ingress$|Route$|WebhookConfiguration|APIService|ResourceDefinition")
 
@@ -20,7 +20,7 @@ def why_not_application(release: Release, workload: Workload) -> str:
         for port in service["spec"].get("ports") or ()
     ]
     called = [port.service for port in ports if not port.is_for_monitoring]
-    has_lease = workload.spec.get("serviceAccountName") and release.permits("leases", "update")
+    has_lease = _may_hold_lease(release, workload)
     is_elected = elects_leader(release.settings_of(workload)) or (has_lease and not called)
     is_used = any(_is_used(release, service) for service in called)
     has_clients = called and (workload.kind != "Deployment" or is_used)
@@ -29,6 +29,24 @@ def why_not_application(release: Release, workload: Workload) -> str:
     declared = [port for c in workload.containers for port in c.get("ports") or ()]
     is_watched = ports or (declared and all(map(is_auxiliary, declared)))
     return "it only serves metrics" if is_watched and not called else ""
+
+
+def _may_hold_lease(release: Release, workload: Workload) -> bool:
+    """Return whether a role of a workload's ServiceAccount names leases, and may update them."""
+    account = "ServiceAccount", workload.namespace, workload.spec.get("serviceAccountName")
+    bound = {
+        (kind, namespace_of(binding) if kind == "Role" else "", binding["roleRef"]["name"])
+        for binding in (*release.of_kind("RoleBinding"), *release.of_kind("ClusterRoleBinding"))
+        for kind in [binding["roleRef"]["kind"]]
+        for s in binding.get("subjects") or ()
+        if (s["kind"], s.get("namespace") or namespace_of(binding), s["name"]) == account
+    }
+    return any(
+        "leases" in rule.get("resources", ()) and {"*", "update"} & {*rule["verbs"]}
+        for role in release.objects
+        if identity_of(role) in bound
+        for rule in role.get("rules") or ()
+    )
 
 
 def _is_used(release: Release, service: Object) -> bool:

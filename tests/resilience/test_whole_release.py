@@ -150,6 +150,25 @@ def test_a_controller_that_elects_a_leader_is_the_application_only_if_it_is_call
     assert "elects a leader" in why_not_application(alone, alone.workloads[0])
 
 
+@pytest.mark.parametrize("kind", ["Role", "ClusterRole"])
+@pytest.mark.parametrize(
+    ("resource", "account", "elects"),
+    [("leases", "web", True), ("*", "web", False), ("leases", "other", False)],
+)
+def test_only_its_own_role_for_leases_shows_that_a_workload_elects(kind, resource, account, elects):
+    web = Web()
+    web.pod["serviceAccountName"] = "web"
+    head = {"apiVersion": "rbac.authorization.k8s.io/v1", "metadata": {"name": "a"}}
+    rule = {"apiGroups": ["*"], "resources": [resource], "verbs": ["*"]}
+    binding = {
+        "kind": f"{kind}Binding",
+        "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": kind, "name": "a"},
+        "subjects": [{"kind": "ServiceAccount", "name": account, "namespace": "default"}],
+    }
+    release = release_of([web.workload, head | {"kind": kind, "rules": [rule]}, head | binding])
+    assert bool(why_not_application(release, release.workloads[0])) == elects
+
+
 def test_the_time_to_come_up_allows_one_node_to_pull_every_image():
     webs = [Web(f"app{number}") for number in range(70)]
     for web in webs:
