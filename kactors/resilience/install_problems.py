@@ -65,6 +65,13 @@ def _failed(trial: Trial, event: str, failure: Failure) -> Iterator[Problem]:
         title = f"the {phase} hook {name} has the restartPolicy Always, so it never ends"
         change = patch_of(subject, {"spec": {"restartPolicy": "Never"}})
         remedy = Remedy("set the restartPolicy Never", (change,))
+    elif held := trial.held(failure):
+        disk, holder = held[0]
+        title = (
+            f"the {phase} hook {name} mounts {_names([disk])}, which only one node can use, while "
+            f"{holder.label} has it"
+        )
+        effect += " unless the hook happens to get the same node"
     elif not trial.is_at_fault(failure):
         return
     elif phases_of(obj):

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 import attrs
 
 from kactors.api.meta import is_being_deleted, is_true, name_of, namespace_of
-from kactors.api.objects import Object
+from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
 from kactors.controllers.pods import node_of
 from kactors.forks.forked_process import Death, in_copies
@@ -18,7 +18,7 @@ from kactors.resilience.installation import Installation
 from kactors.resilience.observation import Observation, obstacle_of, pods_by_workload
 from kactors.resilience.problems import INSTALL
 from kactors.resilience.real_programs import Program
-from kactors.resilience.release import Workload, template_of
+from kactors.resilience.release import REQUIRED, Workload, template_of
 from kactors.resilience.upgrades import Upgrade
 from kactors.safe_output import printable
 from kactors.scenario.manifest_files import versions_defined_by
@@ -72,10 +72,22 @@ class Trial:
             is_real = all(
                 self.installation.is_real(c["image"]) for c in template["spec"]["containers"]
             )
-            return is_real or "could not create a pod" in failure.text
+            return is_real or "could not create a pod" in failure.text or bool(self.held(failure))
         defined = (v for obj in self.installation.release.objects for v in versions_defined_by(obj))
         version = failure.obj["apiVersion"]
         return version in {*defined, *(resource.api_version for resource in REGISTRY)}
+
+    def held(self, failure: Failure) -> list[tuple[Object, Workload]]:
+        """Return the disks that a failed simulated hook mounts, each with a workload that has it."""
+        release, spec = self.installation.release, field(template_of(failure.obj) or {}, "spec")
+        if failure.reason != "hook" or failure.phase == "pre-install" or not spec:
+            return []
+        is_real = all(self.installation.is_real(c["image"]) for c in spec["containers"])
+        if is_real or field(spec, "affinity", "podAffinity", REQUIRED):
+            return []
+        disks = release.disks_of(Workload("", failure.obj))
+        users = [workload for workload in release.workloads if workload.replicas]
+        return [(disk, w) for w in users for disk in release.disks_of(w) if disk in disks]
 
     def impacts(self, label: str) -> Iterator[Impact]:
         """Yield the impacts of all runs on a workload."""

@@ -18,6 +18,7 @@ from kactors.resilience.upgrade_problems import upgrade_problems
 from kactors.resilience.upgrades import Upgrade
 from kactors.scenario.manifest_files import read_source
 from kactors.scenario.manifest_rendering import ChartOptions
+from kactors.scenario.script.helm import Failure
 from kactors.wire.yaml_writer import yaml_text
 from tests.resilience.releases import Web
 from tests.scenario.test_helm import CHART, DEFINITION, needs_helm, plain
@@ -271,3 +272,15 @@ def test_a_port_that_the_new_release_lacks_is_a_warning(name, port, count):
     new.objects[1]["metadata"]["name"], new.service["ports"][0]["port"] = name, port
     upgrade = Upgrade(installation_of(new.objects, Lifecycle(previous=Web().objects)))
     assert ["lacks web.default:80" in text for text in upgrade.warnings()] == [True] * count
+
+
+@pytest.mark.parametrize(("mode", "causes"), [("Once", ["hook-fails"]), ("Many", [])])
+def test_a_hook_that_waits_for_the_disk_of_a_running_pod_is_the_fault_of_the_release(mode, causes):
+    web = Web()
+    web.mount(f"ReadWrite{mode}")
+    add_job(web, "migrate", pod={"volumes": web.pod["volumes"]}, hook="pre-upgrade")
+    trial = Trial(installation_of(web.objects))
+    hook = trial.installation.release.jobs[0].manifest
+    trial.failures.append(("rollout", Failure("hook", "pre-upgrade", hook, "it has not ended")))
+    assert [problem.cause for problem in install_problems(trial)] == causes
+    assert trial.is_at_fault(trial.failures[0][1]) == bool(causes)
