@@ -197,11 +197,13 @@ def _version_labels(release: Release) -> Iterator[Problem]:
     for service in {name_of(port.service): port.service for port in release.ports}.values():
         is_sure, key = _version_in(service["spec"]["selector"])
         if is_sure:
-            change = patch_of(service, {"spec": {"selector": {key: None}}})
+            selector = service["spec"]["selector"]
+            keys = [name for name in _VERSIONS if _version_in({name: selector.get(name, "")})[0]]
+            change = patch_of(service, {"spec": {"selector": dict.fromkeys(keys)}})
             yield Problem(
                 Severity.OUTAGE, Cause.VERSION_LABEL,
                 f"Service {name_of(service)} selects the label {key}",
-                service, event=ROLLOUT, remedy=Remedy("do not select that label", (change,)),
+                service, event=ROLLOUT, remedy=Remedy(f"do not select {listed(keys)}", (change,)),
                 effect="an upgrade to another version leaves it no pod until a new one is ready",
             )  # fmt: skip
 

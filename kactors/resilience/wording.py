@@ -52,7 +52,10 @@ def answer(result: Result) -> str:
     troubled = list(dict.fromkeys(label for f in serious for label in (f.workload, *f.dependents)))
     if not troubled:
         other = " else" if kinds["accepted"] else ""
-        return f"Nothing{other} is certain to break or go down: {counts}."
+        trial = result.trial
+        is_all = trial.is_complete and all(event in trial.kinds for event in trial.columns)
+        scope = "" if is_all else " in the events that were run"
+        return f"Nothing{other} is certain to break or go down{scope}: {counts}."
     labels = {workload.label for workload in result.workloads}
     subject = f"{len(troubled)} of {len(labels)} workloads do not survive"
     if not labels.issuperset(troubled):
@@ -235,7 +238,9 @@ def outlook(result: Result) -> str:
     if repair.final.down:
         return f"With all fixes together, {listed(repair.final.down)} did not come up."
     if not repair.remaining:
-        return "With all fixes together, all events were run again without a finding."
+        has_both = len({bool(finding.values) for finding in repair.fixed}) > 1
+        fixes = "the values and the patches" if has_both else "all fixes"
+        return f"With {fixes} together, all events were run again without a finding."
     return f"With all fixes together, this remains: {'; '.join(f.title for f in repair.remaining)}."
 
 

@@ -284,3 +284,11 @@ def test_a_hook_that_waits_for_the_disk_of_a_running_pod_is_the_fault_of_the_rel
     trial.failures.append(("rollout", Failure("hook", "pre-upgrade", hook, "it has not ended")))
     assert [problem.cause for problem in install_problems(trial)] == causes
     assert trial.is_at_fault(trial.failures[0][1]) == bool(causes)
+
+
+def test_the_fix_of_a_service_removes_all_its_version_labels():
+    web, versions = Web(), {"helm.sh/chart": "web-1.0.0", "app.kubernetes.io/version": "1.0"}
+    web.spec["template"]["metadata"] = {"labels": {"app": "web", **versions}}
+    web.service["selector"] |= versions
+    (problem,) = upgrade_problems(Trial(installation_of(web.objects), ["rollout"]))
+    assert problem.remedy.changes[0].document["spec"]["selector"] == dict.fromkeys(versions)
