@@ -78,7 +78,7 @@ class Trial:
         return version in {*defined, *(resource.api_version for resource in REGISTRY)}
 
     def held(self, failure: Failure) -> list[tuple[Object, Workload]]:
-        """Return the disks that a failed simulated hook mounts, each with a workload that has it."""
+        """Return the disks that a failed simulated hook mounts, each with its workload."""
         release, spec = self.installation.release, field(template_of(failure.obj) or {}, "spec")
         if failure.reason != "hook" or failure.phase == "pre-install" or not spec:
             return []

@@ -200,10 +200,11 @@ def _version_labels(release: Release) -> Iterator[Problem]:
             selector = service["spec"]["selector"]
             keys = [name for name in _VERSIONS if _version_in({name: selector.get(name, "")})[0]]
             change = patch_of(service, {"spec": {"selector": dict.fromkeys(keys)}})
+            remedy = Remedy(f"do not select {listed(keys)}", (change,))
             yield Problem(
                 Severity.OUTAGE, Cause.VERSION_LABEL,
                 f"Service {name_of(service)} selects the label {key}",
-                service, event=ROLLOUT, remedy=Remedy(f"do not select {listed(keys)}", (change,)),
+                service, event=ROLLOUT, remedy=remedy if selector.keys() - keys else None,
                 effect="an upgrade to another version leaves it no pod until a new one is ready",
             )  # fmt: skip
 

@@ -13,6 +13,7 @@ from kactors.resilience.impact import Impact
 from kactors.resilience.patches import as_yaml
 from kactors.resilience.problems import INSTALL, Cause, Severity
 from kactors.resilience.result import Result
+from kactors.resilience.trial import Trial
 
 LEGEND: Final = (
     "Each cell has the seconds of outage, and the share of calls lost in the worst minute. "
@@ -52,9 +53,7 @@ def answer(result: Result) -> str:
     troubled = list(dict.fromkeys(label for f in serious for label in (f.workload, *f.dependents)))
     if not troubled:
         other = " else" if kinds["accepted"] else ""
-        trial = result.trial
-        is_all = trial.is_complete and all(event in trial.kinds for event in trial.columns)
-        scope = "" if is_all else " in the events that were run"
+        scope = "" if _has_all_events(result.trial) else " in the events that were run"
         return f"Nothing{other} is certain to break or go down{scope}: {counts}."
     labels = {workload.label for workload in result.workloads}
     subject = f"{len(troubled)} of {len(labels)} workloads do not survive"
@@ -66,6 +65,10 @@ def answer(result: Result) -> str:
         none = "Neither" if len(troubled) == 2 else "None"
         subject = f"{none} of the {len(troubled)} workloads survives"
     return f"{subject} every event: {counts}."
+
+
+def _has_all_events(trial: Trial) -> bool:
+    return trial.is_complete and all(event in trial.kinds for event in trial.columns)
 
 
 def _survival(result: Result) -> str:
@@ -240,7 +243,8 @@ def outlook(result: Result) -> str:
     if not repair.remaining:
         has_both = len({bool(finding.values) for finding in repair.fixed}) > 1
         fixes = "the values and the patches" if has_both else "all fixes"
-        return f"With {fixes} together, all events were run again without a finding."
+        events = "all events" if _has_all_events(repair.final) else "the selected events"
+        return f"With {fixes} together, {events} were run again without a finding."
     return f"With all fixes together, this remains: {'; '.join(f.title for f in repair.remaining)}."
 
 

@@ -1,5 +1,6 @@
 """A release is installed, upgraded and rolled back as by Helm."""
 
+import attrs
 import pytest
 from click.testing import CliRunner
 
@@ -100,6 +101,7 @@ def test_a_changed_selector_is_a_finding_and_the_old_one_can_be_upgraded_and_rol
     assert found(result) == [("broken", "immutable-field", "helm-upgrade")]
     assert "spec.selector of Deployment web" in result.findings[0].title
     assert result.findings[0].verified
+    assert "all fixes together, the selected events were run" in wording.outlook(result)
     for impact in map(result.repair.final.row("web").get, BOTH):
         assert (impact.calls > 100, impact.lost) == (True, 0)
         assert any("marked as ready" in cause.text for cause in impact.chain)
@@ -116,7 +118,9 @@ def test_a_job_cannot_change_its_command_and_calls_that_old_pods_lose_are_not_th
     del old.container["lifecycle"]
     add_job(old, "migrate", "--to=1")
     add_job(new, "migrate", "--to=2")
-    job, calls = check(new, "helm-upgrade", old=old).findings
+    result = check(new, "helm-upgrade", old=old)
+    job, calls = result.findings
+    assert "in the events that were run" in wording.answer(attrs.evolve(result, findings=(calls,)))
     assert "spec.template of Job migrate" in job.title
     assert (calls.severity, calls.cause) == ("advice", "old-release")
 
