@@ -19,7 +19,7 @@ from kactors.resilience.upgrade_problems import upgrade_problems
 from kactors.resilience.upgrades import Upgrade
 from kactors.scenario.manifest_files import read_source
 from kactors.scenario.manifest_rendering import ChartOptions
-from kactors.scenario.script.helm import Failure
+from kactors.scenario.script.helm import Failure, phases_of
 from kactors.wire.yaml_writer import yaml_text
 from tests.resilience.releases import Web
 from tests.scenario.test_helm import CHART, DEFINITION, needs_helm, plain
@@ -257,7 +257,16 @@ def test_an_upgrade_deletes_what_has_become_a_hook_or_was_dropped(policy, hook, 
     assert without_a_run(new, Lifecycle(previous=[*web.objects, account]), BOTH[0]) == problems
 
 
-def test_a_fix_that_makes_the_upgrade_delete_an_object_is_not_verified():
+def test_a_fix_that_makes_the_upgrade_delete_an_object_is_not_verified(monkeypatch):
+    def run_trial(installation, kinds, **_):
+        """Stand in for the cluster, in which the hook fails unless its account is a hook, too."""
+        trial, release = Trial(installation, kinds, is_complete=True), installation.release
+        late = tuple(obj for obj in release.of_kind("ServiceAccount") if not phases_of(obj))
+        failure = Failure("hook", "pre-install", release.jobs[0].manifest, "", missing=late)
+        trial.failures += [("install", failure)] * len(late)
+        return trial
+
+    monkeypatch.setattr("kactors.resilience.check.run_trial", run_trial)
     old, new = Web(), Web()
     for web in (old, new):
         web.pod["serviceAccountName"] = "web"
