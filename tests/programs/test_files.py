@@ -325,6 +325,24 @@ def test_temporary_names_repeat_and_the_files_outlive_the_world_only_in_memory()
     assert len(names) == 1
 
 
+def test_a_task_that_is_killed_in_a_blocking_call_logs_no_error(caplog) -> None:
+    async def block() -> None:
+        time.sleep(10)
+
+    async def main() -> None:
+        tasks.append(asyncio.create_task(block()))
+        await asyncio.sleep(20)
+
+    tasks: list[Any] = []
+    with World() as world:
+        world.add_host("a").run_program(main)
+        world.run_for(1)
+        world.crash("a")
+    tasks.pop().__del__()
+
+    assert "never retrieved" not in caplog.text
+
+
 def test_temporary_names_do_not_depend_on_an_earlier_run() -> None:
     names = set()
     for _ in range(2):

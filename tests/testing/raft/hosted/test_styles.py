@@ -277,10 +277,10 @@ def test_parameters_with_defaults_are_left_alone(tmp_path, monkeypatch):
 
 
 def test_a_wrong_call_of_rpc_after_a_fault_is_no_pass(tmp_path, monkeypatch):
-    glue = STYLES["rpc"][0].replace('"handle", term', '"handle" if term < 3 else "handel", term')
+    glue = STYLES["rpc"][0].replace('"handle", term', '"handle" if term < 3 else "absent", term')
     raft = load_variant(tmp_path, monkeypatch, glue=f"{glue}\nELECTION_TIMEOUT = 0.5")
 
-    assert "handel" in run(STORM, raft).violation.text
+    assert "absent" in run(STORM, raft).violation.text
 
 
 def test_a_hunt_whose_runs_all_end_early_is_inconclusive(tmp_path, monkeypatch):
