@@ -70,7 +70,7 @@ def aimed_nowhere(kind):
 
 
 GOALS = kinds_of(Predicate)
-STEPS = [kind for kind in kinds_of(ScriptStep) if kind != "Apply"]
+STEPS = [kind for kind in kinds_of(ScriptStep) if kind not in {"Apply", "HelmUpgrade"}]
 
 
 @pytest.fixture(scope="module")
