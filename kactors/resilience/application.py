@@ -5,7 +5,7 @@ from typing import Final
 
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object
-from kactors.resilience.program_settings import elects_leader, is_auxiliary
+from kactors.resilience.program_settings import elects_leader, has_name, is_auxiliary
 from kactors.resilience.release import Release, ServicePort, Workload, identity_of
 
 _CALLERS: Final = re.compile("Ingress$|Route$|WebhookConfiguration|APIService|ResourceDefinition")
@@ -54,6 +54,5 @@ def _is_used(release: Release, service: Object) -> bool:
     users = [obj for obj in (*release.objects, *release.left_out) if _CALLERS.search(obj["kind"])]
     texts = [repr(obj.get("spec") or obj.get("webhooks")) for obj in users]
     texts += [release.settings_of(w) for w in release.workloads if w not in release.behind(service)]
-    pattern = rf"(?<![\w-]){re.escape(name_of(service))}(?![\w-])"
     is_exposed = service["spec"].get("type") in {"NodePort", "LoadBalancer"}
-    return is_exposed or any(re.search(pattern, text) for text in texts)
+    return is_exposed or any(has_name(text, name_of(service)) for text in texts)

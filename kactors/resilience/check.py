@@ -1,7 +1,6 @@
 """The check of a release from its objects to its result."""
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from functools import partial
 from typing import Final
 
 import attrs
@@ -14,12 +13,12 @@ from kactors.resilience.assumptions import Assumptions
 from kactors.resilience.events import ALL_EVENTS
 from kactors.resilience.findings import Finding, findings_of
 from kactors.resilience.installation import Installation
-from kactors.resilience.intake import Intake, take_in
+from kactors.resilience.intake import Intake, InvalidObjects, take_in
 from kactors.resilience.lifecycle import Lifecycle
 from kactors.resilience.limits import Baseline, Limits, parse_accepted
 from kactors.resilience.near_misses import budget_miss, meant_budget
 from kactors.resilience.problems import Severity
-from kactors.resilience.release import template_of
+from kactors.resilience.release import Release, template_of
 from kactors.resilience.repair import Repair
 from kactors.resilience.result import Result
 from kactors.resilience.services import untested_services
@@ -90,11 +89,39 @@ class Check:
         Raises:
             InvalidScenario: an object or a setting is invalid, or there is no workload.
         """
-        minor = minor_of(self.kubernetes)
-        intake_of = partial(
-            take_in, namespace=self.namespace, minor=minor, has_programs=bool(self.images)
-        )
-        intake = intake_of(objects)
+        try:
+            intake = self._take_in(objects)
+        except InvalidObjects as problem:
+            if not self.lifecycle.is_chart:
+                raise
+            # Without these objects, events would only show the consequences of their absence.
+            refused = tuple(refusal.subject for refusal in problem.refusals)
+            warning = "no event was run, because the chart does not install"
+            intake = Intake(
+                Release((), left_out=refused), warnings=(warning,), refusals=(*problem.refusals,)
+            )
+            check = attrs.evolve(
+                self, lifecycle=Lifecycle(), assume=(), max_outage=(), max_lost=(), accept=()
+            )
+            return check._run(intake, progress, on_table)
+        if not any(workload.replicas for workload in intake.release.workloads):
+            kinds = [obj["kind"] for obj in intake.given]
+            raise InvalidScenario(
+                f"{self.name} has no Deployment, StatefulSet, DaemonSet or pod that keeps running"
+                + (f", only {listed(kinds)}" if kinds else ": it is empty")
+                + "".join(f"; {sentence}" for sentence in self.ignored)
+            )
+        return self._run(intake, progress, on_table)
+
+    def _take_in(self, objects: Iterable[Object]) -> Intake:
+        return take_in(
+            objects, namespace=self.namespace, minor=minor_of(self.kubernetes),
+            has_programs=bool(self.images), is_chart=self.lifecycle.is_chart,
+        )  # fmt: skip
+
+    def _run(
+        self, intake: Intake, progress: Progress, on_table: Callable[[Result], None]
+    ) -> Result:
         installation = self._installation(intake)
         limits = Limits.parse(self.max_outage, self.max_lost, intake.release)
         accepted = {text: parse_accepted(text, intake.release) for text in self.accept}
@@ -108,14 +135,14 @@ class Check:
             )  # fmt: skip
 
         def diagnose(trial: Trial) -> list[Finding]:
-            found = findings_of(trial, limits, has_operator=intake.has_custom_resources)
+            found = findings_of(trial, limits, has_operator=intake.release.has_operator)
             baseline = self.baseline
             for key, finding in found.items():
                 finding.is_known = bool(baseline and baseline.knows(key, finding.severity))
                 finding.is_accepted = any(map(finding.is_in, accepted.values()))
             return list(found.values())
 
-        trial = run(installation, self.events)
+        trial = run(installation, self.events) if intake.release.objects else Trial(installation)
         findings = diagnose(trial)
         repair = Repair(
             findings,
@@ -124,7 +151,7 @@ class Check:
             diagnose,
             self.events,
             progress=progress,
-            take_in=intake_of,
+            take_in=self._take_in,
             chart=self.chart,
         )
         unused = [
@@ -168,7 +195,7 @@ class Check:
             warnings=tuple(warning for warning in warnings if warning not in accepted),
             accepted_warnings=tuple(accepted),
             assumptions=(
-                *installation.assumptions.sentences(simulated),
+                *(installation.assumptions.sentences(simulated) if intake.given else ()),
                 *installation.sentences(),
                 *intake.assumptions,
             ),
@@ -179,22 +206,12 @@ class Check:
 
     def _installation(self, intake: Intake) -> Installation:
         release = intake.release
-        if not any(workload.replicas for workload in release.workloads):
-            kinds = [obj["kind"] for obj in intake.given]
-            raise InvalidScenario(
-                f"{self.name} has no Deployment, StatefulSet, DaemonSet or pod that keeps running"
-                + (f", only {listed(kinds)}" if kinds else ": it is empty")
-                + "".join(f"; {sentence}" for sentence in self.ignored)
-            )
         cluster = sized_for(release) if self.dump is None else like_dump(self.dump, release)
         topology = attrs.evolve(
             cluster.topology, kubernetes=self.kubernetes, detail=self.detail, knobs=_KNOBS
         )
         cluster = attrs.evolve(cluster, topology=topology)
-        take = partial(
-            take_in, namespace=self.namespace, minor=topology.minor, has_programs=bool(self.images)
-        )
-        lifecycle = self.lifecycle.taken_in(release.objects, lambda o: take(o).release.objects)
+        lifecycle = self.lifecycle.taken_in(intake, self._take_in)
         assumptions = Assumptions.parse(self.assume, release)
         installation = Installation(release, cluster, assumptions, lifecycle=lifecycle)
         if not self.images:

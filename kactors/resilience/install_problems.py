@@ -1,6 +1,5 @@
 """Finds the reasons for which Helm does not install a release, or fails at its hooks."""
 
-import re
 from collections.abc import Iterator
 from typing import Final
 
@@ -11,6 +10,7 @@ from kactors.plain_text import listed
 from kactors.resilience.intake import needs_of
 from kactors.resilience.patches import Change, patch_of
 from kactors.resilience.problems import INSTALL, Cause, Problem, Remedy, Severity
+from kactors.resilience.program_settings import has_name
 from kactors.resilience.release import Release, Workload, identity_of, is_stand_in, template_of
 from kactors.resilience.trial import Trial
 from kactors.scenario.manifest_files import texts_in
@@ -24,9 +24,10 @@ def install_problems(trial: Trial) -> Iterator[Problem]:
     """Yield the failures of Helm, and what would fail only with real programs or clusters."""
     installation = trial.installation
     release = installation.release
-    for event, subject, text in installation.lifecycle.refusals:
+    for event, subject, text, remedy in installation.lifecycle.refusals:
         if event == INSTALL or event in trial.kinds:
-            effect = "Helm gives up before it changes anything"
+            effect = f"helm {'install' if event == INSTALL else 'upgrade'} fails"
+            effect += f": {remedy}" if remedy else ""
             yield Problem(Severity.BROKEN, Cause.REFUSED, text, subject, event=event, effect=effect)
     for event, failure in trial.failures:
         yield from _failed(trial, event, failure)
@@ -115,10 +116,6 @@ def _earlier(missing: list[Object], user: Object) -> Remedy:
     return Remedy(f"make {_names(missing)} a hook with a lower weight", tuple(changes), caveat)
 
 
-def _mentions(text: str, obj: Object) -> bool:
-    return bool(re.search(rf"(?<![\w-]){re.escape(name_of(obj))}(?![\w-])", text))
-
-
 def _needed_hooks(trial: Trial, workload: Workload) -> Iterator[Problem]:
     """Yield what a workload needs, and is deleted before it starts or made when it is ready."""
     release, label = trial.installation.release, workload.label
@@ -140,7 +137,7 @@ def _needed_hooks(trial: Trial, workload: Workload) -> Iterator[Problem]:
     ]
     for job in late:
         name, used = _names([job.manifest]), set(map(identity_of, needs_of(job.manifest)))
-        if _mentions(waiting, job.manifest):
+        if has_name(waiting, job.label):
             reasons.append((job.manifest, f"waits for {name}, which is a post-install hook"))
         reasons += [
             (job.manifest, f"needs {_names([obj])}, which only the post-install hook {name} makes")
@@ -148,8 +145,8 @@ def _needed_hooks(trial: Trial, workload: Workload) -> Iterator[Problem]:
             if is_stand_in(obj)
             and identity_of(obj) not in used
             and release.permits(f"{obj['kind'].lower()}s", "create")
-            and _mentions(release.settings_of(job), obj)
-            and not _mentions(of_others, obj)
+            and has_name(release.settings_of(job), name_of(obj))
+            and not has_name(of_others, name_of(obj))
         ]
     for subject, reason in reasons[:1]:
         yield Problem(
@@ -183,7 +180,7 @@ def _late_services(release: Release) -> Iterator[Problem]:
         and (port.port["port"] in _DATABASE_PORTS or port.workloads[0].kind == "StatefulSet")
     ]
     for job in release.jobs:
-        named = [service for service in stores if _mentions(release.settings_of(job), service)]
+        named = [store for store in stores if has_name(release.settings_of(job), name_of(store))]
         if named and "pre-install" in phases_of(job.manifest):
             yield Problem(
                 Severity.ADVICE, Cause.HOOK_ORDER,
@@ -219,7 +216,7 @@ def _never_ready(release: Release, of_cluster: tuple[Object, ...]) -> Iterator[P
         name = wanted or default_storage_class(classes)
         known = next((c for c in classes if name_of(c) == name), None)
         is_bound = has_volumes or wanted == "" or claim["spec"].get("volumeName")
-        is_used = identity_of(claim) in used or _mentions(named, claim)
+        is_used = identity_of(claim) in used or has_name(named, name_of(claim))
         # A StatefulSet adopts a claim that has the name which it would give to one.
         is_adopted = any(
             name_of(claim).rpartition("-")[0].endswith(name_of(owner))

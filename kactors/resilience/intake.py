@@ -4,21 +4,30 @@ Objects are validated as by an API server. Those that need software which does n
 left out, and those that the release expects to exist are made up. Both are reported.
 """
 
+import re
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, Final
 
 import attrs
 
 from kactors.api.errors import ApiError, UnknownKind
+from kactors.api.features import MINOR
 from kactors.api.meta import annotations_of, name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.api.pod_counts import initial_pods
 from kactors.api.redaction import Redactor
 from kactors.api.registry import REGISTRY
-from kactors.api.releases import find_removed, public_registry
+from kactors.api.releases import (
+    FIELDS_SINCE,
+    OLDEST_MINOR,
+    find_removed,
+    later_fields,
+    public_registry,
+)
 from kactors.api.resource import Resource
 from kactors.api.schema.conform import conform
 from kactors.plain_text import listed
+from kactors.resilience.problems import INSTALL, Refusal
 from kactors.resilience.release import STAND_IN, Release, identity_of, keeps_running, template_of
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import leaves_of
@@ -40,6 +49,8 @@ _COMPLETED: Final = {
     "Service": ("spec.clusterIP", "spec.ipFamil", "spec.healthCheckNodePort"),
     "CustomResourceDefinition": ("status.",),
 }
+#: The versions of workloads that were removed before the oldest release that can be simulated.
+_BEFORE_OLDEST: Final = re.compile(r"(apps|extensions)/v1beta[12]")
 #: Kinds that only a running program gives a meaning to, and what is not tested without them.
 _NEEDS_PROGRAM: Final = {
     "APIService": "aggregated APIs were not called",
@@ -59,6 +70,14 @@ _REFERENCES: Final = {
 }  # fmt: skip
 
 
+class InvalidObjects(InvalidScenario):
+    """No API server accepts some objects; ``refusals`` has all reasons."""
+
+    def __init__(self, refusals: Sequence[Refusal]) -> None:
+        super().__init__(refusals[0].text)
+        self.refusals = refusals
+
+
 @attrs.frozen
 class Intake:
     """A release, and the differences between it and the user's objects.
@@ -67,79 +86,166 @@ class Intake:
         given: the user's objects, as they were read, but with their namespaces.
         warnings: a sentence for each part that is left out.
         assumptions: a sentence for each kind of object that was made up.
-        has_custom_resources: whether some objects are of kinds that an operator defines.
+        refusals: the objects that Helm cannot install, but that the release has in a form that
+            can be tested.
     """
 
     release: Release
-    given: tuple[Object, ...]
-    warnings: tuple[str, ...]
-    assumptions: tuple[str, ...]
-    has_custom_resources: bool
+    given: tuple[Object, ...] = ()
+    warnings: tuple[str, ...] = ()
+    assumptions: tuple[str, ...] = ()
+    refusals: tuple[Refusal, ...] = ()
 
 
 def take_in(
-    objects: Iterable[Object], *, namespace: str, minor: int, has_programs: bool = False
+    objects: Iterable[Object],
+    *,
+    namespace: str,
+    minor: int,
+    has_programs: bool = False,
+    is_chart: bool = False,
 ) -> Intake:
-    """Validate objects, and return them as a release.
+    """Validate objects, and return them as a release in today's API versions.
 
     Args:
         namespace: the namespace of objects without one.
         minor: the release of Kubernetes.
         has_programs: whether some containers are real programs, which may need CRDs and Jobs.
+        is_chart: whether an API version that the cluster lacks is a refusal instead of an error.
 
     Raises:
-        InvalidScenario: an API server would refuse an object, or the release is too large.
+        InvalidObjects: an API server would refuse an object.
+        InvalidScenario: the release is too large.
     """
-    given: dict[tuple[str, str, str], Object] = {}
-    kept: dict[tuple[str, str, str], Object] = {}
-    left_out: dict[str, list[str]] = {}
-    workloads, defined = set(), False
-    for original in objects:
-        is_old = _is_old_version(original, minor)
-        if is_old and not is_known(original["apiVersion"], original["kind"]):
-            name = f"{original['kind']} {name_of(original)}"
-            left_out.setdefault("objects in old API versions were left out", []).append(name)
-            continue
-        obj = modernised(original) if is_old else original
-        resource = _resource_of(obj)
-        located = _in_namespace(obj, namespace, resource is None or resource.namespaced)
-        name, identity = f"{obj['kind']} {name_of(obj)}", identity_of(located)
-        if identity in given and (phases_of(located) or phases_of(given[identity])):
-            located = _joined_hooks(given[identity], located)
-        elif identity in given:
-            left_out.setdefault(
-                "of several objects with the same name, the last one was used", []
-            ).append(name)
-        given[identity] = located
-        if resource is not None:
-            located, unknown = validated(located, resource, minor)
-            if unknown:
-                paths = [f"{path} of {name}" for path in unknown]
-                left_out.setdefault("unknown fields were dropped", []).extend(paths)
-        reason = _why_left_out(located, resource, has_programs, has_definitions=defined)
-        if reason is None:
-            kept[identity] = located
-            defined = defined or obj["kind"] == "CustomResourceDefinition"
-            if resource is not None and keeps_running(located):
-                workloads.add(identity)
-            _check_count(len(workloads), _WORKLOADS_MAX, "workloads")
-            _check_count(len(kept), _OBJECTS_MAX, "objects")
-        elif reason:
-            left_out.setdefault(reason, []).append(name)
-    missing = _missing_objects(list(kept.values()))
+    reader, invalid = _Reader(namespace, minor, has_programs, is_chart), []
+    for obj in objects:
+        try:
+            reader.add(obj)
+        except InvalidScenario as problem:
+            invalid.append(Refusal(INSTALL, obj, str(problem)))
+        _check_count(len(reader.workloads), _WORKLOADS_MAX, "workloads")
+        _check_count(len(reader.kept) + len(invalid), _OBJECTS_MAX, "objects")
+    if invalid:
+        raise InvalidObjects([*invalid, *reader.refusals])
+    missing = _missing_objects(list(reader.kept.values()))
     names = [f"{obj['kind']} {name_of(obj)}" for obj in missing if obj["kind"] != "Namespace"]
-    unused = tuple(obj for identity, obj in given.items() if identity not in kept)
-    release = Release((*missing, *kept.values()), left_out=unused)
+    unused = tuple(obj for identity, obj in reader.given.items() if identity not in reader.kept)
+    release = Release((*missing, *reader.kept.values()), left_out=unused)
     _check_pods(release)
     return Intake(
         release,
-        tuple(given.values()),
-        tuple(f"{reason}: {listed(names)}" for reason, names in left_out.items()),
+        tuple(reader.given.values()),
+        tuple(f"{reason}: {listed(names)}" for reason, names in reader.notes.items()),
         (f"These objects exist, though the manifests lack them: {listed(names)}.",)
         if names
         else (),
-        release.has_operator,
+        tuple(reader.refusals),
     )
+
+
+@attrs.define
+class _Reader:
+    """The objects so far, by their identities.
+
+    Attributes:
+        kept: those that are installed, with their defaults.
+        notes: the names to which each warning applies.
+    """
+
+    namespace: str
+    minor: int
+    has_programs: bool
+    is_chart: bool
+    given: dict[tuple[str, str, str], Object] = attrs.field(factory=dict)
+    kept: dict[tuple[str, str, str], Object] = attrs.field(factory=dict)
+    workloads: set[tuple[str, str, str]] = attrs.field(factory=set)
+    notes: dict[str, list[str]] = attrs.field(factory=dict)
+    refusals: list[Refusal] = attrs.field(factory=list)
+    has_definitions: bool = False
+
+    def add(self, original: Object) -> None:
+        name = f"{original['kind']} {name_of(original)}"
+        if (obj := self._converted(original, name)) is None:
+            self._note("objects in old API versions were left out", name)
+            return
+        resource = _resource_of(obj)
+        self._check_version(original, resource)
+        obj = _in_namespace(obj, self.namespace, resource is None or resource.namespaced)
+        identity = identity_of(obj)
+        if identity in self.given and (phases_of(obj) or phases_of(self.given[identity])):
+            obj = _joined_hooks(self.given[identity], obj)
+        elif identity in self.given:
+            self._note("of several objects with the same name, the last one was used", name)
+        self.given[identity] = obj
+        if resource is not None:
+            obj, unknown = validated(obj, resource, self.minor)
+            self._note_unknown(unknown, name)
+            self._note_later_fields(obj, name, resource)
+        reason = _why_left_out(
+            obj, resource, self.has_programs, has_definitions=self.has_definitions
+        )
+        if reason is None:
+            self.kept[identity] = obj
+            self.has_definitions |= obj["kind"] == "CustomResourceDefinition"
+            if resource is not None and keeps_running(obj):
+                self.workloads.add(identity)
+        elif reason:
+            self._note(reason, name)
+
+    def _note(self, warning: str, name: str) -> None:
+        self.notes.setdefault(warning, []).append(name)
+
+    def _note_unknown(self, paths: Iterable[str], name: str) -> None:
+        for path in paths:
+            self._note("unknown fields were dropped", f"{path} of {name}")
+
+    def _note_later_fields(self, obj: Object, name: str, resource: Resource) -> None:
+        warning = f"these fields worked, although Kubernetes 1.{self.minor} lacks them"
+        for plural, part in {resource.plural: obj, "pods": template_of(obj)}.items():
+            if part and plural in FIELDS_SINCE:
+                for path, _ in later_fields(plural, part, self.minor):
+                    self._note(warning, f"{path} of {name}")
+
+    def _converted(self, obj: Object, name: str) -> Object | None:
+        """Return an object in today's API version; None if it cannot be tested in that."""
+        version, kind = obj["apiVersion"], obj["kind"]
+        if is_known(version, kind) and (
+            _BEFORE_OLDEST.fullmatch(version) or find_removed(version, kind)
+        ):
+            return modernised(obj)
+        if (removed := find_removed(version, kind)) is None:
+            return obj
+        resource = removed[0]
+        if resource.conversion is None or kind == "CustomResourceDefinition":
+            self._check_version(obj, resource)
+            return None
+        try:
+            conformed = conform(resource.schema, obj, self.minor)
+        except ApiError as problem:
+            raise _invalid(obj, [str(problem)]) from None
+        self._note_unknown(map(Redactor(obj).mask, conformed.unknown), name)
+        converted = resource.conversion.to_stored(conformed.obj)
+        for webhook in converted.get("webhooks") or ():
+            webhook["sideEffects"] = "None"  # which v1 requires, and only dry runs depend on
+        return converted
+
+    def _check_version(self, obj: Object, resource: Resource | None) -> None:
+        """Object to a built-in kind in a version that the cluster does not serve."""
+        if resource is None or _is_served(obj, self.minor) or _is_never_run(obj):
+            return
+        version, newest = obj["apiVersion"], resource.api_version
+        minors = [minor for minor in range(OLDEST_MINOR, MINOR + 1) if _is_served(obj, minor)]
+        remedies = [f"use {newest}"] * (version != newest)
+        if minors:
+            remedies.append(f"give --kubernetes 1.{minors[0 if MINOR in minors else -1]}")
+        text = f"{obj['kind']}/{name_of(obj)} has an API version that 1.{self.minor} does not serve"
+        remedy = f"for {version}, {' or '.join(remedies)}"
+        if self.is_chart:
+            self.refusals.append(Refusal(INSTALL, obj, text, remedy))
+        elif MINOR not in minors:
+            raise InvalidScenario(f"{text}: {remedy}")
+        else:
+            self._note(f"these API versions worked, although 1.{self.minor} lacks them", version)
 
 
 def _joined_hooks(first: Object, second: Object) -> Object:
@@ -195,13 +301,17 @@ def validated(obj: Object, resource: Resource, minor: int) -> tuple[Object, Sequ
     except ApiError as problem:
         faults = [str(problem)]
     if faults:
-        text = Redactor(obj).mask("; ".join(faults[:5]))
-        raise InvalidScenario(f"{obj['kind']} {name_of(obj)} is invalid: {text}")
+        raise _invalid(obj, faults)
     if keeps_running(conformed.obj) and obj["spec"].get("replicas") is None:
         conformed.obj["spec"].pop("replicas", None)  # an upgrade resets only a given number
     if obj["kind"] == "Service":
         _forget_addresses(conformed.obj.setdefault("spec", {}))
     return conformed.obj, [*map(Redactor(obj).mask, conformed.unknown)] if conformed.unknown else []
+
+
+def _invalid(obj: Object, faults: Sequence[str]) -> InvalidScenario:
+    text = Redactor(obj).mask("; ".join(faults[:5]))
+    return InvalidScenario(f"{obj['kind']} {name_of(obj)} is invalid: {text}")
 
 
 def _forget_addresses(spec: Object) -> None:
@@ -212,13 +322,12 @@ def _forget_addresses(spec: Object) -> None:
         spec.pop("clusterIP", None)
 
 
-def _is_old_version(obj: Object, minor: int) -> bool:
-    """Return whether an object has a version that was removed only after a release."""
+def _is_served(obj: Object, minor: int) -> bool:
     try:
         public_registry(minor).of_object(obj)
     except UnknownKind:
         return False
-    return find_removed(obj["apiVersion"], obj["kind"]) is not None
+    return True
 
 
 def _resource_of(obj: Object) -> Resource | None:
@@ -231,11 +340,6 @@ def _resource_of(obj: Object) -> Resource | None:
         return REGISTRY.of_object(obj)
     except UnknownKind:
         pass
-    if removed := find_removed(obj["apiVersion"], obj["kind"]):
-        raise InvalidScenario(
-            f"{obj['kind']} {name_of(obj)} has the removed version {obj['apiVersion']}. "
-            f"{removed[1]}"
-        )
     group = obj["apiVersion"].rpartition("/")[0]
     if "." in group and not any(resource.group == group for resource in REGISTRY):
         return None

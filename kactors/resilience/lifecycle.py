@@ -2,14 +2,14 @@
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 import attrs
 
 from kactors.api.meta import name_of
 from kactors.api.objects import Object
-from kactors.resilience.intake import as_stored
-from kactors.resilience.problems import INSTALL
+from kactors.resilience.intake import Intake, InvalidObjects, as_stored
+from kactors.resilience.problems import INSTALL, Refusal
 from kactors.resilience.release import identity_of
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import Source, chart_at, read_source, versions_defined_by
@@ -21,14 +21,6 @@ ROLLOUT: Final = "rollout"
 UPGRADE: Final = "helm-upgrade"
 ROLLBACK: Final = "helm-rollback"
 _ABSENT: Final = object()
-
-
-class Refusal(NamedTuple):
-    """The reason for which Helm gives up in an event before it changes anything."""
-
-    event: str
-    subject: Object
-    text: str
 
 
 @attrs.frozen(eq=False, kw_only=True)
@@ -47,27 +39,39 @@ class Lifecycle:
     previous: Sequence[Object] | None = None
     refusals: Sequence[Refusal] = ()
 
-    def taken_in(
-        self, objects: Sequence[Object], take: Callable[[Sequence[Object]], Sequence[Object]]
-    ) -> "Lifecycle":
+    def taken_in(self, intake: Intake, take: Callable[[Sequence[Object]], Intake]) -> "Lifecycle":
         """Return it with valid objects, like those of the release itself.
 
         Raises:
             InvalidScenario: an object of the old release is invalid.
         """
         try:
-            previous = None if self.previous is None else take(self.previous)
+            old = None if self.previous is None else take(self.previous)
         except InvalidScenario as problem:
             raise InvalidScenario(f"--from: {problem}") from None
-        upgrades, refusals = {}, [*self.refusals]
+        upgrades, refusals = {}, [*self.refusals, *intake.refusals]
+        # Helm reads all objects of the installed release, even if the new one has replaced them.
+        refusals += [
+            Refusal(UPGRADE, subject, f"in the old release, {text}", "run helm mapkubeapis first")
+            for _, subject, text, _ in (old.refusals if old else ())
+            if not phases_of(subject) and subject["kind"] != "CustomResourceDefinition"
+        ]
         for event, given in self.upgrades.items():
+            reasons: Sequence[Refusal]
             try:
-                upgrades[event] = take(given)
-            except InvalidScenario as problem:
-                refusals.append(Refusal(event, given[0], f"in an upgrade, {problem}"))
+                upgrade = take(given)
+                upgrades[event], reasons = upgrade.release.objects, upgrade.refusals
+            except InvalidObjects as problem:
+                reasons = problem.refusals
+            refusals += [
+                reason._replace(event=event, text=f"in an upgrade, {reason.text}")
+                for reason in reasons
+                if all(reason.text != known.text for known in intake.refusals)
+            ]
         return attrs.evolve(
-            self, rendered=objects, upgrades=upgrades, previous=previous, refusals=refusals
-        )
+            self, rendered=intake.release.objects, upgrades=upgrades, refusals=refusals,
+            previous=old.release.objects if old else None,
+        )  # fmt: skip
 
     def upgraded(self, objects: Sequence[Object], event: str) -> tuple[Object, ...]:
         """Return the release's objects, which may have been patched, as an upgrade has them."""

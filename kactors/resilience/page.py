@@ -77,7 +77,7 @@ def draw(result: Result) -> str:
     )
     parts = (
         tag("header", head, class_=look),
-        _table(result),
+        _table(result) if result.workloads else "",
         *_timelines(result),
         *_findings(result),
         *_notes(result),

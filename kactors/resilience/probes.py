@@ -16,10 +16,10 @@ from kactors.resilience.assumptions import allowed_start_s
 from kactors.resilience.patches import patch_of
 from kactors.resilience.problems import Cause, Problem, Remedy, Severity
 from kactors.resilience.program_settings import is_auxiliary, settings_in
+from kactors.resilience.real_programs import PROBES
 from kactors.resilience.release import Release, Workload
 from kactors.resilience.trial import Trial
 
-_KINDS: Final = ("startupProbe", "readinessProbe", "livenessProbe")
 _LOOPBACK: Final = r"(?:127\.0\.0\.1|localhost)"
 _PORT_SETTING: Final = re.compile(
     r"(?im)^(-*(?:(?:http|server|web|app)[-_.])?(?:port|listen(?:[-_.]?(?:port|addr|address))?))"
@@ -64,7 +64,7 @@ def wrong_probes(trial: Trial, workload: Workload) -> Iterator[Problem]:
         ports = tuple(container.get("ports") or ())
         probes = [
             _Probe(workload, container, kind, action, port_of_probe(container[kind], ports) or 0)
-            for kind in _KINDS
+            for kind in PROBES
             for action in ("httpGet", "tcpSocket", "grpc")
             if action in container.get(kind, ())
         ]

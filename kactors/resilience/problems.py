@@ -1,7 +1,7 @@
 """The terms in which any part of a check reports a problem: its cause, severity and remedy."""
 
 from enum import StrEnum
-from typing import Final
+from typing import Final, NamedTuple
 
 import attrs
 
@@ -38,7 +38,7 @@ class Cause(StrEnum):
     IMMUTABLE = "immutable-field"
     DELETED = "deleted-object"
     VERSION_LABEL = "version-label"
-    NEW_SECRET = "new-secret"  # noqa: S105
+    NEW_SECRET = "new-secret"  # noqa: S105 - no password
     REPLICAS_RESET = "replicas-reset"
     NO_OVERLAP = "no-overlap"
     OLD_RELEASE = "old-release"
@@ -82,6 +82,15 @@ class Cause(StrEnum):
     DEPENDENCY = "dependency"
     LOST_NODE_CALLED = "lost-node-called"
     UNKNOWN = "unknown"
+
+
+class Refusal(NamedTuple):
+    """A reason for which Helm fails in an event, and which is known without a cluster."""
+
+    event: str
+    subject: Object
+    text: str
+    remedy: str = ""
 
 
 @attrs.frozen

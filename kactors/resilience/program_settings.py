@@ -30,6 +30,11 @@ def settings_of_pod(spec: Object, config_maps: Iterable[Object]) -> str:
     return "\n".join(lines)
 
 
+def has_name(text: str, name: str) -> bool:
+    """Return whether a text contains the name of an object, and not just as a part of another."""
+    return bool(re.search(rf"(?<![\w-]){re.escape(name)}(?![\w-])", text))
+
+
 def repository_of(container: Object) -> str:
     """Return the image of a container without its tag and its digest."""
     return re.sub(r"(:[^/]*)?(@.*)?$", "", container["image"])

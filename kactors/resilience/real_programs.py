@@ -18,7 +18,7 @@ from kactors.resilience.problems import Cause, Problem, Remedy, Severity
 from kactors.resilience.release import Release, ServicePort, Workload
 from kactors.scenario.runner.run_environment import RunEnvironment
 
-_PROBES: Final = ("startupProbe", "readinessProbe", "livenessProbe")
+PROBES: Final = ("startupProbe", "readinessProbe", "livenessProbe")
 _PATIENT: Final = {"periodSeconds": 5, "failureThreshold": 60}
 
 
@@ -59,7 +59,7 @@ def problems_of_program(
     listens = f"but its program listens at {listed(map(str, program.ports))}"
     for container in workload.spec["containers"]:
         ports = tuple(container.get("ports") or ())
-        for kind in _PROBES:
+        for kind in PROBES:
             number = port_of_probe(container.get(kind, {}), ports) or 0
             if program.ports and number > 0 and number not in program.ports:
                 title = f"the {kind} of {label} calls the port {number}, {listens}"

@@ -15,6 +15,7 @@ from kactors.plain_text import listed
 from kactors.resilience.intake import references_in
 from kactors.resilience.patches import patch_of
 from kactors.resilience.problems import Cause, Problem, Remedy, Severity
+from kactors.resilience.program_settings import has_name
 from kactors.resilience.release import Release, Workload, is_stand_in
 from kactors.scenario.manifest_files import leaves_of
 
@@ -156,7 +157,7 @@ def _may_be_created(release: Release, name: str) -> bool:
     texts += [repr(annotations_of(service)) for service in release.of_kind("Service")]
     for obj in (*release.objects, *release.left_out):
         texts += [repr(obj)] if re.search("Secret.|.Secret|Certificate|Bundle", obj["kind"]) else []
-    return any(re.search(rf"(?<![\w-]){re.escape(name)}(?![\w-])", text) for text in texts)
+    return any(has_name(text, name) for text in texts)
 
 
 def keys_of(obj: Object) -> list[str]:

@@ -18,6 +18,8 @@ def table_lines(result: Result) -> Iterator[str]:
     """Yield the answer and the table, which are known before the search for fixes."""
     yield f"{result.name}: {result.judgement.headline}"
     yield wording.answer(result)
+    if not result.workloads:
+        return
     yield ""
     yield from _aligned(_table(result, mark="*"))
     yield ""
@@ -42,7 +44,7 @@ def finding_lines(result: Result) -> Iterator[str]:
         yield from ("The values of all fixes:", *indent(values, "    ").splitlines(), "")
     if outlook := wording.outlook(result):
         yield from _wrapped(f"{outlook} --patches DIR writes the fixes.")
-    yield "Assumptions:"
+    yield from ["Assumptions:"] * bool(result.assumptions)
     for sentence in result.assumptions:
         yield from _wrapped(sentence, "- ")
     for warning in result.judgement.warnings:

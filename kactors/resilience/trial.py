@@ -72,7 +72,7 @@ class Trial:
             is_real = all(
                 self.installation.is_real(c["image"]) for c in template["spec"]["containers"]
             )
-            return is_real or "could not create a pod" in failure.text or bool(self.held(failure))
+            return is_real or failure.is_pod_refused or bool(self.held(failure))
         defined = (v for obj in self.installation.release.objects for v in versions_defined_by(obj))
         version = failure.obj["apiVersion"]
         return version in {*defined, *(resource.api_version for resource in REGISTRY)}
@@ -185,8 +185,9 @@ def _failures_in(environment: RunEnvironment) -> list[Failure]:
     failures, records = [], environment.records
     for failure in environment.admin.helm_failures:
         namespace, name, reasons = namespace_of(failure.obj), name_of(failure.obj), [failure.text]
+        refusal = ""
         if failure.reason == "hook":
-            reasons.append(not_created(records, namespace, name))
+            reasons.append(refusal := not_created(records, namespace, name))
             pods = [pod for pod in records.names("pods") if f"{pod[1]}-".startswith(f"{name}-")]
             for pod in pods[-1:]:
                 states = [change.after for change in records.history("pods", *pod) if change.after]
@@ -195,7 +196,7 @@ def _failures_in(environment: RunEnvironment) -> list[Failure]:
                 for tail in environment.logs.tails_of_pod(*pod):
                     reasons += [printable(line.text) for line in tail.lines[-_LOG_LINES:]]
         text = environment.redactor.mask(": ".join(filter(None, reasons)))
-        failures.append(attrs.evolve(failure, text=text))
+        failures.append(attrs.evolve(failure, text=text, is_pod_refused=bool(refusal)))
     environment.admin.helm_failures.clear()
     return failures
 

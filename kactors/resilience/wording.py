@@ -55,6 +55,8 @@ def answer(result: Result) -> str:
         other = " else" if kinds["accepted"] else ""
         scope = "" if _has_all_events(result.trial) else " in the events that were run"
         return f"Nothing{other} is certain to break or go down{scope}: {counts}."
+    if not result.workloads:
+        return f"The release does not install: {counts}."
     labels = {workload.label for workload in result.workloads}
     subject = f"{len(troubled)} of {len(labels)} workloads do not survive"
     if not labels.issuperset(troubled):

@@ -92,9 +92,8 @@ class Source:
 
     Attributes:
         ignored: a sentence for each part of a folder that was not read.
-        origins: the origin of each object by its kind, namespace and name.
-            The template of a packaged chart
-            has a path as if the archive were unpacked.
+        origins: the origin of each object by its kind, namespace and name. The template of a
+            packaged chart has a path as if the archive were unpacked.
     """
 
     objects: tuple[Object, ...]

@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final
 from unicodedata import normalize
 
-from kactors.api.objects import Object, field, replaced
+from kactors.api.objects import Object, deep_copy, field, replaced
 
 _RESOURCE: Final = "resource.k8s.io"
 _STORAGE: Final = "storage.k8s.io"
@@ -108,7 +108,7 @@ def _convert_workload(workload: Object) -> Object:
     labels = field(workload, "spec", "template", "metadata", "labels")
     if field(workload, "spec", "selector") or not labels:
         return workload
-    return replaced(workload, {"matchLabels": dict(labels)}, "spec", "selector")
+    return replaced(workload, {"matchLabels": deep_copy(labels)}, "spec", "selector")
 
 
 _CHOICES: Final = ("name", "exactly", "firstAvailable")

@@ -2,6 +2,7 @@
 
 from contextlib import suppress
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -14,15 +15,55 @@ from kactors.resilience.services import broken_services
 from kactors.resilience.sizing import sized_for
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import leaves_of, parse_source
-from tests.resilience.releases import MISTAKES
+from tests.resilience.releases import MISTAKES, Web
 
 VALUES = st.sampled_from([None, 0, -1, "", "x", "50%", True, [], {}, [{}], {"a": None}])
 
 
+def in_old_versions():
+    web = Web()
+    web.workload["apiVersion"] = "extensions/v1beta1"
+    del web.spec["selector"]
+    web.add("extensions/v1beta1", "Ingress", {"backend": {"serviceName": "web", "servicePort": 80}})
+    target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}
+    scaling = {"scaleTargetRef": target, "minReplicas": 3, "maxReplicas": 5}
+    web.add("autoscaling/v2beta1", "HorizontalPodAutoscaler", scaling)
+    hooks = web.add("admissionregistration.k8s.io/v1beta1", "MutatingWebhookConfiguration", None)
+    hooks["webhooks"] = [{"name": "a.example.com", "clientConfig": {"url": "https://example.com"}}]
+    return deep_copy(web.objects)
+
+
+@pytest.mark.parametrize(
+    ("minor", "refused"),
+    [
+        (20, ["Deployment", "PodDisruptionBudget"]),
+        (21, ["Deployment"]),
+        (24, ["Deployment", "Ingress", "MutatingWebhookConfiguration"]),
+    ],
+)
+def test_versions_that_the_cluster_lacks_are_refused_and_tested_in_their_present_form(
+    minor, refused
+):
+    intake = take_in(in_old_versions(), namespace="default", minor=minor, is_chart=True)
+    assert [refusal.subject["kind"] for refusal in intake.refusals] == refused
+    (ingress,) = intake.release.of_kind("Ingress")
+    assert ingress["spec"]["defaultBackend"]["service"] == {"name": "web", "port": {"number": 80}}
+    assert intake.release.workload("web").replicas == 3
+    assert intake.release.objects[-1]["webhooks"][0]["failurePolicy"] == "Ignore"
+
+
+@pytest.mark.parametrize(("minor", "count"), [(29, 1), (30, 0)])
+def test_a_field_that_the_cluster_would_drop_is_a_warning(minor, count):
+    web = Web()
+    web.container["lifecycle"] = {"preStop": {"sleep": {"seconds": 5}}}
+    warnings = take_in(deep_copy(web.objects), namespace="default", minor=minor).warnings
+    assert ["preStop.sleep of Deployment web" in text for text in warnings] == [True] * count
+
+
 @settings(max_examples=300, deadline=None)
-@given(st.sampled_from(list(MISTAKES)), st.data())
+@given(st.sampled_from(list(MISTAKES)) | st.none(), st.data())
 def test_manifests_with_any_value_in_any_field_are_taken_in_or_refused(name, data):
-    objects = MISTAKES[name].objects()
+    objects = MISTAKES[name].objects() if name else in_old_versions()
     *path, last = data.draw(st.sampled_from([path for path, _ in leaves_of(objects)]))
     owner = objects
     for key in path:
@@ -30,7 +71,7 @@ def test_manifests_with_any_value_in_any_field_are_taken_in_or_refused(name, dat
     owner[last] = deep_copy(data.draw(VALUES))
     with suppress(InvalidScenario):
         read = parse_source(as_yaml(objects).encode(), "the test").objects
-        release = take_in(read, namespace="default", minor=37).release
+        release = take_in(read, namespace="default", minor=37, is_chart=True).release
         installation = Installation(release, sized_for(release), Assumptions.parse((), release))
         list(broken_services(release, has_operator=False))
         assert len(installation.scenario.workload) >= len(release.workloads)

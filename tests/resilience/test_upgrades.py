@@ -6,13 +6,14 @@ from click.testing import CliRunner
 
 from kactors.api.objects import deep_copy
 from kactors.cli.main import main
-from kactors.resilience import wording
+from kactors.resilience import page, text, wording
 from kactors.resilience.assumptions import Assumptions
 from kactors.resilience.check import Check
 from kactors.resilience.install_problems import install_problems
 from kactors.resilience.installation import Installation
 from kactors.resilience.intake import take_in
 from kactors.resilience.lifecycle import Lifecycle, read_lifecycle
+from kactors.resilience.sarif import sarif
 from kactors.resilience.sizing import sized_for
 from kactors.resilience.trial import Trial
 from kactors.resilience.upgrade_problems import upgrade_problems
@@ -40,11 +41,12 @@ def found(result):
 
 def installation_of(objects, lifecycle=None):
     def take(given):
-        return take_in(deep_copy(list(given)), namespace="default", minor=34).release
+        return take_in(deep_copy(list(given)), namespace="default", minor=34, is_chart=True)
 
-    release = take(objects)
+    intake = take(objects)
+    release = intake.release
     lifecycle = lifecycle or Lifecycle(is_chart=True)
-    lifecycle = lifecycle.taken_in(release.objects, lambda given: take(given).objects)
+    lifecycle = lifecycle.taken_in(intake, take)
     return Installation(release, sized_for(release), Assumptions({}), lifecycle=lifecycle)
 
 
@@ -284,7 +286,7 @@ def test_a_port_that_the_new_release_lacks_is_a_warning(name, port, count):
     new = Web()
     new.objects[1]["metadata"]["name"], new.service["ports"][0]["port"] = name, port
     upgrade = Upgrade(installation_of(new.objects, Lifecycle(previous=Web().objects)))
-    assert ["lacks web.default:80" in text for text in upgrade.warnings()] == [True] * count
+    assert ["lacks web.default:80" in warning for warning in upgrade.warnings()] == [True] * count
 
 
 @pytest.mark.parametrize(("mode", "causes"), [("Once", ["hook-fails"]), ("Many", [])])
@@ -305,3 +307,22 @@ def test_the_fix_of_a_service_removes_all_its_version_labels():
     web.service["selector"] |= versions
     (problem,) = upgrade_problems(Trial(installation_of(web.objects), ["rollout"]))
     assert problem.remedy.changes[0].document["spec"]["selector"] == dict.fromkeys(versions)
+
+
+def test_each_invalid_object_of_a_chart_is_a_finding_in_every_format():
+    web = Web()
+    web.spec["replicas"], web.service["ports"][0]["port"] = -1, 0
+    result = Check(lifecycle=Lifecycle(is_chart=True), assume=["web.start=1s"]).run(web.objects)
+    assert found(result) == [("broken", "refused", "install")] * 2
+    assert (result.judgement.verdict, result.trial.runs) == ("violated", [])
+    for write_result in (page.draw, text.junit, text.markdown, sarif):
+        assert "Service web is invalid" in write_result(result)
+
+
+def test_a_removed_version_fails_the_installation_and_in_the_old_release_the_upgrade():
+    old = Web()
+    old.objects[2]["apiVersion"] = "policy/v1beta1"
+    assert without_a_run(old.objects) == ["broken refused"]
+    lifecycle = Lifecycle(previous=old.objects)
+    assert without_a_run(Web().objects, lifecycle, "rollout") == []
+    assert without_a_run(Web().objects, lifecycle, "helm-upgrade") == ["broken refused"]

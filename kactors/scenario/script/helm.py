@@ -52,6 +52,7 @@ class Failure:
         fields: the fields that the API server refuses to change.
         old: the object in the installed release, if it is refused as a change.
         missing: the objects of the release whose names a failed hook has, and that did not exist.
+        is_pod_refused: whether the API server has refused the pod of a failed hook.
     """
 
     reason: Literal["refused", "immutable", "exists", "hook", "not-ready"]
@@ -61,6 +62,7 @@ class Failure:
     fields: tuple[str, ...] = ()
     old: Object | None = attrs.field(default=None, repr=False)
     missing: tuple[Object, ...] = attrs.field(default=(), repr=False)
+    is_pod_refused: bool = False
 
 
 class HelmFailed(StepFailed):
