@@ -135,7 +135,9 @@ def _is_relative(pdb: Object) -> bool:
 def _expected(pdb: Object, pods: Sequence[Object], scale_of: ScaleOf) -> tuple[int, int, str]:
     """Return the expected number of pods, the minimum of healthy ones, and an error message."""
     most = field(pdb, "spec", "maxUnavailable")
-    least = field(pdb, "spec", "minAvailable", default=0)
+    least = field(pdb, "spec", "minAvailable")
+    if most is None and least is None:
+        return 0, 0, ""  # which allows no eviction
     if not _is_relative(pdb):
         return len(pods), least, ""
     scales: dict[str, int] = {}

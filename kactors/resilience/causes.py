@@ -163,6 +163,8 @@ def evicted_at_once(release: Release, workload: Workload, pods: int) -> int:
             ]
             total = sum(covered)
             allowed.append(total - scaled_value(spec["minAvailable"], total, round_up=True))
+        else:
+            allowed.append(0)
     return min(allowed)
 
 

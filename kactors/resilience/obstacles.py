@@ -72,7 +72,9 @@ def _jobs_in_budgets(trial: Trial, workload: Workload) -> Iterator[Problem]:
     for budget in release.budgets_of(workload):
         spec = budget["spec"]
         jobs = [j for j in release.jobs if j.kind != "Pod" and budget in release.budgets_of(j)]
-        if not jobs or ("maxUnavailable" not in spec and isinstance(spec.get("minAvailable"), int)):
+        if not jobs or (
+            "maxUnavailable" not in spec and isinstance(spec.get("minAvailable", 0), int)
+        ):
             continue
         rules = [*spec["selector"].get("matchExpressions", ())]
         rules.append({"key": "job-name", "operator": "DoesNotExist"})

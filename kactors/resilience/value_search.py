@@ -60,9 +60,7 @@ def budget_goal(release: Release, workload: Workload, spare: int) -> Goal:
 
     def is_met(new: Release) -> bool:
         same = new.workload(workload.label)
-        # A template that lacks the guessed value may leave a budget without any rule.
-        rules = [{"minAvailable", "maxUnavailable"} & {*b["spec"]} for b in new.budgets_of(same)]
-        is_valid = all(rules) and len(rules) <= 1
+        is_valid = len(new.budgets_of(same)) <= 1
         return is_valid and 1 <= evicted_at_once(new, same, same.replicas) <= max(1, spare)
 
     least = workload.replicas - 1

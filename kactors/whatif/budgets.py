@@ -47,7 +47,7 @@ def rule_of(pdb: Object) -> str:
     for name in ("minAvailable", "maxUnavailable"):
         if spec.get(name) is not None:
             return f"{name}: {spec[name]}"
-    return "minAvailable: 1"
+    return "neither minAvailable nor maxUnavailable"
 
 
 class Budgets:

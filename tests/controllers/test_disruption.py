@@ -42,6 +42,11 @@ def test_numbers_and_percentages() -> None:
     assert (empty["expectedPods"], empty["disruptionsAllowed"]) == (0, 0)
 
 
+def test_a_budget_without_a_rule_expects_no_pods_and_allows_no_eviction() -> None:
+    status = found(pdb(), healthy=2).status
+    assert (status["expectedPods"], status["disruptionsAllowed"]) == (0, 0)
+
+
 def test_what_cannot_be_told_forbids_everything() -> None:
     """Pods whose controller has no scale must not be disturbed under a percentage."""
     unknown = found(pdb(maxUnavailable=1), 10, scale=None)
