@@ -3,9 +3,10 @@
 import re
 from typing import Final
 
-from kactors.api.meta import name_of, namespace_of
+from kactors.api.meta import name_of
 from kactors.api.objects import Object
 from kactors.resilience.program_settings import elects_leader, has_name, is_auxiliary
+from kactors.resilience.references import roles_of
 from kactors.resilience.release import Release, ServicePort, Workload, identity_of
 
 _CALLERS: Final = re.compile("Ingress$|Route$|WebhookConfiguration|APIService|ResourceDefinition")
@@ -33,14 +34,7 @@ def why_not_application(release: Release, workload: Workload) -> str:
 
 def _may_hold_lease(release: Release, workload: Workload) -> bool:
     """Return whether a role of a workload's ServiceAccount names leases, and may update them."""
-    account = "ServiceAccount", workload.namespace, workload.spec.get("serviceAccountName")
-    bound = {
-        (kind, namespace_of(binding) if kind == "Role" else "", binding["roleRef"]["name"])
-        for binding in (*release.of_kind("RoleBinding"), *release.of_kind("ClusterRoleBinding"))
-        for kind in [binding["roleRef"]["kind"]]
-        for s in binding.get("subjects") or ()
-        if (s["kind"], s.get("namespace") or namespace_of(binding), s["name"]) == account
-    }
+    bound = roles_of(release, workload)
     return any(
         "leases" in rule.get("resources", ()) and {"*", "update"} & {*rule["verbs"]}
         for role in release.objects

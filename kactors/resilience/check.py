@@ -5,7 +5,7 @@ from typing import Final
 
 import attrs
 
-from kactors.api.objects import Object
+from kactors.api.objects import Object, field
 from kactors.api.releases import DEFAULT_RELEASE, minor_of
 from kactors.cluster.topology import FAST
 from kactors.plain_text import listed
@@ -105,7 +105,10 @@ class Check:
             )
             return check._run(intake, progress, on_table)
         if not any(workload.replicas for workload in intake.release.workloads):
-            kinds = [obj["kind"] for obj in intake.given]
+            kinds = [
+                obj["kind"] + " with 0 replicas" * (field(obj, "spec", "replicas") == 0)
+                for obj in intake.given
+            ]
             raise InvalidScenario(
                 f"{self.name} has no Deployment, StatefulSet, DaemonSet or pod that keeps running"
                 + (f", only {listed(kinds)}" if kinds else ": it is empty")

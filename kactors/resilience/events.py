@@ -133,7 +133,7 @@ def changes_for(upgrade: Upgrade, labels: Collection[str]) -> Iterator[Event]:
     """
     plan = _Planner(upgrade.new, dict.fromkeys(labels, ()))
     old, new = upgrade.old.release, upgrade.new.release
-    common = {(port.host, port.called_port) for port in old.ports if not port.is_broken}
+    common = {port.address for port in old.ports if not port.is_broken}
     moved = tuple(
         after.label
         for before, after in upgrade.pairs
@@ -141,7 +141,7 @@ def changes_for(upgrade: Upgrade, labels: Collection[str]) -> Iterator[Event]:
     )
     for kind in CHANGES:
         event = plan.event(kind, steps=upgrade.steps(BEGIN_S, rollback=kind == ROLLBACK))
-        calls = [calls for calls in event.scenario.calls if (calls.service, calls.port) in common]
+        calls = [c for c in event.scenario.calls if (c.service, c.port, c.protocol) in common]
         start = upgrade.scenario if kind == UPGRADE else upgrade.new.scenario
         scenario = attrs.evolve(
             start, name=kind, script=event.scenario.script, calls=calls, chaos_s=_LONGEST_S

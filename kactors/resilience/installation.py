@@ -104,10 +104,11 @@ class Installation:
             for obj in objects
             for phase in phases_of(obj)
         )
+        classes = [obj | {"allowVolumeExpansion": True} for obj in _storage_classes(objects)]
         return Scenario(
             name="release",
             topology=self.cluster.topology,
-            workload=(*node_local_dns_manifests(), *_storage_classes(objects), *objects),
+            workload=(*node_local_dns_manifests(), *classes, *objects),
             # Pods without a readiness probe are ready before they listen. Time 0 waits for them,
             # which a scenario can only do after a setup; the Namespace changes nothing.
             setup=(

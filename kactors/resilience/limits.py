@@ -110,7 +110,8 @@ def parse_accepted(setting: str, release: Release) -> tuple[str, str]:
     try:
         return release.workload(name).label if name else "", cause
     except InvalidScenario as problem:
-        if name in objects:
+        # A deleted PVC is an object of the old release.
+        if name in objects or (cause in {Cause.LOST_DATA, Cause.REFUSED} and "/" in name):
             return name, cause
         raise InvalidScenario(f"--accept {setting}: {problem}") from None
 

@@ -1,6 +1,7 @@
 """Finds the probes and the ports of a pod that contradict the rest of its manifest.
 
-Only a port name that does not exist is certain to fail. The others depend on the program.
+Only a port name that does not exist, and a probe of the node, are certain to fail. The others
+depend on the program.
 """
 
 import re
@@ -87,8 +88,9 @@ def _is_unknown(release: Release, probe: _Probe) -> bool:
     workload, number = probe.workload, probe.number
     ports, declared = release.ports_of(workload), probe.container.get("ports") or ()
     is_of_service = bool(declared) and any(port.port["port"] == number for port in ports)
+    is_behind_proxy = not declared and any(c.get("ports") for c in workload.containers)
     return number == -1 or (
-        (len(declared) == 1 or is_of_service)
+        (len(declared) == 1 or is_of_service or is_behind_proxy)
         and not workload.container_at(number, "TCP")
         and not release.mentions(workload, number)
         and not any(is_auxiliary(port) for port in declared)
@@ -161,7 +163,12 @@ def _wrong_hosts(
     if local := [p for p in probes if re.fullmatch(_LOOPBACK, p.spec.get("host", ""))]:
         title = f"{local[0].name} has the host {local[0].spec['host']}, which is the node"
         remedy = _remedy("remove the host", local, {"host": None})
-        yield _advice(Cause.LOOPBACK, workload, title, effect, remedy)
+        problem = _advice(Cause.LOOPBACK, workload, title, effect, remedy)
+        # Some network plugins forward a host port from the node's loopback address, too.
+        is_forwarded = any(
+            p.get("hostPort") for c in workload.containers for p in c.get("ports", ())
+        )
+        yield problem if is_forwarded else attrs.evolve(problem, severity=Severity.BROKEN)
     served = [port.served_by(workload) for port in release.ports_of(workload)]
     numbers = [probe.number for probe in probes] + [n for c, n in served if c is container]
     for number in dict.fromkeys(numbers):

@@ -37,6 +37,9 @@ class Cause(StrEnum):
     NEVER_READY = "never-ready"
     IMMUTABLE = "immutable-field"
     DELETED = "deleted-object"
+    LOST_DATA = "lost-data"
+    REVOKED_TOKEN = "revoked-token"  # noqa: S105 - no password
+    DUPLICATE_KEY = "duplicate-key"
     VERSION_LABEL = "version-label"
     NEW_SECRET = "new-secret"  # noqa: S105 - no password
     REPLICAS_RESET = "replicas-reset"
@@ -82,6 +85,13 @@ class Cause(StrEnum):
     DEPENDENCY = "dependency"
     LOST_NODE_CALLED = "lost-node-called"
     UNKNOWN = "unknown"
+
+
+#: The causes that may be blamed for an outage in any rollout.
+OF_ROLLOUTS: Final = (
+    Cause.STRATEGY, Cause.NO_READINESS, Cause.TOO_FEW_REPLICAS, Cause.ONE_DISK, Cause.PINNED,
+    Cause.DISK_IN_ROLLOUT, Cause.NO_ROOM_FOR_SURGE,
+)  # fmt: skip
 
 
 class Refusal(NamedTuple):

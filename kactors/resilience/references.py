@@ -175,13 +175,23 @@ def _label_of(release: Release, owner: Workload) -> str:
     return owner.label if owner in release.workloads else ""
 
 
+def roles_of(release: Release, owner: Workload) -> list[tuple[str, str, str]]:
+    """Return the identity of each role that the release grants to the pods of a workload."""
+    return [
+        (role["kind"], namespace_of(binding) if role["kind"] == "Role" else "", role["name"])
+        for binding in (*release.of_kind("RoleBinding"), *release.of_kind("ClusterRoleBinding"))
+        if (owner.namespace, _account_of(owner)) in _accounts_in(binding)
+        for role in [binding["roleRef"]]
+    ]
+
+
 def _missing_permissions(release: Release, owner: Workload) -> Iterator[Problem]:
     """Yield the binding that is meant for the pods of a workload, and gives them nothing."""
     account = (owner.namespace, _account_of(owner))
     used = {(other.namespace, _account_of(other)) for other in (*release.workloads, *release.jobs)}
     defined = {(namespace_of(obj), name_of(obj)) for obj in release.of_kind("ServiceAccount")}
     bindings = (*release.of_kind("RoleBinding"), *release.of_kind("ClusterRoleBinding"))
-    is_bound = any(account in _accounts_in(binding) for binding in bindings)
+    is_bound = bool(roles_of(release, owner))
     for binding in bindings:
         subjects = _accounts_in(binding)
         role, why = binding["roleRef"], ""

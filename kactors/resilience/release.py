@@ -239,6 +239,11 @@ class ServicePort:
             return int(self.port["port"])
         return self.served_by(self.workloads[0])[1]
 
+    @property
+    def address(self) -> tuple[str, int, str]:
+        """The host, the port and the protocol by which clients call it."""
+        return self.host, self.called_port, self.protocol
+
     def served_by(self, workload: Workload) -> tuple[Object, int]:
         """Return the container and the port that serve it; the first container if none says so."""
         number = self.target if isinstance(self.target, int) else self.port["port"]

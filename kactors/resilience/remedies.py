@@ -9,7 +9,7 @@ from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.resilience.assumptions import HOOK_S, allowed_start_s
 from kactors.resilience.causes import unprobed_containers
-from kactors.resilience.installation import SHARED_CLASS, Installation
+from kactors.resilience.installation import SHARED_CLASS, Installation, hook_seconds
 from kactors.resilience.near_misses import meant_budget, meant_spreading, own_selector
 from kactors.resilience.patches import Change, addition, deletion, patch_of
 from kactors.resilience.problems import Cause, Remedy
@@ -79,28 +79,35 @@ def _readiness_probe(installation: Installation, workload: Workload) -> Remedy |
 
 
 def _pre_stop_delay(installation: Installation, workload: Workload) -> Remedy:
-    # An existing hook of another kind is replaced: it has proved too short.
+    caveats = []
     hook: Object = {"sleep": {"seconds": HOOK_S}}
     if installation.cluster.topology.minor < _SLEEP_SINCE:
         hook = {"exec": {"command": ["sleep", str(HOOK_S)]}}
+        caveats.append("The image needs a sleep program.")
+    called = [port.served_by(workload)[0] for port in installation.release.ports_of(workload)]
     hooks = {}
-    for port in installation.release.ports_of(workload):
-        container, _ = port.served_by(workload)
+    # A hook that does more than sleep is replaced only if no other container can be to blame.
+    for container in [c for c in called if hook_seconds(c) < HOOK_S] or called:
         others = dict.fromkeys(field(container, "lifecycle", "preStop", default={}))
         hooks[container["name"]] = {"lifecycle": {"preStop": others | hook}}
+        if others:
+            caveats.append(
+                f"This replaces the hook of {container['name']}; keep what else it does."
+            )
     summary, spec = f"keep it serving for {HOOK_S} s with a preStop hook", {}
     if workload.spec["terminationGracePeriodSeconds"] <= HOOK_S:
         summary, spec = (
             f"{summary}, and a grace period that allows that",
             {"terminationGracePeriodSeconds": _GRACE_S},
         )
-    caveat = ""
     if installation.is_simulated(workload):
-        caveat = (
+        caveats.append(
             "The hook is not needed if the application keeps accepting connections for some "
             f"seconds after SIGTERM; say so with --assume NAME.stop={HOOK_S}s."
         )
-    return Remedy(summary, (_container_patch(workload, hooks, **spec),), caveat)
+    return Remedy(
+        summary, (_container_patch(workload, hooks, **spec),), " ".join(dict.fromkeys(caveats))
+    )
 
 
 # -- rollouts --------------------------------------------------------------------------------------

@@ -66,6 +66,8 @@ class Result:
             idle = f"{next(iter(trial.down))} did not come up"
         elif not trial.is_complete:
             idle = "not all events were run"
+        elif trial.runs and not any(impacts for _, impacts in trial.runs):
+            idle = "no event applied to any workload"
         coverage = Coverage(runs=len(trial.runs), idle=idle)
         return judge(
             coverage, violated=violated, interrupted=self.interrupted, warnings=self.warnings,

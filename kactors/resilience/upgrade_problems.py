@@ -1,30 +1,25 @@
 """Finds the reasons for which a release cannot be upgraded or rolled back, or suffers from it."""
 
-import re
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from kactors.api.meta import annotations_of, labels_of, name_of
+from kactors.api.meta import labels_of, name_of
 from kactors.api.objects import Object, deep_copy, field, put
 from kactors.plain_text import listed
-from kactors.resilience.intake import needs_of, references_in
+from kactors.resilience.intake import references_in
 from kactors.resilience.lifecycle import ROLLBACK, ROLLOUT, UPGRADE
 from kactors.resilience.patches import patch_of
-from kactors.resilience.problems import Cause, Problem, Remedy, Severity
-from kactors.resilience.release import Release, Workload, identity_of, is_stand_in, template_of
+from kactors.resilience.problems import OF_ROLLOUTS, Cause, Problem, Remedy, Severity
+from kactors.resilience.release import Release, Workload, identity_of, template_of
 from kactors.resilience.trial import Trial
+from kactors.resilience.upgrade_losses import losses_between, revoked_tokens
 from kactors.resilience.upgrades import Upgrade, is_upgrade_hook, upgraded
-from kactors.scenario.manifest_files import texts_in
 from kactors.scenario.script.helm import Failure, phases_of
 
 #: The labels that charts conventionally give the version of the chart or of the application.
 _VERSIONS: Final = ("helm.sh/chart", "app.kubernetes.io/version", "chart")
 #: The fields of a StatefulSet that cannot change; the API server names only its whole spec.
 _FIXED: Final = ("selector", "serviceName", "volumeClaimTemplates", "podManagementPolicy")
-_OF_ROLLOUTS: Final = (
-    Cause.STRATEGY, Cause.NO_READINESS, Cause.TOO_FEW_REPLICAS, Cause.ONE_DISK, Cause.PINNED,
-    Cause.DISK_IN_ROLLOUT, Cause.NO_ROOM_FOR_SURGE,
-)  # fmt: skip
 
 
 def upgrade_problems(trial: Trial) -> Iterator[Problem]:
@@ -44,46 +39,15 @@ def upgrade_problems(trial: Trial) -> Iterator[Problem]:
             if impact and impact.outage_s and is_upgrade_hook(workload.manifest):
                 title = f"{workload.label} is a hook, which each upgrade deletes and creates again"
                 yield _no_overlap(title, workload.manifest, workload, ROLLOUT)
+    for event in (event for event in (ROLLOUT, UPGRADE) if event in trial.columns):
+        if event in trial.kinds:
+            yield from revoked_tokens(upgraded(trial.installation, event).release, event)
     if trial.installation.lifecycle.previous is not None:
         upgrade = Upgrade(trial.installation)
         if UPGRADE in trial.kinds:
-            yield from _deleted(upgrade.old.release, upgrade.new.release)
+            yield from losses_between(upgrade.old.release, upgrade.new.release)
         for old, new in upgrade.pairs:
             yield from _between(trial, upgrade, old, new)
-
-
-def _deleted(old: Release, new: Release) -> Iterator[Problem]:
-    """Yield the objects that pods of the new release need, and that the upgrade deletes."""
-    after = {identity_of(obj): obj for obj in new.objects if not is_stand_in(obj)}
-    gone = {}
-    for obj in old.objects:
-        key, policy = identity_of(obj), annotations_of(obj).get("helm.sh/resource-policy")
-        phases = phases_of(after.get(key, obj))
-        # Helm deletes after the pre-upgrade hooks, and a claim that comes back has lost its data.
-        is_back = "post-upgrade" in phases and obj["kind"] != "PersistentVolumeClaim"
-        is_left = is_stand_in(obj) or phases_of(obj) or policy == "keep"
-        if (phases or key not in after) and not (is_back or is_left):
-            gone[key] = after.get(key, obj)
-    makers = {*texts_in(list(new.left_out))}
-    if new.permits("secrets", "create") or new.permits("configmaps", "create"):
-        makers |= {word for job in new.jobs for word in re.split(r"[^\w.-]", new.settings_of(job))}
-    for user in (*new.workloads, *(job for job in new.jobs if job.kind == "CronJob")):
-        keys = [
-            key for key in dict.fromkeys(map(identity_of, needs_of(user.manifest))) if key in gone
-        ]
-        sure = [k for k in keys if k[0] not in {"Secret", "ConfigMap"} or k[2] not in makers]
-        if keys := sure or keys:
-            names = listed(f"{kind} {name}" for kind, _, name in keys)
-            why = "has become a hook" if keys[0] in after else "is no longer in the release"
-            yield Problem(
-                Severity.BROKEN if sure else Severity.ADVICE, Cause.DELETED,
-                f"the upgrade deletes {names}, which {user.label} still needs",
-                gone[keys[0]] if keys[0] in after else user.manifest,
-                workload=user.label, event=UPGRADE, replaces=_OF_ROLLOUTS,
-                effect=f"new pods cannot start{'' if sure else ' unless a program makes it again'}:"
-                f" {keys[0][0]} {keys[0][2]} {why}, and the installed one lacks the annotation "
-                "helm.sh/resource-policy: keep",
-            )  # fmt: skip
 
 
 def _immutable(trial: Trial, event: str, failure: Failure) -> Problem:
@@ -119,7 +83,7 @@ def _immutable(trial: Trial, event: str, failure: Failure) -> Problem:
     label = workload.label if workload else ""
     return Problem(
         severity, Cause.IMMUTABLE, title, subject,
-        workload=label, event=event, effect=effect, remedy=remedy, replaces=_OF_ROLLOUTS,
+        workload=label, event=event, effect=effect, remedy=remedy, replaces=OF_ROLLOUTS,
     )  # fmt: skip
 
 
@@ -288,7 +252,7 @@ def _no_recovery(trial: Trial, workload: Workload) -> Iterator[Problem]:
 def _no_overlap(title: str, subject: Object, workload: Workload, event: str) -> Problem:
     return Problem(
         Severity.OUTAGE, Cause.NO_OVERLAP, title, subject,
-        workload=workload.label, event=event, replaces=(*_OF_ROLLOUTS, Cause.STOPS_TOO_EARLY),
+        workload=workload.label, event=event, replaces=(*OF_ROLLOUTS, Cause.STOPS_TOO_EARLY),
     )  # fmt: skip
 
 
@@ -296,6 +260,8 @@ def _between(trial: Trial, upgrade: Upgrade, old: Workload, new: Workload) -> It
     """Yield what happens to a workload because its two versions differ."""
     row, label = trial.row(new.label), new.label
     refused = [(e, identity_of(f.obj)) for e, f in trial.failures if f.reason == "immutable"]
+    common = {port.address for port in upgrade.old.release.ports}
+    common &= {port.address for port in upgrade.new.release.ports}
     for event in (event for event in (UPGRADE, ROLLBACK) if event in row):
         impact = row[event]
         is_replaced = identity_of(old.manifest) != identity_of(new.manifest)
@@ -304,6 +270,7 @@ def _between(trial: Trial, upgrade: Upgrade, old: Workload, new: Workload) -> It
         switched = [
             port.service
             for port in after.release.ports_of(new if event == UPGRADE else old)
+            if port.address in common
             if not port.service["spec"]["selector"].items() <= before.pod_labels.items()
             or (has_ports and not before.container_at(port.target, port.protocol))
         ]
@@ -327,7 +294,7 @@ def _between(trial: Trial, upgrade: Upgrade, old: Workload, new: Workload) -> It
             yield _of_old(title, new, event, (Cause.STOPS_TOO_EARLY,))
         elif event == ROLLBACK and is_slow and _start_of(old) != _start_of(new):
             title = f"a rollback brings back the old strategy, replicas or probes of {label}"
-            yield _of_old(title, new, event, _OF_ROLLOUTS)
+            yield _of_old(title, new, event, OF_ROLLOUTS)
     had = old.manifest["spec"].get("replicas", 1)
     if UPGRADE in row and new.autoscaler and "replicas" not in new.manifest["spec"] and had > 1:
         yield Problem(

@@ -10,6 +10,7 @@ from kactors.api.meta import name_of
 from kactors.api.objects import Object, deep_copy, put
 from kactors.api.patch.strategic import apply_strategic_patch
 from kactors.api.registry import REGISTRY
+from kactors.plain_text import listed
 from kactors.resilience.installation import WORKLOAD, Installation
 from kactors.resilience.lifecycle import ROLLOUT, UPGRADE, Lifecycle
 from kactors.resilience.release import (
@@ -128,9 +129,12 @@ class Upgrade:
         return attrs.evolve(self.old.scenario, workload=objects)
 
     def warnings(self) -> Iterator[str]:
-        """Yield a sentence for each port of the old release that the new one lacks."""
+        """Yield a sentence for each workload and port of the old release that the new one lacks."""
+        paired = dict(self.pairs)
+        if gone := [w.label for w in self.old.release.workloads if w not in paired]:
+            yield f"the upgrade removes {listed(gone)}, for which no outage was measured"
         new = self.new.release
-        kept = {(port.host, port.called_port, port.protocol) for port in new.all_ports}
+        kept = {port.address for port in new.all_ports}
         kept |= {
             (port.host, port.port["port"], port.protocol)
             for service in filter(new.why_not_called, new.of_kind("Service"))
@@ -138,7 +142,7 @@ class Upgrade:
             for port in [ServicePort(service, spec, ())]
         }
         for port in self.old.release.ports:
-            if not port.is_broken and (port.host, port.called_port, port.protocol) not in kept:
+            if not port.is_broken and port.address not in kept:
                 yield (
                     f"the new release lacks {port.host}:{port.called_port} ({port.protocol}), so "
                     "the upgrade was not tested with calls to it, and cuts off its clients"

@@ -192,9 +192,15 @@ def probes_with_two_schemes(web, right):
     web.container["livenessProbe"] = {"httpGet": {"port": 8080, "scheme": scheme}}
 
 
-@mistake("advice", "localhost", "which is the node")
+@mistake("broken", "localhost", "which is the node")
 def probe_of_localhost(web, right):
     web.container["readinessProbe"]["httpGet"]["host"] = "" if right else "127.0.0.1"
+
+
+@mistake("advice", "probe-port", "names the port 8081")
+def probe_that_misses_the_proxy(web, right):
+    probe = {"httpGet": {"port": 8080 if right else 8081}}
+    web.pod["containers"].append({"name": "inner", "image": "inner:1", "readinessProbe": probe})
 
 
 @mistake("advice", "localhost", "listens only on localhost")

@@ -7,6 +7,7 @@ import pytest
 from kactors.api.objects import deep_copy
 from kactors.resilience.check import Check
 from tests.resilience.releases import Web
+from tests.resilience.test_upgrades import add_job
 
 SERVER = "import socket, time; s = socket.create_server(('', 9000)); time.sleep(1e6)"
 PROGRAMS = {
@@ -27,6 +28,10 @@ def result(tmp_path_factory):
     del webs["called"].container["readinessProbe"], webs["undeclared"].container["readinessProbe"]
     webs["undeclared"].service["ports"][0]["targetPort"] = 9000
     webs["slow"].container["livenessProbe"] = {"tcpSocket": {"port": 8080}}
+    add_job(webs["called"], "migrate", hook="pre-install")
+    job = webs["called"].objects[-1]["spec"]
+    job["backoffLimit"] = 0
+    job["template"]["spec"]["containers"] = [{"name": "job", "image": "crashing"}]
     images = {name: {"command": ["python3", "-Sc", text]} for name, text in PROGRAMS.items()}
     path = tmp_path_factory.mktemp("images") / "images.yaml"
     path.write_text(json.dumps({"images": images}))
@@ -57,3 +62,9 @@ def test_a_port_at_which_a_program_listens_need_not_be_declared(result):
 
 def test_a_program_that_its_liveness_probe_kills_is_named(result):
     assert [cause for cause, _ in findings_of(result, "slow")] == ["killed-at-start"]
+
+
+def test_a_hook_that_fails_is_a_finding_with_its_log(result):
+    ((cause, title),) = findings_of(result, "Job/migrate")
+    assert cause == "hook-fails"
+    assert "cannot open settings.conf" in title

@@ -13,6 +13,7 @@ from kactors.resilience.install_problems import install_problems
 from kactors.resilience.installation import Installation
 from kactors.resilience.intake import take_in
 from kactors.resilience.lifecycle import Lifecycle, read_lifecycle
+from kactors.resilience.remedies import remedy_for
 from kactors.resilience.sarif import sarif
 from kactors.resilience.sizing import sized_for
 from kactors.resilience.trial import Trial
@@ -23,6 +24,7 @@ from kactors.scenario.manifest_rendering import ChartOptions
 from kactors.scenario.script.helm import Failure, phases_of
 from kactors.wire.yaml_writer import yaml_text
 from tests.resilience.releases import Web
+from tests.resilience.test_contradictions import add_binding
 from tests.scenario.test_helm import CHART, DEFINITION, needs_helm, plain
 from tests.scenario.test_manifest_sources import write
 
@@ -326,3 +328,64 @@ def test_a_removed_version_fails_the_installation_and_in_the_old_release_the_upg
     lifecycle = Lifecycle(previous=old.objects)
     assert without_a_run(Web().objects, lifecycle, "rollout") == []
     assert without_a_run(Web().objects, lifecycle, "helm-upgrade") == ["broken refused"]
+
+
+def between(old, new):
+    return without_a_run(new.objects, Lifecycle(previous=old.objects), "helm-upgrade")
+
+
+def test_an_upgrade_loses_the_data_of_a_dropped_claim_unless_it_is_kept():
+    old = Web()
+    old.mount("ReadWriteMany")
+    assert between(old, Web()) == ["broken lost-data"]
+    old.objects[-1]["metadata"]["annotations"] = {"helm.sh/resource-policy": "keep"}
+    assert between(old, Web()) == []
+
+
+def test_a_renamed_stateful_set_loses_its_disks():
+    old, new = Web("db"), Web("main")
+    for web in (old, new):
+        web.as_kind("StatefulSet")
+        web.spec["volumeClaimTemplates"] = [{"metadata": {"name": "data"}, "spec": CLAIM}]
+    assert (between(old, old), between(old, new)) == ([], ["broken lost-data"])
+
+
+def test_an_upgrade_without_a_common_workload_is_inconclusive():
+    result = check(Web("site"), "helm-upgrade", old=Web())
+    assert result.judgement.verdict == "inconclusive"
+    assert any("the upgrade removes web" in warning for warning in result.warnings)
+
+
+def test_a_disk_may_grow_and_a_new_protocol_loses_no_calls_but_confuses_helm():
+    old, new = Web(), Web()
+    for web in (old, new):
+        web.mount("ReadWriteMany")
+        web.service["ports"][0]["name"] = "tcp"
+    new.objects[-1]["spec"]["resources"]["requests"]["storage"] = "2Gi"
+    new.container["ports"].append({"containerPort": 80, "protocol": "UDP"})
+    new.service["ports"].append({"name": "udp", "port": 80, "protocol": "UDP"})
+    result = check(new, "helm-upgrade", old=old)
+    assert found(result) == [("broken", "duplicate-key", "helm-upgrade")]
+    assert (between(new, new), between(new, old)) == ([], ["broken duplicate-key"])
+
+
+@pytest.mark.parametrize(
+    ("hook", "problems"),
+    [("pre-install,pre-upgrade", ["outage revoked-token"]), ("pre-install", [])],
+)
+def test_an_account_that_each_upgrade_recreates_loses_its_tokens(hook, problems):
+    web = Web()
+    add_binding(web, "default")
+    web.objects[3] = plain("ServiceAccount", "web", hook=hook)
+    assert without_a_run(web.objects) == problems
+
+
+def test_the_delay_for_one_container_keeps_the_hook_of_another():
+    web = Web()
+    web.container["lifecycle"] = {"preStop": {"exec": {"command": ["quit", "--wait"]}}}
+    web.pod["containers"].append({"name": "admin", "image": "a", "ports": [{"containerPort": 81}]})
+    web.service["ports"] = [{"name": "a", "port": 8080}, {"name": "b", "port": 81}]
+    installation = installation_of(web.objects)
+    remedy = remedy_for("stops-too-early", installation, installation.release.workload("web"))
+    (container,) = remedy.changes[0].document["spec"]["template"]["spec"]["containers"]
+    assert container["name"] == "admin"
