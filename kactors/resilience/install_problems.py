@@ -14,6 +14,7 @@ from kactors.resilience.program_settings import has_name
 from kactors.resilience.release import Release, Workload, identity_of, is_stand_in, template_of
 from kactors.resilience.trial import Trial
 from kactors.scenario.manifest_files import texts_in
+from kactors.scenario.manifest_rendering import helm_major
 from kactors.scenario.script.helm import HOOK, WEIGHT, Failure, phases_of, stays, weight_of
 
 _NEVER_ENDS: Final = "helm install --wait never ends"
@@ -24,11 +25,12 @@ def install_problems(trial: Trial) -> Iterator[Problem]:
     """Yield the failures of Helm, and what would fail only with real programs or clusters."""
     installation = trial.installation
     release = installation.release
-    for event, subject, text, remedy in installation.lifecycle.refusals:
+    for event, subject, text, remedy, helm in installation.lifecycle.refusals:
         if event == INSTALL or event in trial.kinds:
             effect = f"helm {'install' if event == INSTALL else 'upgrade'} fails"
-            effect += f": {remedy}" if remedy else ""
-            yield Problem(Severity.BROKEN, Cause.REFUSED, text, subject, event=event, effect=effect)
+            effect += f" with Helm {helm}" * bool(helm) + f": {remedy}" * bool(remedy)
+            severity = Severity.ADVICE if helm and helm != helm_major() else Severity.BROKEN
+            yield Problem(severity, Cause.REFUSED, text, subject, event=event, effect=effect)
     for event, failure in trial.failures:
         yield from _failed(trial, event, failure)
     for workload in release.workloads:

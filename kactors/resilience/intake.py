@@ -14,6 +14,8 @@ from kactors.api.errors import ApiError, UnknownKind
 from kactors.api.features import MINOR
 from kactors.api.meta import annotations_of, name_of, namespace_of
 from kactors.api.objects import Object, field
+from kactors.api.patch.apply.merge import find_fault
+from kactors.api.patch.apply.shapes import shape_of
 from kactors.api.pod_counts import initial_pods
 from kactors.api.redaction import Redactor
 from kactors.api.registry import REGISTRY
@@ -111,7 +113,7 @@ def take_in(
         namespace: the namespace of objects without one.
         minor: the release of Kubernetes.
         has_programs: whether some containers are real programs, which may need CRDs and Jobs.
-        is_chart: whether an API version that the cluster lacks is a refusal instead of an error.
+        is_chart: whether to collect refusals; otherwise a removed API version is an error.
 
     Raises:
         InvalidObjects: an API server would refuse an object.
@@ -176,11 +178,14 @@ class _Reader:
             obj = _joined_hooks(self.given[identity], obj)
         elif identity in self.given:
             self._note("of several objects with the same name, the last one was used", name)
+            if obj["kind"] != "CustomResourceDefinition":
+                self._refuse(obj, "is in the chart more than once", helm=3)
         self.given[identity] = obj
         if resource is not None:
             obj, unknown = validated(obj, resource, self.minor)
             self._note_unknown(unknown, name)
             self._note_later_fields(obj, name, resource)
+            self._check_apply(obj, resource, unknown)
         reason = _why_left_out(
             obj, resource, self.has_programs, has_definitions=self.has_definitions
         )
@@ -194,6 +199,20 @@ class _Reader:
 
     def _note(self, warning: str, name: str) -> None:
         self.notes.setdefault(warning, []).append(name)
+
+    def _refuse(self, obj: Object, text: str, *, helm: int) -> None:
+        if self.is_chart and not _is_never_run(obj):
+            title = f"{obj['kind']}/{name_of(obj)} {text}"
+            self.refusals.append(Refusal(INSTALL, obj, title, helm=helm))
+
+    def _check_apply(self, obj: Object, resource: Resource, unknown: Sequence[str]) -> None:
+        """Object to what server-side apply refuses, although it could be created."""
+        if obj["kind"] == "CustomResourceDefinition":  # most of it is a schema of any content
+            return
+        if unknown:
+            self._refuse(obj, f"has the unknown field {listed(unknown)}", helm=4)
+        elif self.is_chart and (fault := find_fault(shape_of(resource.schema), obj)):
+            self._refuse(obj, f"cannot be applied: {' '.join(fault.split())}", helm=4)
 
     def _note_unknown(self, paths: Iterable[str], name: str) -> None:
         for path in paths:

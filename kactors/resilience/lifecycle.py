@@ -53,8 +53,8 @@ class Lifecycle:
         # Helm reads all objects of the installed release, even if the new one has replaced them.
         refusals += [
             Refusal(UPGRADE, subject, f"in the old release, {text}", "run helm mapkubeapis first")
-            for _, subject, text, _ in (old.refusals if old else ())
-            if not phases_of(subject) and subject["kind"] != "CustomResourceDefinition"
+            for _, subject, text, _, helm in (old.refusals if old else ())
+            if not (helm or phases_of(subject)) and subject["kind"] != "CustomResourceDefinition"
         ]
         for event, given in self.upgrades.items():
             reasons: Sequence[Refusal]

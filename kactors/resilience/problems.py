@@ -95,12 +95,18 @@ OF_ROLLOUTS: Final = (
 
 
 class Refusal(NamedTuple):
-    """A reason for which Helm fails in an event, and which is known without a cluster."""
+    """A reason for which Helm fails in an event, and which is known without a cluster.
+
+    Attributes:
+        remedy: what to do, in the imperative; may be empty.
+        helm: the only major version of Helm that fails; 0 if all do.
+    """
 
     event: str
     subject: Object
     text: str
     remedy: str = ""
+    helm: int = 0
 
 
 @attrs.frozen

@@ -16,7 +16,7 @@ from kactors.api.patch.strategic import apply_strategic_patch
 from kactors.api.registry import REGISTRY
 from kactors.resilience.findings import Finding
 from kactors.resilience.installation import Installation
-from kactors.resilience.intake import Intake, validated
+from kactors.resilience.intake import Intake, InvalidObjects, validated
 from kactors.resilience.lifecycle import UPGRADE
 from kactors.resilience.patches import Change
 from kactors.resilience.problems import INSTALL, Cause, Remedy, Severity
@@ -185,8 +185,11 @@ class Repair:
 
     def _rendered(self, source: Source) -> Release:
         """Return the release of a chart with other values, and with the patches so far."""
-        present = self._installation.release
-        release = attrs.evolve(present, objects=self.take_in(source.objects).release.objects)
+        present, intake = self._installation.release, self.take_in(source.objects)
+        known = [refusal.text for refusal in self._installation.lifecycle.refusals]
+        if refusals := [refusal for refusal in intake.refusals if refusal.text not in known]:
+            raise InvalidObjects(refusals)
+        release = attrs.evolve(present, objects=intake.release.objects)
         patches = [change for done in self.fixed if not done.values for change in done.changes]
         release = changed(release, patches, self._installation.cluster.topology.minor)
         for workload in present.workloads:

@@ -138,6 +138,15 @@ def render_chart(chart: Path, options: ChartOptions) -> bytes:
         raise InvalidScenario(text) from None
 
 
+@cache
+def helm_major() -> int:
+    """Return the major version of the user's ``helm``; 0 if it is unknown."""
+    with suppress(InvalidScenario):
+        if match := re.match(rb"v(\d+)", _output_of(["helm", "version", "--short"], Path())):
+            return int(match[1])
+    return 0
+
+
 def without_messages(output: bytes) -> bytes:
     """Return the output of helm with empty lines in place of all that is not a manifest."""
     preamble = _PREAMBLE.match(output)

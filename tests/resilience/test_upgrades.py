@@ -20,7 +20,7 @@ from kactors.resilience.trial import Trial
 from kactors.resilience.upgrade_problems import upgrade_problems
 from kactors.resilience.upgrades import Upgrade
 from kactors.scenario.manifest_files import read_source
-from kactors.scenario.manifest_rendering import ChartOptions
+from kactors.scenario.manifest_rendering import ChartOptions, helm_major
 from kactors.scenario.script.helm import Failure, phases_of
 from kactors.wire.yaml_writer import yaml_text
 from tests.resilience.releases import Web
@@ -389,3 +389,26 @@ def test_the_delay_for_one_container_keeps_the_hook_of_another():
     remedy = remedy_for("stops-too-early", installation, installation.release.workload("web"))
     (container,) = remedy.changes[0].document["spec"]["template"]["spec"]["containers"]
     assert container["name"] == "admin"
+
+
+@pytest.mark.parametrize(
+    ("fields", "copies", "severities"),
+    [
+        ({"colour": None}, 1, {3: "advice", 4: "broken"}),
+        ({"env": [{"name": "A"}] * 2}, 1, {3: "advice", 4: "broken"}),
+        ({}, 2, {3: "broken", 4: "advice"}),
+    ],
+)
+def test_what_only_one_helm_refuses_is_advice_with_the_other(
+    monkeypatch, fields, copies, severities
+):
+    web = Web()
+    web.container |= fields
+    for major, severity in severities.items():
+        monkeypatch.setattr("kactors.resilience.install_problems.helm_major", lambda m=major: m)
+        assert without_a_run([web.workload] * copies) == [f"{severity} refused"]
+
+
+@needs_helm
+def test_the_version_of_the_real_helm_is_known():
+    assert helm_major() >= 3
