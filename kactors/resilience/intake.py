@@ -53,6 +53,8 @@ _COMPLETED: Final = {
 }
 #: The versions of workloads that were removed before the oldest release that can be simulated.
 _BEFORE_OLDEST: Final = re.compile(r"(apps|extensions)/v1beta[12]")
+#: Kinds without which the rest of a chart can be tested, as their absence causes no finding.
+_DISPENSABLE: Final = ("Ingress", "IngressClass", "CronJob", "RoleBinding", "ClusterRoleBinding")
 #: Kinds that only a running program gives a meaning to, and what is not tested without them.
 _NEEDS_PROGRAM: Final = {
     "APIService": "aggregated APIs were not called",
@@ -88,8 +90,7 @@ class Intake:
         given: the user's objects, as they were read, but with their namespaces.
         warnings: a sentence for each part that is left out.
         assumptions: a sentence for each kind of object that was made up.
-        refusals: the objects that Helm cannot install, but that the release has in a form that
-            can be tested.
+        refusals: the reasons for which Helm fails, although the release can be tested.
     """
 
     release: Release
@@ -127,8 +128,10 @@ def take_in(
             invalid.append(Refusal(INSTALL, obj, str(problem)))
         _check_count(len(reader.workloads), _WORKLOADS_MAX, "workloads")
         _check_count(len(reader.kept) + len(invalid), _OBJECTS_MAX, "objects")
-    if invalid:
-        raise InvalidObjects([*invalid, *reader.refusals])
+    refusals = (*invalid, *reader.refusals)
+    for _, obj, *_ in invalid:
+        if not is_chart or obj["kind"] not in _DISPENSABLE:
+            raise InvalidObjects(refusals)
     missing = _missing_objects(list(reader.kept.values()))
     names = [f"{obj['kind']} {name_of(obj)}" for obj in missing if obj["kind"] != "Namespace"]
     unused = tuple(obj for identity, obj in reader.given.items() if identity not in reader.kept)
@@ -141,7 +144,7 @@ def take_in(
         (f"These objects exist, though the manifests lack them: {listed(names)}.",)
         if names
         else (),
-        tuple(reader.refusals),
+        refusals,
     )
 
 
@@ -180,12 +183,13 @@ class _Reader:
             self._note("of several objects with the same name, the last one was used", name)
             if obj["kind"] != "CustomResourceDefinition":
                 self._refuse(obj, "is in the chart more than once", helm=3)
-        self.given[identity] = obj
+        given = obj
         if resource is not None:
             obj, unknown = validated(obj, resource, self.minor)
             self._note_unknown(unknown, name)
             self._note_later_fields(obj, name, resource)
             self._check_apply(obj, resource, unknown)
+        self.given[identity] = given
         reason = _why_left_out(
             obj, resource, self.has_programs, has_definitions=self.has_definitions
         )

@@ -53,8 +53,10 @@ class Lifecycle:
         # Helm reads all objects of the installed release, even if the new one has replaced them.
         refusals += [
             Refusal(UPGRADE, subject, f"in the old release, {text}", "run helm mapkubeapis first")
-            for _, subject, text, _, helm in (old.refusals if old else ())
-            if not (helm or phases_of(subject)) and subject["kind"] != "CustomResourceDefinition"
+            for _, subject, text, other_version, _ in (old.refusals if old else ())
+            if other_version
+            and not phases_of(subject)
+            and subject["kind"] != "CustomResourceDefinition"
         ]
         for event, given in self.upgrades.items():
             reasons: Sequence[Refusal]

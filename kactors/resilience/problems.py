@@ -98,7 +98,7 @@ class Refusal(NamedTuple):
     """A reason for which Helm fails in an event, and which is known without a cluster.
 
     Attributes:
-        remedy: what to do, in the imperative; may be empty.
+        remedy: what to do about an API version that the cluster lacks; otherwise empty.
         helm: the only major version of Helm that fails; 0 if all do.
     """
 

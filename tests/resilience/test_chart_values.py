@@ -192,9 +192,11 @@ def test_a_chart_that_needs_only_recreate_gets_that_one_value_for_all_its_worklo
     assert "type: Recreate" in Path("fixed/manifests.yaml").read_text()
 
 
-def test_a_chart_without_the_value_gets_a_patch_that_names_the_template(chart):
+@pytest.mark.parametrize("harms", [False, True])
+def test_a_chart_without_a_harmless_value_gets_a_patch_that_names_the_template(chart, harms):
     template = chart / "templates" / "web.yaml"
-    template.write_text(WEB.replace(".Values.server.strategyType", '""'))
+    harm = '{{ if eq .Values.server.strategyType "Recreate" }}colour: red{{ end }}'
+    template.write_text(WEB + harm if harms else WEB.replace(".Values.server.strategyType", '""'))
     output, (finding,), written = rollout(chart)
     assert (finding["values"], written, finding["file"]) == (None, {}, str(template))
     assert f"No value was found for this, so change {template}:" in output

@@ -81,3 +81,11 @@ def test_manifests_with_any_value_in_any_field_are_taken_in_or_refused(name, dat
 def test_texts_in_written_manifests_are_read_back_as_they_were(text):
     obj = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}, "data": {"k": text}}
     assert parse_source(as_yaml([obj]).encode(), "the test").objects == (obj,)
+
+
+def test_a_chart_is_tested_without_its_invalid_ingress():
+    web = Web()
+    web.add("networking.k8s.io/v1", "Ingress", {"rules": None})
+    intake = take_in(deep_copy(web.objects), namespace="default", minor=37, is_chart=True)
+    assert [refusal.subject["kind"] for refusal in intake.refusals] == ["Ingress"]
+    assert (len(intake.release.objects), intake.release.left_out) == (3, ())
