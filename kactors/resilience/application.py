@@ -23,8 +23,8 @@ def why_not_application(release: Release, workload: Workload) -> str:
     called = [port.service for port in ports if not port.is_for_monitoring]
     has_lease = _may_hold_lease(release, workload)
     is_elected = elects_leader(release.settings_of(workload)) or (has_lease and not called)
-    is_used = any(_is_used(release, service) for service in called)
-    has_clients = called and (workload.kind != "Deployment" or is_used)
+    has_users = any(is_used(release, service) for service in called)
+    has_clients = called and (workload.kind != "Deployment" or has_users)
     if is_elected and not has_clients:
         return "it is a controller that elects a leader, whose work only waits"
     declared = [port for c in workload.containers for port in c.get("ports") or ()]
@@ -43,7 +43,7 @@ def _may_hold_lease(release: Release, workload: Workload) -> bool:
     )
 
 
-def _is_used(release: Release, service: Object) -> bool:
+def is_used(release: Release, service: Object) -> bool:
     """Return whether a Service is exposed, or a webhook, an Ingress or a program names it."""
     users = [obj for obj in (*release.objects, *release.left_out) if _CALLERS.search(obj["kind"])]
     texts = [repr(obj.get("spec") or obj.get("webhooks")) for obj in users]

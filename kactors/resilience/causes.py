@@ -45,7 +45,8 @@ def causes_of(
         elif state == "starting" and unprobed_containers(installation, workload):
             yield Cause.NO_READINESS
         elif state != "unreachable":
-            yield Cause.UNKNOWN
+            # Clients that have cached a pod's address still fail for a while after an outage.
+            yield from () if impact.outage_s and share is None else [Cause.UNKNOWN]
         elif share is not None:
             # No manifest keeps calls away from a lost node before Kubernetes has noticed the loss.
             yield Cause.LOST_NODE_CALLED
@@ -108,7 +109,8 @@ def _stuck_cause(installation: Installation, workload: Workload, impact: Impact)
         return Cause.DISK_IN_ROLLOUT
     has_quota = release.of_kind("ResourceQuota", workload.namespace)
     lacks_room = obstacle is Obstacle.NO_NODE or (obstacle is Obstacle.REFUSED and has_quota)
-    return Cause.NO_ROOM_FOR_SURGE if lacks_room else Cause.UNKNOWN
+    surges = workload.kind != "StatefulSet"
+    return Cause.NO_ROOM_FOR_SURGE if lacks_room and surges else Cause.UNKNOWN
 
 
 def _outage_cause(installation: Installation, workload: Workload, impact: Impact) -> Cause:

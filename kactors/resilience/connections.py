@@ -14,11 +14,11 @@ from kactors.plain_text import listed
 from kactors.resilience.network_policies import blocker_of, blocker_of_dns
 from kactors.resilience.problems import Cause, Problem, Severity
 from kactors.resilience.references import is_own_name
-from kactors.resilience.release import Release, Workload, template_of
+from kactors.resilience.release import Release, ServicePort, Workload, template_of
 
-#: A Service with its port, as in ``db:5432``, or without one, as in ``DB_HOST=db``.
+#: A Service with its port, as in ``db:5432`` or ``db-0.db:5432``, or without: ``DB_HOST=db``.
 _ADDRESS: Final = re.compile(
-    r"(?:(?<=://)|(?<![\w./$-]))(?P<name>[a-z][a-z0-9-]*)"
+    r"(?:(?<=://)|(?<![\w./$-]))(?:[a-z0-9-]+-\d+\.)??(?P<name>[a-z][a-z0-9-]*)"
     r"(?:\.(?P<namespace>[a-z0-9-]+)\.svc[a-z.]*)?:(?P<port>\d{2,5})(?![\w.-])"
     r"|(?i:host(?:name)?)\"?[=:] ?\"?(?P<host>[a-z][a-z0-9-]*)\"?$",
     re.MULTILINE,
@@ -60,17 +60,21 @@ def _of_address(
     if number and number not in numbers and is_proxied:
         title = f"{start} {name}:{number}, but that Service has only {listed(map(str, numbers))}"
         yield _advice(Cause.ADDRESS, title, caller.manifest, caller)
-    for port in release.ports:
-        is_meant = port.port["port"] == number if number else len(numbers) == 1
-        if port.service is services[name] and is_meant and not port.is_broken:
-            callee = port.workloads[0]
+    blocked = [port.port for port in release.ports if port.is_broken]  # `services` reports these
+    for entry in spec.get("ports") or ():
+        is_meant = entry["port"] == number if number else len(numbers) == 1
+        if not is_meant or any(entry is other for other in blocked):
+            continue
+        for callee in release.behind(services[name])[:1]:
+            port = ServicePort(services[name], entry, (callee,))
             target = port.served_by(callee)[1], port.protocol
             policies = release.of_kind("NetworkPolicy")
             policy = blocker_of(policies, _pod_of(caller), _pod_of(callee), target)
-            if policy and callee is not caller:
+            has_peers = port.is_headless and caller.replicas > 1
+            if policy and (callee is not caller or has_peers):
                 title = (
                     f"the NetworkPolicy {name_of(policy)} keeps {caller.label} from calling "
-                    f"Service {name}, which its settings name"
+                    f"Service {name} at the port {entry['port']}, which its settings name"
                 )
                 yield _advice(Cause.POLICY_BLOCKS, title, policy, caller)
 

@@ -9,12 +9,18 @@ from kactors.api.volume_binding import default_storage_class
 from kactors.plain_text import listed
 from kactors.resilience.intake import needs_of
 from kactors.resilience.patches import Change, patch_of
-from kactors.resilience.problems import INSTALL, Cause, Problem, Remedy, Severity
+from kactors.resilience.problems import (
+    INSTALL,
+    Cause,
+    Problem,
+    Remedy,
+    Severity,
+    severity_with_helm,
+)
 from kactors.resilience.program_settings import has_name
 from kactors.resilience.release import Release, Workload, identity_of, is_stand_in, template_of
 from kactors.resilience.trial import Trial
 from kactors.scenario.manifest_files import texts_in
-from kactors.scenario.manifest_rendering import helm_major
 from kactors.scenario.script.helm import HOOK, WEIGHT, Failure, phases_of, stays, weight_of
 
 _NEVER_ENDS: Final = "helm install --wait never ends"
@@ -29,7 +35,7 @@ def install_problems(trial: Trial) -> Iterator[Problem]:
         if event == INSTALL or event in trial.kinds:
             effect = f"helm {'install' if event == INSTALL else 'upgrade'} fails"
             effect += f" with Helm {helm}" * bool(helm) + f": {remedy}" * bool(remedy)
-            severity = Severity.ADVICE if helm and helm != helm_major() else Severity.BROKEN
+            severity = severity_with_helm(helm)
             yield Problem(severity, Cause.REFUSED, text, subject, event=event, effect=effect)
     for event, failure in trial.failures:
         yield from _failed(trial, event, failure)

@@ -153,7 +153,7 @@ def _idle_autoscalers(release: Release) -> Iterator[Problem]:
         if (
             scaled is None
             and wanted not in names
-            and target["kind"] in {"Deployment", "StatefulSet"}
+            and target["kind"].lower().rstrip("s") in {"deployment", "statefulset", "daemonset"}
         ):
             near = get_close_matches(wanted, names, n=1)
             why = f"scales {wanted}, but the release has only {near[0]}" if near else ""

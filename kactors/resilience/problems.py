@@ -7,6 +7,7 @@ import attrs
 
 from kactors.api.objects import Object
 from kactors.resilience.patches import Change
+from kactors.scenario.manifest_rendering import helm_major
 
 #: The name of the phase before all events.
 INSTALL: Final = "install"
@@ -92,6 +93,11 @@ OF_ROLLOUTS: Final = (
     Cause.STRATEGY, Cause.NO_READINESS, Cause.TOO_FEW_REPLICAS, Cause.ONE_DISK, Cause.PINNED,
     Cause.DISK_IN_ROLLOUT, Cause.NO_ROOM_FOR_SURGE,
 )  # fmt: skip
+
+
+def severity_with_helm(major: int) -> Severity:
+    """Return the severity of a failure in one major version of Helm, or with 0 in all."""
+    return Severity.ADVICE if major and major != helm_major() else Severity.BROKEN
 
 
 class Refusal(NamedTuple):

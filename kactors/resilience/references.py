@@ -124,23 +124,26 @@ def _missing_objects(release: Release, owner: Workload) -> Iterator[Problem]:
         resource = f"{kind.lower()}s"
         users = [other.spec for other in owners] + release.of_kind("Ingress")
         used = [v for path, v in leaves_of(users) if _USES[kind].search(".".join(map(str, path)))]
-        twins = [
+        unused = [
             obj
             for obj in objects
             if not is_stand_in(obj)
             and {*keys} <= {*keys_of(obj)}
             and (namespace_of(obj) != owner.namespace) == (name_of(obj) == name)
             and (name_of(obj) == name or name_of(obj) not in used)
-            and _is_alike(name, name_of(obj))
         ]
+        twins = [obj for obj in unused if _is_alike(name, name_of(obj))]
+        # An account has no use but for pods.
+        spares = twins or (unused if kind == "ServiceAccount" else [])
         is_own = is_own_name(release, name)
-        if release.permits(resource, "create") or not (twins or is_own):
+        if release.permits(resource, "create") or not (spares or is_own):
             continue
         title = f"{owner.label} needs {kind} {name}, which the release lacks"
-        if twins:
-            title += f"; it has {name_of(twins[0])}"
-            is_moved = name_of(twins[0]) == name
-            title += f" in {namespace_of(twins[0])}" if is_moved else ", which no pod uses"
+        for spare in spares[:1]:
+            title += f"; it has {name_of(spare)}"
+            title += (
+                f" in {namespace_of(spare)}" if name_of(spare) == name else ", which no pod uses"
+            )
         # No pod has to name an object that a program reads through the API.
         is_sure = twins and is_own and (keys or not release.permits(resource, "get"))
         yield Problem(

@@ -137,7 +137,10 @@ def _recreate(installation: Installation, workload: Workload) -> Remedy | None:
     if workload.replicas > 1:  # these would still have to share a node
         return _shared_volume(installation, workload)
     patch = {"spec": {"strategy": {"type": "Recreate", "rollingUpdate": None}}}
-    caveat = "The rollout then ends, at the price of a short outage."
+    caveat = (
+        "The rollout then ends, at the price of a short outage. Helm 4 needs --server-side=false "
+        "for the upgrade that makes this change."
+    )
     return Remedy("use the strategy Recreate", (patch_of(workload.manifest, patch),), caveat)
 
 
@@ -252,7 +255,10 @@ def _spread(installation: Installation, workload: Workload) -> Remedy | None:
     change = _pod_patch(workload, {"topologySpreadConstraints": [*kept, constraint]})
     caveat = "The scheduler usually spreads pods by itself, but not when other nodes are full."
     if workload.manifest["spec"].get("volumeClaimTemplates"):
-        caveat += " Volumes that exist already stay in their zones, and their pods with them."
+        caveat += (
+            " In an installed release, first move volumes that share a zone, or their pods stay "
+            "Pending."
+        )
     return Remedy(f"spread the pods over {'zones' if key == ZONE else 'nodes'}", (change,), caveat)
 
 

@@ -231,7 +231,8 @@ class Repair:
     def _culprits(self, trouble: Finding, batch: Sequence[Finding]) -> list[Finding]:
         """Return the findings whose fixes have caused a new one, and not merely uncovered it."""
         # The causes that any rollout has, such as a lack of replicas, come without a problem.
-        is_of_helm = INSTALL in trouble.events or (UPGRADE in trouble.events and trouble.problem)
+        is_unusual = trouble.problem or trouble.severity is Severity.BROKEN
+        is_of_helm = INSTALL in trouble.events or (UPGRADE in trouble.events and is_unusual)
         was_masked = trouble.cause not in {Cause.DELETED, Cause.IMMUTABLE} and any(
             fixed.workload == trouble.workload and INSTALL in fixed.events for fixed in batch
         )

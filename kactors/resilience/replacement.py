@@ -9,10 +9,11 @@ from kactors.api.meta import name_of
 from kactors.api.objects import field
 from kactors.controllers.deployment.rolling import limits_of
 from kactors.node.claimed_volumes import claims_of
-from kactors.resilience.installation import hook_seconds
+from kactors.resilience.installation import Installation, hook_seconds
 from kactors.resilience.patches import patch_of
 from kactors.resilience.problems import Cause, Problem, Remedy, Severity
 from kactors.resilience.release import HOSTNAME, REQUIRED, Release, Workload, is_stand_in
+from kactors.resilience.remedies import remedy_for
 from kactors.resilience.trial import Trial
 
 
@@ -26,7 +27,7 @@ def hindered_replacements(trial: Trial, workload: Workload) -> Iterator[Problem]
         return
     yield from _short_grace_period(workload)
     if _needs_surge(workload):
-        yield from _unknown_volume(release, workload)
+        yield from _unknown_volume(trial.installation, workload)
         if not trial.installation.cluster.is_given:
             yield from _spare_node(workload)
 
@@ -39,22 +40,20 @@ def _needs_surge(workload: Workload) -> bool:
     return not limits_of({"spec": spec | {"replicas": workload.replicas}}).max_unavailable
 
 
-def _unknown_volume(release: Release, workload: Workload) -> Iterator[Problem]:
+def _unknown_volume(installation: Installation, workload: Workload) -> Iterator[Problem]:
+    release = installation.release
     used = [claim for _, claim in claims_of({"metadata": {}, "spec": workload.spec})]
     claims = filter(is_stand_in, release.of_kind("PersistentVolumeClaim", workload.namespace))
     # Whoever gives one volume to several replicas knows that it can be shared.
     names = [name for name in map(name_of, claims) if name in used and workload.replicas == 1]
     for name in names[:1]:
-        strategy = {"type": "Recreate", "rollingUpdate": None}
-        change = patch_of(workload.manifest, {"spec": {"strategy": strategy}})
-        caveat = "Each rollout is then a short outage. A ReadWriteMany volume needs no change."
         yield Problem(
             Severity.ADVICE, Cause.DISK_IN_ROLLOUT,
             f"a new pod of {workload.label} cannot get the volume {name} while the old one has it, "
             "if that PVC, which the release lacks, is ReadWriteOnce",
             workload.manifest, workload=workload.label, event="rollout",
             effect="a rollout to another node then never ends",
-            remedy=Remedy("use the strategy Recreate", (change,), caveat),
+            remedy=remedy_for(Cause.DISK_IN_ROLLOUT, installation, workload),
         )  # fmt: skip
 
 

@@ -10,6 +10,7 @@ import attrs
 from kactors.api.meta import annotations_of, name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.plain_text import listed
+from kactors.resilience.application import is_used
 from kactors.resilience.patches import patch_of
 from kactors.resilience.problems import Cause, Problem, Remedy, Severity
 from kactors.resilience.program_settings import is_auxiliary, repository_of
@@ -39,6 +40,7 @@ def broken_services(
     for service in release.of_kind("Service"):
         if release.behind(service):
             yield from _unready_addresses(release, service)
+            yield from _missed_namesake(release, service)
         elif not has_operator and not _labels_at_run_time(release, service):
             yield from _without_pods(release, service)
 
@@ -150,12 +152,18 @@ def _with_strays(port: ServicePort, stray: Workload, why: str = "") -> Problem:
 
 
 def _with_wrong_policy(release: Release, port: ServicePort, *, is_spare: bool) -> Iterator[Problem]:
-    """Yield the policy that admits other ports. One that admits nothing is meant to be added to."""
+    """Yield the policy that blocks a port.
+
+    One that admits nothing, or only other ports of the pods, may be meant to be added to. It counts
+    only if the release itself exposes or calls the Service.
+    """
+    is_needed = not port.is_for_monitoring and is_used(release, port.service)
     workload = port.workloads[0]
     number = port.served_by(workload)[1]
     for policy in release.of_kind("NetworkPolicy", workload.namespace):
         rules = field(policy, "spec", "ingress", default=[])
-        if not rules or not workload.is_selected_by(policy["spec"].get("podSelector") or {}):
+        is_selected = workload.is_selected_by(policy["spec"].get("podSelector") or {})
+        if not is_selected or "Ingress" not in policy["spec"]["policyTypes"]:
             continue
         entries = [entry for rule in rules for entry in rule.get("ports") or ()]
         unused = [
@@ -163,24 +171,29 @@ def _with_wrong_policy(release: Release, port: ServicePort, *, is_spare: bool) -
             for entry in entries
             if not workload.container_at(entry.get("port", 0), entry.get("protocol", "TCP"))
         ]
-        if not entries or (is_spare and not unused):
+        if not is_needed and (not entries or (is_spare and not unused)):
             continue
-        wrong, right = (unused or entries)[0], {"port": number, "protocol": port.protocol}
-        kept = [right] if unused else [wrong, right]
-        fixed = [
-            rule | {"ports": [p for p in rule["ports"] if p is not wrong] + kept}
-            if any(p is wrong for p in rule.get("ports") or ())
-            else rule
-            for rule in rules
-        ]
-        change = patch_of(policy, {"spec": {"ingress": fixed}})
-        admitted = listed(str(entry.get("port", entry.get("protocol"))) for entry in entries)
+        remedy = None
+        for wrong in (unused or entries)[:1]:
+            right = {"port": number, "protocol": port.protocol}
+            kept = [right] if unused else [wrong, right]
+            fixed = [
+                rule | {"ports": [p for p in rule["ports"] if p is not wrong] + kept}
+                if any(p is wrong for p in rule.get("ports") or ())
+                else rule
+                for rule in rules
+            ]
+            change = patch_of(policy, {"spec": {"ingress": fixed}})
+            remedy = Remedy(f"admit the port {number}", (change,))
+        admitted = [f"{entry.get('port', 'any')}/{entry['protocol']}" for entry in entries]
+        is_sure = not is_spare and (unused or is_needed)
         yield Problem(
-            Severity.OUTAGE if unused and not is_spare else Severity.ADVICE, Cause.POLICY_BLOCKS,
-            f"the NetworkPolicy {name_of(policy)} admits the port {admitted}, but Service "
-            f"{name_of(port.service)} sends calls to the port {number} of {workload.label}",
-            policy, workload=workload.label, effect="no call gets through",
-            remedy=Remedy(f"admit the port {number}", (change,)),
+            Severity.OUTAGE if is_sure else Severity.ADVICE, Cause.POLICY_BLOCKS,
+            f"the NetworkPolicy {name_of(policy)} admits "
+            f"{f'the port {listed(admitted)}' if admitted else 'nothing'}, but Service "
+            f"{name_of(port.service)} sends calls to the port {number}/{port.protocol} of "
+            f"{workload.label}",
+            policy, workload=workload.label, effect="no call gets through", remedy=remedy,
         )  # fmt: skip
 
 
@@ -236,6 +249,24 @@ def _unready_addresses(release: Release, service: Object) -> Iterator[Problem]:
         Severity.ADVICE, Cause.UNREADY, title, service, workload=workload.label, effect=effect,
         remedy=remedy,
     )  # fmt: skip
+
+
+def _missed_namesake(release: Release, service: Object) -> Iterator[Problem]:
+    """Yield the Service that leads to other pods than those of the workload with its name."""
+    behind, name = release.behind(service), name_of(service)
+    for workload in release.workloads:
+        is_namesake = (workload.namespace, name_of(workload.manifest)) == (
+            namespace_of(service),
+            name,
+        )
+        is_uncalled = is_namesake and workload not in behind and not release.ports_of(workload)
+        if is_uncalled and workload.replicas and workload.containers[0].get("ports"):
+            yield Problem(
+                Severity.ADVICE, Cause.SELECTOR,
+                f"Service {name} selects the pods of {behind[0].label}, and not those of the "
+                f"{workload.kind} with its name",
+                service, workload=workload.label, effect="its calls may go to the wrong program",
+            )  # fmt: skip
 
 
 def _without_pods(release: Release, service: Object) -> Iterator[Problem]:

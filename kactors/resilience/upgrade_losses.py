@@ -4,15 +4,15 @@ Simulated containers would miss none of these, so they are read from the two rel
 """
 
 import re
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Iterator
 
 from kactors.api.meta import annotations_of, name_of
-from kactors.api.objects import Object
+from kactors.api.objects import Object, field
 from kactors.plain_text import listed
 from kactors.resilience.intake import needs_of
 from kactors.resilience.lifecycle import UPGRADE
-from kactors.resilience.problems import OF_ROLLOUTS, Cause, Problem, Severity
+from kactors.resilience.problems import OF_ROLLOUTS, Cause, Problem, Severity, severity_with_helm
 from kactors.resilience.program_settings import repository_of
 from kactors.resilience.references import roles_of
 from kactors.resilience.release import Release, identity_of, is_stand_in, template_of
@@ -88,7 +88,7 @@ def _lost_data(old: Release, new: Release, gone: Objects) -> Iterator[Problem]:
                         Severity.BROKEN, Cause.LOST_DATA,
                         f"{heir.label} replaces StatefulSet {before.label}, and gets other PVCs",
                         heir.manifest, workload=heir.label, event=UPGRADE,
-                        effect="its pods start with empty disks",
+                        effect="its pods start with empty disks, while the old PVCs stay unused",
                     )  # fmt: skip
 
 
@@ -97,27 +97,30 @@ def _duplicate_keys(old: Object, new: Object) -> Iterator[Problem]:
 
     Source: kubernetes apimachinery pkg/util/strategicpatch/patch.go, ``diffListsOfMaps``.
     """
-    before, after = Counter(_merge_keys(old)), Counter(_merge_keys(new))
-    for key in (key for key in before if after[key] not in {0, before[key]}):
-        is_added = after[key] > before[key]
-        yield Problem(
-            Severity.BROKEN if new["kind"] == "Service" else Severity.ADVICE, Cause.DUPLICATE_KEY,
-            f"the upgrade {'adds' if is_added else 'removes'} one of several entries for {key} in "
-            f"{new['kind']} {name_of(new)}",
-            new, event=UPGRADE,
-            effect="Helm 3 cannot tell them apart, and "
-            + ("keeps only one" if is_added else "may remove both, or fail"),
-        )  # fmt: skip
+    after = _items_by_key(new)
+    for key, items in _items_by_key(old).items():
+        if after.get(key, items) != items and (items[1:] or after[key][1:]):
+            yield Problem(
+                severity_with_helm(3) if new["kind"] == "Service" else Severity.ADVICE,
+                Cause.DUPLICATE_KEY,
+                f"the upgrade changes one of several entries for {key} in {new['kind']} "
+                f"{name_of(new)}",
+                new, event=UPGRADE,
+                effect="Helm 3 cannot tell them apart, and may change or remove the wrong one, "
+                "which the table does not show",
+            )  # fmt: skip
 
 
-def _merge_keys(obj: Object) -> Iterator[str]:
-    if obj["kind"] == "Service":
-        yield from (f"the port {port['port']}" for port in obj["spec"].get("ports") or ())
-    elif template := template_of(obj):
-        for container in template["spec"]["containers"]:
-            names = [f"port {port['containerPort']}" for port in container.get("ports") or ()]
-            names += [f"variable {variable['name']}" for variable in container.get("env") or ()]
-            yield from (f"the {name} of container {container['name']}" for name in names)
+def _items_by_key(obj: Object) -> dict[str, list[Object]]:
+    """Return the ports and variables of an object by their merge keys, in words."""
+    items = defaultdict(list)
+    for port in field(obj, "spec", "ports", default=()) if obj["kind"] == "Service" else ():
+        items[f"the port {port['port']}"].append(port)
+    for container in field(template_of(obj) or {}, "spec", "containers", default=()):
+        for part, noun, key in (("ports", "port", "containerPort"), ("env", "variable", "name")):
+            for item in container.get(part) or ():
+                items[f"the {noun} {item[key]} of container {container['name']}"].append(item)
+    return items
 
 
 def revoked_tokens(release: Release, event: str) -> Iterator[Problem]:

@@ -6,6 +6,7 @@ from typing import Final
 from kactors.api.meta import labels_of, name_of
 from kactors.api.objects import Object, deep_copy, field, put
 from kactors.plain_text import listed
+from kactors.resilience.application import why_not_application
 from kactors.resilience.intake import references_in
 from kactors.resilience.lifecycle import ROLLBACK, ROLLOUT, UPGRADE
 from kactors.resilience.patches import patch_of
@@ -48,6 +49,7 @@ def upgrade_problems(trial: Trial) -> Iterator[Problem]:
             yield from losses_between(upgrade.old.release, upgrade.new.release)
         for old, new in upgrade.pairs:
             yield from _between(trial, upgrade, old, new)
+            yield from _leftover_strategy(old, new) if UPGRADE in trial.kinds else ()
 
 
 def _immutable(trial: Trial, event: str, failure: Failure) -> Problem:
@@ -217,6 +219,7 @@ def _reset_replicas(trial: Trial, workload: Workload) -> Iterator[Problem]:
     if impact is not None and replicas < workload.replicas:
         least = min(second.serving for second in impact.seconds)
         effect, is_lower = f"the serving pods drop from {workload.replicas} to {least}", True
+    is_lower = is_lower and not why_not_application(trial.installation.release, workload)
     change = patch_of(workload.manifest, {"spec": {"replicas": None}})
     caveat = "The upgrade that removes the field scales to one pod for a moment."
     yield Problem(
@@ -302,6 +305,21 @@ def _between(trial: Trial, upgrade: Upgrade, old: Workload, new: Workload) -> It
             f"the upgrade removes the replicas of {label}, which resets them from {had} to 1",
             new.manifest, workload=label, event=UPGRADE,
             effect="one pod is left until the autoscaler notices",
+        )  # fmt: skip
+
+
+def _leftover_strategy(old: Workload, new: Workload) -> Iterator[Problem]:
+    """Yield the change to Recreate, for which server-side apply keeps defaults that nobody owns."""
+    limits = field(old.manifest, "spec", "strategy", "rollingUpdate", default={})
+    is_recreated = field(new.manifest, "spec", "strategy", "type") == "Recreate"
+    is_same = identity_of(old.manifest) == identity_of(new.manifest)
+    if is_same and is_recreated and "25%" in limits.values():
+        yield Problem(
+            Severity.ADVICE, Cause.REFUSED,
+            f"the upgrade changes the strategy of {new.label} to Recreate",
+            new.manifest, workload=new.label, event=UPGRADE,
+            effect="Helm 4 fails, as the default rollingUpdate stays, unless it is given "
+            "--server-side=false",
         )  # fmt: skip
 
 

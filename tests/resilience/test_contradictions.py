@@ -203,6 +203,39 @@ def probe_that_misses_the_proxy(web, right):
     web.pod["containers"].append({"name": "inner", "image": "inner:1", "readinessProbe": probe})
 
 
+@mistake("advice", "missing-object", "it has web, which no pod uses")
+def account_of_the_user_beside_an_unused_one(web, right):
+    add(web, "v1", "ServiceAccount", "sso" if right else "web")
+    web.pod["serviceAccountName"] = "sso"
+
+
+@mistake("advice", "autoscaler-idle", "has only Deployment web")
+def autoscaler_of_a_misspelt_kind(web, right):
+    web.autoscale(2)
+    web.objects[-1]["spec"]["scaleTargetRef"]["kind"] = "Deployment" if right else "deployment"
+
+
+@mistake("advice", "service-selector", "not those of the Deployment with its name")
+def service_with_a_copied_selector(web, right):
+    web.objects += Web("api").objects
+    web.service["selector"]["app"] = "web" if right else "api"
+
+
+@mistake("outage", "network-policy", "admits nothing")
+def exposed_service_behind_a_closed_policy(web, right):
+    web.service["type"] = "ClusterIP" if right else "LoadBalancer"
+    web.add("networking.k8s.io/v1", "NetworkPolicy", {"podSelector": {}})
+
+
+@mistake("advice", "network-policy", "Service peers at the port 9093")
+def policy_between_peers(web, right):
+    peers = {"clusterIP": "None", "publishNotReadyAddresses": True, "ports": [{"port": 9093}]}
+    web.add("v1", "Service", web.service | peers, "peers")
+    web.container["args"] = ["--voters=0@web-0.peers.default.svc.cluster.local:9093"]
+    rule = {"ports": [{"port": 8080}, *[{"port": 9093}] * right]}
+    web.add("networking.k8s.io/v1", "NetworkPolicy", {"podSelector": {}, "ingress": [rule]})
+
+
 @mistake("advice", "localhost", "listens only on localhost")
 def server_on_localhost(web, right):
     web.container["args"] = ["--listen-address", f"{'0.0.0.0' if right else '127.0.0.1'}:8080"]

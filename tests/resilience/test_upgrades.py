@@ -356,7 +356,8 @@ def test_an_upgrade_without_a_common_workload_is_inconclusive():
     assert any("the upgrade removes web" in warning for warning in result.warnings)
 
 
-def test_a_disk_may_grow_and_a_new_protocol_loses_no_calls_but_confuses_helm():
+def test_a_disk_may_grow_and_a_new_protocol_loses_no_calls_but_confuses_helm(monkeypatch):
+    monkeypatch.setattr("kactors.resilience.problems.helm_major", lambda: 3)
     old, new = Web(), Web()
     for web in (old, new):
         web.mount("ReadWriteMany")
@@ -367,6 +368,8 @@ def test_a_disk_may_grow_and_a_new_protocol_loses_no_calls_but_confuses_helm():
     result = check(new, "helm-upgrade", old=old)
     assert found(result) == [("broken", "duplicate-key", "helm-upgrade")]
     assert (between(new, new), between(new, old)) == ([], ["broken duplicate-key"])
+    old.service["ports"].append(new.service["ports"][1] | {"targetPort": 81})
+    assert between(old, new) == ["broken duplicate-key"]
 
 
 @pytest.mark.parametrize(
@@ -405,10 +408,29 @@ def test_what_only_one_helm_refuses_is_advice_with_the_other(
     web = Web()
     web.container |= fields
     for major, severity in severities.items():
-        monkeypatch.setattr("kactors.resilience.install_problems.helm_major", lambda m=major: m)
+        monkeypatch.setattr("kactors.resilience.problems.helm_major", lambda m=major: m)
         assert without_a_run([web.workload] * copies) == [f"{severity} refused"]
 
 
 @needs_helm
 def test_the_version_of_the_real_helm_is_known():
     assert helm_major() >= 3
+
+
+def test_helm_4_cannot_leave_a_rolling_update_with_default_limits():
+    old, new = Web(), Web()
+    new.spec["strategy"] = {"type": "Recreate"}
+    assert between(old, new) == ["advice refused"]
+    old.roll(maxSurge=1, maxUnavailable=0)
+    assert between(old, new) == []
+
+
+def test_a_spread_that_strands_the_pods_of_installed_disks_is_not_verified():
+    db = Web("db")
+    db.as_kind("StatefulSet")
+    db.spec["volumeClaimTemplates"] = [{"metadata": {"name": "data"}, "spec": CLAIM}]
+    db.pod["tolerations"] = [{"key": "node.kubernetes.io/unreachable", "operator": "Exists"}]
+    del db.pod["topologySpreadConstraints"]
+    spread, stuck = check(db, "node-loss", "helm-upgrade", old=db, fixes=True).findings
+    assert (spread.cause, spread.verified, spread.brings) == ("not-spread", False, stuck)
+    assert stuck.cause != "no-room-for-surge"
