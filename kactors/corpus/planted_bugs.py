@@ -6,7 +6,6 @@ the oracle that it violates. A bug is *caught* if some seed violates exactly tha
 can be shrunk, its replay file fails again each time, and the same file passes without the bug.
 """
 
-import os
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager
 from itertools import islice
@@ -26,6 +25,7 @@ from kactors.scenario.runner.run import Options, run
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.storms.selection import with_only_faults
 from kactors.scenario.storms.storm import STORM_FAULTS
+from kactors.search.campaign import cpu_s
 from kactors.search.planting_modules import planting_modules
 
 #: The number of times that a replay file has to fail again.
@@ -157,7 +157,7 @@ def catching(
     Raises:
         BrokenFile: the scenario cannot be run.
     """
-    began = _cpu_s()
+    began = cpu_s()
     loaded = load(planted.scenario)
     loaded = attrs.evolve(loaded, scenario=with_detail(loaded.scenario, detail))
     bench = _Bench(planted, limits or Limits())
@@ -170,7 +170,7 @@ def catching(
         scenario=planted.scenario.stem,
         component=planted.component,
         runs=runs,
-        cpu_s=_cpu_s() - began,
+        cpu_s=cpu_s() - began,
     )
     if failure is None:
         yield missed
@@ -217,7 +217,7 @@ def catching(
         shrink_runs=small.runs,
         replayed=sum(replay.digest == small.outcome.digest for replay in replays),
         holds_without=not bench.without_bug(again, failure.seed).violations,
-        cpu_s=_cpu_s() - began,
+        cpu_s=cpu_s() - began,
     )
 
 
@@ -290,12 +290,6 @@ class _Bench:
         if outcome.violations and self.without_bug(scenario, seed).violations:
             return attrs.evolve(outcome, violations=())
         return outcome
-
-
-def _cpu_s() -> float:
-    """Return the CPU time of this process and its finished children."""
-    times = os.times()
-    return times.user + times.system + times.children_user + times.children_system
 
 
 def _safe_file_name(text: str) -> str:

@@ -85,7 +85,7 @@ def _for_programs(original: Any, simulated: Callable[..., Any]) -> Any:
     return dispatch_by_process
 
 
-_NAMES: Final = tempfile._RandomNameSequence  # type: ignore[attr-defined]
+_NAMES: Final = tempfile._RandomNameSequence  # type: ignore[attr-defined]  # not in the stubs
 _next_name: Final = _NAMES.__next__
 
 
