@@ -111,6 +111,8 @@ def rename(
         if old and not host.mirror.has(old):
             host.adopt(old)
         replaced = os.lstat(target) if os.path.lexists(target) else None
+        if replaced is not None and old and new and _are_two_files(os.lstat(source), replaced):
+            os.unlink(target)  # or ext4 would write the new file to the machine's disk at once
         call.original(source, target)
         if old == new:
             return
@@ -124,6 +126,11 @@ def rename(
             host.mirror.change(removed=old, added=new, content=content)
         else:
             host.mirror.move_directory(old, new)
+
+
+def _are_two_files(one: os.stat_result, other: os.stat_result) -> bool:
+    are_regular = stat.S_ISREG(one.st_mode) and stat.S_ISREG(other.st_mode)
+    return are_regular and not os.path.samestat(one, other)
 
 
 class _Entry:
