@@ -16,6 +16,7 @@ from __future__ import annotations
 
 import errno
 import fcntl
+import gc
 import os
 import shutil
 import stat
@@ -330,6 +331,11 @@ class HostFiles:
             self.mirror.change(removed=path)
             self.mirror.keep(path)
         return changed
+
+    def collect_garbage(self) -> None:
+        """Close recently forgotten files once the thread waits, as other hosts have garbage too."""
+        kernel = self._host.kernel
+        kernel.call_at(kernel.now_ns, gc.collect, 0)
 
     # -- crashes -------------------------------------------------------------------------
 

@@ -43,6 +43,7 @@ class OpenFiles:
         directory: the working directory, once the process has changed it.
         descriptors: the paths and statuses of what it has opened with `os.open`.
         databases: its connections to SQLite.
+        databases_opened: the number of those that it has ever made.
         lost: True once the process has ended.
         elsewhere: real paths of files that the process finds at other paths, by those paths.
     """
@@ -52,6 +53,7 @@ class OpenFiles:
         self.directory = ""
         self.descriptors: dict[int, tuple[str, os.stat_result]] = {}
         self.databases: WeakSet[Any] = WeakSet()
+        self.databases_opened = 0
         self.lost = False
         self.elsewhere: Mapping[str, str] = {}
         self._files: WeakSet[Any] = WeakSet()

@@ -22,6 +22,8 @@ from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 from weakref import WeakSet
 
+from greenlet import GreenletExit
+
 from kactors.programs.datagrams import Datagram, Datagrams, DatagramSocket
 from kactors.programs.resolver import addresses_of, peer_address, socket_address
 from kactors.programs.transport import system_error
@@ -353,6 +355,8 @@ class Wires:
             BlockingIOError: the call would block, and ``timeout`` is 0.
         """
         process = thread.process
+        if process.dead:
+            raise GreenletExit  # a server that has caught the kill would poll its closed socket
         deadline = None if timeout is None else process.monotonic() + timeout
         with self.waking(thread):
             while True:

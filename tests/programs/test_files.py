@@ -4,8 +4,10 @@ import asyncio
 import errno
 import fcntl
 import os
+import select
 import shelve
 import shutil
+import socket
 import sqlite3
 import tempfile
 import time
@@ -323,6 +325,40 @@ def test_temporary_names_repeat_and_the_files_outlive_the_world_only_in_memory()
         assert not real.exists()
         assert files.list(name) == []
     assert len(names) == 1
+
+
+def test_forgotten_connections_to_sqlite_do_not_use_up_the_descriptors() -> None:
+    def main() -> None:
+        while True:
+            with sqlite3.connect("app.db") as database:
+                database.execute("select 1")
+            time.sleep(0.001)
+
+    before = len(os.listdir("/dev/fd"))
+    with World() as world:
+        world.add_host("a").run_program(main)
+        world.run_for(0.5)
+
+        assert 0 < len(os.listdir("/dev/fd")) - before < 100
+
+
+def test_a_server_that_catches_its_kill_ends_at_its_next_poll() -> None:
+    polled = []
+
+    def main() -> None:
+        with socket.create_server(("", 80)) as listener:
+            poll = select.poll()
+            poll.register(listener)
+            with suppress(BaseException):  # as the server of xmlrpc does around a call
+                time.sleep(10)
+            polled.append(poll.poll(500))
+
+    with World() as world:
+        world.add_host("a").run_program(main)
+        world.run_for(1)
+        world.crash("a")
+
+    assert polled == []
 
 
 def test_a_task_that_is_killed_in_a_blocking_call_logs_no_error(caplog) -> None:

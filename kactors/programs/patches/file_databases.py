@@ -9,6 +9,7 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from functools import cache, partial
 from importlib import import_module
+from itertools import filterfalse
 from typing import Any, Final
 from urllib.parse import quote, unquote, urlsplit
 
@@ -16,8 +17,9 @@ from kactors.programs.host_files import HostFiles
 from kactors.programs.open_files import on_machine
 from kactors.programs.patches.file_calls import Call
 
-_BESIDE: Final = ("", "-journal", "-wal", "-shm", ".db", ".dir", ".pag")
+_BESIDE: Final = ("-journal", "-wal", "-shm", ".db", ".dir", ".pag")
 """The endings of the files that SQLite and dbm create for the path of a database."""
+_CONNECTIONS_PER_COLLECTION: Final = 50
 _OF_TIME: Final = ("date", "time", "datetime", "julianday", "unixepoch", "strftime")
 _OF_KEYWORDS: Final = {"date": "date", "time": "time", "timestamp": "datetime"}
 _ATTACHING: Final = (
@@ -31,7 +33,9 @@ def open_database(call: Call, path: Any, *rest: Any, **options: Any) -> Any:
     if not (name := call.to_change(path)):
         return call.original(call.to_read(path), *rest, **options)
     with call.changing(path):
-        real, *_ = [call.host.claim(name + suffix) for suffix in _BESIDE]
+        real = call.host.claim(name)
+        for other in filterfalse(call.host.owns, (name + suffix for suffix in _BESIDE)):
+            call.host.claim(other)
     return call.original(real, *rest, **options)
 
 
@@ -46,6 +50,10 @@ def _file_of(database: str) -> str:
 def connect(call: Call, connection: Any, database: Any, *rest: Any, **options: Any) -> None:
     """Implement the constructor of `sqlite3.Connection`, which `sqlite3.connect` calls as well."""
     text = os.fsdecode(database)
+    call.files.databases_opened += 1
+    if call.files.databases_opened % _CONNECTIONS_PER_COLLECTION == 0:
+        # Only the collector closes what `with connect(...)` leaves open, and it is turned off.
+        call.host.collect_garbage()
 
     def connect_to(real: str) -> None:
         where = f"file:{quote(real)}?{urlsplit(text).query}" if text.startswith("file:") else real
