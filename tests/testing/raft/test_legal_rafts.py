@@ -18,6 +18,7 @@ from kactors.testing.raft import (
 )
 from kactors.testing.raft.adapter_check import check_adapter
 from kactors.testing.raft.class_adapter import UnknownShape
+from kactors.testing.raft.clients import Guarantee
 from kactors.testing.raft.load import implementation_of
 from tests.testing.raft import legal_rafts as legal
 from tests.testing.raft.serving_rafts import Plain, WallTimeouts
@@ -130,3 +131,23 @@ def test_a_commit_index_may_go_back_only_if_nothing_is_applied_again():
 
     assert run(schedule, _AppliesAgain).violation.invariant == Invariant.MONOTONE_COMMIT
     assert run(schedule, legal.LiteralCommit).violation is None
+
+
+def test_the_commit_index_of_a_leader_must_not_go_back():
+    class Wavering(legal.LiteralCommit):
+        def tick(self):
+            self.commit_index -= self.state == "leader" and self.commit_index > 2
+            super().tick()
+
+    assert run(Schedule(), Wavering).violation.invariant == Invariant.MONOTONE_COMMIT
+
+
+@pytest.mark.parametrize(("answer", "rule"), [(None, None), (True, Guarantee.CONFIRMED_SURVIVES)])
+def test_the_first_checks_let_a_follower_lose_a_command_unless_it_confirms_it(answer, rule):
+    class Losing(legal.Answering):
+        def submit_for(self, command, tell):
+            return super().submit_for(command, tell) if self.state == "leader" else tell(answer)
+
+    failed = check_adapter(implementation_of(Losing))
+
+    assert (failed and failed.violation.invariant) == rule

@@ -128,6 +128,8 @@ class ClassMember:
         self._answers: list[tuple[Request, Any]] = []
         #: The highest commit index so far, and the latest applied index of the class.
         self._committed = self._last_applied = -1
+        #: Its latest commit index as a leader, which no rule lowers.
+        self._leaders_commit = 0
         self._to_itself: list[bytes] = []
         self._is_receiving_own = False
         #: The sender of the message that is handled: a message that is returned is the answer.
@@ -355,21 +357,27 @@ class ClassMember:
         # class keeps its own count of what it has applied, so only then is it overlooked.
         applied = self._get["applied"](self.raft) if "applied" in self._get else None
         if type(applied) is int:
-            if applied >= self._last_applied:
+            leads = self._present_role() is Role.LEADER
+            is_taken_back = leads and commit < self._leaders_commit
+            self._leaders_commit = commit if leads else 0
+            if applied >= self._last_applied and not is_taken_back:
                 commit = max(commit, self._committed)
             self._committed, self._last_applied = commit, applied
         return commit
+
+    def _present_role(self) -> Role:
+        role = self._get["role"](self.raft)
+        if role is not self._role[0]:
+            self._role = role, role_of(role)
+        return self._role[1]
 
     def view(self) -> MemberView:
         """Return the member's state for the checks."""
         raft, get = self.raft, self._get
         log = self._log(raft)
         last = self._reader.last_index(log)
-        role = get["role"](raft)
-        if role is not self._role[0]:
-            self._role = role, role_of(role)
         return MemberView(
-            self._role[1],
+            self._present_role(),
             get["term"](raft),
             vote_of(get["vote"](raft)),
             self._commit_index(),
