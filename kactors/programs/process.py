@@ -46,6 +46,9 @@ class ProcessObserver(Protocol):
 
     timer_slack: float
 
+    def exiting(self) -> None:
+        """Take note that the running thread ends the process without an exception."""
+
     def stepped(self) -> None:
         """Look at the process, whose loop has made a step or whose thread waits or ends."""
 
@@ -304,6 +307,8 @@ class Process:
     def exit(self, status: int) -> NoReturn:
         """End the process immediately, from within."""
         self.status = status
+        if self.observer is not None:
+            self.observer.exiting()
         self.close()
         if self._main is not None:
             self._main.interrupt()

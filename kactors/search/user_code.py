@@ -1,5 +1,6 @@
 """Loads classes of users by name, and locates errors in their code."""
 
+import re
 import sys
 import traceback
 from difflib import get_close_matches
@@ -8,7 +9,10 @@ from pathlib import Path
 from typing import Any, Final
 
 from kactors.errors import KactorsError
+from kactors.runtime.frames import is_users
 
+#: In the default text of an object; it differs from run to run.
+ADDRESS: Final = re.compile(r" at 0x[0-9a-fA-F]+(?=>)")
 _STANDARD_LIBRARY: Final = f"{Path(traceback.__file__).parent}/"
 
 
@@ -59,12 +63,17 @@ def is_standard(file: str) -> bool:
 
 
 def located(problem: BaseException) -> str:
-    """Return the message of an exception with its file and line, outside the standard library."""
-    # An interrupt of an endless loop has the frames of its handler on top.
-    frames = [
-        frame
-        for frame in traceback.extract_tb(problem.__traceback__)
-        if not frame.filename.endswith("cpu_limit.py") and not is_standard(frame.filename)
-    ]
-    location = f"{Path(frames[-1].filename).name}:{frames[-1].lineno}" if frames else "unknown"
-    return f"{problem} (in {location})".lstrip()
+    """Return the message of an exception, without memory addresses, and its `location_of`."""
+    return f"{ADDRESS.sub('', str(problem))} (in {location_of(problem)})".lstrip()
+
+
+def location_of(problem: BaseException) -> str:
+    """Return the innermost file and line of the user, or else outside the standard library."""
+    own = other = ""
+    for frame, line in traceback.walk_tb(problem.__traceback__):
+        file = frame.f_code.co_filename
+        # An interrupt of an endless loop has the frames of its handler on top.
+        if not file.endswith("cpu_limit.py") and not is_standard(file):
+            other = f"{Path(file).name}:{line}"
+            own = other if is_users(frame) else own
+    return own or other or "unknown"

@@ -1,14 +1,12 @@
 """Describes the objects of the code under test: its messages and its exceptions."""
 
-import re
 from contextlib import suppress
 from pathlib import Path
 from traceback import TracebackException
 from typing import Any, Final
 
-from kactors.search.user_code import is_standard
+from kactors.search.user_code import ADDRESS, is_standard
 
-_ADDRESS: Final = re.compile(r" at 0x[0-9a-fA-F]+(?=>)")
 _HARNESS: Final = Path(__file__).parents[1]
 #: Levels of nested objects that are shown; a message may refer to itself.
 _DEPTH: Final = 4
@@ -24,7 +22,7 @@ def describe_message(message: Any) -> str:
 def _describe(value: Any, depth: int) -> str:
     with suppress(Exception):  # a broken __str__ must not cost the report
         text = repr(value) if isinstance(value, str | bytes) else str(value)
-        if not _ADDRESS.search(text):
+        if not ADDRESS.search(text):
             return text
     if not depth:
         return "..."
@@ -64,4 +62,4 @@ def describe_exception(problem: BaseException) -> str:
                 break
         part.stack[:] = frames
         pending += filter(None, (part.__cause__, part.__context__, *(part.exceptions or ())))
-    return "".join(whole.format()).rstrip()
+    return ADDRESS.sub("", "".join(whole.format())).rstrip()

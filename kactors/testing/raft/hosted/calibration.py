@@ -44,6 +44,7 @@ _MS: Final = 1_000_000
 _PATIENCE_NS: Final = 300_000 * _MS
 _STEPS_MAX: Final = 30_000
 _COMMANDS: Final = 3
+_MISTAKES_MAX: Final = 100
 _FAILOVERS: Final = 3
 #: The first of two followers times out after about this many of their shortest timeouts.
 _FIRST_OF_TWO: Final = 1.2
@@ -64,7 +65,7 @@ class Survey:
         sends_messages: whether they use UDP or ``rpc``, and not only TCP.
         file: the source file of the user's module.
         tolerated: the reasons why calls were refused that the members did without.
-        errors: the exceptions that have ended the members' threads or tasks.
+        errors: clauses about the members' exceptions.
         shadowed: the members' own packages in whose place they got those of kactors.
     """
 
@@ -122,6 +123,19 @@ class _SurveyWorld(HostedWorld):
         """Refuse a Raft that cannot be simulated even without faults."""
         raise BadGlue(f"{self.implementation.name} cannot be tested: {error}")
 
+    def cannot_start(self) -> bool:
+        """Return whether all members are still starting, in a loop that only logs an error."""
+        return all(
+            one.core.node is None and one.core.printed_mistakes().total() >= _MISTAKES_MAX
+            for one in self.running
+        )
+
+    def causes(self) -> tuple[str, ...]:
+        """Return the first exceptions that the members did not handle, or else have printed."""
+        printed = {text: None for one in self.running for text in one.core.printed_mistakes()}
+        unhandled = [f"a member did not handle {text}" for text in self.errors.values()]
+        return tuple(unhandled or (f"a member printed {text}" for text in printed))[:3]
+
     def _sample(self, life: Life) -> Sample:
         assert life.glue is not None, "the member has started"
         pointers, sample = life.glue.pointers, {}
@@ -168,7 +182,7 @@ def survey(implementation: "HostedRaft", members: int) -> Survey:
         while world.now_ns < _PATIENCE_NS and world.running and not world.is_exhausted:
             replicated = max(world.clients.acknowledged, _replicated(latest))
             start_ns = start_ns or (world.now_ns if replicated else 0)
-            if replicated >= _COMMANDS:
+            if replicated >= _COMMANDS or world.cannot_start():
                 break
             for process in world.running:
                 world.clients.write(process)
@@ -185,10 +199,8 @@ def survey(implementation: "HostedRaft", members: int) -> Survey:
             ending = describe_exception(world.ending)
             raise BadGlue(f"{implementation.name} ends right after its start:\n{ending}")
         if world.glue is None or any(process.core.node is None for process in world.running):
-            raise BadGlue(
-                f"start() of {implementation.name} does not return: yield the member before "
-                "the call that runs forever"
-            )
+            why = "; ".join(world.causes()) or "yield the member before the call that runs forever"
+            raise BadGlue(f"start() of {implementation.name} does not return: {why}")
         for part, pointer in world.glue.pointers.items():
             if pointer and not any((part, None) in sample for sample in latest):
                 raise BadGlue(f"STATE[{part!r}] cannot be read: {world.problems.get(part)}")
@@ -201,7 +213,7 @@ def survey(implementation: "HostedRaft", members: int) -> Survey:
             saves=any("__pycache__" not in name for name in written),
             timeout=world.glue.election_timeout, sends_messages=world.network.sent > 0,
             file=world.glue.file, tolerated=tuple(world.refusals),
-            errors=tuple(world.errors.values()), shadowed=world.glue.shadowed(),
+            errors=world.causes(), shadowed=world.glue.shadowed(),
         )  # fmt: skip
 
 
@@ -305,7 +317,7 @@ def failover_ms(implementation: "HostedRaft", members: int) -> int | None:
         world.steps_max = _STEPS_MAX
         world.begin()
         world.run_for(2 * implementation.start_ms * _MS)
-        while len(waits) < _FAILOVERS and (leader := world.leader()) is not None:
+        while (leader := world.leader()) is not None:
             others = [process for process in world.running if process is not leader]
             links = [(leader.member, other.member) for other in others]
             began_ns, views = world.now_ns, [process.view for process in others]
@@ -317,6 +329,8 @@ def failover_ms(implementation: "HostedRaft", members: int) -> int | None:
                     return _timeout_ms(waits)
                 world.run_for(max(_MS, (world.now_ns - began_ns) // 20))
             waits.append(world.now_ns - began_ns)
+            if len(waits) == _FAILOVERS:
+                break
             world.network.mend(cut)
             world.run_for(max(6 * waits[-1], 1000 * _MS))
     return _timeout_ms(waits)

@@ -9,7 +9,7 @@ from kactors.testing.raft.fault_choice import NAMES
 from kactors.testing.raft.hosted.calibration import Survey, failover_ms, survey
 from kactors.testing.raft.hosted.glue import BadGlue
 from kactors.testing.raft.hosted.state import Layout
-from kactors.testing.raft.hosted.world import HostedWorld
+from kactors.testing.raft.hosted.world import DID_WITHOUT, HostedWorld
 from kactors.testing.raft.knobs import Knobs
 from kactors.testing.raft.protocol import Adapter, Capability
 from kactors.testing.raft.schedule import Kind, Schedule
@@ -116,7 +116,7 @@ class HostedRaft(Adapter):
                 "submit() confirmed no write, so the answers to clients were not checked, and each "
                 "commit counts as one: let it return True once its command is committed"
             )
-        limits += [f"the members did without a call: {reason}" for reason in self.tolerated]
+        limits += [DID_WITHOUT + reason for reason in self.tolerated]
         if found.shadowed:
             limits.append(
                 "the members used the installed versions of these packages, which they share with "
@@ -149,7 +149,7 @@ class HostedRaft(Adapter):
         if self._needs_five:
             text += "\nIt does not start with three members, so it may need --members 5."
         if not self.start_ms:
-            causes = "".join(f"; a member did not handle {error}" for error in self._errors[:3])
+            causes = "".join(f"; {error}" for error in self._errors)
             text += f"\nNo command was replicated even without faults{causes}."
         return text
 

@@ -2,18 +2,19 @@
 
 import asyncio
 import inspect
+import re
 import threading  # noqa: TID251 - the member's simulated threads
+from collections import Counter
 from collections.abc import Callable
 from functools import partial
-from pathlib import Path
-from traceback import walk_tb
+from types import TracebackType
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.current import current
 from kactors.programs.errors import NotSimulated
 from kactors.programs.program import make_program
-from kactors.runtime.frames import calling, is_users, place
-from kactors.search.user_code import located
+from kactors.runtime.frames import calling, place
+from kactors.search.user_code import located, location_of
 from kactors.storage.disk_faults import Chance, DiskOperation
 from kactors.testing.raft.clocks import Clocks
 from kactors.testing.raft.hosted.glue import (
@@ -42,6 +43,10 @@ _IDLE_STEPS: Final = 20
 #: The share of an election timeout by which the timers of a polling member may be late.
 _SLACK: Final = 0.01
 _LINES_SHOWN: Final = 30
+#: The last line of a traceback that points to a mistake, or to another version of Python.
+_MISTAKE: Final = re.compile(
+    r"^(?:Type|Attribute|Name|Import|ModuleNotFound)Error: .*", re.MULTILINE
+)
 _UNCLEAR_READS: Final = (
     "some results of read() had no value, so they were not checked: return None for a key without "
     "a value, and raise an exception if the member cannot answer"
@@ -203,6 +208,8 @@ class Life:
         self._world = member.world
         self._loop: asyncio.AbstractEventLoop | None = None
         self._process: Any = None
+        self._main_thread: Any = None
+        self._exit: TracebackType | None = None
         self.glue: Glue | None = None
         self.node: Any = None
         self._program: Any = make_program(
@@ -218,13 +225,14 @@ class Life:
         if not isinstance(error, Exception):
             last_lines = self._program.output.strip().splitlines()[-_LINES_SHOWN:] or [""]
             text = f"the process has exited with status {end.status}: {last_lines[-1]}"
-            error = ProcessExit(text).with_traceback(error and error.__traceback__)
+            raised = self._main_thread.error  # such as SystemExit
+            error = ProcessExit(text).with_traceback(raised.__traceback__ if raised else self._exit)
             error.add_note("\n".join(("Its last output:", *last_lines)))
         self._world.after(0, self._world.ended, self._member, self, error)
 
     def _main(self) -> Any:
         assert current.thread is not None, "this is the program's main function"
-        self._process = current.thread.process
+        self._main_thread, self._process = current.thread, current.thread.process
         self._process.observer = self
         self.glue = glue = Glue(self._world.implementation.name)
         address = self._member.address
@@ -265,6 +273,10 @@ class Life:
                 return place(frames)
         return None
 
+    def printed_mistakes(self) -> Counter[str]:
+        """Count the programming errors in the latest output, which the member may have caught."""
+        return Counter(_MISTAKE.findall(self._program.output))
+
     # What the process tells its observer
 
     @property
@@ -272,6 +284,11 @@ class Life:
         """Lets a member that polls sleep a little longer, as on a busy machine, to save time."""
         is_polling = self._member.idle_steps > _IDLE_STEPS
         return self._world.timeout_ns * _SLACK / 1e9 if is_polling else 0.0
+
+    def exiting(self) -> None:
+        """Keep the calls that have led to ``os._exit``."""
+        for frame in reversed(calling(inspect.currentframe())):
+            self._exit = TracebackType(self._exit, frame, frame.f_lasti, frame.f_lineno)
 
     def stepped(self) -> None:
         """Check the member's state."""
@@ -288,13 +305,9 @@ class Life:
         elif isinstance(error, BadGlue):
             world.unsupported = world.unsupported or error
         elif not isinstance(error, _ORDINARY):
-            line = "a library"
-            for frame, number in walk_tb(error.__traceback__):
-                if is_users(frame):
-                    line = f"{Path(frame.f_code.co_filename).name}:{number}"
-            text = f"{type(error).__name__}: {error} (in {line})"
+            text = f"{type(error).__name__}: {located(error)}"
             world.note(self._member.member, "answer", f"does not handle {text}")
-            world.errors.setdefault(f"{type(error).__name__} in {line}", text)
+            world.errors.setdefault(f"{type(error).__name__} in {location_of(error)}", text)
 
     # Clients
 

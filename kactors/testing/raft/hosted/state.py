@@ -40,6 +40,7 @@ _LOG_NAME: Final = re.compile(r"log|entries|journal")
 _COMPACTION_NAME: Final = re.compile(r"snapshot|compact|last_included")
 _DEPTH_MAX: Final = 4
 _OBJECTS_MAX: Final = 400
+_CONTAINERS: Final = (dict, list, tuple)
 _NO_VOTE: Final = re.compile(r"None|False|-\d+|", re.IGNORECASE)
 
 
@@ -206,6 +207,13 @@ def _commands_text(entry: Any) -> str:
     return " ".join(map(command_text, commands_in(entry)))
 
 
+def _content(entry: Any) -> Any:
+    """Return the attributes of an entry; the entry itself if it has items, or only slots."""
+    if isinstance(entry, _CONTAINERS):
+        return entry
+    return getattr(entry, "__dict__", None) or entry
+
+
 def _counts_up(numbers: list[int | None]) -> bool:
     return all(one is not None and one + 1 == other for one, other in pairwise(numbers))
 
@@ -305,10 +313,8 @@ class StateReader:
             ([], raw) if not isinstance(log, Mapping) else (sorted(log), [*map(itemgetter(1), raw)])
         )
         # Compared with copies, because an entry may be changed in place.
-        fields = [
-            one if isinstance(one, dict | list | tuple) else getattr(one, "__dict__", one)
-            for one in values
-        ]
+        is_plain = set(map(type, values)).issubset(_CONTAINERS)
+        fields = values if is_plain else list(map(_content, values))
         if fields != self._fields or keys != self._keys:
             count = len(self._fields)
             is_longer = fields[:count] == self._fields and keys[:count] == self._keys

@@ -168,9 +168,7 @@ class Watch:
             or state.last_index < self.state.commit_index
             or state.entry(1) != observer.decided(1)
         )
-        rest, earlier = state.log[1:], self.state.log
-        is_suffix = len(state.log) < len(earlier) and earlier[-len(rest) :] == rest
-        if has_moved or is_short or (is_suffix and any(entry.commands for entry in rest)):
+        if has_moved or is_short or _has_lost_its_front(self.state.log, state.log):
             self._world.lose_sight_of_logs(_COMPACTED)
 
     def _check_vote(self, before: State, state: State) -> None:
@@ -206,6 +204,14 @@ class Watch:
         """The state whose log the member has, or had when it stopped."""
         is_replacing = self._is_new or self._latest.last_index < self.state.last_index
         return self.state if is_replacing else self._latest
+
+
+def _has_lost_its_front(earlier: tuple[Entry, ...], log: tuple[Entry, ...]) -> bool:
+    """Return whether the last commands of a log have moved to its front, after any placeholder."""
+    ends = (earlier[start:] for start in range(2, len(earlier)))
+    return log[: len(earlier)] != earlier and any(
+        log[1 : len(end) + 1] == end and any(entry.commands for entry in end) for end in ends
+    )
 
 
 class _Stored:

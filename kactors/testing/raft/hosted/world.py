@@ -5,12 +5,14 @@ import re
 import signal
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, redirect_stderr, redirect_stdout, suppress
+from inspect import currentframe
 from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 
 from kactors import actors
 from kactors.programs.errors import NotSimulated
+from kactors.runtime.frames import calling
 from kactors.runtime.sim.errors import LivelockError, NeverAwaitsError
 from kactors.storage.sim_disk import SimDisk
 from kactors.testing.raft.coverage import ENDED_EARLY
@@ -32,6 +34,7 @@ if TYPE_CHECKING:
 #: Steps of the members after which a run ends; they take about 20 seconds of CPU time.
 _STEPS_MAX: Final = 100_000
 _STEP_SECONDS_MAX: Final = 5.0
+DID_WITHOUT: Final = "the members did without a call: "
 _WRITTEN_IN_C: Final = (
     "power failures spared the files that SQLite, mmap or other code in C had written, so a "
     "missing sync of these was not tested"
@@ -216,7 +219,11 @@ class HostedWorld(World):
 
     def refused(self, error: NotSimulated) -> None:
         """Take note of a call that cannot be simulated; libraries merely probe for some."""
-        if reason_of(error) not in self.implementation.tolerated:
+        reason = reason_of(error)
+        if any(frame.f_code.co_name == "<module>" for frame in calling(currentframe())):
+            # An import may come only with the first election. If it fails, that is noted again.
+            self.limits[DID_WITHOUT + reason] = None
+        elif reason not in self.implementation.tolerated:
             self.unsupported = self.unsupported or error
 
     def recover(self, calm: Calm) -> None:

@@ -44,7 +44,7 @@ STORM = Schedule(
 @pytest.mark.parametrize("style", STYLES)
 def test_a_style_is_observed_and_passes(tmp_path, monkeypatch, style):
     glue, *replacements = STYLES[style]
-    raft = load_variant(tmp_path, monkeypatch, *replacements, glue=glue)
+    raft = load_variant(tmp_path, monkeypatch, *replacements, glue=glue, measures=True)
 
     outcome = run(STORM, raft)
 
@@ -114,6 +114,18 @@ def test_a_call_that_cannot_be_simulated_ends_a_run_with_a_warning(tmp_path, mon
     assert "a member calls os.fork" in " ".join(outcome.limits)
 
 
+@pytest.mark.parametrize(("caught", "warning"), [("OSError", "did without"), ("()", "ended early")])
+def test_a_late_import_may_probe_for_a_call(tmp_path, monkeypatch, caught, warning):
+    (tmp_path / "probing.py").write_text(f"import os\ntry: os.fork()\nexcept {caught}: pass")
+    late = ("if term > self.term:", "if term > self.term and (term < 2 or __import__('probing')):")
+    raft = load_variant(tmp_path, monkeypatch, late, glue="ELECTION_TIMEOUT = 0.5")
+
+    outcome = run(Schedule(faults=(Fault(Kind.ISOLATE, span_ms=1500),), warm_up_ms=1000), raft)
+
+    assert outcome.violation is None
+    assert warning in outcome.limits[-1]
+
+
 @pytest.mark.parametrize(
     ("glue", "warning"),
     [
@@ -132,6 +144,26 @@ def test_what_is_not_checked_is_a_warning(tmp_path, monkeypatch, glue, warning):
     raft = load_variant(tmp_path, monkeypatch, snapshot, glue=f"{glue}\nELECTION_TIMEOUT = 0.5")
 
     assert warning in " ".join(run(STORM, raft).limits)
+
+
+def test_a_leader_may_compact_its_log_while_it_has_a_backlog(tmp_path, monkeypatch):
+    # What remains is longer than the commit index, and none of it is committed.
+    glue = """
+def log(node):
+    if len(node.log) > 2 * node.commit_index + 4:
+        node.snapshot = node.commit_index
+    return node.log[node.snapshot :]
+
+STATE, ELECTION_TIMEOUT = {"log": log}, 0.5
+"""
+    snapshot = ("self.role, self.commit", "self.snapshot = 0\n        self.role, self.commit")
+    raft = load_variant(tmp_path, monkeypatch, snapshot, glue=glue)
+    faults = (Fault(Kind.ISOLATE, span_ms=3000), *[Fault(Kind.BURST, after_ms=20)] * 3)
+
+    outcome = run(Schedule(faults=faults, warm_up_ms=1000, wind_down_ms=200), raft)
+
+    assert outcome.violation is None
+    assert "the log was compacted" in " ".join(outcome.limits)
 
 
 def test_a_package_that_kactors_shares_is_named_if_the_raft_brings_its_own(tmp_path, monkeypatch):
@@ -174,7 +206,7 @@ def test_a_raft_that_never_replicates_says_why(tmp_path, monkeypatch):
     broken = ("    def see(self, term):\n", "    def see(self, term):\n        self.trem\n")
     slow = "TIMEOUT = 30"
 
-    raft = load_variant(tmp_path, monkeypatch, broken, glue=slow)
+    raft = load_variant(tmp_path, monkeypatch, broken, glue=slow, measures=True)
 
     assert "No command was replicated even without faults" in raft.summary
     assert "AttributeError" in raft.summary
@@ -253,10 +285,18 @@ def test_a_raft_for_five_members_is_surveyed_with_five(tmp_path, monkeypatch):
     assert run(Schedule(Knobs(members=5), warm_up_ms=0), raft).violation is None
 
 
-@pytest.mark.parametrize("kind", [type("Row", (tuple,), {}), type("Row", (list,), {})])
-def test_a_replaced_entry_is_read_again_whatever_its_class(kind):
+class _Slotted:
+    __slots__ = ("command", "term")
+
+    def __init__(self, parts):
+        self.term, self.command = parts
+
+
+@pytest.mark.parametrize(("base", "term"), [(tuple, 0), (list, 0), (_Slotted, "term")])
+def test_a_replaced_entry_is_read_again_whatever_its_class(base, term):
+    kind = type("Row", (base,), {})
     member = {"log": [kind((1, command_text(1)))]}
-    reader = StateReader(Layout({"log": ("log",)}, shape=LogShape((0,), None, 0)), {}, member)
+    reader = StateReader(Layout({"log": ("log",)}, shape=LogShape((term,), None, 0)), {}, member)
     reader.read()
 
     member["log"][0] = kind((2, command_text(2)))
@@ -302,17 +342,43 @@ def test_a_hunt_whose_runs_all_end_early_is_inconclusive(tmp_path, monkeypatch):
     assert "ended the first checks after 0 of" in judgement.warnings[0]
 
 
-def test_a_process_that_exits_is_a_failure(tmp_path, monkeypatch):
+@pytest.mark.parametrize(("call", "last"), [("os._exit", "bye"), ("os.sys.exit", "SystemExit: 3")])
+def test_a_process_that_exits_is_a_failure(tmp_path, monkeypatch, call, last):
     exits = (
         "        self.heard.set()\n        if start",
         (
-            "        self.heard.set()\n        self.term < 2 or os._exit(print('bye') or 3)\n"
+            f"        self.heard.set()\n        self.term < 2 or {call}(print('bye') or 3)\n"
             "        if start"
         ),
     )
     raft = load_variant(tmp_path, monkeypatch, exits, glue="ELECTION_TIMEOUT = 0.5")
 
-    assert "exited with status 3: bye" in run(STORM, raft).violation.text
+    assert f"exited with status 3: {last} (in variant_" in run(STORM, raft).violation.text
+
+
+def test_an_error_in_a_thread_of_the_loop_is_shown_at_its_line_without_addresses(
+    tmp_path, monkeypatch
+):
+    glue = """
+async def start(address, peers, folder):
+    await asyncio.to_thread(lambda: first(()))
+
+def first(items):
+    return next(iter(items))
+"""
+    with pytest.raises(NoImplementation, match=r"return next\(iter") as raised:
+        load_variant(tmp_path, monkeypatch, glue=glue)
+
+    assert " at 0x" not in str(raised.value)
+
+
+_LOGGING_FOREVER = """
+def start(address, peers, folder):
+    while True:
+        try: len(1)
+        except TypeError: __import__("logging").exception("trying again")
+        __import__("time").sleep(0.01)
+"""
 
 
 @pytest.mark.parametrize(
@@ -328,6 +394,8 @@ def test_a_process_that_exits_is_a_failure(tmp_path, monkeypatch):
             "def start(address, peers, folder): yield 1; run_forever()",
             "'run_forever' is not defined",
         ),
+        ("import zmq\nzmq.Context().socket(zmq.REP)", "use sockets or asyncio"),
+        (_LOGGING_FOREVER, "does not return: a member printed TypeError: object of type 'int'"),
         ("STATE = {'trem': 'term'}", "with keys of role, term"),
         ("STATE = {'term': 'epoch'}", "STATE['term'] cannot be read: AttributeError"),
         ("ELECTION_TIMEOUT = '1s'", "has to be a number of seconds"),

@@ -22,7 +22,9 @@ def write_variant(folder, *replacements, glue=""):
     return name
 
 
-def load_variant(folder, monkeypatch, *replacements, glue=""):
+def load_variant(folder, monkeypatch, *replacements, glue="", measures=False):
+    """Load a variant; unless it ``measures``, with the timeout of the guide's Raft."""
+    glue = glue if measures else f"ELECTION_TIMEOUT = 0.417\n{glue}"
     name = write_variant(folder, *replacements, glue=glue)
     monkeypatch.syspath_prepend(folder)
     return load_implementation(name)
