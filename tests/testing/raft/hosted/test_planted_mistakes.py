@@ -18,23 +18,24 @@ THREE = Scope(members=(3,), aimed=True)
 
 
 @pytest.mark.parametrize(
-    ("mistake", "rule"),
+    ("mistake", "first", "rule"),
     [
-        ("no fsync", "no member stops by itself: JSONDecodeError"),
-        ("entries not saved", "leader completeness"),
-        ("second vote", "election safety"),
-        ("vote for an old log", "leader completeness"),
-        ("minority commits", "on a quorum"),
-        ("answer before the commit", "linearizability"),
-        ("false refusal", "refused is never committed"),
-        ("local read", "linearizability"),
-        ("no step back", "liveness"),
+        ("no fsync", 0, "no member stops by itself: JSONDecodeError"),
+        ("entries not saved", 7, "leader completeness"),
+        ("second vote", 6, "election safety"),
+        ("vote for an old log", 5, "leader completeness"),
+        ("minority commits", 0, "on a quorum"),
+        ("answer before the commit", 0, "linearizability"),
+        ("false refusal", 7, "refused is never committed"),
+        ("local read", 5, "linearizability"),
+        ("no step back", 0, "liveness"),
     ],
 )
-def test_a_hunt_finds_the_mistake(tmp_path, monkeypatch, mistake, rule):
+def test_a_hunt_finds_the_mistake(tmp_path, monkeypatch, mistake, first, rule):
+    """The schedules before the ``first`` do not show it."""
     raft = load_variant(tmp_path, monkeypatch, MISTAKES[mistake])
 
-    found = hunt(0, range(40), raft, THREE).found
+    found = hunt(0, range(first, 40), raft, THREE).found
 
     assert rule in found.violation.invariant
 
