@@ -23,7 +23,7 @@ def why_not_application(release: Release, workload: Workload) -> str:
     called = [port.service for port in ports if not port.is_for_monitoring]
     has_lease = _may_hold_lease(release, workload)
     is_elected = elects_leader(release.settings_of(workload)) or (has_lease and not called)
-    has_users = any(is_used(release, service) for service in called)
+    has_users = any(_is_used(release, service) for service in called)
     has_clients = called and (workload.kind != "Deployment" or has_users)
     if is_elected and not has_clients:
         return "it is a controller that elects a leader, whose work only waits"
@@ -43,10 +43,16 @@ def _may_hold_lease(release: Release, workload: Workload) -> bool:
     )
 
 
-def is_used(release: Release, service: Object) -> bool:
-    """Return whether a Service is exposed, or a webhook, an Ingress or a program names it."""
+def is_exposed(release: Release, service: Object) -> bool:
+    """Return whether a Service has a node port, or a webhook, an Ingress or a route names it."""
     users = [obj for obj in (*release.objects, *release.left_out) if _CALLERS.search(obj["kind"])]
-    texts = [repr(obj.get("spec") or obj.get("webhooks")) for obj in users]
-    texts += [release.settings_of(w) for w in release.workloads if w not in release.behind(service)]
-    is_exposed = service["spec"].get("type") in {"NodePort", "LoadBalancer"}
-    return is_exposed or any(has_name(text, name_of(service)) for text in texts)
+    texts = repr([obj.get("spec") or obj.get("webhooks") for obj in users])
+    has_node_port = service["spec"].get("type") in {"NodePort", "LoadBalancer"}
+    return has_node_port or has_name(texts, name_of(service))
+
+
+def _is_used(release: Release, service: Object) -> bool:
+    """Return whether a Service is exposed, or another program names it."""
+    others = [w for w in release.workloads if w not in release.behind(service)]
+    settings = "\n".join(map(release.settings_of, others))
+    return is_exposed(release, service) or has_name(settings, name_of(service))

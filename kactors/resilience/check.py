@@ -96,7 +96,7 @@ class Check:
                 raise
             # Without these objects, events would only show the consequences of their absence.
             refused = tuple(refusal.subject for refusal in problem.refusals)
-            warning = "no event was run, because the chart does not install"
+            warning = "the chart does not install, so no event was run, and nothing is accepted"
             intake = Intake(
                 Release((), left_out=refused), warnings=(warning,), refusals=(*problem.refusals,)
             )

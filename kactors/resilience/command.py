@@ -165,7 +165,9 @@ def write_files(result: Result, options: Mapping[str, Any]) -> None:
         write_json(result.as_json(), json_file)
         if renews and result.judgement.verdict == "violated":
             say(f"Note: this result has replaced {baseline}, so the next check will accept it.")
-    if folder := options["patches"]:
+    if (folder := options["patches"]) and not result.given:
+        warn_unwritten(folder, "the chart does not install")
+    elif folder:
         patches = {folder / name: content for name, content in result.patched_files().items()}
         _write_manifests(result, folder, patches)
     if path := options["write_events"]:

@@ -125,12 +125,15 @@ def take_in(
         try:
             reader.add(obj)
         except InvalidScenario as problem:
-            invalid.append(Refusal(INSTALL, obj, str(problem)))
+            if is_chart and _is_never_run(obj):
+                reader.note("a hook that is not run here would fail", str(problem))
+            else:
+                invalid.append(Refusal(INSTALL, obj, str(problem)))
         _check_count(len(reader.workloads), _WORKLOADS_MAX, "workloads")
         _check_count(len(reader.kept) + len(invalid), _OBJECTS_MAX, "objects")
     refusals = (*invalid, *reader.refusals)
     for _, obj, *_ in invalid:
-        if not is_chart or obj["kind"] not in _DISPENSABLE:
+        if not is_chart or obj["kind"] not in _DISPENSABLE or not reader.workloads:
             raise InvalidObjects(refusals)
     missing = _missing_objects(list(reader.kept.values()))
     names = [f"{obj['kind']} {name_of(obj)}" for obj in missing if obj["kind"] != "Namespace"]
@@ -139,7 +142,7 @@ def take_in(
     _check_pods(release)
     return Intake(
         release,
-        tuple(reader.given.values()),
+        (*reader.given.values(), *(refusal.subject for refusal in invalid)),
         tuple(f"{reason}: {listed(names)}" for reason, names in reader.notes.items()),
         (f"These objects exist, though the manifests lack them: {listed(names)}.",)
         if names
@@ -171,7 +174,7 @@ class _Reader:
     def add(self, original: Object) -> None:
         name = f"{original['kind']} {name_of(original)}"
         if (obj := self._converted(original, name)) is None:
-            self._note("objects in old API versions were left out", name)
+            self.note("objects in old API versions were left out", name)
             return
         resource = _resource_of(obj)
         self._check_version(original, resource)
@@ -180,7 +183,7 @@ class _Reader:
         if identity in self.given and (phases_of(obj) or phases_of(self.given[identity])):
             obj = _joined_hooks(self.given[identity], obj)
         elif identity in self.given:
-            self._note("of several objects with the same name, the last one was used", name)
+            self.note("of several objects with the same name, the last one was used", name)
             if obj["kind"] != "CustomResourceDefinition":
                 self._refuse(obj, "is in the chart more than once", helm=3)
         given = obj
@@ -188,7 +191,7 @@ class _Reader:
             obj, unknown = validated(obj, resource, self.minor)
             self._note_unknown(unknown, name)
             self._note_later_fields(obj, name, resource)
-            self._check_apply(obj, resource, unknown)
+            self._check_apply(given, resource, unknown)
         self.given[identity] = given
         reason = _why_left_out(
             obj, resource, self.has_programs, has_definitions=self.has_definitions
@@ -199,9 +202,9 @@ class _Reader:
             if resource is not None and keeps_running(obj):
                 self.workloads.add(identity)
         elif reason:
-            self._note(reason, name)
+            self.note(reason, name)
 
-    def _note(self, warning: str, name: str) -> None:
+    def note(self, warning: str, name: str) -> None:
         self.notes.setdefault(warning, []).append(name)
 
     def _refuse(self, obj: Object, text: str, *, helm: int) -> None:
@@ -220,14 +223,14 @@ class _Reader:
 
     def _note_unknown(self, paths: Iterable[str], name: str) -> None:
         for path in paths:
-            self._note("unknown fields were dropped", f"{path} of {name}")
+            self.note("unknown fields were dropped", f"{path} of {name}")
 
     def _note_later_fields(self, obj: Object, name: str, resource: Resource) -> None:
         warning = f"these fields worked, although Kubernetes 1.{self.minor} lacks them"
         for plural, part in {resource.plural: obj, "pods": template_of(obj)}.items():
             if part and plural in FIELDS_SINCE:
                 for path, _ in later_fields(plural, part, self.minor):
-                    self._note(warning, f"{path} of {name}")
+                    self.note(warning, f"{path} of {name}")
 
     def _converted(self, obj: Object, name: str) -> Object | None:
         """Return an object in today's API version; None if it cannot be tested in that."""
@@ -246,7 +249,9 @@ class _Reader:
             conformed = conform(resource.schema, obj, self.minor)
         except ApiError as problem:
             raise _invalid(obj, [str(problem)]) from None
-        self._note_unknown(map(Redactor(obj).mask, conformed.unknown), name)
+        unknown = list(map(Redactor(obj).mask, conformed.unknown))
+        self._note_unknown(unknown, name)
+        self._check_apply(obj, resource, unknown)
         converted = resource.conversion.to_stored(conformed.obj)
         for webhook in converted.get("webhooks") or ():
             webhook["sideEffects"] = "None"  # which v1 requires, and only dry runs depend on
@@ -268,7 +273,7 @@ class _Reader:
         elif MINOR not in minors:
             raise InvalidScenario(f"{text}: {remedy}")
         else:
-            self._note(f"these API versions worked, although 1.{self.minor} lacks them", version)
+            self.note(f"these API versions worked, although 1.{self.minor} lacks them", version)
 
 
 def _joined_hooks(first: Object, second: Object) -> Object:
@@ -283,7 +288,7 @@ def _joined_hooks(first: Object, second: Object) -> Object:
 
 def _is_never_run(obj: Object) -> bool:
     """Return whether an object is a hook of tests or of the release's deletion only."""
-    phases = phases_of(obj)
+    phases = phases_of(obj) if isinstance(obj["metadata"].get("annotations"), dict) else []
     return bool(phases) and not any(
         p.endswith(("-install", "-upgrade", "-rollback")) for p in phases
     )

@@ -104,14 +104,14 @@ class Refusal(NamedTuple):
     """A reason for which Helm fails in an event, and which is known without a cluster.
 
     Attributes:
-        remedy: what to do about an API version that the cluster lacks; otherwise empty.
+        version_advice: what to do about an API version that the cluster lacks; otherwise empty.
         helm: the only major version of Helm that fails; 0 if all do.
     """
 
     event: str
     subject: Object
     text: str
-    remedy: str = ""
+    version_advice: str = ""
     helm: int = 0
 
 

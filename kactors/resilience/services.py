@@ -10,7 +10,7 @@ import attrs
 from kactors.api.meta import annotations_of, name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.plain_text import listed
-from kactors.resilience.application import is_used
+from kactors.resilience.application import is_exposed
 from kactors.resilience.patches import patch_of
 from kactors.resilience.problems import Cause, Problem, Remedy, Severity
 from kactors.resilience.program_settings import is_auxiliary, repository_of
@@ -155,12 +155,15 @@ def _with_wrong_policy(release: Release, port: ServicePort, *, is_spare: bool) -
     """Yield the policy that blocks a port.
 
     One that admits nothing, or only other ports of the pods, may be meant to be added to. It counts
-    only if the release itself exposes or calls the Service.
+    only if the release itself exposes the Service.
     """
-    is_needed = not port.is_for_monitoring and is_used(release, port.service)
+    is_needed = not port.is_for_monitoring and is_exposed(release, port.service)
     workload = port.workloads[0]
     number = port.served_by(workload)[1]
-    for policy in release.of_kind("NetworkPolicy", workload.namespace):
+    # The policy of a network plugin may admit the calls.
+    has_others = any(obj["kind"].endswith("NetworkPolicy") for obj in release.left_out)
+    policies = release.of_kind("NetworkPolicy", workload.namespace)
+    for policy in sorted(policies, key=lambda policy: not policy["spec"].get("ingress")):
         rules = field(policy, "spec", "ingress", default=[])
         is_selected = workload.is_selected_by(policy["spec"].get("podSelector") or {})
         if not is_selected or "Ingress" not in policy["spec"]["policyTypes"]:
@@ -186,7 +189,7 @@ def _with_wrong_policy(release: Release, port: ServicePort, *, is_spare: bool) -
             change = patch_of(policy, {"spec": {"ingress": fixed}})
             remedy = Remedy(f"admit the port {number}", (change,))
         admitted = [f"{entry.get('port', 'any')}/{entry['protocol']}" for entry in entries]
-        is_sure = not is_spare and (unused or is_needed)
+        is_sure = not (is_spare or has_others) and (unused or is_needed)
         yield Problem(
             Severity.OUTAGE if is_sure else Severity.ADVICE, Cause.POLICY_BLOCKS,
             f"the NetworkPolicy {name_of(policy)} admits "

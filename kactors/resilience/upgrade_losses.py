@@ -18,7 +18,7 @@ from kactors.resilience.references import roles_of
 from kactors.resilience.release import Release, identity_of, is_stand_in, template_of
 from kactors.resilience.upgrades import Objects, is_upgrade_hook
 from kactors.scenario.manifest_files import texts_in
-from kactors.scenario.script.helm import phases_of
+from kactors.scenario.script.helm import is_replaced, phases_of
 
 
 def losses_between(old: Release, new: Release) -> Iterator[Problem]:
@@ -66,11 +66,17 @@ def _still_needed(new: Release, gone: Objects) -> Iterator[Problem]:
 
 def _lost_data(old: Release, new: Release, gone: Objects) -> Iterator[Problem]:
     """Yield the PVCs that the upgrade deletes, and those that a new StatefulSet does not get."""
-    needed = {identity_of(need) for user in new.workloads for need in needs_of(user.manifest)}
+    used, needed = (
+        {identity_of(need) for obj in release.objects for need in needs_of(obj)}
+        for release in (old, new)
+    )
     for key, obj in gone.items():
         if obj["kind"] == "PersistentVolumeClaim" and key not in needed:
+            # A volume that was made by hand is retained by default.
+            is_static = obj["spec"].get("volumeName") or old.of_kind("PersistentVolume")
             yield Problem(
-                Severity.BROKEN, Cause.LOST_DATA, f"the upgrade deletes the PVC {name_of(obj)}",
+                Severity.BROKEN if key in used and not is_static else Severity.ADVICE,
+                Cause.LOST_DATA, f"the upgrade deletes the PVC {name_of(obj)}",
                 obj, event=UPGRADE,
                 effect="its data is lost unless its volume is retained, and a rollback does not "
                 "bring it back",
@@ -133,12 +139,10 @@ def revoked_tokens(release: Release, event: str) -> Iterator[Problem]:
         ]
         # The roles may be meant only for a Job with the same account.
         is_shared = any(user in release.jobs for user in users)
-        for user in users:
-            if (
-                user in release.workloads
-                and not phases_of(user.manifest)
-                and roles_of(release, user)
-            ):
+        for user in (user for user in users if user in release.workloads):
+            has_token = (account | user.spec).get("automountServiceAccountToken") is not False
+            is_revoked = has_token and is_replaced(account) and not phases_of(user.manifest)
+            if is_revoked and roles_of(release, user):
                 yield Problem(
                     Severity.ADVICE if is_shared else Severity.OUTAGE, Cause.REVOKED_TOKEN,
                     f"the ServiceAccount of {user.label} is a hook, which each upgrade deletes and "

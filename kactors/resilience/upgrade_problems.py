@@ -318,7 +318,7 @@ def _leftover_strategy(old: Workload, new: Workload) -> Iterator[Problem]:
             Severity.ADVICE, Cause.REFUSED,
             f"the upgrade changes the strategy of {new.label} to Recreate",
             new.manifest, workload=new.label, event=UPGRADE,
-            effect="Helm 4 fails, as the default rollingUpdate stays, unless it is given "
+            effect="if the old release leaves rollingUpdate to its defaults, Helm 4 fails without "
             "--server-side=false",
         )  # fmt: skip
 

@@ -98,7 +98,7 @@ def modernised(obj: Object) -> Object:
 def _convert_budget(budget: Object) -> Object:
     """Convert a budget of an old version, whose empty selector covers no pods."""
     spec = budget.get("spec") or {}
-    if spec.get("selector"):
+    if not isinstance(spec, dict) or spec.get("selector"):
         return budget
     return {**budget, "spec": {key: spec[key] for key in spec if key != "selector"}}
 

@@ -200,3 +200,10 @@ def test_a_chart_without_a_harmless_value_gets_a_patch_that_names_the_template(c
     output, (finding,), written = rollout(chart)
     assert (finding["values"], written, finding["file"]) == (None, {}, str(template))
     assert f"No value was found for this, so change {template}:" in output
+
+
+def test_a_chart_that_does_not_install_gets_no_patches(chart):
+    words = ["run", str(chart), "--set", "server.replicaCount=-1", "--patches", "fixed"]
+    result = CliRunner().invoke(main, words, catch_exceptions=False)
+    assert "The release does not install" in result.stdout
+    assert (result.exit_code, Path("fixed").exists()) == (1, False)

@@ -29,6 +29,7 @@ def in_old_versions():
     scaling = {"scaleTargetRef": target, "minReplicas": 3, "maxReplicas": 5}
     web.add("autoscaling/v2beta1", "HorizontalPodAutoscaler", scaling)
     hooks = web.add("admissionregistration.k8s.io/v1beta1", "MutatingWebhookConfiguration", None)
+    del hooks["spec"]
     hooks["webhooks"] = [{"name": "a.example.com", "clientConfig": {"url": "https://example.com"}}]
     return deep_copy(web.objects)
 
@@ -89,3 +90,14 @@ def test_a_chart_is_tested_without_its_invalid_ingress():
     intake = take_in(deep_copy(web.objects), namespace="default", minor=37, is_chart=True)
     assert [refusal.subject["kind"] for refusal in intake.refusals] == ["Ingress"]
     assert (len(intake.release.objects), intake.release.left_out) == (3, ())
+    assert intake.given[-1]["kind"] == "Ingress"
+
+
+def test_neither_defaults_nor_an_invalid_hook_of_the_deletion_fail_the_installation():
+    web = Web()
+    web.autoscale(2)
+    web.objects[-1]["apiVersion"] = "autoscaling/v1"
+    web.add("batch/v1", "Job", {})["metadata"]["annotations"] = {"helm.sh/hook": "pre-delete"}
+    intake = take_in(deep_copy(web.objects), namespace="default", minor=37, is_chart=True)
+    assert intake.refusals == ()
+    assert "Job web is invalid" in intake.warnings[0]

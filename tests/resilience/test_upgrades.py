@@ -381,6 +381,8 @@ def test_an_account_that_each_upgrade_recreates_loses_its_tokens(hook, problems)
     add_binding(web, "default")
     web.objects[3] = plain("ServiceAccount", "web", hook=hook)
     assert without_a_run(web.objects) == problems
+    web.pod["automountServiceAccountToken"] = False
+    assert without_a_run(web.objects) == []
 
 
 def test_the_delay_for_one_container_keeps_the_hook_of_another():

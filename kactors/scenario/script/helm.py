@@ -86,6 +86,11 @@ def stays(obj: Object) -> bool:
     return not phases or (is_installed and "hook-succeeded" not in _words(obj, _POLICY))
 
 
+def is_replaced(hook: Object) -> bool:
+    """Return whether Helm deletes the previous copy of a hook before it creates one."""
+    return "before-hook-creation" in (_words(hook, _POLICY) or ["before-hook-creation"])
+
+
 def hooks_in_order(objects: Iterable[Object], phase: str) -> list[Object]:
     """Return the hooks of a phase by their weights, and then by their names and kinds."""
     hooks = (obj for obj in _by_kind(objects) if phase in phases_of(obj))
@@ -209,10 +214,12 @@ class _Run:
         return may_go_on
 
     async def _run_hook(self, hook: Object, phase: str) -> bool:
-        policies = _words(hook, _POLICY) or ["before-hook-creation"]
-        is_replaced = "before-hook-creation" in policies
         text = ""
-        if is_replaced and await self._delete(hook) and await self._first_late([hook], _is_gone):
+        if (
+            is_replaced(hook)
+            and await self._delete(hook)
+            and await self._first_late([hook], _is_gone)
+        ):
             text = "its previous copy cannot be deleted"
         elif not await self._write(hook, None, phase):
             self.failures[-1] = attrs.evolve(self.failures[-1], missing=await self._missing(hook))
