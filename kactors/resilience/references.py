@@ -83,6 +83,7 @@ def _wrong_backend(release: Release, obj: Object, named: Object) -> Iterator[Pro
     else:
         is_own = is_own_name(release, name)
         near = get_close_matches(name, fitting or services, n=1, cutoff=0.5 if is_own else 0.85)
+        near = near or [other for other in fitting if _is_alike(name, other)]
         moved = [s for s in release.of_kind("Service") if name_of(s) == name]
         if not (is_own or near or moved):
             return

@@ -63,6 +63,11 @@ def ingress_to_unknown_service(web, right):
     add_ingress(web, "login" if right else "web-http", 80)
 
 
+@mistake("advice", "missing-backend", "has only web")
+def ingress_to_a_name_with_a_prefix(web, right):
+    add_ingress(web, "web" if right else "shop-web", 80)
+
+
 @mistake("outage", "missing-backend", "has only 80")
 def ingress_to_unknown_port(web, right):
     add_ingress(web, "web", 80 if right else 443)
