@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from kactors.testing.raft import Fault, Kind, Knobs, Schedule, Scope, explain, hunt, run, shrink
-from tests.testing.raft.hosted.variants import MISTAKES, load_variant, write_variant
+from tests.testing.raft.hosted.variants import MEASURED, MISTAKES, load_variant, write_variant
 
 pytestmark = [
     pytest.mark.thorough,
@@ -126,7 +126,7 @@ def test_a_missing_fsync_shrinks_to_one_fault_and_shows_the_traceback(tmp_path, 
 
 def test_a_failure_repeats_in_another_process_although_the_raft_iterates_over_a_set(tmp_path):
     unordered = ("[str(peer) for peer in peers]", "{str(peer) for peer in peers}")
-    name = write_variant(tmp_path, MISTAKES["entries not saved"], unordered)
+    name = write_variant(tmp_path, MISTAKES["entries not saved"], unordered, glue=MEASURED)
 
     def kactors(*arguments):
         return subprocess.run(

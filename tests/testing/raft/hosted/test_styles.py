@@ -6,6 +6,7 @@ import signal
 import sys
 from importlib import import_module
 
+import attrs
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -13,7 +14,7 @@ from hypothesis.stateful import run_state_machine_as_test
 
 from kactors.search.campaign import Campaign, run_of
 from kactors.search.runner import Runner
-from kactors.testing.raft import PROFILES, Fault, Kind, Knobs, RaftMachine, Schedule, run
+from kactors.testing.raft import PROFILES, Calm, Fault, Kind, Knobs, RaftMachine, Schedule, run
 from kactors.testing.raft.hosted.glue import command_text, commands_in
 from kactors.testing.raft.hosted.network import readable
 from kactors.testing.raft.hosted.state import Layout, LogShape, StateReader
@@ -143,7 +144,7 @@ def test_what_is_not_checked_is_a_warning(tmp_path, monkeypatch, glue, warning):
     snapshot = ("self.server =", "self.snapshot = self.server =")
     raft = load_variant(tmp_path, monkeypatch, snapshot, glue=f"{glue}\nELECTION_TIMEOUT = 0.5")
 
-    assert warning in " ".join(run(STORM, raft).limits)
+    assert warning in " ".join(run(attrs.evolve(STORM, calm=Calm.NONE), raft).limits)
 
 
 def test_a_leader_may_compact_its_log_while_it_has_a_backlog(tmp_path, monkeypatch):

@@ -6,6 +6,8 @@ from pathlib import Path
 from kactors.testing.raft.load import load_implementation
 
 GUIDES = Path(__file__).parents[4] / "docs" / "guides"
+#: Spares a test the run that measures this.
+MEASURED = "ELECTION_TIMEOUT = 0.417\n"
 
 
 def write_variant(folder, *replacements, glue=""):
@@ -24,7 +26,7 @@ def write_variant(folder, *replacements, glue=""):
 
 def load_variant(folder, monkeypatch, *replacements, glue="", measures=False):
     """Load a variant; unless it ``measures``, with the timeout of the guide's Raft."""
-    glue = glue if measures else f"ELECTION_TIMEOUT = 0.417\n{glue}"
+    glue = glue if measures else MEASURED + glue
     name = write_variant(folder, *replacements, glue=glue)
     monkeypatch.syspath_prepend(folder)
     return load_implementation(name)
