@@ -263,8 +263,14 @@ def _between(trial: Trial, upgrade: Upgrade, old: Workload, new: Workload) -> It
     """Yield what happens to a workload because its two versions differ."""
     row, label = trial.row(new.label), new.label
     refused = [(e, identity_of(f.obj)) for e, f in trial.failures if f.reason == "immutable"]
-    common = {port.address for port in upgrade.old.release.ports}
-    common &= {port.address for port in upgrade.new.release.ports}
+    old_ports, new_ports = (
+        {
+            port.address: (port.service["spec"]["selector"], port.target)
+            for port in side.release.ports
+        }
+        for side in (upgrade.old, upgrade.new)
+    )
+    changed = [key for key, route in old_ports.items() if new_ports.get(key, route) != route]
     for event in (event for event in (UPGRADE, ROLLBACK) if event in row):
         impact = row[event]
         is_replaced = identity_of(old.manifest) != identity_of(new.manifest)
@@ -273,7 +279,7 @@ def _between(trial: Trial, upgrade: Upgrade, old: Workload, new: Workload) -> It
         switched = [
             port.service
             for port in after.release.ports_of(new if event == UPGRADE else old)
-            if port.address in common
+            if port.address in changed
             if not port.service["spec"]["selector"].items() <= before.pod_labels.items()
             or (has_ports and not before.container_at(port.target, port.protocol))
         ]

@@ -9,6 +9,7 @@ from kactors.cli.main import main
 from kactors.resilience import page, text, wording
 from kactors.resilience.assumptions import Assumptions
 from kactors.resilience.check import Check
+from kactors.resilience.impact import Impact, Second
 from kactors.resilience.install_problems import install_problems
 from kactors.resilience.installation import Installation
 from kactors.resilience.intake import take_in
@@ -436,3 +437,14 @@ def test_a_spread_that_strands_the_pods_of_installed_disks_is_not_verified():
     spread, stuck = check(db, "node-loss", "helm-upgrade", old=db, fixes=True).findings
     assert (spread.cause, spread.verified, spread.brings) == ("not-spread", False, stuck)
     assert stuck.cause != "no-room-for-surge"
+
+
+@pytest.mark.parametrize(("target", "causes"), [(9000, []), (9001, ["no-overlap"])])
+def test_only_a_service_that_changes_is_blamed_for_leaving_its_pods(target, causes):
+    old, new = Web(), Web()
+    for web, port in ((old, 9000), (new, target)):
+        web.container["args"], web.service["ports"][0]["targetPort"] = [f"--port={port}"], port
+    impact = Impact(event="helm-upgrade", seconds=(Second(1, down=False, calls=1, lost=1),))
+    installation = installation_of(new.objects, Lifecycle(previous=old.objects))
+    trial = Trial(installation, runs=[(None, {"web": impact})])
+    assert [problem.cause for problem in upgrade_problems(trial)] == causes
