@@ -83,14 +83,15 @@ def _wrong_backend(release: Release, obj: Object, named: Object) -> Iterator[Pro
     else:
         is_own = is_own_name(release, name)
         near = get_close_matches(name, fitting or services, n=1, cutoff=0.5 if is_own else 0.85)
-        near = near or [other for other in fitting if _is_alike(name, other)]
         moved = [s for s in release.of_kind("Service") if name_of(s) == name]
+        right = {"name": near[0]} if near and fitting and not moved else None
+        # This gets no patch: web-proxy may be a Service elsewhere, which must not be bypassed.
+        near = near or [other for other in fitting if _is_alike(name, other)]
         if not (is_own or near or moved):
             return
         title += f" in {namespace}, but it is in {namespace_of(moved[0])}" if moved else ""
         title += "" if moved else f", but the release has {f'only {near[0]}' if near else 'none'}"
         is_sure = is_own and not release.has_operator
-        right = {"name": near[0]} if near and fitting and not moved else None
     remedy = None
     if right and obj["kind"] == "Ingress":
         fixed = deep_copy(obj)

@@ -161,7 +161,10 @@ def _with_wrong_policy(release: Release, port: ServicePort, *, is_spare: bool) -
     workload = port.workloads[0]
     number = port.served_by(workload)[1]
     # The policy of a network plugin may admit the calls.
-    has_others = any(obj["kind"].endswith("NetworkPolicy") for obj in release.left_out)
+    has_others = any(
+        re.search(".NetworkPolicy$", obj["kind"]) and "'ingress':" in repr(obj)
+        for obj in release.left_out
+    )
     policies = release.of_kind("NetworkPolicy", workload.namespace)
     for policy in sorted(policies, key=lambda policy: not policy["spec"].get("ingress")):
         rules = field(policy, "spec", "ingress", default=[])

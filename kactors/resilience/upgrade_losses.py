@@ -15,7 +15,7 @@ from kactors.resilience.lifecycle import UPGRADE
 from kactors.resilience.problems import OF_ROLLOUTS, Cause, Problem, Severity, severity_with_helm
 from kactors.resilience.program_settings import repository_of
 from kactors.resilience.references import roles_of
-from kactors.resilience.release import Release, identity_of, is_stand_in, template_of
+from kactors.resilience.release import Release, Workload, identity_of, is_stand_in, template_of
 from kactors.resilience.upgrades import Objects, is_upgrade_hook
 from kactors.scenario.manifest_files import texts_in
 from kactors.scenario.script.helm import is_replaced, phases_of
@@ -39,12 +39,17 @@ def losses_between(old: Release, new: Release) -> Iterator[Problem]:
     yield from _lost_data(old, new, gone)
 
 
+def _lasting(release: Release) -> tuple[Workload, ...]:
+    """Return the objects that still make pods after an upgrade."""
+    return (*release.workloads, *(job for job in release.jobs if job.kind == "CronJob"))
+
+
 def _still_needed(new: Release, gone: Objects) -> Iterator[Problem]:
     """Yield the objects that pods of the new release need, and that the upgrade deletes."""
     makers = {*texts_in(list(new.left_out))}
     if new.permits("secrets", "create") or new.permits("configmaps", "create"):
         makers |= {word for job in new.jobs for word in re.split(r"[^\w.-]", new.settings_of(job))}
-    for user in (*new.workloads, *(job for job in new.jobs if job.kind == "CronJob")):
+    for user in _lasting(new):
         keys = [
             key for key in dict.fromkeys(map(identity_of, needs_of(user.manifest))) if key in gone
         ]
@@ -67,13 +72,15 @@ def _still_needed(new: Release, gone: Objects) -> Iterator[Problem]:
 def _lost_data(old: Release, new: Release, gone: Objects) -> Iterator[Problem]:
     """Yield the PVCs that the upgrade deletes, and those that a new StatefulSet does not get."""
     used, needed = (
-        {identity_of(need) for obj in release.objects for need in needs_of(obj)}
-        for release in (old, new)
+        {identity_of(need) for user in users for need in needs_of(user.manifest)}
+        for users in ((*old.workloads, *old.jobs), _lasting(new))
     )
+    classes = {pv["spec"].get("storageClassName", "") for pv in old.of_kind("PersistentVolume")}
     for key, obj in gone.items():
         if obj["kind"] == "PersistentVolumeClaim" and key not in needed:
             # A volume that was made by hand is retained by default.
-            is_static = obj["spec"].get("volumeName") or old.of_kind("PersistentVolume")
+            spec = obj["spec"]
+            is_static = spec.get("volumeName") or spec.get("storageClassName", "") in classes
             yield Problem(
                 Severity.BROKEN if key in used and not is_static else Severity.ADVICE,
                 Cause.LOST_DATA, f"the upgrade deletes the PVC {name_of(obj)}",

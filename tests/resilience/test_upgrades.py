@@ -338,7 +338,9 @@ def between(old, new):
 def test_an_upgrade_loses_the_data_of_a_dropped_claim_unless_it_is_kept():
     old = Web()
     old.mount("ReadWriteMany")
-    assert between(old, Web()) == ["broken lost-data"]
+    new = Web()
+    add_job(new, "backup", pod={"volumes": old.pod["volumes"]}, hook="pre-upgrade")
+    assert between(old, Web()) == between(old, new) == ["broken lost-data"]
     old.objects[-1]["metadata"]["annotations"] = {"helm.sh/resource-policy": "keep"}
     assert between(old, Web()) == []
 
