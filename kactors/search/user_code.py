@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import Any, Final
 
 from kactors.errors import KactorsError
-from kactors.runtime.frames import is_users
 
 #: In the default text of an object; it differs from run to run.
 ADDRESS: Final = re.compile(r" at 0x[0-9a-fA-F]+(?=>)")
@@ -69,6 +68,8 @@ def located(problem: BaseException) -> str:
 
 def location_of(problem: BaseException) -> str:
     """Return the innermost file and line of the user, or else outside the standard library."""
+    from kactors.runtime.frames import is_users  # --help must not load the runtime
+
     own = other = ""
     for frame, line in traceback.walk_tb(problem.__traceback__):
         file = frame.f_code.co_filename
