@@ -11,6 +11,7 @@ import subprocess
 import sys
 import tempfile
 import threading
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
@@ -29,6 +30,8 @@ from kactors.programs.native.requirements import (
 )
 
 _CLONE_NEWUSER: Final = 0x1000_0000
+_JOIN_TRIES: Final = 100
+_JOIN_PAUSE_SECONDS: Final = 0.01
 _MEMORY: Final = Path("/dev/shm")  # noqa: S108 - a private folder is made in it
 _ENOUGH_BYTES: Final = 1 << 30
 _HOW_TO_PERMIT: Final = (
@@ -231,8 +234,8 @@ def as_root(function: Callable[[], object]) -> None:
     reader, writer = os.pipe()
     if not (child := os.fork()):
         try:
-            if ctypes.CDLL(None).setns(os.open(namespace, os.O_RDONLY), _CLONE_NEWUSER):
-                os.write(writer, b"cannot join the user namespace of the hosts")
+            if refusal := _join_user_namespace(namespace):
+                os.write(writer, refusal.encode())
             else:
                 function()
         except BaseException as problem:  # noqa: BLE001 - the parent raises it
@@ -244,6 +247,20 @@ def as_root(function: Callable[[], object]) -> None:
         failure = pipe.read()
     if os.waitpid(child, 0)[1] or failure:
         raise OSError(failure or "the process that changes the files was killed")
+
+
+def _join_user_namespace(path: str) -> str:
+    """Move this new child process into a user namespace; return the reason if that is refused."""
+    libc, namespace = ctypes.CDLL(None, use_errno=True), os.open(path, os.O_RDONLY)
+    # Linux refuses a process with several threads, and libraries may start some after a fork.
+    for _ in range(_JOIN_TRIES):
+        if not libc.setns(namespace, _CLONE_NEWUSER):
+            return ""
+        reason = os.strerror(ctypes.get_errno())
+        time.sleep(_JOIN_PAUSE_SECONDS)
+    if len(list(Path("/proc/self/task").iterdir())) > 1:
+        reason = "a library starts threads in each fork; for grpcio, set GRPC_ENABLE_FORK_SUPPORT=0"
+    return f"cannot join the user namespace of the hosts: {reason}"
 
 
 class _Rating(NamedTuple):

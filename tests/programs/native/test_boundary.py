@@ -9,6 +9,7 @@ import socket
 import subprocess
 import sys
 import tempfile
+import threading
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
@@ -18,7 +19,8 @@ import pytest
 
 from kactors import platforms
 from kactors.actors import World
-from tests.programs.native.accounts import Account, every_account, run_as
+from kactors.programs.native import keeper
+from tests.programs.native.accounts import ACCOUNTS, Account, every_account, run_as
 from tests.programs.native.conftest import Compile, Run, needs_namespaces
 
 _LIBC = ctypes.CDLL(None)
@@ -262,3 +264,21 @@ def test_programs_and_their_files_end_with_kactors() -> None:
     assert len(ended) >= 3
     assert all(ended)
     assert not Path(disk).parents[1].exists()
+
+
+@pytest.mark.parametrize("ends", [True, False])
+def test_a_thread_that_starts_in_each_fork_is_waited_for_or_named(ends):
+    def start_thread():
+        (threading.Timer(0.05, int) if ends else threading.Thread(target=signal.pause)).start()
+
+    def run(folder):
+        os.register_at_fork(after_in_child=start_thread)
+        try:
+            keeper.as_root((folder / "made").touch)
+        except OSError as problem:
+            return str(problem)
+        return (folder / "made").exists()
+
+    result = run_as(ACCOUNTS["ordinary user with subuid"], run)
+
+    assert result is True if ends else "a library starts threads in each fork" in result
