@@ -204,7 +204,7 @@ def _never_ready(release: Release, of_cluster: tuple[Object, ...]) -> Iterator[P
         if job.kind == "Pod" and not phases_of(job.manifest):
             change = _annotated(job.manifest, {HOOK: "post-install,post-upgrade"})
             yield Problem(
-                Severity.BROKEN, Cause.NEVER_READY,
+                severity_with_helm(3), Cause.NEVER_READY,
                 f"Pod {job.label} runs to completion and is no hook, so it does not stay ready",
                 job.manifest, effect=f"{_NEVER_ENDS} with Helm 3",
                 remedy=Remedy("make it a hook", (change,)),

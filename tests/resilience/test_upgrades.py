@@ -181,13 +181,17 @@ def test_a_pre_install_hook_cannot_reach_the_database_of_the_release(phase, prob
     assert without_a_run(db.objects) == problems
 
 
-def test_helm_waits_in_vain_for_a_completed_pod_and_for_an_unused_claim():
+@pytest.mark.parametrize(("major", "severity"), [(3, "broken"), (4, "advice")])
+def test_helm_waits_in_vain_for_a_completed_pod_and_for_an_unused_claim(
+    monkeypatch, major, severity
+):
+    monkeypatch.setattr("kactors.resilience.problems.helm_major", lambda: major)
     web = Web()
     web.mount("ReadWriteMany")
     assert without_a_run(web.objects) == []
     web.add("v1", "Pod", {"restartPolicy": "Never", "containers": [web.container]}, "setup")
     web.add("v1", "PersistentVolumeClaim", CLAIM, "backups")
-    assert without_a_run(web.objects) == ["broken never-ready", "advice never-ready"]
+    assert without_a_run(web.objects) == [f"{severity} never-ready", "advice never-ready"]
 
 
 SECRET = "apiVersion: v1\nkind: Secret\nmetadata: {name: key}\ndata: {key: {{ %s }} }\n"
