@@ -11,9 +11,9 @@ from kactors.api.pods import amounts_of
 from kactors.node.pods.security import security_context
 from kactors.resilience.intake import references_in
 from kactors.resilience.problems import Cause, Problem, Severity
-from kactors.resilience.references import keys_of
 from kactors.resilience.release import Release, Workload, is_stand_in
 from kactors.resilience.trial import Trial
+from kactors.scenario.manifest_files import keys_of
 
 #: No container runtime starts in fewer bytes. Such a limit has the wrong unit, as in ``512m``.
 _LEAST_MEMORY: Final = 1 << 20

@@ -14,10 +14,13 @@ from kactors.resilience.limits import Limits
 from kactors.resilience.obstacles import obstacles_in
 from kactors.resilience.patches import Change
 from kactors.resilience.problems import INSTALL, Cause, Problem, Remedy, Severity
-from kactors.resilience.release import Workload
+from kactors.resilience.release import Workload, template_of
 from kactors.resilience.services import broken_services
 from kactors.resilience.trial import Trial
 from kactors.resilience.upgrade_problems import upgrade_problems
+
+Key = tuple[str, str, str]
+"""The workload, the cause and the `Finding.other_object`."""
 
 
 @attrs.define(eq=False)
@@ -58,13 +61,20 @@ class Finding:
     is_accepted: bool = False
 
     @property
-    def key(self) -> tuple[str, str]:
-        """The workload and the cause, which identify it in another result."""
-        return self.workload, self.cause.value
+    def other_object(self) -> str:
+        """The object with the mistake, such as one of several Services; empty for the workload."""
+        is_other = self.problem is not None and template_of(self.subject) is None
+        name = f"{self.subject['kind']}/{name_of(self.subject)}"
+        return name if is_other and name != self.workload else ""
+
+    @property
+    def key(self) -> Key:
+        """The parts that identify it in another result."""
+        return self.workload, self.cause.value, self.other_object
 
     def is_in(self, scope: tuple[str, str]) -> bool:
         """Return whether it has a workload, which may be empty for any, and a cause."""
-        return scope in {self.key, ("", self.cause.value)}
+        return scope in {self.key[:2], ("", self.cause.value)}
 
     @property
     def events(self) -> list[str]:
@@ -91,9 +101,7 @@ class Finding:
         return INSTALL in self.events, max(outages), sum(map(bool, outages)), stuck, 1.0
 
 
-def findings_of(
-    trial: Trial, limits: Limits, *, has_operator: bool
-) -> dict[tuple[str, str], Finding]:
+def findings_of(trial: Trial, limits: Limits, *, has_operator: bool) -> dict[Key, Finding]:
     """Return the findings of a trial by their keys, without remedies.
 
     Args:
@@ -120,7 +128,8 @@ def findings_of(
             severity = severity_of(cause, installation, workload, impacts[0])
             subject = subject_of(cause, installation.release, workload)
             finding = Finding(workload.label, cause, title, impacts, severity, subject)
-            if severity.rank < findings.setdefault(finding.key, finding).severity.rank:
+            reported = [f for key, f in findings.items() if key[:2] == finding.key[:2]]
+            if all(severity.rank < other.severity.rank for other in reported):
                 findings[finding.key] = finding
     _join_dependents(findings)
     return findings
@@ -146,9 +155,9 @@ def _problems(trial: Trial, *, has_operator: bool) -> Iterator[Problem]:
     yield from upgrade_problems(trial)
 
 
-def _reported(trial: Trial, problems: Iterable[Problem]) -> dict[tuple[str, str], Finding]:
+def _reported(trial: Trial, problems: Iterable[Problem]) -> dict[Key, Finding]:
     """Return the findings for reported problems, with the impacts that were measured."""
-    findings: dict[tuple[str, str], Finding] = {}
+    findings: dict[Key, Finding] = {}
     for problem in problems:
         subject, event = problem.subject, problem.event
         label = problem.workload or f"{subject['kind']}/{name_of(subject)}"
@@ -176,7 +185,7 @@ def _diagnoses(trial: Trial, workload: Workload, limits: Limits) -> Iterator[tup
             yield cause, impact
 
 
-def _join_dependents(findings: dict[tuple[str, str], Finding]) -> None:
+def _join_dependents(findings: dict[Key, Finding]) -> None:
     """Make an outage for want of another workload a part of that workload's findings."""
     for key, dependent in list(findings.items()):
         if dependent.cause is not Cause.DEPENDENCY:

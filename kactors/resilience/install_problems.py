@@ -21,7 +21,16 @@ from kactors.resilience.program_settings import has_name
 from kactors.resilience.release import Release, Workload, identity_of, is_stand_in, template_of
 from kactors.resilience.trial import Trial
 from kactors.scenario.manifest_files import texts_in
-from kactors.scenario.script.helm import HOOK, WEIGHT, Failure, phases_of, stays, weight_of
+from kactors.scenario.script.helm import (
+    HOOK,
+    RESOURCE_POLICY,
+    WEIGHT,
+    Failure,
+    is_kept,
+    phases_of,
+    stays,
+    weight_of,
+)
 
 _NEVER_ENDS: Final = "helm install --wait never ends"
 _DATABASE_PORTS: Final = (3306, 5432, 6379, 27017)
@@ -54,10 +63,10 @@ def _failed(trial: Trial, event: str, failure: Failure) -> Iterator[Problem]:
     release, obj, phase = trial.installation.release, failure.obj, failure.phase
     own = {identity_of(other): other for other in release.objects}
     subject, name = own.get(identity_of(obj), obj), _names([obj])
-    needed = set(map(identity_of, needs_of(obj)))
-    missing = [other for other in failure.missing if identity_of(other) in needed]
+    missing = list(failure.missing)
     cause = Cause.HOOK_FAILS if phases_of(obj) else Cause.REFUSED
     effect, remedy = f"helm {phase.rpartition('-')[2]} fails", None
+    severity = Severity.BROKEN
     if failure.reason in {"not-ready", "immutable"}:
         return
     if missing:
@@ -65,9 +74,16 @@ def _failed(trial: Trial, event: str, failure: Failure) -> Iterator[Problem]:
         title = f"the {phase} hook {name} needs {_names(missing)}, which does not exist then"
         if all(identity_of(other) in own for other in missing):
             remedy = _earlier([own[identity_of(other)] for other in missing], subject)
+    elif failure.missing_keys:
+        cause, (key, holder) = Cause.HOOK_ORDER, failure.missing_keys[0]
+        title = f"the {phase} hook {name} needs the key {key}, which {_names([holder])} gets later"
     elif failure.reason == "exists" and phases_of(obj):
         title = f"the {phase} hook {name} exists already, and its policy does not delete it"
-        effect += " with Helm 3, and Helm 4 does not run it again"
+        effect += " with Helm 3"
+        if template_of(obj):
+            effect += ", and Helm 4 does not run it again"
+        else:
+            severity = severity_with_helm(3)
         policy = {"helm.sh/hook-delete-policy": "before-hook-creation"}
         remedy = Remedy("delete the hook before it is created", (_annotated(subject, policy),))
     elif obj["kind"] == "Pod" and failure.reason == "hook" and _restarts(obj):
@@ -89,7 +105,7 @@ def _failed(trial: Trial, event: str, failure: Failure) -> Iterator[Problem]:
         title = f"{name} is refused: {failure.text}"
     label = next((w.label for w in release.workloads if w.manifest is subject), "")
     yield Problem(
-        Severity.BROKEN, cause, title, subject,
+        severity, cause, title, subject,
         workload=label, event=event, effect=effect, remedy=remedy,
     )  # fmt: skip
 
@@ -106,19 +122,23 @@ def _annotated(obj: Object, annotations: Object) -> Change:
 
 def _earlier(missing: list[Object], user: Object) -> Remedy:
     """Return the change that makes objects hooks which come before the one that needs them."""
-    changes = []
+    changes, deleted = [], []
     for obj in missing:
         # Created anew for an upgrade, these would lose their data, or revoke their tokens.
         is_once = obj["kind"] in {"PersistentVolumeClaim", "ServiceAccount"}
         phases = ["pre-install"] if is_once else [*phases_of(obj), *phases_of(user)]
         weight = min(weight_of(user) - 1, weight_of(obj))
-        changes.append(
-            _annotated(obj, {HOOK: ",".join(dict.fromkeys(phases)), WEIGHT: str(weight)})
-        )
+        annotations = {HOOK: ",".join(dict.fromkeys(phases)), WEIGHT: str(weight)}
+        # An upgrade deletes what has left the ordinary objects, after its first hooks.
+        if not phases_of(obj) and "pre-upgrade" in phases:
+            annotations[RESOURCE_POLICY] = "keep"
+        elif not phases_of(obj) and not is_kept(obj):
+            deleted.append(obj)
+        changes.append(_annotated(obj, annotations))
     caveat = "Helm does not delete hooks when it uninstalls the release."
-    if ordinary := [obj for obj in missing if not phases_of(obj)]:
+    if deleted:
         caveat += (
-            f" The upgrade of an installed release deletes {_names(ordinary)}, unless an earlier "
+            f" The upgrade of an installed release deletes {_names(deleted)}, unless an earlier "
             "upgrade has added the annotation helm.sh/resource-policy: keep."
         )
     return Remedy(f"make {_names(missing)} a hook with a lower weight", tuple(changes), caveat)

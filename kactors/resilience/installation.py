@@ -405,18 +405,21 @@ def _storage_classes(objects: list[Object]) -> Iterator[Object]:
     has_volumes = {obj["spec"].get("storageClassName") for obj in objects if _is_volume(obj)}
     known = {*map(name_of, defined), *has_volumes, ""}
     named: dict[str, None] = {}
+    shared = {SHARED_CLASS: None}
     for claim in _claims_in(objects):
         name = claim["spec"].get("storageClassName")
         if is_shared(claim) and (name is None or name not in known):
-            claim["spec"]["storageClassName"] = SHARED_CLASS
+            # Each name gets its own class, so that an upgrade cannot change it unnoticed.
+            name = SHARED_CLASS if name in {None, SHARED_CLASS} else f"{SHARED_CLASS}-{name}"
+            claim["spec"]["storageClassName"], shared[name] = name, None
         elif name is not None and name not in known:
             named[name] = None
     if not default_class_of(defined):
         named.pop("zonal", None)
         yield zonal_disks()
     yield from (zonal_disks(name, default=False) for name in named)
-    if SHARED_CLASS not in known:
-        yield default_storage_class(SHARED_CLASS) | {"metadata": {"name": SHARED_CLASS}}
+    for name in (name for name in shared if name not in known):
+        yield default_storage_class(name) | {"metadata": {"name": name}}
 
 
 def _is_volume(obj: Object) -> bool:

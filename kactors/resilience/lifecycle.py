@@ -6,15 +6,15 @@ from typing import Any, Final
 
 import attrs
 
-from kactors.api.meta import name_of
+from kactors.api.meta import annotations_of, name_of
 from kactors.api.objects import Object
 from kactors.resilience.intake import Intake, InvalidObjects, as_stored
-from kactors.resilience.problems import INSTALL, Refusal
+from kactors.resilience.problems import INSTALL, Cause, Problem, Refusal, Severity
 from kactors.resilience.release import identity_of
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import Source, chart_at, read_source, versions_defined_by
 from kactors.scenario.manifest_rendering import ChartOptions
-from kactors.scenario.script.helm import phases_of, stays
+from kactors.scenario.script.helm import is_kept, phases_of, stays
 
 #: The events in which a release is upgraded to itself, upgraded from an older one, and rolled back.
 ROLLOUT: Final = "rollout"
@@ -31,13 +31,17 @@ class Lifecycle:
         rendered: the objects for an installation, before any patch.
         upgrades: the objects that the chart renders for an upgrade, by its event.
         previous: the objects of the old release; None if there is none.
+        previous_given: those objects without their defaults.
+        crd_problems: the problems that upgrades have with CRDs, which are not simulated.
     """
 
     is_chart: bool = False
     rendered: Sequence[Object] = ()
     upgrades: Mapping[str, Sequence[Object]] = attrs.field(factory=dict)
     previous: Sequence[Object] | None = None
+    previous_given: Sequence[Object] = ()
     refusals: Sequence[Refusal] = ()
+    crd_problems: Sequence[Problem] = ()
 
     def taken_in(self, intake: Intake, take: Callable[[Sequence[Object]], Intake]) -> "Lifecycle":
         """Return it with valid objects, like those of the release itself.
@@ -72,7 +76,7 @@ class Lifecycle:
             ]
         return attrs.evolve(
             self, rendered=intake.release.objects, upgrades=upgrades, refusals=refusals,
-            previous=old.release.objects if old else None,
+            previous=old.release.objects if old else None, previous_given=old.given if old else (),
         )  # fmt: skip
 
     def upgraded(self, objects: Sequence[Object], event: str) -> tuple[Object, ...]:
@@ -112,34 +116,101 @@ def read_lifecycle(
     if not chart_at(path) or not source.objects:
         return Lifecycle(previous=previous)
     upgrades, refusals = {}, list(_undefined_kinds(source))
-    for event, installed in ((ROLLOUT, source.objects), (UPGRADE, previous)):
+    problems: list[Problem] = []
+    for event, installed in ((ROLLOUT, source), (UPGRADE, old)):
         if installed is None:
             continue
-        found = [as_stored(obj, options.namespace or "default") for obj in filter(stays, installed)]
+        namespace = options.namespace or "default"
+        found = [as_stored(obj, namespace) for obj in filter(stays, installed.objects)]
         try:
-            again = attrs.evolve(options, is_upgrade=True, installed=found)
-            upgrades[event] = read_source(path, again).objects
+            new = read_source(path, attrs.evolve(options, is_upgrade=True, installed=found))
         except InvalidScenario as problem:
             reason = " ".join(str(problem).partition("\n")[2].split("Use --debug")[0].split())
             chart = {"kind": "Chart", "metadata": {"name": path.resolve().name}}
             text = f"the chart does not render for an upgrade: {reason or problem}"
             refusals.append(Refusal(event, chart, text))
-    return Lifecycle(is_chart=True, upgrades=upgrades, previous=previous, refusals=refusals)
+        else:
+            upgrades[event] = new.objects
+            problems += _unknown_kinds(installed, new, event)
+            problems += _moved_crds(installed, new, event, _crds_of(source))
+    return Lifecycle(
+        is_chart=True,
+        upgrades=upgrades,
+        previous=previous,
+        refusals=refusals,
+        crd_problems=problems,
+    )
 
 
 def _undefined_kinds(source: Source) -> Iterator[Refusal]:
     """Yield the custom resources whose CRD is a template: Helm looks up all kinds beforehand."""
-    definitions = {
-        version: obj
-        for obj in source.objects
-        if not source.is_in_crds(obj)
-        for version in versions_defined_by(obj)
-    }
-    for obj in source.objects:
-        definition = definitions.get(f"{obj['apiVersion']}/{obj['kind']}")
-        if definition is not None and not phases_of(obj):
+    for obj, definition in _custom_resources(source):
+        if not source.is_in_crds(definition) and not phases_of(obj):
             text = (
                 f"Helm does not know the kind of {obj['kind']} {name_of(obj)}, because its CRD is "
                 "a template, and not in the folder crds"
             )
             yield Refusal(INSTALL, definition, text)
+
+
+def _type_of(obj: Object) -> str:
+    return f"{obj['apiVersion']}/{obj['kind']}"
+
+
+def _custom_resources(source: Source) -> list[tuple[Object, Object]]:
+    """Return the objects whose CRD is in the same release, each with that CRD."""
+    definitions = {version: obj for obj in source.objects for version in versions_defined_by(obj)}
+    return [(o, definitions[_type_of(o)]) for o in source.objects if _type_of(o) in definitions]
+
+
+def _unknown_kinds(old: Source, new: Source, event: str) -> Iterator[Problem]:
+    """Yield the CRDs that an upgrade needs, although it ignores the folder ``crds``.
+
+    Source: helm pkg/action/install.go, ``installCRDs``, which upgrade.go does not call.
+    """
+    served = {name for obj in old.objects for name in (_type_of(obj), *versions_defined_by(obj))}
+    for obj, definition in _custom_resources(new):
+        is_sent = not phases_of(obj) or any(phase.endswith("-upgrade") for phase in phases_of(obj))
+        if is_sent and new.is_in_crds(definition) and _type_of(obj) not in served:
+            # The output of `helm get manifest` lacks the CRDs of that folder.
+            yield Problem(
+                Severity.BROKEN if old.is_chart else Severity.ADVICE, Cause.REFUSED,
+                f"{obj['kind']} {name_of(obj)} needs {obj['apiVersion']} of the CRD "
+                f"{name_of(definition)}, which the old release lacks",
+                definition, event=event,
+                effect="helm upgrade ignores the folder crds, and fails unless you apply it first",
+            )  # fmt: skip
+
+
+def _crds_of(source: Source) -> dict[str, Object]:
+    return {name_of(o): o for o in source.objects if o["kind"] == "CustomResourceDefinition"}
+
+
+def _moved_crds(
+    old: Source, new: Source, event: str, wanted: Mapping[str, Object]
+) -> Iterator[Problem]:
+    """Yield the CRDs that become templates, which Helm does not own, or cease to be templates.
+
+    Args:
+        wanted: the CRDs that a new installation would have.
+    """
+    after = _crds_of(new)
+    for name, crd in _crds_of(old).items():
+        notes, heir = annotations_of(crd), after.get(name)
+        was_owned = not old.is_in_crds(crd) and not phases_of(crd)
+        is_owned = heir is not None and not new.is_in_crds(heir) and not phases_of(heir)
+        if heir and is_owned and not was_owned and "meta.helm.sh/release-name" not in notes:
+            yield Problem(
+                Severity.BROKEN if old.is_chart else Severity.ADVICE, Cause.REFUSED,
+                f"the CRD {name} becomes a template, but the old release does not own it",
+                heir, event=event, effect="helm upgrade fails without --take-ownership",
+            )  # fmt: skip
+        elif was_owned and not is_owned and not is_kept(crd):
+            is_sure = old.is_chart and name in wanted
+            yield Problem(
+                Severity.BROKEN if is_sure else Severity.ADVICE, Cause.LOST_DATA,
+                f"the upgrade deletes the CRD {name}, for which it renders no ordinary template",
+                wanted.get(name, crd), event=event,
+                effect="all its custom resources in the cluster are deleted, as the installed CRD "
+                "lacks the annotation helm.sh/resource-policy: keep",
+            )  # fmt: skip

@@ -121,11 +121,12 @@ class Baseline:
     """The findings and the table of an earlier result.
 
     Attributes:
-        findings: the severity of each finding, by its workload and its cause.
+        findings: the severity of each finding, by its workload, its cause and its object. The
+            object is None in the results of earlier releases, and then stands for any.
         cells: the outage and the share of lost calls, and whether the event was stuck.
     """
 
-    findings: Mapping[tuple[str, str], Severity]
+    findings: Mapping[tuple[str, str, str | None], Severity]
     cells: Mapping[Scope, tuple[float, float, bool]]
 
     @classmethod
@@ -139,7 +140,9 @@ class Baseline:
             document = json.loads(text)
             findings = {
                 # Earlier releases wrote no severity.
-                (entry["workload"], entry["cause"]): Severity(entry.get("severity", "broken"))
+                (entry["workload"], entry["cause"], entry.get("object")): Severity(
+                    entry.get("severity", "broken")
+                )
                 for entry in document["findings"]
             }
             cells = {
@@ -153,9 +156,10 @@ class Baseline:
             ) from None
         return cls(findings, cells)
 
-    def knows(self, key: tuple[str, str], severity: Severity) -> bool:
+    def knows(self, key: tuple[str, str, str], severity: Severity) -> bool:
         """Return whether it has a finding, with at least this severity."""
-        return key in self.findings and self.findings[key].rank <= severity.rank
+        known = self.findings.get(key) or self.findings.get((*key[:2], None))
+        return known is not None and known.rank <= severity.rank
 
     def regression(self, label: str, impact: Impact) -> str:
         """Return how an impact is worse than before; empty if it is not, or is new."""

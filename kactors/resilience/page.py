@@ -127,7 +127,7 @@ def _table_row(result: Result, label: str) -> str:
         if event not in impacts:
             cells.append(tag("td", "not tested"))
             continue
-        impact, findings = impacts[event], result.findings_in(label, event)
+        impact, findings = impacts[event], result.marks_in(label, event)
         text = wording.outage_text(impact) + tag("span", wording.share_text(impact))
         title = (
             f"{wording.capitalized(impact.description)}: {impact.lost} of {impact.calls} calls lost"

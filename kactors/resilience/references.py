@@ -17,7 +17,7 @@ from kactors.resilience.patches import patch_of
 from kactors.resilience.problems import Cause, Problem, Remedy, Severity
 from kactors.resilience.program_settings import has_name
 from kactors.resilience.release import Release, Workload, is_stand_in
-from kactors.scenario.manifest_files import leaves_of
+from kactors.scenario.manifest_files import keys_of, leaves_of
 
 _INSTANCE: Final = ("app.kubernetes.io/instance", "release")
 #: The paths of the fields that name an object of each kind.
@@ -163,11 +163,6 @@ def _may_be_created(release: Release, name: str) -> bool:
     for obj in (*release.objects, *release.left_out):
         texts += [repr(obj)] if re.search("Secret.|.Secret|Certificate|Bundle", obj["kind"]) else []
     return any(has_name(text, name) for text in texts)
-
-
-def keys_of(obj: Object) -> list[str]:
-    """Return the keys of a ConfigMap or a Secret."""
-    return [key for part in ("data", "stringData", "binaryData") for key in obj.get(part) or ()]
 
 
 def _is_alike(one: str, other: str) -> bool:

@@ -3,7 +3,8 @@
 The fixes of one workload are applied one after another, so that each has to remove its own
 finding; those of different workloads are tried together. A fix often uncovers the next problem: a
 second replica shows that nothing keeps the two apart. That is a hidden finding with a fix of its
-own, and those of a workload are tried together. At the end all events are run with all fixes.
+own, and those of a workload are tried together. A fix that breaks the installation or the upgrade
+is taken back. At the end all events are run with all fixes.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
@@ -14,7 +15,7 @@ import attrs
 from kactors.api.objects import Object
 from kactors.api.patch.strategic import apply_strategic_patch
 from kactors.api.registry import REGISTRY
-from kactors.resilience.findings import Finding
+from kactors.resilience.findings import Finding, Key
 from kactors.resilience.installation import Installation
 from kactors.resilience.intake import Intake, InvalidObjects, validated
 from kactors.resilience.lifecycle import UPGRADE
@@ -31,8 +32,6 @@ _ORDER: Final = list(Cause)
 #: Their fixes stop an old pod first, which the fix of the resulting outage would undo.
 _NEED_A_GAP: Final = (Cause.DISK_IN_ROLLOUT, Cause.NO_ROOM_FOR_SURGE)
 _OF_BUDGETS: Final = (Cause.NO_BUDGET, Cause.BUDGET_BLOCKS)
-
-Key = tuple[str, str]
 
 
 def changed(release: Release, changes: Iterable[Change], minor: int) -> Release:
@@ -98,7 +97,10 @@ class Repair:
 
     def search(self) -> None:
         """Apply remedies until none is left, or until a trial is interrupted."""
-        while (batch := self._apply_next_remedies()) or (self.fixed and self.final is None):
+        while True:
+            before = self._installation, self.chart and (self.chart.source, self.chart.found)
+            if not (batch := self._apply_next_remedies()) and (self.final or not self.fixed):
+                break
             kinds: Collection[str] = {event for finding in batch for event in finding.events}
             # Any fix may break the upgrade from the old release.
             kinds = {*kinds, *({UPGRADE} & {*self._events})}
@@ -108,12 +110,15 @@ class Repair:
             if not trial.is_complete:
                 self.final = None
                 return
-            self.remaining = [found for found in self._diagnose(trial) if not found.is_accepted]
-            self._judge(batch, {found.key: found for found in self.remaining}, trial, kinds)
+            troubles = {f.key: f for f in self._diagnose(trial) if not f.is_accepted}
+            if self._has_harmed(batch, troubles.values()):
+                self._take_back(batch, *before)
+                continue
+            self.remaining = list(troubles.values())
+            self._judge(batch, troubles, trial, kinds)
             self.final = trial if kinds is self._events else None
         for finding in self._findings:
             finding.verified &= all(finding.key != trouble.key for trouble in self.remaining)
-            finding.verified &= (finding.fixed_by or finding).brings is None
         self.is_done = not self._pending
 
     def _apply_next_remedies(self) -> list[Finding]:
@@ -225,8 +230,38 @@ class Repair:
                 trouble.was_hidden = True
                 self._findings.append(trouble)
                 self._pending[key] = trouble
-                for culprit in self._culprits(trouble, batch):
-                    culprit.brings, culprit.verified = trouble, False
+
+    def _has_harmed(self, batch: Sequence[Finding], troubles: Iterable[Finding]) -> bool:
+        """Return whether fixes have caused new findings, which are noted in ``brings``."""
+        brought = {
+            finding.brings.key: finding.brings for finding in self._findings if finding.brings
+        }
+        seen = {finding.key for finding in self._findings} - brought.keys()
+        for trouble in (brought.get(t.key, t) for t in troubles if t.key not in seen):
+            culprits = [f for f in self._culprits(trouble, batch) if f.brings is None]
+            for finding in batch:
+                if any(finding is f or (f.values and f.values == finding.values) for f in culprits):
+                    finding.brings = trouble
+            if culprits and trouble not in self._findings:
+                trouble.was_hidden = True
+                self._findings.append(trouble)
+        return any(finding.brings for finding in batch)
+
+    def _take_back(
+        self,
+        batch: Sequence[Finding],
+        installation: Installation,
+        values: tuple[Source, Object] | None,
+    ) -> None:
+        """Return to the release before some fixes, and let the harmless ones be tried again."""
+        self._installation = installation
+        if self.chart and values:
+            self.chart.source, self.chart.found = values
+        for finding in batch:
+            self.fixed.remove(finding)
+            if finding.brings is None:
+                finding.remedy, finding.values = None, {}
+                self._pending[finding.key] = finding
 
     def _culprits(self, trouble: Finding, batch: Sequence[Finding]) -> list[Finding]:
         """Return the findings whose fixes have caused a new one, and not merely uncovered it."""

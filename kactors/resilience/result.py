@@ -68,6 +68,8 @@ class Result:
             idle = "not all events were run"
         elif trial.runs and not any(impacts for _, impacts in trial.runs):
             idle = "no event applied to any workload"
+        elif any(doubt in self.warnings for doubt in trial.doubts):
+            idle = "Helm has failed, perhaps only in the simulation"
         coverage = Coverage(runs=len(trial.runs), idle=idle)
         return judge(
             coverage, violated=violated, interrupted=self.interrupted, warnings=self.warnings,
@@ -103,6 +105,17 @@ class Result:
             if label in {finding.workload, *finding.dependents}
             and event in finding.events
             and not finding.was_hidden
+        ]
+
+    def marks_in(self, label: str, event: str) -> list[Finding]:
+        """Return the findings of a cell, with those about other objects that break its event."""
+        labels = {workload.label for workload in self.workloads}
+        return self.findings_in(label, event) + [
+            finding
+            for finding in self.findings
+            if finding.workload not in labels
+            and finding.severity is Severity.BROKEN
+            and finding in self.findings_in(finding.workload, event)
         ]
 
     @cached_property
@@ -176,6 +189,7 @@ class Result:
             "number": self.number_of(finding),
             "workload": finding.workload,
             "cause": finding.cause.value,
+            "object": finding.other_object,
             "severity": finding.severity.value,
             "title": finding.title,
             "file": origin and str(origin.file),

@@ -5,12 +5,14 @@ import os
 import re
 from collections.abc import Iterator
 from contextlib import suppress
+from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import quote
 
 from kactors import __version__
 from kactors.api.meta import name_of
+from kactors.api.objects import Object
 from kactors.resilience import wording
 from kactors.resilience.findings import Finding
 from kactors.resilience.problems import Severity
@@ -18,6 +20,8 @@ from kactors.resilience.result import Result
 from kactors.scenario.manifest_files import Origin
 
 _LEVELS: Final = {Severity.BROKEN: "error", Severity.OUTAGE: "error", Severity.ADVICE: "note"}
+_NAME: Final = re.compile(r"^ +name: *(.*)", re.MULTILINE)
+_ACTION: Final = re.compile(r"\{\{.*?\}\}")
 
 
 def sarif(result: Result) -> str:
@@ -54,14 +58,14 @@ def _fields(result: Result, finding: Finding) -> Iterator[tuple[str, Any]]:
         "logicalLocations": [{"name": f"{finding.subject['kind']}/{name_of(finding.subject)}"}],
         "physicalLocation": {
             "artifactLocation": {"uri": _uri(origin.file)},
-            "region": {"startLine": _line_of_kind(*origin, finding.subject["kind"])},
+            "region": {"startLine": _line_of(finding.subject, *origin)},
         },
     }
     yield "ruleId", finding.cause.value
     yield "level", _LEVELS[finding.severity]
     yield "message", {"text": _escaped(" ".join(sentences))}
     yield "locations", [location]
-    yield "partialFingerprints", {"workloadAndCause/v1": ":".join(finding.key)}
+    yield "partialFingerprints", {"workloadAndCause/v1": ":".join(filter(None, finding.key))}
     yield "properties", {"severity": finding.severity.value, "events": finding.events}
     if result.regressions is not None:
         yield "baselineState", "unchanged" if finding.is_known else "new"
@@ -82,11 +86,17 @@ def _uri(file: Path) -> str:
     return absolute.as_uri()
 
 
-def _line_of_kind(file: Path, line: int, kind: str) -> int:
-    """Return the line of an object; in a template, that is the first one with its kind."""
-    if "templates" in file.parts and line == 1:
-        with suppress(OSError):  # a template of a packaged chart
-            for number, text in enumerate(file.read_bytes().split(b"\n"), 1):
-                if re.match(rb"kind: *[\"']?(%s\b|\{\{)" % re.escape(kind.encode()), text):
-                    return number
-    return line
+def _line_of(obj: Object, file: Path, line: int) -> int:
+    """Return the line of an object; in a template, the ``kind:`` whose name fits it best."""
+    if "templates" not in file.parts or line != 1:
+        return line
+    fits = {}
+    with suppress(OSError):  # a template of a packaged chart
+        text = file.read_bytes().decode(errors="replace")
+        for kind in re.finditer(rf"(?m)^kind: *[\"']?({re.escape(obj['kind'])}\b|\{{\{{)", text):
+            name = _NAME.search(text, kind.end())
+            parts = _ACTION.split(name[1].strip("\"' \r")) if name else [""]
+            is_match = fnmatchcase(name_of(obj), "*".join(parts))
+            fit = is_match, is_match and len("".join(parts)), kind[1] == obj["kind"]
+            fits[text.count("\n", 0, kind.start()) + 1] = fit
+    return max(fits, key=fits.__getitem__, default=line)

@@ -84,7 +84,7 @@ def _table(result: Result, *, mark: str) -> list[list[str]]:
                 continue
             halves = (wording.outage_text(row[event]), wording.share_text(row[event]))
             cells.append(
-                mark * bool(result.findings_in(workload.label, event))
+                mark * bool(result.marks_in(workload.label, event))
                 + ", ".join(filter(None, halves))
             )
         rows.append(cells)

@@ -15,13 +15,14 @@ from kactors.forks.forked_process import Death, in_copies
 from kactors.resilience.events import ALL_EVENTS, CHANGES, EVENTS, Event, changes_for, events_for
 from kactors.resilience.impact import Impact, Obstacle, worst_of
 from kactors.resilience.installation import Installation
+from kactors.resilience.intake import needs_of
 from kactors.resilience.observation import Observation, obstacle_of, pods_by_workload
 from kactors.resilience.problems import INSTALL
 from kactors.resilience.real_programs import Program
-from kactors.resilience.release import REQUIRED, Workload, template_of
+from kactors.resilience.release import REQUIRED, Workload, identity_of, template_of
 from kactors.resilience.upgrades import Upgrade
 from kactors.safe_output import printable
-from kactors.scenario.manifest_files import versions_defined_by
+from kactors.scenario.manifest_files import keys_of, versions_defined_by
 from kactors.scenario.runner.convergence import unsettled
 from kactors.scenario.runner.run import Options, prepare
 from kactors.scenario.runner.run_environment import RunEnvironment
@@ -47,6 +48,7 @@ class Trial:
         programs: the state of one pod of each workload whose containers are all real.
         warnings: a sentence for each run that was lost, and each limit that was met.
         failures: each reason for which Helm has failed, with its event.
+        doubts: the warnings about those of them for which the simulation may be to blame.
         is_complete: whether all events that were asked for were run.
     """
 
@@ -58,6 +60,7 @@ class Trial:
     programs: dict[str, Program] = attrs.field(factory=dict)
     warnings: list[str] = attrs.field(factory=list)
     failures: list[tuple[str, Failure]] = attrs.field(factory=list)
+    doubts: list[str] = attrs.field(factory=list)
     is_complete: bool = False
 
     @property
@@ -72,7 +75,9 @@ class Trial:
             is_real = all(
                 self.installation.is_real(c["image"]) for c in template["spec"]["containers"]
             )
-            return is_real or failure.is_pod_refused or bool(self.held(failure))
+            lacks = failure.missing or failure.missing_keys or self.held(failure)
+            never_ends = template["spec"].get("restartPolicy") == "Always"
+            return is_real or failure.is_pod_refused or never_ends or bool(lacks)
         defined = (v for obj in self.installation.release.objects for v in versions_defined_by(obj))
         version = failure.obj["apiVersion"]
         return version in {*defined, *(resource.api_version for resource in REGISTRY)}
@@ -196,7 +201,15 @@ def _failures_in(environment: RunEnvironment) -> list[Failure]:
                 for tail in environment.logs.tails_of_pod(*pod):
                     reasons += [printable(line.text) for line in tail.lines[-_LOG_LINES:]]
         text = environment.redactor.mask(": ".join(filter(None, reasons)))
-        failures.append(attrs.evolve(failure, text=text, is_pod_refused=bool(refusal)))
+        # A name in the hook's text may be a coincidence.
+        needs = {(identity_of(o), k) for o in needs_of(failure.obj) for k in ("", *keys_of(o))}
+        missing = tuple(obj for obj in failure.missing if (identity_of(obj), "") in needs)
+        keys = tuple((k, obj) for k, obj in failure.missing_keys if (identity_of(obj), k) in needs)
+        failures.append(
+            attrs.evolve(
+                failure, text=text, is_pod_refused=bool(refusal), missing=missing, missing_keys=keys
+            )
+        )
     environment.admin.helm_failures.clear()
     return failures
 
@@ -204,11 +217,10 @@ def _failures_in(environment: RunEnvironment) -> list[Failure]:
 def _note_failures(trial: Trial, event: str, failures: Iterable[Failure]) -> None:
     for failure in failures:
         trial.failures.append((event, failure))
-        is_explained = failure.missing or failure.reason == "not-ready"
-        if not (is_explained or trial.is_at_fault(failure)):
-            trial.warnings.append(
-                f"Helm has failed, perhaps only in the simulation: {HelmFailed([failure])}"
-            )
+        if failure.reason != "not-ready" and not trial.is_at_fault(failure):
+            doubt = f"Helm has failed, perhaps only in the simulation: {HelmFailed([failure])}"
+            trial.doubts.append(doubt)
+            trial.warnings.append(doubt)
 
 
 def _note(trial: Trial, event: Event, result: "_Observed | Death") -> None:

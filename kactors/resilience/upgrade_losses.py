@@ -7,36 +7,40 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator
 
-from kactors.api.meta import annotations_of, name_of
+from kactors.api.meta import name_of
 from kactors.api.objects import Object, field
 from kactors.plain_text import listed
 from kactors.resilience.intake import needs_of
-from kactors.resilience.lifecycle import UPGRADE
 from kactors.resilience.problems import OF_ROLLOUTS, Cause, Problem, Severity, severity_with_helm
 from kactors.resilience.program_settings import repository_of
 from kactors.resilience.references import roles_of
 from kactors.resilience.release import Release, Workload, identity_of, is_stand_in, template_of
 from kactors.resilience.upgrades import Objects, is_upgrade_hook
 from kactors.scenario.manifest_files import texts_in
-from kactors.scenario.script.helm import is_replaced, phases_of
+from kactors.scenario.script.helm import RESOURCE_POLICY, is_kept, is_replaced, phases_of, stays
 
 
-def losses_between(old: Release, new: Release) -> Iterator[Problem]:
+def losses_between(old: Release, new: Release, event: str) -> Iterator[Problem]:
     """Yield what is lost in the upgrade from one release to another."""
     after = {identity_of(obj): obj for obj in new.objects if not is_stand_in(obj)}
     gone = {}
     for obj in old.objects:
-        key, policy = identity_of(obj), annotations_of(obj).get("helm.sh/resource-policy")
-        phases = phases_of(after.get(key, obj))
+        key, is_claim = identity_of(obj), obj["kind"] == "PersistentVolumeClaim"
+        heir = after.get(key, obj)
+        phases = phases_of(heir)
         # Helm deletes after the pre-upgrade hooks, and a claim that comes back has lost its data.
-        is_back = "post-upgrade" in phases and obj["kind"] != "PersistentVolumeClaim"
-        is_left = is_stand_in(obj) or phases_of(obj) or policy == "keep"
+        is_back = "post-upgrade" in phases and not is_claim
+        # It asks the stored object whether to keep it, which such a hook has replaced by then.
+        is_spared = is_kept(obj)
+        if "pre-upgrade" in phases:
+            is_spared = is_kept(heir) and stays(heir) and not is_claim
+        is_left = is_stand_in(obj) or phases_of(obj) or is_spared
         if (phases or key not in after) and not (is_back or is_left):
-            gone[key] = after.get(key, obj)
+            gone[key] = heir
         elif key in after and not phases:
-            yield from _duplicate_keys(obj, after[key])
-    yield from _still_needed(new, gone)
-    yield from _lost_data(old, new, gone)
+            yield from _duplicate_keys(obj, heir, event)
+    yield from _still_needed(new, gone, event)
+    yield from _lost_data(old, new, gone, event)
 
 
 def _lasting(release: Release) -> tuple[Workload, ...]:
@@ -44,7 +48,7 @@ def _lasting(release: Release) -> tuple[Workload, ...]:
     return (*release.workloads, *(job for job in release.jobs if job.kind == "CronJob"))
 
 
-def _still_needed(new: Release, gone: Objects) -> Iterator[Problem]:
+def _still_needed(new: Release, gone: Objects, event: str) -> Iterator[Problem]:
     """Yield the objects that pods of the new release need, and that the upgrade deletes."""
     makers = {*texts_in(list(new.left_out))}
     if new.permits("secrets", "create") or new.permits("configmaps", "create"):
@@ -56,20 +60,25 @@ def _still_needed(new: Release, gone: Objects) -> Iterator[Problem]:
         sure = [k for k in keys if k[0] not in {"Secret", "ConfigMap"} or k[2] not in makers]
         if keys := sure or keys:
             names = listed(f"{kind} {name}" for kind, _, name in keys)
-            is_hook = bool(phases_of(gone[keys[0]]))
-            why = "has become a hook" if is_hook else "is no longer in the release"
+            lost = gone[keys[0]]
             yield Problem(
                 Severity.BROKEN if sure else Severity.ADVICE, Cause.DELETED,
                 f"the upgrade deletes {names}, which {user.label} still needs",
-                gone[keys[0]] if is_hook else user.manifest,
-                workload=user.label, event=UPGRADE, replaces=OF_ROLLOUTS,
+                lost if phases_of(lost) else user.manifest,
+                workload=user.label, event=event, replaces=OF_ROLLOUTS,
                 effect=f"new pods cannot start{'' if sure else ' unless a program makes it again'}:"
-                f" {keys[0][0]} {keys[0][2]} {why}, and the installed one lacks the annotation "
-                "helm.sh/resource-policy: keep",
+                f" {keys[0][0]} {keys[0][2]} {_why_deleted(lost)}",
             )  # fmt: skip
 
 
-def _lost_data(old: Release, new: Release, gone: Objects) -> Iterator[Problem]:
+def _why_deleted(obj: Object) -> str:
+    change = "has become a hook" if phases_of(obj) else "is not rendered for the upgrade"
+    if "pre-upgrade" not in phases_of(obj):
+        return f"{change}, and the installed one lacks the annotation {RESOURCE_POLICY}: keep"
+    return change + f", which lacks the annotation {RESOURCE_POLICY}: keep" * (not is_kept(obj))
+
+
+def _lost_data(old: Release, new: Release, gone: Objects, event: str) -> Iterator[Problem]:
     """Yield the PVCs that the upgrade deletes, and those that a new StatefulSet does not get."""
     used, needed = (
         {identity_of(need) for user in users for need in needs_of(user.manifest)}
@@ -84,28 +93,32 @@ def _lost_data(old: Release, new: Release, gone: Objects) -> Iterator[Problem]:
             yield Problem(
                 Severity.BROKEN if key in used and not is_static else Severity.ADVICE,
                 Cause.LOST_DATA, f"the upgrade deletes the PVC {name_of(obj)}",
-                obj, event=UPGRADE,
+                obj, event=event,
                 effect="its data is lost unless its volume is retained, and a rollback does not "
                 "bring it back",
             )  # fmt: skip
     installed = set(map(identity_of, old.objects))
+    claims = [obj for obj in new.of_kind("PersistentVolumeClaim") if not is_stand_in(obj)]
+    created = {identity_of(obj) for obj in claims if "volumeName" not in obj["spec"]} - installed
     for before in old.workloads:
         if identity_of(before.manifest) in gone and before.manifest["spec"].get(
             "volumeClaimTemplates"
         ):
             for heir in new.workloads:
                 is_alike = repository_of(heir.containers[0]) == repository_of(before.containers[0])
-                has_disks = heir.manifest["spec"].get("volumeClaimTemplates")
+                has_disks = heir.manifest["spec"].get("volumeClaimTemplates") or any(
+                    identity_of(need) in created for need in needs_of(heir.manifest)
+                )
                 if is_alike and has_disks and identity_of(heir.manifest) not in installed:
                     yield Problem(
                         Severity.BROKEN, Cause.LOST_DATA,
                         f"{heir.label} replaces StatefulSet {before.label}, and gets other PVCs",
-                        heir.manifest, workload=heir.label, event=UPGRADE,
+                        heir.manifest, workload=heir.label, event=event,
                         effect="its pods start with empty disks, while the old PVCs stay unused",
                     )  # fmt: skip
 
 
-def _duplicate_keys(old: Object, new: Object) -> Iterator[Problem]:
+def _duplicate_keys(old: Object, new: Object, event: str) -> Iterator[Problem]:
     """Yield the items of lists that a three-way merge confuses, such as 53/TCP and 53/UDP.
 
     Source: kubernetes apimachinery pkg/util/strategicpatch/patch.go, ``diffListsOfMaps``.
@@ -113,12 +126,14 @@ def _duplicate_keys(old: Object, new: Object) -> Iterator[Problem]:
     after = _items_by_key(new)
     for key, items in _items_by_key(old).items():
         if after.get(key, items) != items and (items[1:] or after[key][1:]):
+            # The removal of a Service's last entry was seen to work.
+            is_sure = new["kind"] == "Service" and after[key] != items[:-1]
             yield Problem(
-                severity_with_helm(3) if new["kind"] == "Service" else Severity.ADVICE,
+                severity_with_helm(3) if is_sure else Severity.ADVICE,
                 Cause.DUPLICATE_KEY,
                 f"the upgrade changes one of several entries for {key} in {new['kind']} "
                 f"{name_of(new)}",
-                new, event=UPGRADE,
+                new, event=event,
                 effect="Helm 3 cannot tell them apart, and may change or remove the wrong one, "
                 "which the table does not show",
             )  # fmt: skip

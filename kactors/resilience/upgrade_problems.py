@@ -11,7 +11,7 @@ from kactors.resilience.intake import references_in
 from kactors.resilience.lifecycle import ROLLBACK, ROLLOUT, UPGRADE
 from kactors.resilience.patches import patch_of
 from kactors.resilience.problems import OF_ROLLOUTS, Cause, Problem, Remedy, Severity
-from kactors.resilience.release import Release, Workload, identity_of, template_of
+from kactors.resilience.release import Release, Workload, identity_of, is_stand_in, template_of
 from kactors.resilience.trial import Trial
 from kactors.resilience.upgrade_losses import losses_between, revoked_tokens
 from kactors.resilience.upgrades import Upgrade, is_upgrade_hook, upgraded
@@ -19,8 +19,11 @@ from kactors.scenario.script.helm import Failure, phases_of
 
 #: The labels that charts conventionally give the version of the chart or of the application.
 _VERSIONS: Final = ("helm.sh/chart", "app.kubernetes.io/version", "chart")
-#: The fields of a StatefulSet that cannot change; the API server names only its whole spec.
-_FIXED: Final = ("selector", "serviceName", "volumeClaimTemplates", "podManagementPolicy")
+#: The fields that cannot change, of the kinds for which the API server names only the whole spec.
+_FIXED: Final = {
+    "StatefulSet": ("selector", "serviceName", "volumeClaimTemplates", "podManagementPolicy"),
+    "PersistentVolumeClaim": ("accessModes", "storageClassName", "volumeMode", "volumeName"),
+}
 
 
 def upgrade_problems(trial: Trial) -> Iterator[Problem]:
@@ -29,11 +32,13 @@ def upgrade_problems(trial: Trial) -> Iterator[Problem]:
     for event, failure in trial.failures:
         if failure.reason == "immutable":
             yield _immutable(trial, event, failure)
+    yield from (p for p in trial.installation.lifecycle.crd_problems if p.event in trial.kinds)
     for workload in release.workloads:
         yield from _no_recovery(trial, workload)
     if ROLLOUT in trial.kinds:
         yield from _version_labels(release)
         yield from _new_secrets(trial)
+        yield from losses_between(release, upgraded(trial.installation, ROLLOUT).release, ROLLOUT)
         for workload in release.workloads:
             yield from _reset_replicas(trial, workload)
             impact = trial.row(workload.label).get(ROLLOUT)
@@ -46,10 +51,10 @@ def upgrade_problems(trial: Trial) -> Iterator[Problem]:
     if trial.installation.lifecycle.previous is not None:
         upgrade = Upgrade(trial.installation)
         if UPGRADE in trial.kinds:
-            yield from losses_between(upgrade.old.release, upgrade.new.release)
+            yield from losses_between(upgrade.old.release, upgrade.new.release, UPGRADE)
         for old, new in upgrade.pairs:
             yield from _between(trial, upgrade, old, new)
-            yield from _leftover_strategy(old, new) if UPGRADE in trial.kinds else ()
+            yield from _leftover_strategy(trial, new) if UPGRADE in trial.kinds else ()
 
 
 def _immutable(trial: Trial, event: str, failure: Failure) -> Problem:
@@ -58,9 +63,11 @@ def _immutable(trial: Trial, event: str, failure: Failure) -> Problem:
     subject = next((obj for obj in release.objects if identity_of(obj) == key), failure.obj)
     old = next((o for o in installation.lifecycle.previous or () if identity_of(o) == key), None)
     fields = list(dict.fromkeys(failure.fields))
-    if kind == "StatefulSet" and "spec" in fields and failure.old is not None:
-        specs = failure.old["spec"], failure.obj["spec"]
-        fields = [f"spec.{n}" for n in _FIXED if specs[0].get(n) != specs[1].get(n)] or fields
+    if kind in _FIXED and "spec" in fields and failure.old is not None:
+        # The simulated objects have other StorageClasses.
+        pair = (old, subject) if old and event != ROLLOUT else (failure.old, failure.obj)
+        differing = [n for n in _FIXED[kind] if pair[0]["spec"].get(n) != pair[1]["spec"].get(n)]
+        fields = [f"spec.{name}" for name in differing] or fields
     verb = "rollback" if event == ROLLBACK else "upgrade"
     title = f"the {verb} changes {listed(fields)} of {kind} {key[2]}, which is immutable"
     title += ": the chart renders it differently each time" * (event == ROLLOUT)
@@ -191,7 +198,7 @@ def _new_secrets(trial: Trial) -> Iterator[Problem]:
         other = after.get(identity_of(secret), secret)
         if all(secret.get(part) == other.get(part) for part in ("data", "stringData")):
             continue
-        if phases_of(secret) and not is_upgrade_hook(secret):
+        if is_stand_in(other) or (phases_of(secret) and not is_upgrade_hook(secret)):
             continue
         users = [
             w.label
@@ -314,18 +321,23 @@ def _between(trial: Trial, upgrade: Upgrade, old: Workload, new: Workload) -> It
         )  # fmt: skip
 
 
-def _leftover_strategy(old: Workload, new: Workload) -> Iterator[Problem]:
+def _leftover_strategy(trial: Trial, new: Workload) -> Iterator[Problem]:
     """Yield the change to Recreate, for which server-side apply keeps defaults that nobody owns."""
-    limits = field(old.manifest, "spec", "strategy", "rollingUpdate", default={})
+    strategies = [
+        field(old, "spec", "strategy", default={})
+        for old in trial.installation.lifecycle.previous_given
+        if identity_of(old) == identity_of(new.manifest)
+    ]
     is_recreated = field(new.manifest, "spec", "strategy", "type") == "Recreate"
-    is_same = identity_of(old.manifest) == identity_of(new.manifest)
-    if is_same and is_recreated and "25%" in limits.values():
+    if is_recreated and any(
+        strategy.get("type") != "Recreate" and not strategy.get("rollingUpdate")
+        for strategy in strategies
+    ):
         yield Problem(
             Severity.ADVICE, Cause.REFUSED,
             f"the upgrade changes the strategy of {new.label} to Recreate",
             new.manifest, workload=new.label, event=UPGRADE,
-            effect="if the old release leaves rollingUpdate to its defaults, Helm 4 fails without "
-            "--server-side=false",
+            effect="if Helm 4 has installed the old release, it fails without --server-side=false",
         )  # fmt: skip
 
 

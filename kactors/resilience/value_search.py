@@ -149,6 +149,8 @@ def _forms_of(wanted: Any, present: Any) -> Iterator[Any]:
     elif isinstance(present, dict) and isinstance(wanted, dict):
         switch = {key: True for key in _SWITCHES if present.get(key) is False}
         yield from (switch, switch | wanted)
+    elif present == {} and isinstance(wanted, list):  # the wrong kind of empty default is common
+        yield wanted
     elif isinstance(present, dict) and isinstance(wanted, list) and len(wanted) == 1:
         if isinstance(item := wanted[0], dict):  # the chart builds the only item from a map
             yield from _forms_of({key: item[key] for key in item if key in present}, present)

@@ -178,6 +178,7 @@ def fix(result: Result, group: Sequence[Finding]) -> str:
     problem = "the command was interrupted" if result.interrupted else "the finding remained"
     if brought := [finding.brings for finding in group if finding.brings]:
         problem = f"it causes finding {result.number_of(brought[0])}"
+        text += ". The values and patches of all fixes leave it out"
     where = f" for {listed(failed)}" if len(failed) < len(remedies) else ""
     return f"Possible fix, NOT verified{where}, as {problem}: {text}."
 
@@ -185,7 +186,7 @@ def fix(result: Result, group: Sequence[Finding]) -> str:
 def caveats(result: Result, group: Sequence[Finding]) -> str:
     """Return the conditions under which the fix of a mistake is right; may be empty."""
     earlier: dict[int, None] = {}
-    for finding in filter(lambda finding: finding.remedy, group):
+    for finding in (finding for finding in group if finding in result.repair.fixed):
         own = [other for other in result.repair.fixed if other.workload == finding.workload]
         earlier |= {result.number_of(other): None for other in own[: own.index(finding)]}
     order = (
@@ -254,7 +255,8 @@ def heading(group: Sequence[Finding]) -> str:
     """Return the title of a mistake, with the other workloads that have it."""
     first, *others = group
     notes = [first.cause.value]
-    notes += [f"likewise {listed(other.workload for other in others)}"] if others else []
+    names = [f.workload if f.workload != first.workload else f.other_object for f in others]
+    notes += [f"likewise {listed(filter(None, names))}"] if any(names) else []
     notes += ["accepted"] if first.is_accepted else []
     notes += ["shows only after other fixes"] if first.was_hidden else []
     notes += ["known from the baseline"] if first.is_known else []

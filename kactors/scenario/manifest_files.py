@@ -99,6 +99,7 @@ class Source:
     objects: tuple[Object, ...]
     ignored: tuple[str, ...] = ()
     origins: Origins = attrs.field(factory=dict)
+    is_chart: bool = False
 
     def is_in_crds(self, obj: Object) -> bool:
         """Return whether an object is from a folder ``crds``, which Helm installs first."""
@@ -169,7 +170,8 @@ def _rendered(chart: Path, options: ChartOptions) -> Source:
         return Origin(chart / names[-1].decode(errors="replace") if names else chart)
 
     entries = _parse_manifests(output, f"`helm template {chart}`", False)
-    return _source_of((entry.obj, origin_at(entry.line)) for entry in entries)
+    source = _source_of((entry.obj, origin_at(entry.line)) for entry in entries)
+    return attrs.evolve(source, is_chart=True)
 
 
 def parse_source(data: bytes, origin: str) -> Source:
@@ -274,3 +276,8 @@ def leaves_of(
 def texts_in(value: Any) -> Iterator[str]:
     """Yield all texts in nested maps and lists."""
     return (member for _, member in leaves_of(value) if isinstance(member, str))
+
+
+def keys_of(obj: Object) -> list[str]:
+    """Return the keys of a ConfigMap or a Secret."""
+    return [key for part in ("data", "stringData", "binaryData") for key in obj.get(part) or ()]

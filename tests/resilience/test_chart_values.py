@@ -17,6 +17,7 @@ from kactors.resilience.repair import changed
 from kactors.resilience.value_search import ValueSearch, budget_goal, patch_goals
 from kactors.scenario.manifest_files import read_source
 from kactors.scenario.manifest_rendering import ChartOptions
+from tests.resilience.releases import Web
 
 pytestmark = pytest.mark.skipif(not shutil.which("helm"), reason="needs helm")
 
@@ -129,6 +130,19 @@ def test_values_are_found_only_if_they_make_the_whole_change(chart, spec, values
     search, release = search_in(chart)
     find(search, release, spec)
     assert search.found == ({"server": values} if values else {})
+
+
+def test_a_list_is_found_although_its_default_is_an_empty_map(chart):
+    (chart / "values.yaml").write_text("tolerations: {}")
+    web = Web()
+    web.pod["tolerations"] = "LIST"
+    action = "{{ toJson (.Values.tolerations | default list) }}"
+    text = yaml.dump(web.workload).replace("LIST", action)
+    for template in (chart / "templates").iterdir():
+        template.write_text(text if template.name == "web.yaml" else "")
+    search, release = search_in(chart)
+    find(search, release, {"template": {"spec": {"tolerations": [{"operator": "Exists"}]}}})
+    assert search.found == {"tolerations": [{"operator": "Exists"}]}
 
 
 def test_the_release_gets_all_that_a_value_changes_and_a_setting_in_its_way_is_named(chart):

@@ -149,16 +149,33 @@ def test_sarif_has_the_line_of_the_object_in_a_manifest_or_a_template(tmp_path, 
     Path("templates").mkdir()
     template = Path("my web.yaml").rename("templates/all.yaml")
     assert place({("Service", "", "web"): Origin(template)}) == ("templates/all.yaml", line)
+    names = ("{{ .name }}-debug", "{{ .name }}", '"w{{ .rest }}"', "{{ .name }}")
+    template.write_text("".join(f"kind: Service\nmetadata:\n  name: {n}\n---\n" for n in names))
+    assert place({("Service", "", "web"): Origin(template)}) == ("templates/all.yaml", 9)
+
+
+def test_each_service_with_a_mistake_is_a_finding():
+    web = Web()
+    web.service["ports"][0]["targetPort"] = "htp"
+    web.add("v1", "Service", web.service, "admin")
+    result = Check(events=(), fixes=False).run(web.objects)
+    objects = [finding["object"] for finding in result.as_json()["findings"]]
+    assert sorted(objects) == ["Service/admin", "Service/web"]
 
 
 @pytest.mark.parametrize(
     ("earlier", "is_known"),
-    [({"severity": "advice"}, False), ({"severity": "outage"}, True), ({}, True)],
+    [
+        ({"severity": "advice"}, False),
+        ({"severity": "outage", "object": "Service/web"}, True),
+        ({"severity": "outage", "object": "Service/admin"}, False),
+        ({}, True),
+    ],
 )
-def test_a_baseline_excuses_no_worse_severity_than_it_has(earlier, is_known):
+def test_a_baseline_excuses_no_worse_severity_and_no_other_object(earlier, is_known):
     entry = {"workload": "web", "cause": "service-port", **earlier}
     baseline = Baseline.parse(json.dumps({"findings": [entry], "workloads": []}), "baseline.json")
-    assert baseline.knows(("web", "service-port"), Severity.OUTAGE) == is_known
+    assert baseline.knows(("web", "service-port", "Service/web"), Severity.OUTAGE) == is_known
 
 
 def test_a_finding_about_an_object_that_is_not_installed_can_be_accepted():

@@ -355,6 +355,9 @@ def test_a_renamed_stateful_set_loses_its_disks():
         web.as_kind("StatefulSet")
         web.spec["volumeClaimTemplates"] = [{"metadata": {"name": "data"}, "spec": CLAIM}]
     assert (between(old, old), between(old, new)) == ([], ["broken lost-data"])
+    deployment = Web("db")
+    deployment.mount("ReadWriteMany")
+    assert between(old, deployment) == ["broken lost-data"]
 
 
 def test_an_upgrade_without_a_common_workload_is_inconclusive():
@@ -374,7 +377,7 @@ def test_a_disk_may_grow_and_a_new_protocol_loses_no_calls_but_confuses_helm(mon
     new.service["ports"].append({"name": "udp", "port": 80, "protocol": "UDP"})
     result = check(new, "helm-upgrade", old=old)
     assert found(result) == [("broken", "duplicate-key", "helm-upgrade")]
-    assert (between(new, new), between(new, old)) == ([], ["broken duplicate-key"])
+    assert (between(new, new), between(new, old)) == ([], ["advice duplicate-key"])
     old.service["ports"].append(new.service["ports"][1] | {"targetPort": 81})
     assert between(old, new) == ["broken duplicate-key"]
 
@@ -430,7 +433,8 @@ def test_helm_4_cannot_leave_a_rolling_update_with_default_limits():
     old, new = Web(), Web()
     new.spec["strategy"] = {"type": "Recreate"}
     assert between(old, new) == ["advice refused"]
-    old.roll(maxSurge=1, maxUnavailable=0)
+    assert between(new, new) == []
+    old.roll(maxSurge=1)
     assert between(old, new) == []
 
 
@@ -440,7 +444,10 @@ def test_a_spread_that_strands_the_pods_of_installed_disks_is_not_verified():
     db.spec["volumeClaimTemplates"] = [{"metadata": {"name": "data"}, "spec": CLAIM}]
     db.pod["tolerations"] = [{"key": "node.kubernetes.io/unreachable", "operator": "Exists"}]
     del db.pod["topologySpreadConstraints"]
-    spread, stuck = check(db, "node-loss", "helm-upgrade", old=db, fixes=True).findings
+    result = check(db, "node-loss", "helm-upgrade", old=db, fixes=True)
+    spread, stuck = result.findings
+    assert not any("topologySpread" in content for content in result.patched_files().values())
+    assert "leave it out" in wording.fix(result, [spread]) + wording.caveats(result, [spread])
     assert (spread.cause, spread.verified, spread.brings) == ("not-spread", False, stuck)
     assert stuck.cause != "no-room-for-surge"
 
@@ -454,3 +461,87 @@ def test_only_a_service_that_changes_is_blamed_for_leaving_its_pods(target, caus
     installation = installation_of(new.objects, Lifecycle(previous=old.objects))
     trial = Trial(installation, runs=[(None, {"web": impact})])
     assert [problem.cause for problem in upgrade_problems(trial)] == causes
+
+
+@pytest.mark.parametrize(
+    ("hook", "keeper", "is_deleted"),
+    [
+        ("pre-install", "old", False),
+        ("pre-install", "new", True),
+        ("pre-install,pre-upgrade", "old", True),
+        ("pre-install,pre-upgrade", "new", False),
+    ],
+)
+def test_the_stored_object_decides_whether_helm_keeps_what_becomes_a_hook(hook, keeper, is_deleted):
+    sides = {"old": Web(), "new": Web()}
+    for side, web in sides.items():
+        notes = {"hook": hook} if side == "new" else {}
+        notes |= {"resource_policy": "keep"} if side == keeper else {}
+        web.objects.append(plain("ConfigMap", "settings", **notes))
+        web.container["envFrom"] = [{"configMapRef": {"name": "settings"}}]
+    assert between(*sides.values()) == ["broken deleted-object"] * is_deleted
+
+
+def test_an_object_that_is_rendered_only_for_the_installation_is_deleted():
+    web = Web()
+    web.container["envFrom"] = [{"secretRef": {"name": "password"}}]
+    secret = plain("Secret", "password") | {"stringData": {"password": "x"}}
+    lifecycle = Lifecycle(is_chart=True, upgrades={"rollout": web.objects})
+    assert without_a_run([*web.objects, secret], lifecycle) == ["broken deleted-object"]
+
+
+def test_a_hook_gets_no_key_that_its_upgrade_adds_and_a_shared_claim_no_other_class():
+    old, new = Web(), Web()
+    for web, key in ((old, "user"), (new, "url")):
+        web.mount("ReadWriteMany")
+        web.objects[-1]["spec"]["storageClassName"] = f"nfs-{key}"
+        web.objects.append(plain("ConfigMap", "db") | {"data": {key: "x"}})
+    source = {"name": "db", "items": [{"key": "url", "path": "url"}]}
+    add_job(
+        new, "migrate", pod={"volumes": [{"name": "db", "configMap": source}]}, hook="pre-upgrade"
+    )
+    result = check(new, "helm-upgrade", old=old)
+    hook, claim = sorted(finding.title for finding in result.findings)
+    assert "Job migrate needs the key url, which ConfigMap db gets later" in hook
+    assert "changes spec.storageClassName of PersistentVolumeClaim web" in claim
+    assert len(result.marks_in("web", "helm-upgrade")) == 2
+
+
+def test_a_failure_of_helm_without_a_cause_is_inconclusive_unless_it_is_accepted():
+    web = Web()
+    add_job(web, "migrate", pod={"activeDeadlineSeconds": 1}, hook="post-install")
+    result = check(web, "rollout")
+    assert result.judgement.verdict == "inconclusive"
+    assert attrs.evolve(result, warnings=()).judgement.verdict == "held"
+
+
+def test_helm_4_updates_a_hook_that_is_left_over_and_runs_nothing(monkeypatch):
+    monkeypatch.setattr("kactors.resilience.problems.helm_major", lambda: 4)
+    trial = Trial(installation_of(Web().objects))
+    hook = plain("ConfigMap", "settings", hook="pre-upgrade")
+    trial.failures.append(("rollout", Failure("exists", "pre-upgrade", hook, "it exists")))
+    assert [problem.severity for problem in install_problems(trial)] == ["advice"]
+
+
+@needs_helm
+@pytest.mark.parametrize(
+    ("old", "new", "problems"),
+    [
+        ("crds", "crds", []),
+        ("", "crds", ["broken refused"]),
+        ("crds", "templates", ["broken refused"]),
+        ("templates", "crds", ["broken lost-data"]),
+        ("templates", "", ["advice lost-data"]),
+    ],
+)
+def test_an_upgrade_ignores_the_folder_crds_and_owns_only_templates(tmp_path, old, new, problems):
+    sources = []
+    for name, folder in (("old", old), ("new", new)):
+        files = CHART | {"templates/one.yaml": yaml_text(plain("ConfigMap", "one"))}
+        if folder:
+            files[f"{folder}/crd.yaml"] = yaml_text(DEFINITION)
+            files["templates/one.yaml"] = yaml_text(plain("Thing", "one"))
+        write(tmp_path / name, files)
+        sources.append(read_source(tmp_path / name))
+    lifecycle = read_lifecycle(tmp_path / "new", ChartOptions(), sources[1], sources[0])
+    assert [f"{p.severity} {p.cause}" for p in lifecycle.crd_problems] == problems

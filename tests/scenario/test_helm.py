@@ -67,6 +67,7 @@ def test_a_release_is_installed_around_its_hooks_and_an_upgrade_deletes_what_it_
         hook_job("before", hook="pre-install", hook_delete_policy="hook-succeeded"),
         plain("ConfigMap", "dropped"),
         plain("ConfigMap", "kept", resource_policy="keep"),
+        plain("ConfigMap", "hooked"),
         DEFINITION,
     ]
     with cluster_with(old) as run:
@@ -80,11 +81,13 @@ def test_a_release_is_installed_around_its_hooks_and_an_upgrade_deletes_what_it_
             if change.resource in {"jobs", "deployments"} and not (change.before and change.after)
         ]
         assert turns == ["before True", "before False", "web True", "after True"]
-        run.admin.start([HelmUpgrade(deployment("web", 2), previous=old, at_s=0)])
+        hook = plain("ConfigMap", "hooked", hook="pre-upgrade", resource_policy="keep")
+        run.admin.start([HelmUpgrade([deployment("web", 2), hook], previous=old, at_s=0)])
         while run.admin.pending:
             run.second()
         assert run.truth.get("deployments", "default", "web")["status"]["readyReplicas"] == 2
         assert run.truth.get("configmaps", "default", "kept")
+        assert run.truth.get("configmaps", "default", "hooked")
         assert not run.truth.get("configmaps", "default", "dropped")
 
 

@@ -18,10 +18,11 @@ from kactors.client.rest import Client
 from kactors.cluster.manifests import ensure_exists, located, patch_three_way
 from kactors.runtime import move_on_after, sleep
 from kactors.scenario.errors import StepFailed
-from kactors.scenario.manifest_files import texts_in
+from kactors.scenario.manifest_files import keys_of, texts_in
 from kactors.scenario.script.steps import Apply, object_tuple
 
 HOOK: Final = "helm.sh/hook"
+RESOURCE_POLICY: Final = "helm.sh/resource-policy"
 WEIGHT: Final = "helm.sh/hook-weight"
 _POLICY: Final = "helm.sh/hook-delete-policy"
 #: Helm's order, but with CRDs first, as for those of the folder ``crds``. Other kinds come last.
@@ -52,6 +53,7 @@ class Failure:
         fields: the fields that the API server refuses to change.
         old: the object in the installed release, if it is refused as a change.
         missing: the objects of the release whose names a failed hook has, and that did not exist.
+        missing_keys: likewise the keys that a Secret or ConfigMap did not have yet, each with it.
         is_pod_refused: whether the API server has refused the pod of a failed hook.
     """
 
@@ -62,6 +64,7 @@ class Failure:
     fields: tuple[str, ...] = ()
     old: Object | None = attrs.field(default=None, repr=False)
     missing: tuple[Object, ...] = attrs.field(default=(), repr=False)
+    missing_keys: tuple[tuple[str, Object], ...] = attrs.field(default=(), repr=False)
     is_pod_refused: bool = False
 
 
@@ -84,6 +87,11 @@ def stays(obj: Object) -> bool:
     phases = phases_of(obj)
     is_installed = "pre-install" in phases or "post-install" in phases
     return not phases or (is_installed and "hook-succeeded" not in _words(obj, _POLICY))
+
+
+def is_kept(obj: Object) -> bool:
+    """Return whether Helm leaves an object in the cluster when it has left the release."""
+    return annotations_of(obj).get(RESOURCE_POLICY) == "keep"
 
 
 def is_replaced(hook: Object) -> bool:
@@ -186,7 +194,8 @@ class _Run:
             return
         kept = set(map(_key, objects))
         for key, obj in old.items():
-            if key not in kept and annotations_of(obj).get("helm.sh/resource-policy") != "keep":
+            # The stored object counts, which a hook of the same name may have replaced.
+            if key not in kept and not is_kept(await self._stored(obj) or obj):
                 await self._delete(obj)
         awaited = [obj for obj in objects if step.wait and obj["kind"] in _AWAITED]
         if late := await self._first_late(awaited, is_ready):
@@ -222,7 +231,7 @@ class _Run:
         ):
             text = "its previous copy cannot be deleted"
         elif not await self._write(hook, None, phase):
-            self.failures[-1] = attrs.evolve(self.failures[-1], missing=await self._missing(hook))
+            self.failures[-1] = await self._with_missing(self.failures[-1])
             return False
         elif hook["kind"] in {"Job", "Pod"}:
             if await self._first_late([hook], _has_ended):
@@ -230,14 +239,19 @@ class _Run:
             elif _has_failed(await self._stored(hook) or {}):
                 text = "it has failed"
         if text:
-            missing = await self._missing(hook)
-            self.failures.append(Failure("hook", phase, hook, text, missing=missing))
+            self.failures.append(await self._with_missing(Failure("hook", phase, hook, text)))
         return not text
 
-    async def _missing(self, hook: Object) -> tuple[Object, ...]:
-        names = set(texts_in(hook.get("spec")))
-        named = (obj for obj in self.step.manifests if obj["kind"] in _NAMED_BY_PODS)
-        return tuple([o for o in named if name_of(o) in names and not await self._stored(o)])
+    async def _with_missing(self, failure: Failure) -> Failure:
+        names, missing = set(texts_in(failure.obj.get("spec"))), []
+        keys: list[tuple[str, Object]] = []
+        for obj in self.step.manifests:
+            if obj["kind"] in _NAMED_BY_PODS and name_of(obj) in names:
+                if (stored := await self._stored(obj)) is None:
+                    missing.append(obj)
+                else:
+                    keys += [(k, obj) for k in keys_of(obj) if k in names - {*keys_of(stored)}]
+        return attrs.evolve(failure, missing=tuple(missing), missing_keys=tuple(keys))
 
     async def _write(self, obj: Object, old: Object | None, phase: str) -> bool:
         """Create or change an object; return whether the API server has accepted that."""
@@ -273,10 +287,10 @@ class _Run:
         return False
 
     async def _stored(self, obj: Object) -> Object | None:
-        objects, wanted = await located(self.client, obj)
         try:
+            objects, wanted = await located(self.client, obj)
             return await objects.get(name_of(wanted), namespace_of(wanted))
-        except NotFound:
+        except (NotFound, UnknownKind):
             return None
 
     async def _delete(self, obj: Object) -> bool:
