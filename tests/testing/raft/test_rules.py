@@ -215,3 +215,7 @@ def test_a_leader_whose_quorum_a_change_takes_away_has_time_to_notice():
 
 def test_a_leader_that_was_stopped_need_not_send_a_snapshot_to_a_member_that_seems_silent():
     assert broken_rule(nth_schedule(0, 11241, scope=AIMED)) is None
+
+
+def test_a_candidate_that_is_told_to_campaign_may_ignore_the_votes_that_it_has_yet_to_ask_for():
+    assert broken_rule(nth_schedule(1229, 3447, scope=AIMED)) is None

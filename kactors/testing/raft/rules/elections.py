@@ -54,6 +54,8 @@ class ElectionRules:
         #: The request of the present campaign, and the grants that certainly count for it.
         self._asked: VoteRequest | None = None
         self._fresh: set[int] = set()
+        #: Whether a pre-vote may have replaced it; its requests may still be waiting for the disk.
+        self._may_be_replaced = False
         #: What the next output owes to candidates, and the pre-votes that it must not grant.
         self._owed: dict[tuple[int, bool], tuple[bool, VoteRequest]] = {}
         self._unasked: set[int] = set()
@@ -80,6 +82,7 @@ class ElectionRules:
     def may_have_restarted(self) -> None:
         """Forget the present campaign, because a pre-vote may have replaced it unseen."""
         self._fresh.clear()
+        self._may_be_replaced = True
         if self._asked is not None and not self._asked.pre_vote:
             self._asked = None
 
@@ -144,6 +147,7 @@ class ElectionRules:
         if began or opened:
             self._must_wait_from = self.ticks
         self.leader = self._asked = None
+        self._may_be_replaced = False
         self._fresh.clear()
 
     def _check_campaign(self, view: MemberView, *, is_asked_for: bool) -> None:
@@ -258,7 +262,8 @@ class ElectionRules:
         self._unasked.discard(voter)
         self._may_restart_timer(campaigns=True)
         is_current = request.term == view.term + request.pre_vote and view.role is Role.CANDIDATE
-        if is_current and (request.pre_vote or self.ticks - self._must_wait_from < self._timeout):
+        is_fresh = self.ticks - self._must_wait_from < self._timeout and not self._may_be_replaced
+        if is_current and (request.pre_vote or is_fresh):
             self._asked = request
         if not request.pre_vote and request.forced != (request.term in self._forced_terms):
             self._report(
