@@ -141,7 +141,9 @@ class Check:
             found = findings_of(trial, limits, has_operator=intake.release.has_operator)
             baseline = self.baseline
             for key, finding in found.items():
-                finding.is_known = bool(baseline and baseline.knows(key, finding.severity))
+                finding.is_known = bool(
+                    baseline and baseline.knows(key, finding.severity, len(finding.also))
+                )
                 finding.is_accepted = any(map(finding.is_in, accepted.values()))
             return list(found.values())
 

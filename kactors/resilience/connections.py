@@ -68,6 +68,13 @@ def _of_address(
         for callee in release.behind(services[name])[:1]:
             port = ServicePort(services[name], entry, (callee,))
             target = port.served_by(callee)[1], port.protocol
+            is_open = callee.container_at(number, port.protocol) or release.mentions(callee, number)
+            if port.is_headless and number and number != target[0] and not is_open:
+                title = (
+                    f"{start} {name}:{number}, but that Service is headless, so calls are not "
+                    f"passed on to the port {target[0]}"
+                )
+                yield _advice(Cause.ADDRESS, title, caller.manifest, caller)
             policies = release.of_kind("NetworkPolicy")
             policy = blocker_of(policies, _pod_of(caller), _pod_of(callee), target)
             has_peers = port.is_headless and caller.replicas > 1

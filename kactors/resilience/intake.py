@@ -6,6 +6,7 @@ left out, and those that the release expects to exist are made up. Both are repo
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from typing import Any, Final
 
 import attrs
@@ -13,7 +14,7 @@ import attrs
 from kactors.api.errors import ApiError, UnknownKind
 from kactors.api.features import MINOR
 from kactors.api.meta import annotations_of, name_of, namespace_of
-from kactors.api.objects import Object, field
+from kactors.api.objects import Object, deep_copy, field
 from kactors.api.patch.apply.merge import find_fault
 from kactors.api.patch.apply.shapes import shape_of
 from kactors.api.pod_counts import initial_pods
@@ -378,12 +379,17 @@ def _resource_of(obj: Object) -> Resource | None:
     )
 
 
-def as_stored(obj: Object, namespace: str) -> Object:
-    """Return an object with the namespace that it gets, if its kind has namespaces."""
+def as_stored(obj: Object, namespace: str, minor: int) -> Object:
+    """Return a copy of an object with its namespace and its defaults, as far as it is valid."""
     try:
-        return _in_namespace(obj, namespace, REGISTRY.of_object(obj).namespaced)
+        resource = REGISTRY.of_object(obj)
     except UnknownKind:
-        return _in_namespace(obj, namespace, True)
+        return deep_copy(_in_namespace(obj, namespace, True))
+    obj = deep_copy(_in_namespace(obj, namespace, resource.namespaced))
+    if obj["kind"] != "CustomResourceDefinition":  # its validation takes long
+        with suppress(InvalidScenario):
+            return validated(obj, resource, minor)[0]
+    return obj
 
 
 def _in_namespace(obj: Object, namespace: str, namespaced: bool) -> Object:

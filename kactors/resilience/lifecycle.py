@@ -6,21 +6,23 @@ from typing import Any, Final
 
 import attrs
 
-from kactors.api.meta import annotations_of, name_of
-from kactors.api.objects import Object
+from kactors.api.meta import annotations_of, labels_of, name_of, namespace_of
+from kactors.api.objects import Object, field
+from kactors.api.releases import minor_of
 from kactors.resilience.intake import Intake, InvalidObjects, as_stored
 from kactors.resilience.problems import INSTALL, Cause, Problem, Refusal, Severity
 from kactors.resilience.release import identity_of
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import Source, chart_at, read_source, versions_defined_by
-from kactors.scenario.manifest_rendering import ChartOptions
-from kactors.scenario.script.helm import is_kept, phases_of, stays
+from kactors.scenario.manifest_rendering import RELEASE_NAME, ChartOptions
+from kactors.scenario.script.helm import hooks_in_order, is_kept, phases_of, stays
 
 #: The events in which a release is upgraded to itself, upgraded from an older one, and rolled back.
 ROLLOUT: Final = "rollout"
 UPGRADE: Final = "helm-upgrade"
 ROLLBACK: Final = "helm-rollback"
 _ABSENT: Final = object()
+_SOME_ADDRESS: Final = "10.96.0.100"
 
 
 @attrs.frozen(eq=False, kw_only=True)
@@ -32,7 +34,7 @@ class Lifecycle:
         upgrades: the objects that the chart renders for an upgrade, by its event.
         previous: the objects of the old release; None if there is none.
         previous_given: those objects without their defaults.
-        crd_problems: the problems that upgrades have with CRDs, which are not simulated.
+        problems: those with CRDs and Namespaces, which the simulation provides in any case.
     """
 
     is_chart: bool = False
@@ -41,7 +43,7 @@ class Lifecycle:
     previous: Sequence[Object] | None = None
     previous_given: Sequence[Object] = ()
     refusals: Sequence[Refusal] = ()
-    crd_problems: Sequence[Problem] = ()
+    problems: Sequence[Problem] = ()
 
     def taken_in(self, intake: Intake, take: Callable[[Sequence[Object]], Intake]) -> "Lifecycle":
         """Return it with valid objects, like those of the release itself.
@@ -116,12 +118,12 @@ def read_lifecycle(
     if not chart_at(path) or not source.objects:
         return Lifecycle(previous=previous)
     upgrades, refusals = {}, list(_undefined_kinds(source))
-    problems: list[Problem] = []
+    namespace = options.namespace or "default"
+    problems = list(_early_hooks((), source.objects, INSTALL, namespace))
     for event, installed in ((ROLLOUT, source), (UPGRADE, old)):
         if installed is None:
             continue
-        namespace = options.namespace or "default"
-        found = [as_stored(obj, namespace) for obj in filter(stays, installed.objects)]
+        found = [_as_found(obj, installed, options) for obj in filter(stays, installed.objects)]
         try:
             new = read_source(path, attrs.evolve(options, is_upgrade=True, installed=found))
         except InvalidScenario as problem:
@@ -131,6 +133,7 @@ def read_lifecycle(
             refusals.append(Refusal(event, chart, text))
         else:
             upgrades[event] = new.objects
+            problems += _early_hooks(installed.objects, new.objects, event, namespace)
             problems += _unknown_kinds(installed, new, event)
             problems += _moved_crds(installed, new, event, _crds_of(source))
     return Lifecycle(
@@ -138,8 +141,43 @@ def read_lifecycle(
         upgrades=upgrades,
         previous=previous,
         refusals=refusals,
-        crd_problems=problems,
+        problems=problems,
     )
+
+
+def _as_found(obj: Object, source: Source, options: ChartOptions) -> Object:
+    """Return an installed object as ``lookup`` finds it.
+
+    Source: helm pkg/action/validate.go, ``setMetadataVisitor``.
+    """
+    namespace = options.namespace or "default"
+    found = as_stored(obj, namespace, minor_of(options.kubernetes))
+    if not phases_of(obj) and not source.is_in_crds(obj):
+        owner = {RELEASE_NAME: options.release, "meta.helm.sh/release-namespace": namespace}
+        found["metadata"]["annotations"] = annotations_of(found) | owner
+        found["metadata"]["labels"] = labels_of(found) | {"app.kubernetes.io/managed-by": "Helm"}
+    if found["kind"] == "Service":
+        found["spec"] = {"clusterIP": _SOME_ADDRESS} | field(found, "spec", default={})
+    return {"status": {}} | found
+
+
+def _early_hooks(
+    old: Sequence[Object], new: Sequence[Object], event: str, namespace: str
+) -> Iterator[Problem]:
+    """Yield the Namespaces that Helm creates after a hook that is in them."""
+    phase = "pre-install" if event == INSTALL else "pre-upgrade"
+    present = {namespace, *(namespace_of(obj) for obj in old)}
+    present |= {name_of(obj) for obj in old if obj["kind"] == "Namespace"}
+    later = {name_of(o): o for o in new if o["kind"] == "Namespace" and name_of(o) not in present}
+    for hook in hooks_in_order(new, phase):
+        name = name_of(hook) if hook["kind"] == "Namespace" else namespace_of(hook)
+        if (missing := later.pop(name, None)) and hook["kind"] != "Namespace":
+            yield Problem(
+                Severity.BROKEN, Cause.HOOK_ORDER,
+                f"the {phase} hook {hook['kind']} {name_of(hook)} needs Namespace {name}, which "
+                "does not exist then",
+                missing, event=event, effect=f"helm {phase.removeprefix('pre-')} fails",
+            )  # fmt: skip
 
 
 def _undefined_kinds(source: Source) -> Iterator[Refusal]:
@@ -199,7 +237,7 @@ def _moved_crds(
         notes, heir = annotations_of(crd), after.get(name)
         was_owned = not old.is_in_crds(crd) and not phases_of(crd)
         is_owned = heir is not None and not new.is_in_crds(heir) and not phases_of(heir)
-        if heir and is_owned and not was_owned and "meta.helm.sh/release-name" not in notes:
+        if heir and is_owned and not was_owned and RELEASE_NAME not in notes:
             yield Problem(
                 Severity.BROKEN if old.is_chart else Severity.ADVICE, Cause.REFUSED,
                 f"the CRD {name} becomes a template, but the old release does not own it",

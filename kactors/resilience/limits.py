@@ -121,12 +121,12 @@ class Baseline:
     """The findings and the table of an earlier result.
 
     Attributes:
-        findings: the severity of each finding, by its workload, its cause and its object. The
-            object is None in the results of earlier releases, and then stands for any.
+        findings: the severity and the number of further mistakes of each finding, by its workload,
+            its cause and its object. Earlier releases wrote only the first two of these keys.
         cells: the outage and the share of lost calls, and whether the event was stuck.
     """
 
-    findings: Mapping[tuple[str, str, str | None], Severity]
+    findings: Mapping[tuple[str, str, str | None], tuple[Severity, float]]
     cells: Mapping[Scope, tuple[float, float, bool]]
 
     @classmethod
@@ -140,8 +140,9 @@ class Baseline:
             document = json.loads(text)
             findings = {
                 # Earlier releases wrote no severity.
-                (entry["workload"], entry["cause"], entry.get("object")): Severity(
-                    entry.get("severity", "broken")
+                (entry["workload"], entry["cause"], entry.get("object")): (
+                    Severity(entry.get("severity", "broken")),
+                    len(entry["also"]) if "also" in entry else inf,
                 )
                 for entry in document["findings"]
             }
@@ -156,10 +157,10 @@ class Baseline:
             ) from None
         return cls(findings, cells)
 
-    def knows(self, key: tuple[str, str, str], severity: Severity) -> bool:
-        """Return whether it has a finding, with at least this severity."""
+    def knows(self, key: tuple[str, str, str], severity: Severity, further: int = 0) -> bool:
+        """Return whether it has a finding, with at least this severity and as many mistakes."""
         known = self.findings.get(key) or self.findings.get((*key[:2], None))
-        return known is not None and known.rank <= severity.rank
+        return known is not None and known[0].rank <= severity.rank and known[1] >= further
 
     def regression(self, label: str, impact: Impact) -> str:
         """Return how an impact is worse than before; empty if it is not, or is new."""

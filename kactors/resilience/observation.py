@@ -193,7 +193,7 @@ class Observation:
         for calls in self._event.scenario.calls:
             # By address where there is one: a lookup would be most of the cost of a call.
             service = self._environment.truth.get("services", *calls.service_key) or {}
-            address = service["spec"]["clusterIP"]
+            address = field(service, "spec", "clusterIP", default="None")  # it may be refused
             name = f"{calls.service}.svc.cluster.local." if address == "None" else address
             target = attrs.evolve(calls.target, name=name)
             traffic = self._environment.cluster.add_traffic(target, calls.hosts)

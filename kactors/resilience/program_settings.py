@@ -10,6 +10,12 @@ from kactors.scenario.manifest_files import leaves_of
 
 MONITORING: Final = re.compile("metrics|servicemonitor|telemetry|pprof|exporter")
 _LEADER_ELECTION: Final = re.compile(r"(?im)leader[-_.]?elect(?!.*[=:] ?\"?false)")
+#: What comes before a number that is no port of the pod: a quantity's name, or a public host.
+_NO_PORT: Final = re.compile(
+    r"(?i)(?<![a-z])(percent(age)?|ratio|limit|size|timeout|interval|seconds|threshold|count|max)"
+    r"(?![a-z]|[\w.-]*(port|addr))[\w.-]*\"?[=:] *\"?\Z"
+    r"|://(?![\w.-]*\.(svc|local))[\w.-]+\.[a-z]+:\Z"
+)
 
 
 def settings_in(container: Object) -> str:
@@ -33,6 +39,14 @@ def settings_of_pod(spec: Object, config_maps: Iterable[Object]) -> str:
 def has_name(text: str, name: str) -> bool:
     """Return whether a text contains the name of an object, and not just as a part of another."""
     return bool(re.search(rf"(?<![\w-]){re.escape(name)}(?![\w-])", text))
+
+
+def has_port(settings: str, port: int) -> bool:
+    """Return whether settings have a number in a place where it may be a port of the program."""
+    return any(
+        not _NO_PORT.search(settings[max(0, match.start() - 100) : match.start()])
+        for match in re.finditer(rf"(?<![\d.]){port}(?![\d%]|\.\d|[KMG]i|m?s\b)", settings)
+    )
 
 
 def repository_of(container: Object) -> str:

@@ -17,6 +17,7 @@ from kactors.node.runtime.addresses import ports_of
 from kactors.resilience.network_policies import admits_anyone
 from kactors.resilience.program_settings import (
     MONITORING,
+    has_port,
     repository_of,
     settings_of_pod,
 )
@@ -389,8 +390,8 @@ class Release:
         return settings_of_pod(workload.spec, self.of_kind("ConfigMap", workload.namespace))
 
     def mentions(self, workload: Workload, port: int) -> bool:
-        """Return whether a number is in a workload's arguments, variables or ConfigMaps."""
-        return bool(re.search(rf"(?<!\d){port}(?!\d)", self.settings_of(workload)))
+        """Return whether a port is in a workload's arguments, variables or ConfigMaps."""
+        return has_port(self.settings_of(workload), port)
 
     def permits(self, resource: str, *verbs: str) -> bool:
         """Return whether any role of the release permits one of some verbs on a resource."""

@@ -192,6 +192,7 @@ class Result:
             "object": finding.other_object,
             "severity": finding.severity.value,
             "title": finding.title,
+            "also": finding.also,
             "file": origin and str(origin.file),
             "events": finding.events,
             "dependents": finding.dependents,

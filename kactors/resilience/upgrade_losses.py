@@ -6,6 +6,7 @@ Simulated containers would miss none of these, so they are read from the two rel
 import re
 from collections import defaultdict
 from collections.abc import Iterator
+from typing import Final
 
 from kactors.api.meta import name_of
 from kactors.api.objects import Object, field
@@ -19,21 +20,25 @@ from kactors.resilience.upgrades import Objects, is_upgrade_hook
 from kactors.scenario.manifest_files import texts_in
 from kactors.scenario.script.helm import RESOURCE_POLICY, is_kept, is_replaced, phases_of, stays
 
+_STORES: Final = ("PersistentVolumeClaim", "Namespace")
+#: The Namespaces whose deletion the API server refuses.
+_IMMORTAL: Final = ("default", "kube-system", "kube-public")
+
 
 def losses_between(old: Release, new: Release, event: str) -> Iterator[Problem]:
     """Yield what is lost in the upgrade from one release to another."""
     after = {identity_of(obj): obj for obj in new.objects if not is_stand_in(obj)}
     gone = {}
     for obj in old.objects:
-        key, is_claim = identity_of(obj), obj["kind"] == "PersistentVolumeClaim"
+        key, has_data = identity_of(obj), obj["kind"] in _STORES
         heir = after.get(key, obj)
         phases = phases_of(heir)
         # Helm deletes after the pre-upgrade hooks, and a claim that comes back has lost its data.
-        is_back = "post-upgrade" in phases and not is_claim
+        is_back = "post-upgrade" in phases and not has_data
         # It asks the stored object whether to keep it, which such a hook has replaced by then.
         is_spared = is_kept(obj)
         if "pre-upgrade" in phases:
-            is_spared = is_kept(heir) and stays(heir) and not is_claim
+            is_spared = is_kept(heir) and stays(heir) and not has_data
         is_left = is_stand_in(obj) or phases_of(obj) or is_spared
         if (phases or key not in after) and not (is_back or is_left):
             gone[key] = heir
@@ -48,15 +53,19 @@ def _lasting(release: Release) -> tuple[Workload, ...]:
     return (*release.workloads, *(job for job in release.jobs if job.kind == "CronJob"))
 
 
+def _needs(user: Workload) -> list[tuple[str, str, str]]:
+    """Return the identities of the deletable objects without which a workload has no pods."""
+    namespaces = [("Namespace", "", user.namespace)] * (user.namespace not in _IMMORTAL)
+    return [*namespaces, *dict.fromkeys(map(identity_of, needs_of(user.manifest)))]
+
+
 def _still_needed(new: Release, gone: Objects, event: str) -> Iterator[Problem]:
     """Yield the objects that pods of the new release need, and that the upgrade deletes."""
     makers = {*texts_in(list(new.left_out))}
     if new.permits("secrets", "create") or new.permits("configmaps", "create"):
         makers |= {word for job in new.jobs for word in re.split(r"[^\w.-]", new.settings_of(job))}
     for user in _lasting(new):
-        keys = [
-            key for key in dict.fromkeys(map(identity_of, needs_of(user.manifest))) if key in gone
-        ]
+        keys = [key for key in _needs(user) if key in gone]
         sure = [k for k in keys if k[0] not in {"Secret", "ConfigMap"} or k[2] not in makers]
         if keys := sure or keys:
             names = listed(f"{kind} {name}" for kind, _, name in keys)
@@ -149,6 +158,20 @@ def _items_by_key(obj: Object) -> dict[str, list[Object]]:
             for item in container.get(part) or ():
                 items[f"the {noun} {item[key]} of container {container['name']}"].append(item)
     return items
+
+
+def replaced_stores(release: Release, event: str) -> Iterator[Problem]:
+    """Yield the PVCs and Namespaces of workloads that each upgrade creates anew."""
+    for obj in release.objects:
+        if obj["kind"] in _STORES and is_upgrade_hook(obj) and is_replaced(obj):
+            for user in (user for user in release.workloads if identity_of(obj) in _needs(user)):
+                yield Problem(
+                    Severity.BROKEN, Cause.LOST_DATA,
+                    f"{obj['kind']} {name_of(obj)} of {user.label} is a hook, which each upgrade "
+                    "deletes and creates again",
+                    obj, workload=user.label, event=event, replaces=OF_ROLLOUTS,
+                    effect="all that it contains is lost",
+                )  # fmt: skip
 
 
 def revoked_tokens(release: Release, event: str) -> Iterator[Problem]:

@@ -10,10 +10,10 @@ from kactors.resilience.application import why_not_application
 from kactors.resilience.intake import references_in
 from kactors.resilience.lifecycle import ROLLBACK, ROLLOUT, UPGRADE
 from kactors.resilience.patches import patch_of
-from kactors.resilience.problems import OF_ROLLOUTS, Cause, Problem, Remedy, Severity
+from kactors.resilience.problems import INSTALL, OF_ROLLOUTS, Cause, Problem, Remedy, Severity
 from kactors.resilience.release import Release, Workload, identity_of, is_stand_in, template_of
 from kactors.resilience.trial import Trial
-from kactors.resilience.upgrade_losses import losses_between, revoked_tokens
+from kactors.resilience.upgrade_losses import losses_between, replaced_stores, revoked_tokens
 from kactors.resilience.upgrades import Upgrade, is_upgrade_hook, upgraded
 from kactors.scenario.script.helm import Failure, phases_of
 
@@ -32,7 +32,8 @@ def upgrade_problems(trial: Trial) -> Iterator[Problem]:
     for event, failure in trial.failures:
         if failure.reason == "immutable":
             yield _immutable(trial, event, failure)
-    yield from (p for p in trial.installation.lifecycle.crd_problems if p.event in trial.kinds)
+    events = {INSTALL, *trial.kinds}
+    yield from (p for p in trial.installation.lifecycle.problems if p.event in events)
     for workload in release.workloads:
         yield from _no_recovery(trial, workload)
     if ROLLOUT in trial.kinds:
@@ -47,7 +48,9 @@ def upgrade_problems(trial: Trial) -> Iterator[Problem]:
                 yield _no_overlap(title, workload.manifest, workload, ROLLOUT)
     for event in (event for event in (ROLLOUT, UPGRADE) if event in trial.columns):
         if event in trial.kinds:
-            yield from revoked_tokens(upgraded(trial.installation, event).release, event)
+            target = upgraded(trial.installation, event).release
+            yield from revoked_tokens(target, event)
+            yield from replaced_stores(target, event)
     if trial.installation.lifecycle.previous is not None:
         upgrade = Upgrade(trial.installation)
         if UPGRADE in trial.kinds:

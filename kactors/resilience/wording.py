@@ -14,6 +14,7 @@ from kactors.resilience.patches import as_yaml
 from kactors.resilience.problems import INSTALL, Cause, Severity
 from kactors.resilience.result import Result
 from kactors.resilience.trial import Trial
+from kactors.scenario.manifest_files import texts_in
 
 LEGEND: Final = (
     "Each cell has the seconds of outage, and the share of calls lost in the worst minute. "
@@ -132,6 +133,7 @@ def effects(group: Sequence[Finding]) -> Iterator[str]:
         by_effect.setdefault(_effect(finding), []).append(finding.workload)
     for text, labels in by_effect.items():
         yield f"{listed(labels, len(labels))}: {text}" if group[1:] else capitalized(text)
+    yield from (f"Also, {text}." for text in dict.fromkeys(t for f in group for t in f.also))
 
 
 def _effect(finding: Finding) -> str:
@@ -221,10 +223,12 @@ def values_file(result: Result) -> str:
     chart = result.repair.chart
     if chart is None or not chart.found:
         return ""
-    dropped = chart.overridden_settings()
+    dropped, release = chart.overridden_settings(), chart.options.release
     note = (
         f"# Leave out --set for {listed(dropped, len(dropped))}, or it wins.\n" if dropped else ""
     )
+    if any(f"{text}-".startswith(f"{release}-") for text in texts_in(chart.found)):
+        note += f"# It fits only a release with the name {release}; give yours with --release.\n"
     return f"# Pass this with --values, after your own files.\n{note}{as_yaml([chart.found])}"
 
 
@@ -257,6 +261,8 @@ def heading(group: Sequence[Finding]) -> str:
     notes = [first.cause.value]
     names = [f.workload if f.workload != first.workload else f.other_object for f in others]
     notes += [f"likewise {listed(filter(None, names))}"] if any(names) else []
+    if further := sum(len(finding.also) for finding in group):
+        notes.append(f"{further} more like it")
     notes += ["accepted"] if first.is_accepted else []
     notes += ["shows only after other fixes"] if first.was_hidden else []
     notes += ["known from the baseline"] if first.is_known else []

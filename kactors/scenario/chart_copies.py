@@ -93,8 +93,9 @@ def _with_lookups(action: bytes, installed: Sequence[Object]) -> bytes:
 def _index_of(objects: Sequence[Object]) -> Object:
     """Return objects as they are stored, by the four arguments of ``lookup``."""
     index: Object = {}
-    for given in (obj for obj in objects if obj["kind"] != "CustomResourceDefinition"):
-        obj = dict(given)
+    for obj in map(dict, objects):
+        if obj["kind"] == "CustomResourceDefinition":
+            obj.pop("spec", None)  # it can have megabytes, and charts ask only whether it exists
         if obj["kind"] == "Secret":
             texts = (obj.pop("stringData", None) or {}).items()
             data = {key: b64encode(str(text).encode()).decode() for key, text in texts}

@@ -4,6 +4,7 @@ import json
 import shutil
 import tarfile
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 import yaml
@@ -15,6 +16,7 @@ from kactors.resilience.intake import take_in
 from kactors.resilience.patches import patch_of
 from kactors.resilience.repair import changed
 from kactors.resilience.value_search import ValueSearch, budget_goal, patch_goals
+from kactors.resilience.wording import values_file
 from kactors.scenario.manifest_files import read_source
 from kactors.scenario.manifest_rendering import ChartOptions
 from tests.resilience.releases import Web
@@ -143,6 +145,15 @@ def test_a_list_is_found_although_its_default_is_an_empty_map(chart):
     search, release = search_in(chart)
     find(search, release, {"template": {"spec": {"tolerations": [{"operator": "Exists"}]}}})
     assert search.found == {"tolerations": [{"operator": "Exists"}]}
+
+
+def test_values_that_contain_the_name_of_the_release_say_so(chart):
+    search, _ = search_in(chart)
+    result = SimpleNamespace(repair=SimpleNamespace(chart=search))
+    search.found = {"labels": {"app": "web"}}
+    assert "--release" not in values_file(result)
+    search.found = {"labels": {"app": "release-web"}}
+    assert "only a release with the name release" in values_file(result)
 
 
 def test_the_release_gets_all_that_a_value_changes_and_a_setting_in_its_way_is_named(chart):

@@ -8,6 +8,7 @@ from kactors.resilience.impact import Impact, Obstacle
 from kactors.resilience.installation import Installation
 from kactors.resilience.limits import Limits
 from kactors.resilience.obstacles import obstacles_in
+from kactors.resilience.program_settings import has_port
 from kactors.resilience.repair import changed
 from kactors.resilience.services import broken_services
 from kactors.resilience.sizing import sized_for
@@ -137,6 +138,12 @@ def unknown_host(web, right):
 @mistake("advice", "wrong-address", "has only 80")
 def port_of_the_pod_in_an_address(web, right):
     add_database(web, f"web-db.default.svc.cluster.local:{80 if right else 8080}")
+
+
+@mistake("advice", "wrong-address", "is headless")
+def port_of_a_headless_service_in_an_address(web, right):
+    add_database(web, f"web-db:{8080 if right else 80}")
+    web.objects[-2]["spec"]["clusterIP"] = "None"
 
 
 @mistake("advice", "network-policy", "keeps web from calling Service web-db")
@@ -378,7 +385,7 @@ def test_advice_does_not_hide_that_a_workload_is_broken(setting, cause):
     installation = Installation(release, sized_for(release), Assumptions.parse([setting], release))
     trial = Trial(installation, down={"web": "it is refused"}, obstacles={"web": Obstacle.REFUSED})
     findings = findings_of(trial, Limits.parse((), (), release), has_operator=False)
-    assert findings["web", cause].severity == "broken"
+    assert findings["web", cause, ""].severity == "broken"
 
 
 def test_two_daemon_sets_cannot_have_the_same_host_port():
@@ -389,3 +396,16 @@ def test_two_daemon_sets_cannot_have_the_same_host_port():
     release = release_of([web.workload for web in webs])
     (problem,) = obstacles_in(Trial(installation_of(release), down={"logs": "it is pending"}))
     assert (problem.severity, problem.cause) == ("broken", "port-conflict")
+
+
+@pytest.mark.parametrize(
+    ("settings", "is_port"),
+    [
+        *(("PORT=80", True), ("--listen\n0.0.0.0:80", True), ("listen 80;", True)),
+        *(("RATE_LIMIT_PORT=80", True), ("--peer=http://db-0.db.default.svc:80", True)),
+        *(("limit_percentage: 80", False), ("MAX_CONNECTIONS=80", False), ("HEAP=80%", False)),
+        *(("AUTH=http://auth.example.com:80", False), ("HOST=10.0.0.80", False)),
+    ],
+)
+def test_a_quantity_or_the_port_of_a_public_host_is_no_port_of_the_pod(settings, is_port):
+    assert has_port(settings, 80) == is_port

@@ -6,6 +6,7 @@ from pathlib import Path
 import attrs
 import pytest
 
+from kactors.api.objects import deep_copy
 from kactors.resilience import page, text, wording
 from kactors.resilience.check import Check
 from kactors.resilience.intake import take_in
@@ -152,6 +153,19 @@ def test_sarif_has_the_line_of_the_object_in_a_manifest_or_a_template(tmp_path, 
     names = ("{{ .name }}-debug", "{{ .name }}", '"w{{ .rest }}"', "{{ .name }}")
     template.write_text("".join(f"kind: Service\nmetadata:\n  name: {n}\n---\n" for n in names))
     assert place({("Service", "", "web"): Origin(template)}) == ("templates/all.yaml", 9)
+    Path("Chart.yaml").touch()
+    packaged = Origin(Path("charts/db/templates/all.yaml"))
+    assert place({("Service", "", "web"): packaged}) == ("Chart.yaml", 1)
+
+
+def test_a_baseline_does_not_excuse_a_second_mistake_of_the_same_cause():
+    web = Web()
+    web.container["args"] = ["--first=web:81"]
+    before = json.dumps(ROLLOUT.run(deep_copy(web.objects)).as_json())
+    web.container["args"].append("--second=web:82")
+    result = attrs.evolve(ROLLOUT, baseline=Baseline.parse(before, "")).run(web.objects)
+    assert result.judgement.verdict == "violated"
+    assert "web:82" in text.markdown(result)
 
 
 def test_each_service_with_a_mistake_is_a_finding():

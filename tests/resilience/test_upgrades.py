@@ -196,6 +196,10 @@ def test_helm_waits_in_vain_for_a_completed_pod_and_for_an_unused_claim(
 
 SECRET = "apiVersion: v1\nkind: Secret\nmetadata: {name: key}\ndata: {key: {{ %s }} }\n"
 KEPT = '(lookup "v1" "Secret" "default" "key") | dig "data" "key" (randAlpha 9 | b64enc)'
+STORED = """{{ with lookup "v1" "Service" "default" "web" }}
+{{ $_ := required "" .spec.clusterIP }}{{ $_ := required "" .spec.sessionAffinity }}
+{{ $_ := required "" (get .metadata.labels "app.kubernetes.io/managed-by") }}{{ end }}
+"""
 THING = yaml_text(DEFINITION, plain("Thing", "thing"))
 
 
@@ -205,9 +209,10 @@ THING = yaml_text(DEFINITION, plain("Thing", "thing"))
     [
         (SECRET % "randAlpha 9 | b64enc", ["advice new-secret"]),
         (SECRET % KEPT, []),
+        (STORED + SECRET % KEPT, []),
         (THING + '{{ if .Release.IsUpgrade }}{{ fail "no" }}{{ end }}', ["broken refused"] * 2),
     ],
-    ids=["random", "kept", "refused"],
+    ids=["random", "kept", "stored", "refused"],
 )
 def test_a_chart_is_rendered_again_for_its_upgrade(tmp_path, template, problems):
     web = Web()
@@ -544,4 +549,49 @@ def test_an_upgrade_ignores_the_folder_crds_and_owns_only_templates(tmp_path, ol
         write(tmp_path / name, files)
         sources.append(read_source(tmp_path / name))
     lifecycle = read_lifecycle(tmp_path / "new", ChartOptions(), sources[1], sources[0])
-    assert [f"{p.severity} {p.cause}" for p in lifecycle.crd_problems] == problems
+    assert [f"{p.severity} {p.cause}" for p in lifecycle.problems] == problems
+
+
+def in_shop(**annotations):
+    web = Web()
+    for obj in web.objects:
+        obj["metadata"]["namespace"] = "shop"
+    web.objects.append(plain("Namespace", "shop", **annotations))
+    return web
+
+
+def test_an_upgrade_deletes_a_namespace_that_has_left_the_release_or_is_one_of_its_hooks():
+    new = in_shop()
+    new.objects.pop()
+    assert between(in_shop(), new) == ["broken deleted-object"]
+    assert between(in_shop(resource_policy="keep"), new) == []
+    assert without_a_run(in_shop(hook="pre-install,pre-upgrade").objects) == ["broken lost-data"]
+    assert without_a_run(in_shop(hook="pre-install").objects) == []
+
+
+@needs_helm
+@pytest.mark.parametrize(
+    ("annotations", "namespace", "problems"),
+    [
+        ({}, "", ["broken hook-order"]),
+        ({}, "shop", []),
+        ({"hook": "pre-install", "hook_weight": "-1"}, "", []),
+        ({"hook": "pre-install", "hook_weight": "1"}, "", ["broken hook-order"]),
+    ],
+)
+def test_a_hook_needs_its_namespace_to_come_first(tmp_path, annotations, namespace, problems):
+    web = in_shop(**annotations)
+    add_job(web, "migrate", hook="pre-install")
+    web.objects[-1]["metadata"]["namespace"] = "shop"
+    source = read_source(write(tmp_path, CHART | {"templates/a.yaml": yaml_text(*web.objects)}))
+    lifecycle = read_lifecycle(tmp_path, ChartOptions(namespace=namespace), source, None)
+    assert without_a_run(source.objects, lifecycle) == problems
+
+
+def test_the_events_go_on_without_a_service_that_the_cluster_refuses():
+    web = Web()
+    web.service |= {"type": "NodePort", "ports": [{"port": 8080, "nodePort": 30080}]}
+    web.add("v1", "Service", web.service, "twin")
+    lifecycle = Lifecycle(is_chart=True)
+    result = Check(events=["rollout"], lifecycle=lifecycle, fixes=False).run(deep_copy(web.objects))
+    assert "port is already allocated" in result.findings[0].title
