@@ -75,8 +75,8 @@ def _failed(trial: Trial, event: str, failure: Failure) -> Iterator[Problem]:
         if all(identity_of(other) in own for other in missing):
             remedy = _earlier([own[identity_of(other)] for other in missing], subject)
     elif failure.missing_keys:
-        cause, (key, holder) = Cause.HOOK_ORDER, failure.missing_keys[0]
-        title = f"the {phase} hook {name} needs the key {key}, which {_names([holder])} gets later"
+        cause, (key, source) = Cause.HOOK_ORDER, failure.missing_keys[0]
+        title = f"the {phase} hook {name} needs the key {key}, which {_names([source])} gets later"
     elif failure.reason == "exists" and phases_of(obj):
         title = f"the {phase} hook {name} exists already, and its policy does not delete it"
         effect += " with Helm 3"

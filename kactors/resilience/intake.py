@@ -381,11 +381,12 @@ def _resource_of(obj: Object) -> Resource | None:
 
 def as_stored(obj: Object, namespace: str, minor: int) -> Object:
     """Return a copy of an object with its namespace and its defaults, as far as it is valid."""
+    obj = deep_copy(obj)
     try:
         resource = REGISTRY.of_object(obj)
     except UnknownKind:
-        return deep_copy(_in_namespace(obj, namespace, True))
-    obj = deep_copy(_in_namespace(obj, namespace, resource.namespaced))
+        return _in_namespace(obj, namespace, True)
+    obj = _in_namespace(obj, namespace, resource.namespaced)
     if obj["kind"] != "CustomResourceDefinition":  # its validation takes long
         with suppress(InvalidScenario):
             return validated(obj, resource, minor)[0]

@@ -98,7 +98,8 @@ class Repair:
     def search(self) -> None:
         """Apply remedies until none is left, or until a trial is interrupted."""
         while True:
-            before = self._installation, self.chart and (self.chart.source, self.chart.found)
+            installation, chart = self._installation, self.chart
+            values = (chart.source, chart.found) if chart else None
             if not (batch := self._apply_next_remedies()) and (self.final or not self.fixed):
                 break
             kinds: Collection[str] = {event for finding in batch for event in finding.events}
@@ -112,7 +113,7 @@ class Repair:
                 return
             troubles = {f.key: f for f in self._diagnose(trial) if not f.is_accepted}
             if self._has_harmed(batch, troubles.values()):
-                self._take_back(batch, *before)
+                self._take_back(batch, installation, values)
                 continue
             self.remaining = list(troubles.values())
             self._judge(batch, troubles, trial, kinds)
