@@ -32,7 +32,7 @@ class Finding:
         subject: the object that has to change.
         problem: the report that it stems from; None if `causes` has named the cause.
         impacts: the worst impact of each event in which it showed, the worst of them first.
-        also: the titles of further mistakes with the same cause in the same object.
+        also: the titles of further mistakes with the same cause, severity and object.
         dependents: the labels of the workloads that it takes down, too.
         remedy: the one change that is offered for it.
         values: the values with which the chart makes that change; empty if it has none.
@@ -165,7 +165,8 @@ def _reported(trial: Trial, problems: Iterable[Problem]) -> dict[Key, Finding]:
         label = problem.workload or f"{subject['kind']}/{name_of(subject)}"
         new = Finding(label, problem.cause, problem.title, [], problem.severity, subject, problem)
         finding = findings.setdefault(new.key, new)
-        if finding.events[:1] == [event] and new.title not in {finding.title, *finding.also}:
+        is_alike = finding.events[:1] == [event] and finding.severity is new.severity
+        if is_alike and new.title not in {finding.title, *finding.also}:
             finding.also.append(new.title)
         if event not in finding.events:
             unmeasured = _at_start(trial, label) if event == INSTALL else Impact(event=event)

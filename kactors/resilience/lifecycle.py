@@ -6,8 +6,9 @@ from typing import Any, Final
 
 import attrs
 
-from kactors.api.meta import annotations_of, labels_of, name_of, namespace_of
-from kactors.api.objects import Object, field
+from kactors.api.features import MINOR
+from kactors.api.meta import annotations_of, name_of, namespace_of
+from kactors.api.objects import Object
 from kactors.api.releases import minor_of
 from kactors.resilience.intake import Intake, InvalidObjects, as_stored
 from kactors.resilience.problems import INSTALL, Cause, Problem, Refusal, Severity
@@ -154,11 +155,16 @@ def _as_found(obj: Object, source: Source, options: ChartOptions) -> Object:
     found = as_stored(obj, namespace, minor_of(options.kubernetes))
     if not phases_of(obj) and not source.is_in_crds(obj):
         owner = {RELEASE_NAME: options.release, "meta.helm.sh/release-namespace": namespace}
-        found["metadata"]["annotations"] = annotations_of(found) | owner
-        found["metadata"]["labels"] = labels_of(found) | {"app.kubernetes.io/managed-by": "Helm"}
+        _fill(found["metadata"], "annotations", owner)
+        _fill(found["metadata"], "labels", {"app.kubernetes.io/managed-by": "Helm"})
     if found["kind"] == "Service":
-        found["spec"] = {"clusterIP": _SOME_ADDRESS} | field(found, "spec", default={})
+        _fill(found, "spec", {"clusterIP": _SOME_ADDRESS})
     return {"status": {}} | found
+
+
+def _fill(obj: Object, key: str, defaults: Object) -> None:
+    """Add entries to a member, which need not be a map, as the object may be invalid."""
+    obj[key] = defaults | (obj[key] if isinstance(obj.get(key), dict) else {})
 
 
 def _early_hooks(
@@ -170,7 +176,8 @@ def _early_hooks(
     present |= {name_of(obj) for obj in old if obj["kind"] == "Namespace"}
     later = {name_of(o): o for o in new if o["kind"] == "Namespace" and name_of(o) not in present}
     for hook in hooks_in_order(new, phase):
-        name = name_of(hook) if hook["kind"] == "Namespace" else namespace_of(hook)
+        stored = as_stored(hook, namespace, MINOR)  # which drops a needless namespace
+        name = name_of(hook) if hook["kind"] == "Namespace" else namespace_of(stored)
         if (missing := later.pop(name, None)) and hook["kind"] != "Namespace":
             yield Problem(
                 Severity.BROKEN, Cause.HOOK_ORDER,
@@ -212,7 +219,7 @@ def _unknown_kinds(old: Source, new: Source, event: str) -> Iterator[Problem]:
         if is_sent and new.is_in_crds(definition) and _type_of(obj) not in served:
             # The output of `helm get manifest` lacks the CRDs of that folder.
             yield Problem(
-                Severity.BROKEN if old.is_chart else Severity.ADVICE, Cause.REFUSED,
+                Severity.BROKEN if old.chart else Severity.ADVICE, Cause.REFUSED,
                 f"{obj['kind']} {name_of(obj)} needs {obj['apiVersion']} of the CRD "
                 f"{name_of(definition)}, which the old release lacks",
                 definition, event=event,
@@ -239,12 +246,12 @@ def _moved_crds(
         is_owned = heir is not None and not new.is_in_crds(heir) and not phases_of(heir)
         if heir and is_owned and not was_owned and RELEASE_NAME not in notes:
             yield Problem(
-                Severity.BROKEN if old.is_chart else Severity.ADVICE, Cause.REFUSED,
+                Severity.BROKEN if old.chart else Severity.ADVICE, Cause.REFUSED,
                 f"the CRD {name} becomes a template, but the old release does not own it",
                 heir, event=event, effect="helm upgrade fails without --take-ownership",
             )  # fmt: skip
         elif was_owned and not is_owned and not is_kept(crd):
-            is_sure = old.is_chart and name in wanted
+            is_sure = old.chart and name in wanted
             yield Problem(
                 Severity.BROKEN if is_sure else Severity.ADVICE, Cause.LOST_DATA,
                 f"the upgrade deletes the CRD {name}, for which it renders no ordinary template",

@@ -18,7 +18,13 @@ from kactors.resilience.references import roles_of
 from kactors.resilience.release import Release, Workload, identity_of, is_stand_in, template_of
 from kactors.resilience.upgrades import Objects, is_upgrade_hook
 from kactors.scenario.manifest_files import texts_in
-from kactors.scenario.script.helm import RESOURCE_POLICY, is_kept, is_replaced, phases_of, stays
+from kactors.scenario.script.helm import (
+    RESOURCE_POLICY,
+    is_deleted_after_success,
+    is_kept,
+    is_replaced,
+    phases_of,
+)
 
 _STORES: Final = ("PersistentVolumeClaim", "Namespace")
 #: The Namespaces whose deletion the API server refuses.
@@ -37,8 +43,10 @@ def losses_between(old: Release, new: Release, event: str) -> Iterator[Problem]:
         is_back = "post-upgrade" in phases and not has_data
         # It asks the stored object whether to keep it, which such a hook has replaced by then.
         is_spared = is_kept(obj)
-        if "pre-upgrade" in phases:
-            is_spared = is_kept(heir) and stays(heir) and not has_data
+        if "pre-upgrade" in phases and has_data:  # `replaced_stores` reports those in use
+            is_spared = any(key in _needs(workload) for workload in new.workloads)
+        elif "pre-upgrade" in phases:
+            is_spared = is_kept(heir) and not is_deleted_after_success(heir)
         is_left = is_stand_in(obj) or phases_of(obj) or is_spared
         if (phases or key not in after) and not (is_back or is_left):
             gone[key] = heir

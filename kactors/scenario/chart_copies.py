@@ -15,7 +15,7 @@ import tarfile
 from base64 import b64encode
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path, PurePosixPath
-from typing import Final
+from typing import Any, Final
 
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, put
@@ -90,12 +90,19 @@ def _with_lookups(action: bytes, installed: Sequence[Object]) -> bytes:
     return action
 
 
+def _without_schemas(value: Any) -> Any:
+    """Return a CRD with empty schemas, which can have megabytes."""
+    if isinstance(value, dict):
+        return {k: {} if k == "openAPIV3Schema" else _without_schemas(v) for k, v in value.items()}
+    return list(map(_without_schemas, value)) if isinstance(value, list) else value
+
+
 def _index_of(objects: Sequence[Object]) -> Object:
     """Return objects as they are stored, by the four arguments of ``lookup``."""
     index: Object = {}
     for obj in map(dict, objects):
         if obj["kind"] == "CustomResourceDefinition":
-            obj.pop("spec", None)  # it can have megabytes, and charts ask only whether it exists
+            obj = _without_schemas(obj)
         if obj["kind"] == "Secret":
             texts = (obj.pop("stringData", None) or {}).items()
             data = {key: b64encode(str(text).encode()).decode() for key, text in texts}

@@ -94,18 +94,21 @@ class Source:
         ignored: a sentence for each part of a folder that was not read.
         origins: the origin of each object by its kind, namespace and name. The template of a
             packaged chart has a path as if the archive were unpacked.
+        chart: the chart that has rendered them, if any.
     """
 
     objects: tuple[Object, ...]
     ignored: tuple[str, ...] = ()
     origins: Origins = attrs.field(factory=dict)
-    is_chart: bool = False
+    chart: Path | None = None
 
     def is_in_crds(self, obj: Object) -> bool:
         """Return whether an object is from a folder ``crds``, which Helm installs first."""
         origin = self.origins.get(_key_of(obj))
-        parts = origin.file.parts if origin else ()
-        return next((p for p in reversed(parts) if p in {"crds", "templates"}), "") == "crds"
+        parts = origin.file.relative_to(self.chart).parts if origin and self.chart else ()
+        while parts[:1] == ("charts",):
+            parts = parts[2:]
+        return parts[:1] == ("crds",)
 
 
 def chart_at(path: Path) -> Path | None:
@@ -171,7 +174,7 @@ def _rendered(chart: Path, options: ChartOptions) -> Source:
 
     entries = _parse_manifests(output, f"`helm template {chart}`", False)
     source = _source_of((entry.obj, origin_at(entry.line)) for entry in entries)
-    return attrs.evolve(source, is_chart=True)
+    return attrs.evolve(source, chart=chart)
 
 
 def parse_source(data: bytes, origin: str) -> Source:

@@ -475,6 +475,7 @@ def test_only_a_service_that_changes_is_blamed_for_leaving_its_pods(target, caus
         ("pre-install", "new", True),
         ("pre-install,pre-upgrade", "old", True),
         ("pre-install,pre-upgrade", "new", False),
+        ("pre-upgrade", "new", False),
     ],
 )
 def test_the_stored_object_decides_whether_helm_keeps_what_becomes_a_hook(hook, keeper, is_deleted):
@@ -536,6 +537,7 @@ def test_helm_4_updates_a_hook_that_is_left_over_and_runs_nothing(monkeypatch):
         ("", "crds", ["broken refused"]),
         ("crds", "templates", ["broken refused"]),
         ("templates", "crds", ["broken lost-data"]),
+        ("templates", "templates/crds", []),
         ("templates", "", ["advice lost-data"]),
     ],
 )
@@ -550,6 +552,18 @@ def test_an_upgrade_ignores_the_folder_crds_and_owns_only_templates(tmp_path, ol
         sources.append(read_source(tmp_path / name))
     lifecycle = read_lifecycle(tmp_path / "new", ChartOptions(), sources[1], sources[0])
     assert [f"{p.severity} {p.cause}" for p in lifecycle.problems] == problems
+
+
+@needs_helm
+def test_lookup_finds_the_versions_of_a_crd_and_bears_invalid_objects(tmp_path):
+    lookup = 'lookup "apiextensions.k8s.io/v1" "CustomResourceDefinition" "" "things.example.com"'
+    service = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "a", "labels": "a:b"}}
+    text = yaml_text(service | {"spec": [1]})
+    text += f"{{{{ with {lookup} }}}}version: {{{{ (first .spec.versions).name }}}}{{{{ end }}}}"
+    files = {"crds/a.yaml": yaml_text(DEFINITION), "templates/a.yaml": text}
+    source = read_source(write(tmp_path, CHART | files))
+    lifecycle = read_lifecycle(tmp_path, ChartOptions(), source, None)
+    assert lifecycle.upgrades["rollout"][-1]["version"] == "v1"
 
 
 def in_shop(**annotations):

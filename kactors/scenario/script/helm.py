@@ -86,7 +86,12 @@ def stays(obj: Object) -> bool:
     """Return whether an object exists after a successful installation."""
     phases = phases_of(obj)
     is_installed = "pre-install" in phases or "post-install" in phases
-    return not phases or (is_installed and "hook-succeeded" not in _words(obj, _POLICY))
+    return not phases or (is_installed and not is_deleted_after_success(obj))
+
+
+def is_deleted_after_success(hook: Object) -> bool:
+    """Return whether Helm deletes a hook once all those of its phase have succeeded."""
+    return "hook-succeeded" in _words(hook, _POLICY)
 
 
 def is_kept(obj: Object) -> bool:
@@ -218,7 +223,7 @@ class _Run:
             if not may_go_on:
                 break
         for hook in reversed(hooks):
-            if "hook-succeeded" in _words(hook, _POLICY):
+            if is_deleted_after_success(hook):
                 await self._delete(hook)
         return may_go_on
 
