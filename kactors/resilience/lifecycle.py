@@ -155,16 +155,18 @@ def _as_found(obj: Object, source: Source, options: ChartOptions) -> Object:
     found = as_stored(obj, namespace, minor_of(options.kubernetes))
     if not phases_of(obj) and not source.is_in_crds(obj):
         owner = {RELEASE_NAME: options.release, "meta.helm.sh/release-namespace": namespace}
-        _fill(found["metadata"], "annotations", owner)
-        _fill(found["metadata"], "labels", {"app.kubernetes.io/managed-by": "Helm"})
+        _fill(found["metadata"], "annotations", {}).update(owner)
+        _fill(found["metadata"], "labels", {})["app.kubernetes.io/managed-by"] = "Helm"
     if found["kind"] == "Service":
         _fill(found, "spec", {"clusterIP": _SOME_ADDRESS})
     return {"status": {}} | found
 
 
-def _fill(obj: Object, key: str, defaults: Object) -> None:
-    """Add entries to a member, which need not be a map, as the object may be invalid."""
-    obj[key] = defaults | (obj[key] if isinstance(obj.get(key), dict) else {})
+def _fill(obj: Object, key: str, defaults: Object) -> Object:
+    """Return a member with defaults added; it may have been no map, in an invalid object."""
+    member: Object = defaults | (obj[key] if isinstance(obj.get(key), dict) else {})
+    obj[key] = member
+    return member
 
 
 def _early_hooks(

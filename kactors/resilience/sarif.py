@@ -54,7 +54,7 @@ def _fields(result: Result, finding: Finding) -> Iterator[tuple[str, Any]]:
     sentences = (f"{wording.title(finding)}.", *wording.effects(group), wording.fix(result, group))
     # Code scanning refuses a result without a file.
     origin = result.origin_of(finding.subject) or Origin(Path(result.name))
-    if "templates" in origin.file.parts and not origin.file.exists():
+    if {"templates", "crds"} & {*origin.file.parts} and not origin.file.exists():
         # It is in an archive: take that, or the chart that has it.
         files = (file for up in origin.file.parents for file in (up, up / "Chart.yaml"))
         origin = Origin(next(filter(Path.is_file, files), origin.file))

@@ -44,7 +44,7 @@ def losses_between(old: Release, new: Release, event: str) -> Iterator[Problem]:
         # It asks the stored object whether to keep it, which such a hook has replaced by then.
         is_spared = is_kept(obj)
         if "pre-upgrade" in phases and has_data:  # `replaced_stores` reports those in use
-            is_spared = any(key in _needs(workload) for workload in new.workloads)
+            is_spared = is_replaced(heir) and any(key in _needs(w) for w in new.workloads)
         elif "pre-upgrade" in phases:
             is_spared = is_kept(heir) and not is_deleted_after_success(heir)
         is_left = is_stand_in(obj) or phases_of(obj) or is_spared

@@ -26,7 +26,7 @@ from kactors.scenario.manifest_rendering import (
     without_messages,
 )
 
-_TEMPLATE: Final = re.compile(rb"# Source: [^/]+/(.+)")
+_TEMPLATE: Final = re.compile(rb"# Source: [^/]+/([^/].*)")  # and not a URL
 
 
 def manifests(

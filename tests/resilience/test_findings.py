@@ -156,6 +156,7 @@ def test_sarif_has_the_line_of_the_object_in_a_manifest_or_a_template(tmp_path, 
     Path("Chart.yaml").touch()
     packaged = Origin(Path("charts/db/templates/all.yaml"))
     assert place({("Service", "", "web"): packaged}) == ("Chart.yaml", 1)
+    assert place({("Service", "", "web"): Origin(Path("charts/db/crds/a.yaml"))})[0] == "Chart.yaml"
 
 
 def test_a_baseline_does_not_excuse_a_second_mistake_of_the_same_cause():

@@ -609,3 +609,20 @@ def test_the_events_go_on_without_a_service_that_the_cluster_refuses():
     lifecycle = Lifecycle(is_chart=True)
     result = Check(events=["rollout"], lifecycle=lifecycle, fixes=False).run(deep_copy(web.objects))
     assert "port is already allocated" in result.findings[0].title
+
+
+@needs_helm
+def test_a_comment_with_the_url_of_a_crd_is_not_taken_for_its_file(tmp_path):
+    other = DEFINITION | {"metadata": {"name": "others.example.com"}}
+    crds = "# Source: https://example.com/a/crd.yaml\n" + yaml_text(DEFINITION, other)
+    source = read_source(write(tmp_path, CHART | {"crds/a.yaml": crds}))
+    assert list(map(source.is_in_crds, source.objects)) == [True, True]
+
+
+def test_a_claim_that_becomes_a_hook_is_lost_whatever_its_delete_policy():
+    old, new = Web(), Web()
+    for web in (old, new):
+        web.mount("ReadWriteMany")
+    notes = {"hook": "pre-install,pre-upgrade", "hook_delete_policy": "hook-failed"}
+    new.objects[-1]["metadata"] = plain("PersistentVolumeClaim", "web", **notes)["metadata"]
+    assert between(old, new) == ["broken deleted-object"]
