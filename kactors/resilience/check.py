@@ -236,6 +236,7 @@ class Check:
         installation = trial.installation
         release = installation.release
         yield from trial.warnings
+        yield from trial.doubts
         yield from untested_services(release)
         yield from installation.warnings()
         yield from _untested_workloads(trial, findings, self.events)

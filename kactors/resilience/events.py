@@ -14,7 +14,7 @@ from kactors.faults.plan import FaultPlan
 from kactors.faults.when import At, For
 from kactors.resilience.installation import Installation
 from kactors.resilience.lifecycle import ROLLBACK, UPGRADE
-from kactors.resilience.release import PREFERRED, Release, Workload
+from kactors.resilience.release import PREFERRED, Release, Workload, identity_of
 from kactors.resilience.upgrades import Upgrade, self_upgrade
 from kactors.scenario.clients import Calls
 from kactors.scenario.scenario import Scenario
@@ -91,13 +91,16 @@ class Event:
         return f"{text.replace(' a ', ' ')} {self.place}" if self.place else text
 
 
-def events_for(installation: Installation, placement: Placement) -> Iterator[Event]:
+def events_for(
+    installation: Installation, placement: Placement, refused: Collection[tuple[str, str, str]]
+) -> Iterator[Event]:
     """Yield the runs that are needed for each event to strike each workload where it hurts most.
 
     Args:
         placement: of the workloads that have come up.
+        refused: the identities of the objects that were not installed; such Services get no calls.
     """
-    plan = _Planner(installation, placement)
+    plan = _Planner(installation, placement, refused)
     release = installation.release
     zones = {node.name: node.zone for node in installation.cluster.nodes}
     rolling = [w for w in release.workloads if w.label in placement and w.rolls_out]
@@ -176,6 +179,7 @@ def _worst_places(placement: Placement) -> list[str]:
 class _Planner:
     installation: Installation
     placement: Placement
+    refused: Collection[tuple[str, str, str]] = ()
 
     def event(
         self,
@@ -203,7 +207,11 @@ class _Planner:
         names = self.installation.cluster.topology.node_names
         callers = [name for name in names if name not in lost][-_CALLERS_MAX:] or names
         rate = _UNPLANNED_RATE if lost else _PLANNED_RATE
-        ports = [port for port in self.installation.release.ports if not port.is_broken]
+        ports = [
+            port
+            for port in self.installation.release.ports
+            if not port.is_broken and identity_of(port.service) not in self.refused
+        ]
         sharing = Counter(port.host for port in ports)
         for port in ports:
             if all(workload.label in self.placement for workload in port.workloads):

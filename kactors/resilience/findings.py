@@ -10,6 +10,7 @@ from kactors.api.objects import Object
 from kactors.resilience.causes import cause_at_start, causes_of, severity_of, subject_of, title_of
 from kactors.resilience.impact import Impact, Obstacle, worst_of
 from kactors.resilience.install_problems import install_problems
+from kactors.resilience.lifecycle import ROLLBACK, UPGRADE
 from kactors.resilience.limits import Limits
 from kactors.resilience.obstacles import obstacles_in
 from kactors.resilience.patches import Change
@@ -154,7 +155,11 @@ def _problems(trial: Trial, *, has_operator: bool) -> Iterator[Problem]:
             yield from (attrs.evolve(problem, event=e) for e in row if "other" in row[e].failures)
     yield from obstacles_in(trial)
     yield from install_problems(trial)
-    yield from upgrade_problems(trial)
+    for problem in upgrade_problems(trial):
+        yield problem
+        if problem.cause is Cause.DELETED and problem.event == UPGRADE:
+            rollback = trial.row(problem.workload).get(ROLLBACK)  # it begins without that object
+            yield from [attrs.evolve(problem, event=ROLLBACK)] * bool(rollback and rollback.stuck)
 
 
 def _reported(trial: Trial, problems: Iterable[Problem]) -> dict[Key, Finding]:

@@ -27,6 +27,7 @@ from kactors.scenario.script.helm import (
     WEIGHT,
     Failure,
     is_kept,
+    never_ends,
     phases_of,
     stays,
     weight_of,
@@ -86,7 +87,7 @@ def _failed(trial: Trial, event: str, failure: Failure) -> Iterator[Problem]:
             severity = severity_with_helm(3)
         policy = {"helm.sh/hook-delete-policy": "before-hook-creation"}
         remedy = Remedy("delete the hook before it is created", (_annotated(subject, policy),))
-    elif obj["kind"] == "Pod" and failure.reason == "hook" and _restarts(obj):
+    elif failure.reason == "hook" and never_ends(obj):
         title = f"the {phase} hook {name} has the restartPolicy Always, so it never ends"
         change = patch_of(subject, {"spec": {"restartPolicy": "Never"}})
         remedy = Remedy("set the restartPolicy Never", (change,))
@@ -108,10 +109,6 @@ def _failed(trial: Trial, event: str, failure: Failure) -> Iterator[Problem]:
         severity, cause, title, subject,
         workload=label, event=event, effect=effect, remedy=remedy,
     )  # fmt: skip
-
-
-def _restarts(pod: Object) -> bool:
-    return bool(pod["spec"].get("restartPolicy") == "Always")
 
 
 def _annotated(obj: Object, annotations: Object) -> Change:

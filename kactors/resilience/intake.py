@@ -381,16 +381,19 @@ def _resource_of(obj: Object) -> Resource | None:
 
 def as_stored(obj: Object, namespace: str, minor: int) -> Object:
     """Return a copy of an object with its namespace and its defaults, as far as it is valid."""
-    obj = deep_copy(obj)
+    obj = with_namespace(deep_copy(obj), namespace)
+    if obj["kind"] != "CustomResourceDefinition":  # its validation takes long
+        with suppress(InvalidScenario, UnknownKind):
+            return validated(obj, REGISTRY.of_object(obj), minor)[0]
+    return obj
+
+
+def with_namespace(obj: Object, namespace: str) -> Object:
+    """Return an object in its own namespace or a given one; in none if its kind has none."""
     try:
-        resource = REGISTRY.of_object(obj)
+        return _in_namespace(obj, namespace, REGISTRY.of_object(obj).namespaced)
     except UnknownKind:
         return _in_namespace(obj, namespace, True)
-    obj = _in_namespace(obj, namespace, resource.namespaced)
-    if obj["kind"] != "CustomResourceDefinition":  # its validation takes long
-        with suppress(InvalidScenario):
-            return validated(obj, resource, minor)[0]
-    return obj
 
 
 def _in_namespace(obj: Object, namespace: str, namespaced: bool) -> Object:

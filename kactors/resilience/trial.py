@@ -1,6 +1,6 @@
 """Installs a release once, and runs events in copies of that cluster."""
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from functools import partial
 from typing import Final, NamedTuple
@@ -27,7 +27,7 @@ from kactors.scenario.runner.convergence import unsettled
 from kactors.scenario.runner.run import Options, prepare
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import Scenario
-from kactors.scenario.script.helm import Failure, HelmFailed
+from kactors.scenario.script.helm import Failure, HelmFailed, never_ends
 from kactors.scenario.why.unready import not_created, reason_of
 
 _LOG_LINES: Final = 5
@@ -48,7 +48,6 @@ class Trial:
         programs: the state of one pod of each workload whose containers are all real.
         warnings: a sentence for each run that was lost, and each limit that was met.
         failures: each reason for which Helm has failed, with its event.
-        doubts: the warnings about those of them for which the simulation may be to blame.
         is_complete: whether all events that were asked for were run.
     """
 
@@ -60,13 +59,21 @@ class Trial:
     programs: dict[str, Program] = attrs.field(factory=dict)
     warnings: list[str] = attrs.field(factory=list)
     failures: list[tuple[str, Failure]] = attrs.field(factory=list)
-    doubts: list[str] = attrs.field(factory=list)
     is_complete: bool = False
 
     @property
     def columns(self) -> list[str]:
         """The events that apply to the release."""
         return list(EVENTS if self.installation.lifecycle.previous is None else ALL_EVENTS)
+
+    @property
+    def doubts(self) -> list[str]:
+        """The warnings about the failures of Helm for which the simulation may be to blame."""
+        return [
+            f"Helm has failed, perhaps only in the simulation: {HelmFailed([failure])}"
+            for _, failure in self.failures
+            if failure.reason != "not-ready" and not self.is_at_fault(failure)
+        ]
 
     def is_at_fault(self, failure: Failure) -> bool:
         """Return whether a failure of Helm is due to the release, and not to the simulation."""
@@ -76,8 +83,7 @@ class Trial:
                 self.installation.is_real(c["image"]) for c in template["spec"]["containers"]
             )
             lacks = failure.missing or failure.missing_keys or self.held(failure)
-            never_ends = template["spec"].get("restartPolicy") == "Always"
-            return is_real or failure.is_pod_refused or never_ends or bool(lacks)
+            return is_real or failure.is_pod_refused or never_ends(failure.obj) or bool(lacks)
         defined = (v for obj in self.installation.release.objects for v in versions_defined_by(obj))
         version = failure.obj["apiVersion"]
         return version in {*defined, *(resource.api_version for resource in REGISTRY)}
@@ -139,9 +145,11 @@ def run_trial(
         if not environment.is_up:
             trial.warnings += [violation.text for violation in environment.violations]
             return trial
-        _note_failures(trial, INSTALL, _failures_in(environment))
+        trial.failures += [(INSTALL, failure) for failure in _failures_in(environment)]
         placement = _placement(environment, trial)
-        events = [e for e in events_for(installation, placement) if e.kind in kinds and placement]
+        refused = [identity_of(failure.obj) for _, failure in trial.failures]
+        planned = events_for(installation, placement, refused)
+        events = [event for event in planned if event.kind in kinds and placement]
         trial.is_complete = run(environment, installation, events)
     if trial.is_complete and installation.lifecycle.previous is not None and CHANGES.keys() & kinds:
         upgrade = Upgrade(installation)
@@ -214,22 +222,13 @@ def _failures_in(environment: RunEnvironment) -> list[Failure]:
     return failures
 
 
-def _note_failures(trial: Trial, event: str, failures: Iterable[Failure]) -> None:
-    for failure in failures:
-        trial.failures.append((event, failure))
-        if failure.reason != "not-ready" and not trial.is_at_fault(failure):
-            doubt = f"Helm has failed, perhaps only in the simulation: {HelmFailed([failure])}"
-            trial.doubts.append(doubt)
-            trial.warnings.append(doubt)
-
-
 def _note(trial: Trial, event: Event, result: "_Observed | Death") -> None:
     if isinstance(result, Death):
         trial.warnings.append(f"the run of {event.description} {result.why}")
     else:
         trial.runs.append((event, result.impacts))
         trial.warnings += result.warnings
-        _note_failures(trial, event.kind, result.failures)
+        trial.failures += [(event.kind, failure) for failure in result.failures]
 
 
 def _placement(environment: RunEnvironment, trial: Trial) -> dict[str, list[str]]:

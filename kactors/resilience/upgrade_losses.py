@@ -6,6 +6,7 @@ Simulated containers would miss none of these, so they are read from the two rel
 import re
 from collections import defaultdict
 from collections.abc import Iterator
+from itertools import product
 from typing import Final
 
 from kactors.api.meta import name_of
@@ -16,17 +17,20 @@ from kactors.resilience.problems import OF_ROLLOUTS, Cause, Problem, Severity, s
 from kactors.resilience.program_settings import repository_of
 from kactors.resilience.references import roles_of
 from kactors.resilience.release import Release, Workload, identity_of, is_stand_in, template_of
-from kactors.resilience.upgrades import Objects, is_upgrade_hook
+from kactors.resilience.upgrades import Objects
 from kactors.scenario.manifest_files import texts_in
 from kactors.scenario.script.helm import (
     RESOURCE_POLICY,
     is_deleted_after_success,
     is_kept,
     is_replaced,
+    is_upgrade_hook,
     phases_of,
 )
 
 _STORES: Final = ("PersistentVolumeClaim", "Namespace")
+#: The fields with which a new PVC gets existing data.
+_HAS_CONTENT: Final = frozenset({"volumeName", "selector", "dataSource", "dataSourceRef"})
 #: The Namespaces whose deletion the API server refuses.
 _IMMORTAL: Final = ("default", "kube-system", "kube-public")
 
@@ -43,7 +47,7 @@ def losses_between(old: Release, new: Release, event: str) -> Iterator[Problem]:
         is_back = "post-upgrade" in phases and not has_data
         # It asks the stored object whether to keep it, which such a hook has replaced by then.
         is_spared = is_kept(obj)
-        if "pre-upgrade" in phases and has_data:  # `replaced_stores` reports those in use
+        if "pre-upgrade" in phases and has_data:  # `_replaced_stores` reports those in use
             is_spared = is_replaced(heir) and any(key in _needs(w) for w in new.workloads)
         elif "pre-upgrade" in phases:
             is_spared = is_kept(heir) and not is_deleted_after_success(heir)
@@ -54,6 +58,9 @@ def losses_between(old: Release, new: Release, event: str) -> Iterator[Problem]:
             yield from _duplicate_keys(obj, heir, event)
     yield from _still_needed(new, gone, event)
     yield from _lost_data(old, new, gone, event)
+    yield from _abandoned_claims(old, new, gone, event)
+    yield from _revoked_tokens(new, event)
+    yield from _replaced_stores(new, event)
 
 
 def _lasting(release: Release) -> tuple[Workload, ...]:
@@ -96,7 +103,7 @@ def _why_deleted(obj: Object) -> str:
 
 
 def _lost_data(old: Release, new: Release, gone: Objects, event: str) -> Iterator[Problem]:
-    """Yield the PVCs that the upgrade deletes, and those that a new StatefulSet does not get."""
+    """Yield the PVCs that the upgrade deletes."""
     used, needed = (
         {identity_of(need) for user in users for need in needs_of(user.manifest)}
         for users in ((*old.workloads, *old.jobs), _lasting(new))
@@ -114,25 +121,71 @@ def _lost_data(old: Release, new: Release, gone: Objects, event: str) -> Iterato
                 effect="its data is lost unless its volume is retained, and a rollback does not "
                 "bring it back",
             )  # fmt: skip
+
+
+def _abandoned_claims(old: Release, new: Release, gone: Objects, event: str) -> Iterator[Problem]:
+    """Yield the workloads that get empty volumes in place of PVCs which the upgrade leaves."""
     installed = set(map(identity_of, old.objects))
-    claims = [obj for obj in new.of_kind("PersistentVolumeClaim") if not is_stand_in(obj)]
-    created = {identity_of(obj) for obj in claims if "volumeName" not in obj["spec"]} - installed
-    for before in old.workloads:
-        if identity_of(before.manifest) in gone and before.manifest["spec"].get(
-            "volumeClaimTemplates"
-        ):
-            for heir in new.workloads:
-                is_alike = repository_of(heir.containers[0]) == repository_of(before.containers[0])
-                has_disks = heir.manifest["spec"].get("volumeClaimTemplates") or any(
-                    identity_of(need) in created for need in needs_of(heir.manifest)
-                )
-                if is_alike and has_disks and identity_of(heir.manifest) not in installed:
-                    yield Problem(
-                        Severity.BROKEN, Cause.LOST_DATA,
-                        f"{heir.label} replaces StatefulSet {before.label}, and gets other PVCs",
-                        heir.manifest, workload=heir.label, event=event,
-                        effect="its pods start with empty disks, while the old PVCs stay unused",
-                    )  # fmt: skip
+    empty = {
+        identity_of(obj)
+        for obj in new.of_kind("PersistentVolumeClaim")
+        if not is_stand_in(obj) and not _HAS_CONTENT & obj["spec"].keys()
+    } - installed
+    # Deleted claims are reported as such, and whatever still mounts one may copy its data.
+    users = (*new.workloads, *new.jobs)
+    accounted = {*gone, *(key for user in users for key in _claims_of(user).values())}
+    for before, heir in _successions(old, new, gone):
+        left = {v: key for v, key in _claims_of(before).items() if key not in accounted}
+        claims, mounts = _claims_of(heir), _mounts_of(heir)
+        is_new = identity_of(heir.manifest) not in installed
+        fresh = {volume for volume, key in claims.items() if key in empty}
+        # A StatefulSet adopts a claim that has the name which it would give to one.
+        fresh |= {v for v in _templates_of(heir) if is_new and claims[v] not in installed}
+        titles = []
+        if is_new and fresh and left.keys() & _templates_of(before):
+            titles.append(f"{heir.label} replaces StatefulSet {before.label}, and gets other PVCs")
+        fresh |= {v["name"] for v in heir.spec.get("volumes") or () if "emptyDir" in v}
+        titles += [
+            f"{heir.label} gets a new volume at {path} in place of the PVC {left[volume][2]}"
+            for path, volume in _mounts_of(before).items()
+            if volume in left and mounts.get(path) in fresh
+        ]
+        for title in titles[:1]:
+            yield Problem(
+                Severity.BROKEN, Cause.LOST_DATA, title, heir.manifest,
+                workload=heir.label, event=event,
+                effect="its pods start with empty disks, while the old PVCs stay unused",
+            )  # fmt: skip
+
+
+def _successions(old: Release, new: Release, gone: Objects) -> Iterator[tuple[Workload, Workload]]:
+    """Yield each old workload with itself, or if it is deleted, with the new ones of its image."""
+    installed = set(map(identity_of, old.objects))
+    for before, heir in product(old.workloads, new.workloads):
+        key, heir_key = identity_of(before.manifest), identity_of(heir.manifest)
+        is_alike = repository_of(heir.containers[0]) == repository_of(before.containers[0])
+        if key == heir_key or (key in gone and is_alike and heir_key not in installed):
+            yield before, heir
+
+
+def _templates_of(user: Workload) -> list[str]:
+    return list(map(name_of, user.manifest["spec"].get("volumeClaimTemplates") or ()))
+
+
+def _claims_of(user: Workload) -> dict[str, tuple[str, str, str]]:
+    """Return the identities of the PVCs of a workload's first pod, by their volumes."""
+    names = {
+        volume["name"]: field(volume, "persistentVolumeClaim", "claimName")
+        for volume in user.spec.get("volumes") or ()
+    }
+    names |= {volume: f"{volume}-{name_of(user.manifest)}-0" for volume in _templates_of(user)}
+    return {v: ("PersistentVolumeClaim", user.namespace, name) for v, name in names.items() if name}
+
+
+def _mounts_of(user: Workload) -> dict[str, str]:
+    """Return the names of a workload's volumes by their paths in its containers."""
+    mounts = (mount for c in user.containers for mount in c.get("volumeMounts") or ())
+    return {mount["mountPath"].rstrip("/"): mount["name"] for mount in mounts}
 
 
 def _duplicate_keys(old: Object, new: Object, event: str) -> Iterator[Problem]:
@@ -168,7 +221,7 @@ def _items_by_key(obj: Object) -> dict[str, list[Object]]:
     return items
 
 
-def replaced_stores(release: Release, event: str) -> Iterator[Problem]:
+def _replaced_stores(release: Release, event: str) -> Iterator[Problem]:
     """Yield the PVCs and Namespaces of workloads that each upgrade creates anew."""
     for obj in release.objects:
         if obj["kind"] in _STORES and is_upgrade_hook(obj) and is_replaced(obj):
@@ -182,7 +235,7 @@ def replaced_stores(release: Release, event: str) -> Iterator[Problem]:
                 )  # fmt: skip
 
 
-def revoked_tokens(release: Release, event: str) -> Iterator[Problem]:
+def _revoked_tokens(release: Release, event: str) -> Iterator[Problem]:
     """Yield the ServiceAccounts that each upgrade creates anew, though running pods have roles."""
     for account in filter(is_upgrade_hook, release.of_kind("ServiceAccount")):
         users = [

@@ -13,9 +13,9 @@ from kactors.resilience.patches import patch_of
 from kactors.resilience.problems import INSTALL, OF_ROLLOUTS, Cause, Problem, Remedy, Severity
 from kactors.resilience.release import Release, Workload, identity_of, is_stand_in, template_of
 from kactors.resilience.trial import Trial
-from kactors.resilience.upgrade_losses import losses_between, replaced_stores, revoked_tokens
-from kactors.resilience.upgrades import Upgrade, is_upgrade_hook, upgraded
-from kactors.scenario.script.helm import Failure, phases_of
+from kactors.resilience.upgrade_losses import losses_between
+from kactors.resilience.upgrades import Upgrade, upgraded
+from kactors.scenario.script.helm import Failure, is_upgrade_hook, phases_of
 
 #: The labels that charts conventionally give the version of the chart or of the application.
 _VERSIONS: Final = ("helm.sh/chart", "app.kubernetes.io/version", "chart")
@@ -37,20 +37,16 @@ def upgrade_problems(trial: Trial) -> Iterator[Problem]:
     for workload in release.workloads:
         yield from _no_recovery(trial, workload)
     if ROLLOUT in trial.kinds:
+        target = upgraded(trial.installation, ROLLOUT).release
         yield from _version_labels(release)
-        yield from _new_secrets(trial)
-        yield from losses_between(release, upgraded(trial.installation, ROLLOUT).release, ROLLOUT)
+        yield from _new_secrets(release, target)
+        yield from losses_between(release, target, ROLLOUT)
         for workload in release.workloads:
             yield from _reset_replicas(trial, workload)
             impact = trial.row(workload.label).get(ROLLOUT)
             if impact and impact.outage_s and is_upgrade_hook(workload.manifest):
                 title = f"{workload.label} is a hook, which each upgrade deletes and creates again"
                 yield _no_overlap(title, workload.manifest, workload, ROLLOUT)
-    for event in (event for event in (ROLLOUT, UPGRADE) if event in trial.columns):
-        if event in trial.kinds:
-            target = upgraded(trial.installation, event).release
-            yield from revoked_tokens(target, event)
-            yield from replaced_stores(target, event)
     if trial.installation.lifecycle.previous is not None:
         upgrade = Upgrade(trial.installation)
         if UPGRADE in trial.kinds:
@@ -196,9 +192,8 @@ def _version_in(labels: dict[str, str]) -> tuple[bool, str]:
     return (keys[0] in _VERSIONS, keys[0]) if keys else (False, "")
 
 
-def _new_secrets(trial: Trial) -> Iterator[Problem]:
+def _new_secrets(release: Release, target: Release) -> Iterator[Problem]:
     """Yield the Secrets that each upgrade fills anew, though pods or disks keep the old values."""
-    release, target = trial.installation.release, upgraded(trial.installation, ROLLOUT).release
     after = {identity_of(obj): obj for obj in target.objects}
     for secret in release.of_kind("Secret"):
         other = after.get(identity_of(secret), secret)

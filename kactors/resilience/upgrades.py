@@ -22,15 +22,10 @@ from kactors.resilience.release import (
     template_of,
 )
 from kactors.scenario.scenario import Scenario
-from kactors.scenario.script.helm import HelmUpgrade, phases_of
+from kactors.scenario.script.helm import HelmUpgrade, is_upgrade_hook, phases_of
 from kactors.scenario.script.steps import Apply, Patch, Step
 
 Objects = dict[tuple[str, str, str], Object]
-
-
-def is_upgrade_hook(obj: Object) -> bool:
-    """Return whether Helm creates an object anew in each upgrade."""
-    return any(phase.endswith("-upgrade") for phase in phases_of(obj))
 
 
 def upgraded(installation: Installation, event: str) -> Installation:

@@ -20,6 +20,7 @@ from kactors.resilience.sizing import sized_for
 from kactors.resilience.trial import Trial
 from kactors.resilience.upgrade_problems import upgrade_problems
 from kactors.resilience.upgrades import Upgrade
+from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import read_source
 from kactors.scenario.manifest_rendering import ChartOptions, helm_major
 from kactors.scenario.script.helm import Failure, phases_of
@@ -354,6 +355,50 @@ def test_an_upgrade_loses_the_data_of_a_dropped_claim_unless_it_is_kept():
     assert between(old, Web()) == []
 
 
+def with_data(name="web", volume=None, **spec):
+    web = Web()
+    web.add("v1", "PersistentVolumeClaim", CLAIM | spec, name)
+    web.objects[-1]["metadata"]["annotations"] = {"helm.sh/resource-policy": "keep"}
+    web.pod["volumes"] = [
+        {"name": name} | (volume or {"persistentVolumeClaim": {"claimName": name}})
+    ]
+    web.container["volumeMounts"] = [{"name": name, "mountPath": "/data"}]
+    return web
+
+
+def test_a_workload_that_gets_an_empty_volume_leaves_its_data_in_the_kept_claim():
+    old, lost = with_data(), ["broken lost-data"]
+    assert between(old, with_data("renamed")) == lost
+    assert between(old, with_data(volume={"emptyDir": {}})) == lost
+    assert between(old, with_data()) == []
+    clone = with_data("renamed", dataSource={"kind": "PersistentVolumeClaim", "name": "web"})
+    assert between(old, clone) == []
+    elsewhere, copied = with_data("logs"), with_data("renamed")
+    elsewhere.container["volumeMounts"][0]["mountPath"] = "/logs"
+    add_job(copied, "copy", pod={"volumes": old.pod["volumes"]}, hook="post-upgrade")
+    assert between(old, elsewhere) == between(old, copied) == []
+
+
+@pytest.mark.parametrize(("claim", "problems"), [("web", ["broken lost-data"]), ("data-web-0", [])])
+def test_a_deployment_that_becomes_a_stateful_set_keeps_only_a_claim_that_it_adopts(
+    claim, problems
+):
+    new = with_data("data")
+    new.as_kind("StatefulSet")
+    del new.pod["volumes"], new.objects[-1]
+    new.spec["volumeClaimTemplates"] = [{"metadata": {"name": "data"}, "spec": CLAIM}]
+    assert between(with_data(claim), new) == problems
+
+
+@pytest.mark.parametrize(("name", "severity"), [("fast", "advice"), ("", "broken")])
+def test_a_class_that_a_claim_gets_may_be_the_default_one_unless_it_is_empty(name, severity):
+    old, new = with_data(), with_data(storageClassName=name)
+    trial = Trial(installation_of(new.objects, Lifecycle(previous=old.objects)))
+    claim, fields = trial.installation.release.objects[-1], ("spec.storageClassName",)
+    trial.failures.append(("helm-upgrade", Failure("immutable", "upgrade", claim, "", fields)))
+    assert [problem.severity for problem in upgrade_problems(trial)] == [severity]
+
+
 def test_a_renamed_stateful_set_loses_its_disks():
     old, new = Web("db"), Web("main")
     for web in (old, new):
@@ -566,6 +611,17 @@ def test_lookup_finds_the_versions_of_a_crd_and_bears_invalid_objects(tmp_path):
     assert lifecycle.upgrades["rollout"][-1]["version"] == "v1"
 
 
+@needs_helm
+def test_lookup_finds_the_labels_of_helm_in_place_of_those_of_the_chart(tmp_path):
+    settings = plain("ConfigMap", "a")
+    settings["metadata"]["labels"] = {"app.kubernetes.io/managed-by": "me", "app": "web"}
+    lookup = '{{ with lookup "v1" "ConfigMap" "default" "a" }}'
+    text = yaml_text(settings) + lookup + "data: {{ toJson .metadata.labels }}{{ end }}"
+    source = read_source(write(tmp_path, CHART | {"templates/a.yaml": text}))
+    (upgraded,) = read_lifecycle(tmp_path, ChartOptions(), source, None).upgrades["rollout"]
+    assert upgraded["data"] == {"app.kubernetes.io/managed-by": "Helm", "app": "web"}
+
+
 def in_shop(**annotations):
     web = Web()
     for obj in web.objects:
@@ -577,7 +633,7 @@ def in_shop(**annotations):
 def test_an_upgrade_deletes_a_namespace_that_has_left_the_release_or_is_one_of_its_hooks():
     new = in_shop()
     new.objects.pop()
-    assert between(in_shop(), new) == ["broken deleted-object"]
+    assert found(check(new, *BOTH, old=in_shop())) == [("broken", "deleted-object", *BOTH)]
     assert between(in_shop(resource_policy="keep"), new) == []
     assert without_a_run(in_shop(hook="pre-install,pre-upgrade").objects) == ["broken lost-data"]
     assert without_a_run(in_shop(hook="pre-install").objects) == []
@@ -608,7 +664,10 @@ def test_the_events_go_on_without_a_service_that_the_cluster_refuses():
     web.add("v1", "Service", web.service, "twin")
     lifecycle = Lifecycle(is_chart=True)
     result = Check(events=["rollout"], lifecycle=lifecycle, fixes=False).run(deep_copy(web.objects))
+    assert found(result) == [("broken", "refused", "install")]
     assert "port is already allocated" in result.findings[0].title
+    with pytest.raises(InvalidScenario, match=r"^Apply Service \w+ is refused: .* allocated"):
+        check(web, "rollout")
 
 
 @needs_helm

@@ -174,7 +174,8 @@ class Administrator:
                         await sleep(_PAUSE_S)
                         continue
                     if not step.may_fail:
-                        label = shown if len(shown) <= _SHOWN_MAX else step.summary
+                        is_long = isinstance(step, Apply) or len(shown) > _SHOWN_MAX
+                        label = step.summary if is_long else shown
                         message = f"{label} is refused: {refusal}: make it fit the cluster"
                         self.refused = InvalidScenario(mask(message), literal=_name_of(step))
                     text = str(refusal)

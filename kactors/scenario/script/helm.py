@@ -89,6 +89,16 @@ def stays(obj: Object) -> bool:
     return not phases or (is_installed and not is_deleted_after_success(obj))
 
 
+def is_upgrade_hook(obj: Object) -> bool:
+    """Return whether Helm creates an object anew in each upgrade."""
+    return any(phase.endswith("-upgrade") for phase in phases_of(obj))
+
+
+def never_ends(hook: Object) -> bool:
+    """Return whether a hook is a Pod that restarts its containers, so that Helm waits in vain."""
+    return bool(hook["kind"] == "Pod" and hook["spec"].get("restartPolicy") == "Always")
+
+
 def is_deleted_after_success(hook: Object) -> bool:
     """Return whether Helm deletes a hook once all those of its phase have succeeded."""
     return "hook-succeeded" in _words(hook, _POLICY)
