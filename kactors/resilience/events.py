@@ -14,7 +14,7 @@ from kactors.faults.plan import FaultPlan
 from kactors.faults.when import At, For
 from kactors.resilience.installation import Installation
 from kactors.resilience.lifecycle import ROLLBACK, UPGRADE
-from kactors.resilience.release import PREFERRED, Release, Workload, identity_of
+from kactors.resilience.release import PREFERRED, Release, Workload
 from kactors.resilience.upgrades import Upgrade, self_upgrade
 from kactors.scenario.clients import Calls
 from kactors.scenario.scenario import Scenario
@@ -92,13 +92,13 @@ class Event:
 
 
 def events_for(
-    installation: Installation, placement: Placement, refused: Collection[tuple[str, str, str]]
+    installation: Installation, placement: Placement, refused: Collection[str]
 ) -> Iterator[Event]:
     """Yield the runs that are needed for each event to strike each workload where it hurts most.
 
     Args:
         placement: of the workloads that have come up.
-        refused: the identities of the objects that were not installed; such Services get no calls.
+        refused: the hosts of the Services that Helm could not create, which get no calls.
     """
     plan = _Planner(installation, placement, refused)
     release = installation.release
@@ -128,13 +128,16 @@ def events_for(
     yield plan.event("control-plane", hosts=installation.cluster.topology.master_names)
 
 
-def changes_for(upgrade: Upgrade, labels: Collection[str]) -> Iterator[Event]:
+def changes_for(
+    upgrade: Upgrade, labels: Collection[str], refused: Collection[str]
+) -> Iterator[Event]:
     """Yield the upgrade from the old release and its rollback, under calls to their common ports.
 
     Args:
         labels: those of the workloads that have come up in both releases.
+        refused: see `events_for`.
     """
-    plan = _Planner(upgrade.new, dict.fromkeys(labels, ()))
+    plan = _Planner(upgrade.new, dict.fromkeys(labels, ()), refused)
     old, new = upgrade.old.release, upgrade.new.release
     common = {port.address for port in old.ports if not port.is_broken}
     moved = tuple(
@@ -179,7 +182,7 @@ def _worst_places(placement: Placement) -> list[str]:
 class _Planner:
     installation: Installation
     placement: Placement
-    refused: Collection[tuple[str, str, str]] = ()
+    refused: Collection[str]
 
     def event(
         self,
@@ -210,7 +213,7 @@ class _Planner:
         ports = [
             port
             for port in self.installation.release.ports
-            if not port.is_broken and identity_of(port.service) not in self.refused
+            if not port.is_broken and port.host not in self.refused
         ]
         sharing = Counter(port.host for port in ports)
         for port in ports:

@@ -157,9 +157,10 @@ def _problems(trial: Trial, *, has_operator: bool) -> Iterator[Problem]:
     yield from install_problems(trial)
     for problem in upgrade_problems(trial):
         yield problem
-        if problem.cause is Cause.DELETED and problem.event == UPGRADE:
+        if (problem.cause, problem.event) == (Cause.DELETED, UPGRADE):
             rollback = trial.row(problem.workload).get(ROLLBACK)  # it begins without that object
-            yield from [attrs.evolve(problem, event=ROLLBACK)] * bool(rollback and rollback.stuck)
+            if rollback and rollback.stuck and problem.severity is Severity.BROKEN:
+                yield attrs.evolve(problem, event=ROLLBACK, replaces=())
 
 
 def _reported(trial: Trial, problems: Iterable[Problem]) -> dict[Key, Finding]:

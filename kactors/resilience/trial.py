@@ -145,9 +145,9 @@ def run_trial(
         if not environment.is_up:
             trial.warnings += [violation.text for violation in environment.violations]
             return trial
+        refused = _refused_services(environment)
         trial.failures += [(INSTALL, failure) for failure in _failures_in(environment)]
         placement = _placement(environment, trial)
-        refused = [identity_of(failure.obj) for _, failure in trial.failures]
         planned = events_for(installation, placement, refused)
         events = [event for event in planned if event.kind in kinds and placement]
         trial.is_complete = run(environment, installation, events)
@@ -190,7 +190,13 @@ def _changes(environment: RunEnvironment, upgrade: Upgrade, trial: Trial) -> Ite
             )
         elif pods and new.replicas and new.label not in trial.down:
             labels.append(new.label)
-    return (event for event in changes_for(upgrade, labels) if event.kind in trial.kinds)
+    planned = changes_for(upgrade, labels, _refused_services(environment))
+    return (event for event in planned if event.kind in trial.kinds)
+
+
+def _refused_services(environment: RunEnvironment) -> list[str]:
+    refused = [f.obj for f in environment.admin.helm_failures if f.reason == "refused"]
+    return [f"{name_of(obj)}.{namespace_of(obj)}" for obj in refused if obj["kind"] == "Service"]
 
 
 def _failures_in(environment: RunEnvironment) -> list[Failure]:

@@ -29,10 +29,12 @@ from kactors.scenario.script.helm import (
 )
 
 _STORES: Final = ("PersistentVolumeClaim", "Namespace")
-#: The fields with which a new PVC gets existing data.
-_HAS_CONTENT: Final = frozenset({"volumeName", "selector", "dataSource", "dataSourceRef"})
+#: The fields with which a new PVC may get existing data.
+_DATA_SOURCES: Final = ("selector", "dataSource", "dataSourceRef")
 #: The Namespaces whose deletion the API server refuses.
 _IMMORTAL: Final = ("default", "kube-system", "kube-public")
+
+_Identity = tuple[str, str, str]
 
 
 def losses_between(old: Release, new: Release, event: str) -> Iterator[Problem]:
@@ -47,8 +49,8 @@ def losses_between(old: Release, new: Release, event: str) -> Iterator[Problem]:
         is_back = "post-upgrade" in phases and not has_data
         # It asks the stored object whether to keep it, which such a hook has replaced by then.
         is_spared = is_kept(obj)
-        if "pre-upgrade" in phases and has_data:  # `_replaced_stores` reports those in use
-            is_spared = is_replaced(heir) and any(key in _needs(w) for w in new.workloads)
+        if "pre-upgrade" in phases and has_data and is_replaced(heir):
+            is_spared = any(key in _needs(w) for w in new.workloads)  # see `_replaced_stores`
         elif "pre-upgrade" in phases:
             is_spared = is_kept(heir) and not is_deleted_after_success(heir)
         is_left = is_stand_in(obj) or phases_of(obj) or is_spared
@@ -68,7 +70,7 @@ def _lasting(release: Release) -> tuple[Workload, ...]:
     return (*release.workloads, *(job for job in release.jobs if job.kind == "CronJob"))
 
 
-def _needs(user: Workload) -> list[tuple[str, str, str]]:
+def _needs(user: Workload) -> list[_Identity]:
     """Return the identities of the deletable objects without which a workload has no pods."""
     namespaces = [("Namespace", "", user.namespace)] * (user.namespace not in _IMMORTAL)
     return [*namespaces, *dict.fromkeys(map(identity_of, needs_of(user.manifest)))]
@@ -108,12 +110,10 @@ def _lost_data(old: Release, new: Release, gone: Objects, event: str) -> Iterato
         {identity_of(need) for user in users for need in needs_of(user.manifest)}
         for users in ((*old.workloads, *old.jobs), _lasting(new))
     )
-    classes = {pv["spec"].get("storageClassName", "") for pv in old.of_kind("PersistentVolume")}
     for key, obj in gone.items():
         if obj["kind"] == "PersistentVolumeClaim" and key not in needed:
             # A volume that was made by hand is retained by default.
-            spec = obj["spec"]
-            is_static = spec.get("volumeName") or spec.get("storageClassName", "") in classes
+            is_static = _is_static(obj, old)
             yield Problem(
                 Severity.BROKEN if key in used and not is_static else Severity.ADVICE,
                 Cause.LOST_DATA, f"the upgrade deletes the PVC {name_of(obj)}",
@@ -123,57 +123,52 @@ def _lost_data(old: Release, new: Release, gone: Objects, event: str) -> Iterato
             )  # fmt: skip
 
 
+def _is_static(claim: Object, release: Release) -> bool:
+    """Return whether a PVC is meant for a volume that was made by hand."""
+    classes = {pv["spec"].get("storageClassName", "") for pv in release.of_kind("PersistentVolume")}
+    spec = claim["spec"]
+    return bool(spec.get("volumeName")) or spec.get("storageClassName", "") in classes
+
+
 def _abandoned_claims(old: Release, new: Release, gone: Objects, event: str) -> Iterator[Problem]:
     """Yield the workloads that get empty volumes in place of PVCs which the upgrade leaves."""
-    installed = set(map(identity_of, old.objects))
-    empty = {
-        identity_of(obj)
-        for obj in new.of_kind("PersistentVolumeClaim")
-        if not is_stand_in(obj) and not _HAS_CONTENT & obj["spec"].keys()
-    } - installed
+    installed = {*map(identity_of, old.objects), *_mounted_claims(old)}
     # Deleted claims are reported as such, and whatever still mounts one may copy its data.
-    users = (*new.workloads, *new.jobs)
-    accounted = {*gone, *(key for user in users for key in _claims_of(user).values())}
-    for before, heir in _successions(old, new, gone):
-        left = {v: key for v, key in _claims_of(before).items() if key not in accounted}
-        claims, mounts = _claims_of(heir), _mounts_of(heir)
-        is_new = identity_of(heir.manifest) not in installed
-        fresh = {volume for volume, key in claims.items() if key in empty}
-        # A StatefulSet adopts a claim that has the name which it would give to one.
-        fresh |= {v for v in _templates_of(heir) if is_new and claims[v] not in installed}
-        titles = []
-        if is_new and fresh and left.keys() & _templates_of(before):
-            titles.append(f"{heir.label} replaces StatefulSet {before.label}, and gets other PVCs")
-        fresh |= {v["name"] for v in heir.spec.get("volumes") or () if "emptyDir" in v}
-        titles += [
-            f"{heir.label} gets a new volume at {path} in place of the PVC {left[volume][2]}"
-            for path, volume in _mounts_of(before).items()
-            if volume in left and mounts.get(path) in fresh
-        ]
-        for title in titles[:1]:
-            yield Problem(
-                Severity.BROKEN, Cause.LOST_DATA, title, heir.manifest,
-                workload=heir.label, event=event,
-                effect="its pods start with empty disks, while the old PVCs stay unused",
-            )  # fmt: skip
-
-
-def _successions(old: Release, new: Release, gone: Objects) -> Iterator[tuple[Workload, Workload]]:
-    """Yield each old workload with itself, or if it is deleted, with the new ones of its image."""
-    installed = set(map(identity_of, old.objects))
+    excused = {*gone, *_mounted_claims(new)}
     for before, heir in product(old.workloads, new.workloads):
         key, heir_key = identity_of(before.manifest), identity_of(heir.manifest)
         is_alike = repository_of(heir.containers[0]) == repository_of(before.containers[0])
-        if key == heir_key or (key in gone and is_alike and heir_key not in installed):
-            yield before, heir
+        is_successor = key in gone and is_alike and heir_key not in installed
+        # The API server refuses other claim templates in the same StatefulSet.
+        is_same = key == heir_key and _templates_of(before).keys() == _templates_of(heir).keys()
+        if not (is_successor or is_same):
+            continue
+        unused = {v: claim for v, claim in _claims_of(before).items() if claim not in excused}
+        empty = set(_empty_volumes(heir, new, installed))
+        paths = [
+            f"at {path} in place of the PVC {unused[volume][2]}"
+            for path, volume, new_volume in _common_mounts(before, heir)
+            if volume in unused and new_volume in empty
+        ]
+        if unused.keys() & _templates_of(before) and empty & _claims_of(heir).keys():
+            title = f"{heir.label} replaces StatefulSet {before.label}, and gets other PVCs"
+        elif paths:
+            title = f"{heir.label} gets a new volume {paths[0]}"
+        else:
+            continue
+        yield Problem(
+            Severity.BROKEN, Cause.LOST_DATA, title, heir.manifest,
+            workload=heir.label, event=event,
+            effect="its pods start with empty disks, while the old PVCs stay unused",
+        )  # fmt: skip
 
 
-def _templates_of(user: Workload) -> list[str]:
-    return list(map(name_of, user.manifest["spec"].get("volumeClaimTemplates") or ()))
+def _templates_of(user: Workload) -> dict[str, Object]:
+    return {name_of(c): c for c in user.manifest["spec"].get("volumeClaimTemplates") or ()}
 
 
-def _claims_of(user: Workload) -> dict[str, tuple[str, str, str]]:
-    """Return the identities of the PVCs of a workload's first pod, by their volumes."""
+def _claims_of(user: Workload) -> dict[str, _Identity]:
+    """Return the PVCs of a workload's first pod, by the names of their volumes."""
     names = {
         volume["name"]: field(volume, "persistentVolumeClaim", "claimName")
         for volume in user.spec.get("volumes") or ()
@@ -182,10 +177,36 @@ def _claims_of(user: Workload) -> dict[str, tuple[str, str, str]]:
     return {v: ("PersistentVolumeClaim", user.namespace, name) for v, name in names.items() if name}
 
 
-def _mounts_of(user: Workload) -> dict[str, str]:
-    """Return the names of a workload's volumes by their paths in its containers."""
-    mounts = (mount for c in user.containers for mount in c.get("volumeMounts") or ())
-    return {mount["mountPath"].rstrip("/"): mount["name"] for mount in mounts}
+def _mounted_claims(release: Release) -> list[_Identity]:
+    return [key for w in (*release.workloads, *release.jobs) for key in _claims_of(w).values()]
+
+
+def _empty_volumes(user: Workload, release: Release, installed: set[_Identity]) -> Iterator[str]:
+    """Yield the names of the volumes that a workload's first pod gets without any data."""
+    own = {identity_of(obj): obj for obj in release.objects if not is_stand_in(obj)}
+    claims = _claims_of(user)
+    for name, key in claims.items():
+        # A StatefulSet adopts a claim that has the name which it would give to one.
+        claim = own.get(key) or _templates_of(user).get(name)
+        if claim is None or key in installed or _is_static(claim, release):
+            continue
+        if not any(map(claim["spec"].get, _DATA_SOURCES)):
+            yield name
+    for volume in user.spec.get("volumes") or ():
+        spec = field(volume, "ephemeral", "volumeClaimTemplate", "spec")
+        is_empty = not any(map(spec.get, _DATA_SOURCES)) if spec else "emptyDir" in volume
+        if is_empty and volume["name"] not in claims:
+            yield volume["name"]
+
+
+def _common_mounts(old: Workload, new: Workload) -> Iterator[tuple[str, str, str]]:
+    """Yield each path that a container mounts in both versions, with the names of both volumes."""
+    namesakes = {container["name"]: container for container in new.containers}
+    for number, container in enumerate(old.containers):
+        heir = namesakes.get(container["name"], {} if number else new.containers[0])
+        for mount, other in product(*(c.get("volumeMounts") or () for c in (container, heir))):
+            if mount["mountPath"].rstrip("/") == other["mountPath"].rstrip("/"):
+                yield mount["mountPath"], mount["name"], other["name"]
 
 
 def _duplicate_keys(old: Object, new: Object, event: str) -> Iterator[Problem]:

@@ -80,8 +80,8 @@ def _immutable(trial: Trial, event: str, failure: Failure) -> Problem:
             effect, severity = f"{effect} while the finished Job still exists", Severity.ADVICE
     elif old is not None and event == UPGRADE:
         remedy = _kept(subject, old, fields)
-        is_named = fields == ["spec.storageClassName"] and "storageClassName" not in old["spec"]
-        if is_named and subject["spec"].get("storageClassName"):
+        had_no_class = fields == ["spec.storageClassName"] and "storageClassName" not in old["spec"]
+        if had_no_class and subject["spec"].get("storageClassName"):
             effect, severity = f"{effect} unless that is the default class", Severity.ADVICE
         if workload and (left := _leaving(release, workload, old)):
             if services := [name_of(obj) for obj in left if obj["kind"] == "Service"]:

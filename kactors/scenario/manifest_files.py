@@ -26,7 +26,7 @@ from kactors.scenario.manifest_rendering import (
     without_messages,
 )
 
-_TEMPLATE: Final = re.compile(rb"# Source: [^/]+/([^/].*)")  # and not a URL
+_TEMPLATE: Final = re.compile(rb"# Source: ([^/]+)/(.+)")
 
 
 def manifests(
@@ -165,7 +165,9 @@ def versions_defined_by(obj: Object) -> Iterator[str]:
 def _rendered(chart: Path, options: ChartOptions) -> Source:
     output = render_chart(chart, options)
     lines = enumerate(output.split(b"\n"), 1)
-    templates = [(n, match[1].strip()) for n, line in lines if (match := _TEMPLATE.match(line))]
+    comments = [(n, match) for n, line in lines if (match := _TEMPLATE.match(line))]
+    # Files may have such comments of their own. The first is Helm's, and has the chart's name.
+    templates = [(n, match[2].strip()) for n, match in comments if match[1] == comments[0][1][1]]
 
     def origin_at(line: int) -> Origin:
         # A document begins at its separator, or after the comment that follows it.

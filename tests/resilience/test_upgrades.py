@@ -366,28 +366,54 @@ def with_data(name="web", volume=None, **spec):
     return web
 
 
-def test_a_workload_that_gets_an_empty_volume_leaves_its_data_in_the_kept_claim():
-    old, lost = with_data(), ["broken lost-data"]
-    assert between(old, with_data("renamed")) == lost
-    assert between(old, with_data(volume={"emptyDir": {}})) == lost
-    assert between(old, with_data()) == []
-    clone = with_data("renamed", dataSource={"kind": "PersistentVolumeClaim", "name": "web"})
-    assert between(old, clone) == []
-    elsewhere, copied = with_data("logs"), with_data("renamed")
+def with_template(**spec):
+    web = with_data("data")
+    web.as_kind("StatefulSet")
+    del web.pod["volumes"], web.objects[-1]
+    web.spec["volumeClaimTemplates"] = [{"metadata": {"name": "data"}, "spec": CLAIM | spec}]
+    return web
+
+
+def with_sidecar(web):
+    mount = {"name": "scratch", "mountPath": "/data"}
+    web.pod["containers"].append({"name": "sidecar", "image": "log:1", "volumeMounts": [mount]})
+    web.pod["volumes"].append({"name": "scratch", "emptyDir": {}})
+    return web
+
+
+@pytest.mark.parametrize(
+    "new",
+    [
+        with_data("renamed"),
+        with_data("renamed", selector={}),
+        with_sidecar(with_data("renamed")),
+        with_data(volume={"emptyDir": {}}),
+        with_data(volume={"ephemeral": {"volumeClaimTemplate": {"spec": CLAIM}}}),
+        with_template(),
+    ],
+)
+def test_a_workload_that_gets_an_empty_volume_leaves_its_data_in_the_kept_claim(new):
+    assert between(with_data(), new) == ["broken lost-data"]
+
+
+def test_a_volume_that_may_get_the_old_data_or_serves_another_path_is_no_loss():
+    clone = {"dataSource": {"kind": "PersistentVolumeClaim", "name": "web"}}
+    old, elsewhere, copied = with_data(), with_data("logs"), with_data("renamed")
     elsewhere.container["volumeMounts"][0]["mountPath"] = "/logs"
     add_job(copied, "copy", pod={"volumes": old.pod["volumes"]}, hook="post-upgrade")
-    assert between(old, elsewhere) == between(old, copied) == []
+    adopted = with_template()
+    adopted.add("v1", "PersistentVolumeClaim", CLAIM | clone, "data-web-0")
+    clones = (with_sidecar(with_data("renamed", **clone)), with_template(**clone), adopted)
+    for new in (old, elsewhere, copied, with_template(volumeName="old"), *clones):
+        assert between(old, new) == []
+    assert between(with_data("data-web-0"), with_template()) == []
 
 
-@pytest.mark.parametrize(("claim", "problems"), [("web", ["broken lost-data"]), ("data-web-0", [])])
-def test_a_deployment_that_becomes_a_stateful_set_keeps_only_a_claim_that_it_adopts(
-    claim, problems
-):
-    new = with_data("data")
-    new.as_kind("StatefulSet")
-    del new.pod["volumes"], new.objects[-1]
-    new.spec["volumeClaimTemplates"] = [{"metadata": {"name": "data"}, "spec": CLAIM}]
-    assert between(with_data(claim), new) == problems
+def test_a_stateful_set_keeps_its_disks_when_the_removal_of_its_templates_is_refused():
+    new = with_template()
+    del new.spec["volumeClaimTemplates"]
+    new.pod["volumes"] = [{"name": "data", "emptyDir": {}}]
+    assert between(with_template(), new) == []
 
 
 @pytest.mark.parametrize(("name", "severity"), [("fast", "advice"), ("", "broken")])
@@ -662,26 +688,30 @@ def test_the_events_go_on_without_a_service_that_the_cluster_refuses():
     web = Web()
     web.service |= {"type": "NodePort", "ports": [{"port": 8080, "nodePort": 30080}]}
     web.add("v1", "Service", web.service, "twin")
-    lifecycle = Lifecycle(is_chart=True)
-    result = Check(events=["rollout"], lifecycle=lifecycle, fixes=False).run(deep_copy(web.objects))
-    assert found(result) == [("broken", "refused", "install")]
+    lifecycle = Lifecycle(is_chart=True, previous=deep_copy(web.objects))
+    events = ["rollout", "helm-upgrade"]
+    result = Check(events=events, lifecycle=lifecycle, fixes=False).run(deep_copy(web.objects))
+    assert found(result) == [("broken", "refused", "install", "helm-upgrade")]
     assert "port is already allocated" in result.findings[0].title
     with pytest.raises(InvalidScenario, match=r"^Apply Service \w+ is refused: .* allocated"):
         check(web, "rollout")
 
 
 @needs_helm
-def test_a_comment_with_the_url_of_a_crd_is_not_taken_for_its_file(tmp_path):
+@pytest.mark.parametrize("origin", ["https://example.com/crd.yaml", "operator/templates/crds.yaml"])
+def test_a_comment_with_the_origin_of_a_crd_is_not_taken_for_its_file(tmp_path, origin):
     other = DEFINITION | {"metadata": {"name": "others.example.com"}}
-    crds = "# Source: https://example.com/a/crd.yaml\n" + yaml_text(DEFINITION, other)
+    crds = f"# Source: {origin}\n" + yaml_text(DEFINITION, other)
     source = read_source(write(tmp_path, CHART | {"crds/a.yaml": crds}))
     assert list(map(source.is_in_crds, source.objects)) == [True, True]
 
 
-def test_a_claim_that_becomes_a_hook_is_lost_whatever_its_delete_policy():
+def test_a_claim_that_becomes_a_hook_which_is_not_replaced_is_lost_unless_it_is_kept():
     old, new = Web(), Web()
     for web in (old, new):
         web.mount("ReadWriteMany")
     notes = {"hook": "pre-install,pre-upgrade", "hook_delete_policy": "hook-failed"}
     new.objects[-1]["metadata"] = plain("PersistentVolumeClaim", "web", **notes)["metadata"]
     assert between(old, new) == ["broken deleted-object"]
+    new.objects[-1]["metadata"]["annotations"]["helm.sh/resource-policy"] = "keep"
+    assert between(old, new) == []

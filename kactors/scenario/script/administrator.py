@@ -174,8 +174,8 @@ class Administrator:
                         await sleep(_PAUSE_S)
                         continue
                     if not step.may_fail:
-                        is_long = isinstance(step, Apply) or len(shown) > _SHOWN_MAX
-                        label = step.summary if is_long else shown
+                        is_legible = len(shown) <= _SHOWN_MAX and not isinstance(step, Apply)
+                        label = shown if is_legible else step.summary
                         message = f"{label} is refused: {refusal}: make it fit the cluster"
                         self.refused = InvalidScenario(mask(message), literal=_name_of(step))
                     text = str(refusal)

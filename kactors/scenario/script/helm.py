@@ -270,6 +270,7 @@ class _Run:
 
     async def _write(self, obj: Object, old: Object | None, phase: str) -> bool:
         """Create or change an object; return whether the API server has accepted that."""
+        current = None
         try:
             objects, wanted = await located(self.client, obj)
             current = await self._stored(obj)
@@ -293,7 +294,7 @@ class _Run:
             if problem.code in {409, 429, 503, 504} and not self.step.server_side:
                 raise  # the administrator tries again
             # Each version is valid by itself, so only the change can be invalid.
-            is_change = isinstance(problem, Invalid) and old is not None
+            is_change = isinstance(problem, Invalid) and None not in (old, current)
             fields = tuple(cause.field for cause in problem.details.causes) if is_change else ()
             reason: Literal["immutable", "refused"] = "immutable" if fields else "refused"
             self.failures.append(Failure(reason, phase, obj, str(problem), fields, old))
