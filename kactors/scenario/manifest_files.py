@@ -26,7 +26,8 @@ from kactors.scenario.manifest_rendering import (
     without_messages,
 )
 
-_TEMPLATE: Final = re.compile(rb"# Source: ([^/]+)/(.+)")
+#: The name of a chart and a file in it. For a CRD, older versions of Helm 3 leave out the name.
+_TEMPLATE: Final = re.compile(rb"# Source: (?:([^/]+)/)?((?:templates|charts|crds)/.+)")
 
 
 def manifests(
@@ -166,8 +167,9 @@ def _rendered(chart: Path, options: ChartOptions) -> Source:
     output = render_chart(chart, options)
     lines = enumerate(output.split(b"\n"), 1)
     comments = [(n, match) for n, line in lines if (match := _TEMPLATE.match(line))]
-    # Files may have such comments of their own. The first is Helm's, and has the chart's name.
-    templates = [(n, match[2].strip()) for n, match in comments if match[1] == comments[0][1][1]]
+    # Files may have such comments of their own, which come after Helm's and name other charts.
+    own = {None, next((match[1] for _, match in comments if match[1]), None)}
+    templates = [(n, match[2].strip()) for n, match in comments if match[1] in own]
 
     def origin_at(line: int) -> Origin:
         # A document begins at its separator, or after the comment that follows it.

@@ -105,7 +105,9 @@ def render_chart(chart: Path, options: ChartOptions) -> bytes:
     minor = minor_of(options.kubernetes)
     versions = [*_api_versions(minor), *options.definitions]
     command = [helm, "template", "--include-crds", "--skip-tests"]
-    command += [f"--kube-version={full_version(minor)}", f"--api-versions={','.join(versions)}"]
+    command += [f"--kube-version={full_version(minor)}"]
+    # Older versions of Helm 3 do not split this option at commas.
+    command += [f"--api-versions={version}" for version in versions]
     command += [f"--namespace={options.namespace or 'default'}"]
     command += ["--is-upgrade"] * options.is_upgrade
     command += [f"--set={setting}" for setting in _settings_left(options)]

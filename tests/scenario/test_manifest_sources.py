@@ -65,6 +65,17 @@ def test_a_missing_helm_is_named_with_the_way_around_it(chart, monkeypatch):
         manifests(chart)
 
 
+def test_an_older_helm_gets_one_version_in_each_option_and_names_no_chart_for_a_crd(
+    chart, tmp_path, monkeypatch
+):
+    files = {"crds/a.yaml": "a", "shop/templates/config.yaml": "b"}
+    output = "".join(f"---\n# Source: {file}\n{CONFIG_MAP % name}" for file, name in files.items())
+    script = f"case $* in *'--api-versions=apps/v1 '*) echo '{output}';; esac"
+    fake_helm(tmp_path / "bin", monkeypatch, script)
+    source = read_source(chart)
+    assert list(map(source.is_in_crds, source.objects)) == [True, False]
+
+
 def test_missing_dependencies_of_a_chart_have_a_remedy(chart, tmp_path, monkeypatch):
     fake_helm(tmp_path / "bin", monkeypatch, "echo 'but missing in charts/ directory' >&2; exit 1")
     with pytest.raises(InvalidScenario, match="helm dependency build"):
