@@ -14,7 +14,7 @@ from kactors.faults.plan import FaultPlan
 from kactors.faults.when import At, For
 from kactors.resilience.installation import Installation
 from kactors.resilience.lifecycle import ROLLBACK, UPGRADE
-from kactors.resilience.release import PREFERRED, Release, Workload
+from kactors.resilience.release import PREFERRED, Release, Workload, identity_of
 from kactors.resilience.upgrades import Upgrade, self_upgrade
 from kactors.scenario.clients import Calls
 from kactors.scenario.scenario import Scenario
@@ -59,6 +59,8 @@ _CALLERS_MAX: Final = 6
 
 Placement = Mapping[str, Sequence[str]]
 """The node of each pod of a workload, by the workload's label."""
+Refused = Collection[tuple[str, str, str]]
+"""The identities of the objects that Helm could not create. Such a Service gets no calls."""
 
 
 @attrs.frozen
@@ -92,13 +94,12 @@ class Event:
 
 
 def events_for(
-    installation: Installation, placement: Placement, refused: Collection[str]
+    installation: Installation, placement: Placement, refused: Refused
 ) -> Iterator[Event]:
     """Yield the runs that are needed for each event to strike each workload where it hurts most.
 
     Args:
         placement: of the workloads that have come up.
-        refused: the hosts of the Services that Helm could not create, which get no calls.
     """
     plan = _Planner(installation, placement, refused)
     release = installation.release
@@ -128,14 +129,11 @@ def events_for(
     yield plan.event("control-plane", hosts=installation.cluster.topology.master_names)
 
 
-def changes_for(
-    upgrade: Upgrade, labels: Collection[str], refused: Collection[str]
-) -> Iterator[Event]:
+def changes_for(upgrade: Upgrade, labels: Collection[str], refused: Refused) -> Iterator[Event]:
     """Yield the upgrade from the old release and its rollback, under calls to their common ports.
 
     Args:
         labels: those of the workloads that have come up in both releases.
-        refused: see `events_for`.
     """
     plan = _Planner(upgrade.new, dict.fromkeys(labels, ()), refused)
     old, new = upgrade.old.release, upgrade.new.release
@@ -182,7 +180,7 @@ def _worst_places(placement: Placement) -> list[str]:
 class _Planner:
     installation: Installation
     placement: Placement
-    refused: Collection[str]
+    refused: Refused
 
     def event(
         self,
@@ -213,7 +211,7 @@ class _Planner:
         ports = [
             port
             for port in self.installation.release.ports
-            if not port.is_broken and port.host not in self.refused
+            if not port.is_broken and identity_of(port.service) not in self.refused
         ]
         sharing = Counter(port.host for port in ports)
         for port in ports:

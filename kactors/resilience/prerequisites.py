@@ -78,13 +78,13 @@ def _crds_of(source: Source) -> dict[str, Object]:
     return {name_of(o): o for o in source.objects if o["kind"] == "CustomResourceDefinition"}
 
 
-def moved_crds(old: Source, new: Source, event: str, chart: Source) -> Iterator[Problem]:
+def moved_crds(old: Source, new: Source, event: str, at_install: Source) -> Iterator[Problem]:
     """Yield the CRDs that become templates, which Helm does not own, or cease to be templates.
 
     Args:
-        chart: the new one as an installation renders it.
+        at_install: the new chart as an installation renders it.
     """
-    after, wanted = _crds_of(new), _crds_of(chart)
+    after, wanted = _crds_of(new), _crds_of(at_install)
     for name, crd in _crds_of(old).items():
         notes, heir = annotations_of(crd), after.get(name)
         was_owned = not old.is_in_crds(crd) and not phases_of(crd)

@@ -12,7 +12,15 @@ from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
 from kactors.controllers.pods import node_of
 from kactors.forks.forked_process import Death, in_copies
-from kactors.resilience.events import ALL_EVENTS, CHANGES, EVENTS, Event, changes_for, events_for
+from kactors.resilience.events import (
+    ALL_EVENTS,
+    CHANGES,
+    EVENTS,
+    Event,
+    Refused,
+    changes_for,
+    events_for,
+)
 from kactors.resilience.impact import Impact, Obstacle, worst_of
 from kactors.resilience.installation import Installation
 from kactors.resilience.intake import needs_of
@@ -145,7 +153,7 @@ def run_trial(
         if not environment.is_up:
             trial.warnings += [violation.text for violation in environment.violations]
             return trial
-        refused = _refused_services(environment)
+        refused = _refused_objects(environment)
         trial.failures += [(INSTALL, failure) for failure in _failures_in(environment)]
         placement = _placement(environment, trial)
         planned = events_for(installation, placement, refused)
@@ -190,13 +198,12 @@ def _changes(environment: RunEnvironment, upgrade: Upgrade, trial: Trial) -> Ite
             )
         elif pods and new.replicas and new.label not in trial.down:
             labels.append(new.label)
-    planned = changes_for(upgrade, labels, _refused_services(environment))
+    planned = changes_for(upgrade, labels, _refused_objects(environment))
     return (event for event in planned if event.kind in trial.kinds)
 
 
-def _refused_services(environment: RunEnvironment) -> list[str]:
-    refused = [f.obj for f in environment.admin.helm_failures if f.reason == "refused"]
-    return [f"{name_of(obj)}.{namespace_of(obj)}" for obj in refused if obj["kind"] == "Service"]
+def _refused_objects(environment: RunEnvironment) -> Refused:
+    return [identity_of(f.obj) for f in environment.admin.helm_failures if f.reason == "refused"]
 
 
 def _failures_in(environment: RunEnvironment) -> list[Failure]:

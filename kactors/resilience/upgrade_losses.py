@@ -30,7 +30,7 @@ from kactors.scenario.script.helm import (
 
 _STORES: Final = ("PersistentVolumeClaim", "Namespace")
 #: The fields with which a new PVC may get existing data.
-_DATA_SOURCES: Final = ("selector", "dataSource", "dataSourceRef")
+_DATA_SOURCES: Final = ("volumeName", "selector", "dataSource", "dataSourceRef")
 #: The Namespaces whose deletion the API server refuses.
 _IMMORTAL: Final = ("default", "kube-system", "kube-public")
 
@@ -47,10 +47,11 @@ def losses_between(old: Release, new: Release, event: str) -> Iterator[Problem]:
         phases = phases_of(heir)
         # Helm deletes after the pre-upgrade hooks, and a claim that comes back has lost its data.
         is_back = "post-upgrade" in phases and not has_data
-        # It asks the stored object whether to keep it, which such a hook has replaced by then.
+        # It asks the stored object whether to keep it, which such a hook has overwritten by then.
         is_spared = is_kept(obj)
         if "pre-upgrade" in phases and has_data and is_replaced(heir):
-            is_spared = any(key in _needs(w) for w in new.workloads)  # see `_replaced_stores`
+            # `_replaced_stores` reports those in use.
+            is_spared = any(key in _needs(workload) for workload in new.workloads)
         elif "pre-upgrade" in phases:
             is_spared = is_kept(heir) and not is_deleted_after_success(heir)
         is_left = is_stand_in(obj) or phases_of(obj) or is_spared
@@ -124,43 +125,48 @@ def _lost_data(old: Release, new: Release, gone: Objects, event: str) -> Iterato
 
 
 def _is_static(claim: Object, release: Release) -> bool:
-    """Return whether a PVC is meant for a volume that was made by hand."""
-    classes = {pv["spec"].get("storageClassName", "") for pv in release.of_kind("PersistentVolume")}
+    """Return whether a PVC may be meant for a volume that was made by hand."""
     spec = claim["spec"]
+    classes = {
+        volume["spec"].get("storageClassName", "")
+        for volume in release.of_kind("PersistentVolume")
+        if field(volume, "spec", "claimRef", "name") in {None, name_of(claim)}
+    }
     return bool(spec.get("volumeName")) or spec.get("storageClassName", "") in classes
 
 
 def _abandoned_claims(old: Release, new: Release, gone: Objects, event: str) -> Iterator[Problem]:
     """Yield the workloads that get empty volumes in place of PVCs which the upgrade leaves."""
-    installed = {*map(identity_of, old.objects), *_mounted_claims(old)}
+    existing = {*map(identity_of, old.objects), *_mounted_claims(old)}
     # Deleted claims are reported as such, and whatever still mounts one may copy its data.
     excused = {*gone, *_mounted_claims(new)}
     for before, heir in product(old.workloads, new.workloads):
         key, heir_key = identity_of(before.manifest), identity_of(heir.manifest)
         is_alike = repository_of(heir.containers[0]) == repository_of(before.containers[0])
-        is_successor = key in gone and is_alike and heir_key not in installed
+        is_successor = key in gone and is_alike and heir_key not in existing
         # The API server refuses other claim templates in the same StatefulSet.
         is_same = key == heir_key and _templates_of(before).keys() == _templates_of(heir).keys()
         if not (is_successor or is_same):
             continue
         unused = {v: claim for v, claim in _claims_of(before).items() if claim not in excused}
-        empty = set(_empty_volumes(heir, new, installed))
-        paths = [
-            f"at {path} in place of the PVC {unused[volume][2]}"
-            for path, volume, new_volume in _common_mounts(before, heir)
-            if volume in unused and new_volume in empty
+        empty, claims = dict(_empty_volumes(heir, new, existing)), _claims_of(heir)
+        losses = [
+            (empty[other], f"gets a new volume at {path} in place of the PVC {unused[volume][2]}")
+            for path, volume, other in _common_mounts(before, heir)
+            if volume in unused and other in empty
         ]
-        if unused.keys() & _templates_of(before) and empty & _claims_of(heir).keys():
-            title = f"{heir.label} replaces StatefulSet {before.label}, and gets other PVCs"
-        elif paths:
-            title = f"{heir.label} gets a new volume {paths[0]}"
-        else:
-            continue
-        yield Problem(
-            Severity.BROKEN, Cause.LOST_DATA, title, heir.manifest,
-            workload=heir.label, event=event,
-            effect="its pods start with empty disks, while the old PVCs stay unused",
-        )  # fmt: skip
+        has_only_empty_claims = claims and claims.keys() <= empty.keys()
+        if has_only_empty_claims and unused.keys() & _templates_of(before):
+            text = f"replaces StatefulSet {before.label}, and gets other PVCs"
+            losses = [(any(empty[volume] for volume in claims), text)]
+        if losses:
+            is_sure, text = max(losses)
+            yield Problem(
+                Severity.BROKEN if is_sure else Severity.ADVICE, Cause.LOST_DATA,
+                f"{heir.label} {text}", heir.manifest, workload=heir.label, event=event,
+                effect="its pods start with empty disks, while the old PVCs stay unused"
+                if is_sure else "its pods lack their data, unless the new PersistentVolume has it",
+            )  # fmt: skip
 
 
 def _templates_of(user: Workload) -> dict[str, Object]:
@@ -181,32 +187,34 @@ def _mounted_claims(release: Release) -> list[_Identity]:
     return [key for w in (*release.workloads, *release.jobs) for key in _claims_of(w).values()]
 
 
-def _empty_volumes(user: Workload, release: Release, installed: set[_Identity]) -> Iterator[str]:
-    """Yield the names of the volumes that a workload's first pod gets without any data."""
+def _empty_volumes(
+    user: Workload, release: Release, existing: set[_Identity]
+) -> Iterator[tuple[str, bool]]:
+    """Yield the volumes that a workload's first pod gets without data, and whether that is sure."""
     own = {identity_of(obj): obj for obj in release.objects if not is_stand_in(obj)}
     claims = _claims_of(user)
     for name, key in claims.items():
         # A StatefulSet adopts a claim that has the name which it would give to one.
         claim = own.get(key) or _templates_of(user).get(name)
-        if claim is None or key in installed or _is_static(claim, release):
-            continue
-        if not any(map(claim["spec"].get, _DATA_SOURCES)):
-            yield name
+        if claim and key not in existing and not any(map(claim["spec"].get, _DATA_SOURCES)):
+            yield name, not _is_static(claim | {"metadata": {"name": key[2]}}, release)
     for volume in user.spec.get("volumes") or ():
         spec = field(volume, "ephemeral", "volumeClaimTemplate", "spec")
         is_empty = not any(map(spec.get, _DATA_SOURCES)) if spec else "emptyDir" in volume
         if is_empty and volume["name"] not in claims:
-            yield volume["name"]
+            yield volume["name"], True
 
 
 def _common_mounts(old: Workload, new: Workload) -> Iterator[tuple[str, str, str]]:
     """Yield each path that a container mounts in both versions, with the names of both volumes."""
-    namesakes = {container["name"]: container for container in new.containers}
-    for number, container in enumerate(old.containers):
-        heir = namesakes.get(container["name"], {} if number else new.containers[0])
-        for mount, other in product(*(c.get("volumeMounts") or () for c in (container, heir))):
-            if mount["mountPath"].rstrip("/") == other["mountPath"].rstrip("/"):
-                yield mount["mountPath"], mount["name"], other["name"]
+    kept = {c["name"] for c in old.containers} & {c["name"] for c in new.containers}
+    for container, heir in product(old.containers, new.containers):
+        names = {container["name"], heir["name"]}
+        is_renamed = not names & kept and repository_of(container) == repository_of(heir)
+        if container["name"] == heir["name"] or is_renamed:
+            for mount, other in product(*(c.get("volumeMounts") or () for c in (container, heir))):
+                if mount["mountPath"].rstrip("/") == other["mountPath"].rstrip("/"):
+                    yield mount["mountPath"], mount["name"], other["name"]
 
 
 def _duplicate_keys(old: Object, new: Object, event: str) -> Iterator[Problem]:

@@ -4,6 +4,7 @@ import re
 import warnings
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
+from itertools import pairwise
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -27,7 +28,7 @@ from kactors.scenario.manifest_rendering import (
 )
 
 #: The name of a chart and a file in it. For a CRD, older versions of Helm 3 leave out the name.
-_TEMPLATE: Final = re.compile(rb"# Source: (?:([^/]+)/)?((?:templates|charts|crds)/.+)")
+_TEMPLATE: Final = re.compile(rb"# Source: (?:([^/]+)/(?=templates/|charts/|crds/)|(?=crds/))(.+)")
 
 
 def manifests(
@@ -165,9 +166,12 @@ def versions_defined_by(obj: Object) -> Iterator[str]:
 
 def _rendered(chart: Path, options: ChartOptions) -> Source:
     output = render_chart(chart, options)
-    lines = enumerate(output.split(b"\n"), 1)
-    comments = [(n, match) for n, line in lines if (match := _TEMPLATE.match(line))]
-    # Files may have such comments of their own, which come after Helm's and name other charts.
+    # Files may have such comments of their own. Helm's follow a separator, and name one chart.
+    comments = [
+        (number, match)
+        for number, (above, line) in enumerate(pairwise(output.split(b"\n")), 2)
+        if above == b"---" and (match := _TEMPLATE.match(line))
+    ]
     own = {None, next((match[1] for _, match in comments if match[1]), None)}
     templates = [(n, match[2].strip()) for n, match in comments if match[1] in own]
 

@@ -404,9 +404,34 @@ def test_a_volume_that_may_get_the_old_data_or_serves_another_path_is_no_loss():
     adopted = with_template()
     adopted.add("v1", "PersistentVolumeClaim", CLAIM | clone, "data-web-0")
     clones = (with_sidecar(with_data("renamed", **clone)), with_template(**clone), adopted)
-    for new in (old, elsewhere, copied, with_template(volumeName="old"), *clones):
-        assert between(old, new) == []
+    versions = (old, elsewhere, copied, with_template(volumeName="old"), *clones)
+    assert [between(old, new) for new in versions] == [[]] * len(versions)
     assert between(with_data("data-web-0"), with_template()) == []
+
+
+@pytest.mark.parametrize(("owner", "severity"), [("renamed", "advice"), ("media", "broken")])
+def test_a_volume_of_the_chart_may_have_the_data_unless_it_is_reserved(owner, severity):
+    new = with_data("renamed")
+    volume = {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"]}
+    volume |= {"nfs": {"server": "nas", "path": "/"}, "claimRef": {"name": owner}}
+    new.add("v1", "PersistentVolume", volume)
+    assert between(with_data(), new) == [f"{severity} lost-data"]
+
+
+def test_a_renamed_container_is_followed_by_its_image():
+    new = with_sidecar(with_data("renamed"))
+    new.container["name"] = "server"
+    new.pod["containers"].reverse()
+    assert between(with_data(), new) == ["broken lost-data"]
+    del new.pod["containers"][1]
+    assert between(with_sidecar(with_data()), new) == []
+
+
+def test_a_renamed_stateful_set_that_clones_its_data_may_get_a_further_disk():
+    new = with_template(dataSource={"kind": "PersistentVolumeClaim", "name": "data-web-0"})
+    new.workload["metadata"]["name"] = "main"
+    new.spec["volumeClaimTemplates"].append({"metadata": {"name": "logs"}, "spec": CLAIM})
+    assert between(with_template(), new) == []
 
 
 def test_a_stateful_set_keeps_its_disks_when_the_removal_of_its_templates_is_refused():
@@ -702,8 +727,11 @@ def test_the_events_go_on_without_a_service_that_the_cluster_refuses():
 def test_a_comment_with_the_origin_of_a_crd_is_not_taken_for_its_file(tmp_path, origin):
     other = DEFINITION | {"metadata": {"name": "others.example.com"}}
     crds = f"# Source: {origin}\n" + yaml_text(DEFINITION, other)
-    source = read_source(write(tmp_path, CHART | {"crds/a.yaml": crds}))
-    assert list(map(source.is_in_crds, source.objects)) == [True, True]
+    template = "# Source: crds/b.yaml\n" + yaml_text(plain("ConfigMap", "b"))
+    source = read_source(
+        write(tmp_path, CHART | {"crds/a.yaml": crds, "templates/b.yaml": template})
+    )
+    assert list(map(source.is_in_crds, source.objects)) == [True, True, False]
 
 
 def test_a_claim_that_becomes_a_hook_which_is_not_replaced_is_lost_unless_it_is_kept():
