@@ -14,7 +14,7 @@ from kactors.faults.plan import FaultPlan
 from kactors.faults.when import At, For
 from kactors.resilience.installation import Installation
 from kactors.resilience.lifecycle import ROLLBACK, UPGRADE
-from kactors.resilience.release import PREFERRED, Release, Workload, identity_of
+from kactors.resilience.release import PREFERRED, Identity, Release, Workload, identity_of
 from kactors.resilience.upgrades import Upgrade, self_upgrade
 from kactors.scenario.clients import Calls
 from kactors.scenario.scenario import Scenario
@@ -59,7 +59,7 @@ _CALLERS_MAX: Final = 6
 
 Placement = Mapping[str, Sequence[str]]
 """The node of each pod of a workload, by the workload's label."""
-Refused = Collection[tuple[str, str, str]]
+Refused = Collection[Identity]
 """The identities of the objects that Helm could not create. Such a Service gets no calls."""
 
 

@@ -474,6 +474,9 @@ def _full_name(obj: Object) -> str:
     return f"{obj['kind']}/{namespace_of(obj)}/{name_of(obj)}"
 
 
-def identity_of(obj: Object) -> tuple[str, str, str]:
+Identity = tuple[str, str, str]
+
+
+def identity_of(obj: Object) -> Identity:
     """Return the kind, the namespace and the name of an object."""
     return obj["kind"], namespace_of(obj), name_of(obj)

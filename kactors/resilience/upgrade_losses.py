@@ -16,7 +16,14 @@ from kactors.resilience.intake import needs_of
 from kactors.resilience.problems import OF_ROLLOUTS, Cause, Problem, Severity, severity_with_helm
 from kactors.resilience.program_settings import repository_of
 from kactors.resilience.references import roles_of
-from kactors.resilience.release import Release, Workload, identity_of, is_stand_in, template_of
+from kactors.resilience.release import (
+    Identity,
+    Release,
+    Workload,
+    identity_of,
+    is_stand_in,
+    template_of,
+)
 from kactors.resilience.upgrades import Objects
 from kactors.scenario.manifest_files import texts_in
 from kactors.scenario.script.helm import (
@@ -33,8 +40,6 @@ _STORES: Final = ("PersistentVolumeClaim", "Namespace")
 _DATA_SOURCES: Final = ("volumeName", "selector", "dataSource", "dataSourceRef")
 #: The Namespaces whose deletion the API server refuses.
 _IMMORTAL: Final = ("default", "kube-system", "kube-public")
-
-_Identity = tuple[str, str, str]
 
 
 def losses_between(old: Release, new: Release, event: str) -> Iterator[Problem]:
@@ -71,7 +76,7 @@ def _lasting(release: Release) -> tuple[Workload, ...]:
     return (*release.workloads, *(job for job in release.jobs if job.kind == "CronJob"))
 
 
-def _needs(user: Workload) -> list[_Identity]:
+def _needs(user: Workload) -> list[Identity]:
     """Return the identities of the deletable objects without which a workload has no pods."""
     namespaces = [("Namespace", "", user.namespace)] * (user.namespace not in _IMMORTAL)
     return [*namespaces, *dict.fromkeys(map(identity_of, needs_of(user.manifest)))]
@@ -114,7 +119,7 @@ def _lost_data(old: Release, new: Release, gone: Objects, event: str) -> Iterato
     for key, obj in gone.items():
         if obj["kind"] == "PersistentVolumeClaim" and key not in needed:
             # A volume that was made by hand is retained by default.
-            is_static = _is_static(obj, old)
+            is_static = _is_static(name_of(obj), obj["spec"], old)
             yield Problem(
                 Severity.BROKEN if key in used and not is_static else Severity.ADVICE,
                 Cause.LOST_DATA, f"the upgrade deletes the PVC {name_of(obj)}",
@@ -124,13 +129,12 @@ def _lost_data(old: Release, new: Release, gone: Objects, event: str) -> Iterato
             )  # fmt: skip
 
 
-def _is_static(claim: Object, release: Release) -> bool:
+def _is_static(name: str, spec: Object, release: Release) -> bool:
     """Return whether a PVC may be meant for a volume that was made by hand."""
-    spec = claim["spec"]
     classes = {
         volume["spec"].get("storageClassName", "")
         for volume in release.of_kind("PersistentVolume")
-        if field(volume, "spec", "claimRef", "name") in {None, name_of(claim)}
+        if field(volume, "spec", "claimRef", "name") in {None, name}
     }
     return bool(spec.get("volumeName")) or spec.get("storageClassName", "") in classes
 
@@ -149,23 +153,24 @@ def _abandoned_claims(old: Release, new: Release, gone: Objects, event: str) -> 
         if not (is_successor or is_same):
             continue
         unused = {v: claim for v, claim in _claims_of(before).items() if claim not in excused}
-        empty, claims = dict(_empty_volumes(heir, new, existing)), _claims_of(heir)
+        empty = dict(_empty_volumes(heir, new, existing))
+        added = {v for v, c in _claims_of(heir).items() if c not in _claims_of(before).values()}
         losses = [
             (empty[other], f"gets a new volume at {path} in place of the PVC {unused[volume][2]}")
             for path, volume, other in _common_mounts(before, heir)
             if volume in unused and other in empty
         ]
-        has_only_empty_claims = claims and claims.keys() <= empty.keys()
-        if has_only_empty_claims and unused.keys() & _templates_of(before):
+        adds_only_empty_claims = added and added <= empty.keys()
+        if adds_only_empty_claims and unused.keys() & _templates_of(before):
             text = f"replaces StatefulSet {before.label}, and gets other PVCs"
-            losses = [(any(empty[volume] for volume in claims), text)]
+            losses = [(all(empty[volume] for volume in added), text)]
         if losses:
             is_sure, text = max(losses)
             yield Problem(
                 Severity.BROKEN if is_sure else Severity.ADVICE, Cause.LOST_DATA,
                 f"{heir.label} {text}", heir.manifest, workload=heir.label, event=event,
                 effect="its pods start with empty disks, while the old PVCs stay unused"
-                if is_sure else "its pods lack their data, unless the new PersistentVolume has it",
+                if is_sure else "its pods lack their data, unless a PV of the release has it",
             )  # fmt: skip
 
 
@@ -173,7 +178,7 @@ def _templates_of(user: Workload) -> dict[str, Object]:
     return {name_of(c): c for c in user.manifest["spec"].get("volumeClaimTemplates") or ()}
 
 
-def _claims_of(user: Workload) -> dict[str, _Identity]:
+def _claims_of(user: Workload) -> dict[str, Identity]:
     """Return the PVCs of a workload's first pod, by the names of their volumes."""
     names = {
         volume["name"]: field(volume, "persistentVolumeClaim", "claimName")
@@ -183,12 +188,12 @@ def _claims_of(user: Workload) -> dict[str, _Identity]:
     return {v: ("PersistentVolumeClaim", user.namespace, name) for v, name in names.items() if name}
 
 
-def _mounted_claims(release: Release) -> list[_Identity]:
+def _mounted_claims(release: Release) -> list[Identity]:
     return [key for w in (*release.workloads, *release.jobs) for key in _claims_of(w).values()]
 
 
 def _empty_volumes(
-    user: Workload, release: Release, existing: set[_Identity]
+    user: Workload, release: Release, existing: set[Identity]
 ) -> Iterator[tuple[str, bool]]:
     """Yield the volumes that a workload's first pod gets without data, and whether that is sure."""
     own = {identity_of(obj): obj for obj in release.objects if not is_stand_in(obj)}
@@ -197,7 +202,7 @@ def _empty_volumes(
         # A StatefulSet adopts a claim that has the name which it would give to one.
         claim = own.get(key) or _templates_of(user).get(name)
         if claim and key not in existing and not any(map(claim["spec"].get, _DATA_SOURCES)):
-            yield name, not _is_static(claim | {"metadata": {"name": key[2]}}, release)
+            yield name, not _is_static(key[2], claim["spec"], release)
     for volume in user.spec.get("volumes") or ():
         spec = field(volume, "ephemeral", "volumeClaimTemplate", "spec")
         is_empty = not any(map(spec.get, _DATA_SOURCES)) if spec else "emptyDir" in volume
@@ -207,14 +212,22 @@ def _empty_volumes(
 
 def _common_mounts(old: Workload, new: Workload) -> Iterator[tuple[str, str, str]]:
     """Yield each path that a container mounts in both versions, with the names of both volumes."""
-    kept = {c["name"] for c in old.containers} & {c["name"] for c in new.containers}
-    for container, heir in product(old.containers, new.containers):
-        names = {container["name"], heir["name"]}
-        is_renamed = not names & kept and repository_of(container) == repository_of(heir)
-        if container["name"] == heir["name"] or is_renamed:
-            for mount, other in product(*(c.get("volumeMounts") or () for c in (container, heir))):
-                if mount["mountPath"].rstrip("/") == other["mountPath"].rstrip("/"):
-                    yield mount["mountPath"], mount["name"], other["name"]
+    for container in old.containers:
+        heir = _heir_of(container, old, new)
+        for mount, other in product(*(c.get("volumeMounts") or () for c in (container, heir))):
+            if mount["mountPath"].rstrip("/") == other["mountPath"].rstrip("/"):
+                yield mount["mountPath"], mount["name"], other["name"]
+
+
+def _heir_of(container: Object, old: Workload, new: Workload) -> Object:
+    """Return the new version of a container, which may be renamed; empty if that is unclear."""
+    if len(old.containers) == len(new.containers) == 1:
+        return new.containers[0]
+    names, image = {c["name"] for c in old.containers}, repository_of(container)
+    heirs = [c for c in new.containers if c["name"] == container["name"]] or [
+        c for c in new.containers if c["name"] not in names and repository_of(c) == image
+    ]
+    return heirs[0] if len(heirs) == 1 else {}
 
 
 def _duplicate_keys(old: Object, new: Object, event: str) -> Iterator[Problem]:

@@ -14,6 +14,7 @@ from kactors.plain_text import listed
 from kactors.resilience.installation import WORKLOAD, Installation
 from kactors.resilience.lifecycle import ROLLOUT, UPGRADE, Lifecycle
 from kactors.resilience.release import (
+    Identity,
     Release,
     ServicePort,
     Workload,
@@ -25,7 +26,7 @@ from kactors.scenario.scenario import Scenario
 from kactors.scenario.script.helm import HelmUpgrade, is_upgrade_hook, phases_of
 from kactors.scenario.script.steps import Apply, Patch, Step
 
-Objects = dict[tuple[str, str, str], Object]
+Objects = dict[Identity, Object]
 
 
 def upgraded(installation: Installation, event: str) -> Installation:

@@ -409,29 +409,50 @@ def test_a_volume_that_may_get_the_old_data_or_serves_another_path_is_no_loss():
     assert between(with_data("data-web-0"), with_template()) == []
 
 
+def add_volume(web, owner):
+    volume = {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"]}
+    volume |= {"nfs": {"server": "nas", "path": "/"}, "claimRef": {"name": owner}}
+    web.add("v1", "PersistentVolume", volume)
+
+
 @pytest.mark.parametrize(("owner", "severity"), [("renamed", "advice"), ("media", "broken")])
 def test_a_volume_of_the_chart_may_have_the_data_unless_it_is_reserved(owner, severity):
     new = with_data("renamed")
-    volume = {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"]}
-    volume |= {"nfs": {"server": "nas", "path": "/"}, "claimRef": {"name": owner}}
-    new.add("v1", "PersistentVolume", volume)
+    add_volume(new, owner)
     assert between(with_data(), new) == [f"{severity} lost-data"]
 
 
-def test_a_renamed_container_is_followed_by_its_image():
-    new = with_sidecar(with_data("renamed"))
-    new.container["name"] = "server"
-    new.pod["containers"].reverse()
-    assert between(with_data(), new) == ["broken lost-data"]
-    del new.pod["containers"][1]
-    assert between(with_sidecar(with_data()), new) == []
+def test_a_renamed_container_is_followed_if_it_is_alone_or_the_only_one_with_its_image():
+    alone, second = with_data("renamed"), with_sidecar(with_data("renamed"))
+    alone.container |= {"name": "server", "image": "other:2"}
+    second.container["name"] = "server"
+    second.pod["containers"].reverse()
+    assert between(with_data(), alone) == between(with_data(), second) == ["broken lost-data"]
+    second.pod["containers"][0]["image"] = "web:2"
+    assert between(with_data(), second) == []
 
 
-def test_a_renamed_stateful_set_that_clones_its_data_may_get_a_further_disk():
-    new = with_template(dataSource={"kind": "PersistentVolumeClaim", "name": "data-web-0"})
-    new.workload["metadata"]["name"] = "main"
-    new.spec["volumeClaimTemplates"].append({"metadata": {"name": "logs"}, "spec": CLAIM})
-    assert between(with_template(), new) == []
+def renamed_with_logs(web):
+    web.workload["metadata"]["name"] = "main"
+    web.spec["volumeClaimTemplates"].append({"metadata": {"name": "logs"}, "spec": CLAIM})
+    return web
+
+
+def test_a_renamed_stateful_set_that_may_get_its_data_may_also_get_a_further_disk():
+    clone = with_template(dataSource={"kind": "PersistentVolumeClaim", "name": "data-web-0"})
+    assert between(with_template(), renamed_with_logs(clone)) == []
+    new = renamed_with_logs(with_template())
+    add_volume(new, "data-main-0")
+    assert between(with_template(), new) == ["advice lost-data"]
+
+
+def test_a_renamed_stateful_set_loses_its_disks_although_it_keeps_a_shared_claim():
+    old, new = with_template(), renamed_with_logs(with_template())
+    new.container["volumeMounts"][0]["mountPath"] = "/srv"
+    for web in (old, new):
+        web.mount("ReadWriteMany")
+        web.pod["volumes"][0]["name"] = "backup"
+    assert between(old, new) == ["broken lost-data"]
 
 
 def test_a_stateful_set_keeps_its_disks_when_the_removal_of_its_templates_is_refused():
