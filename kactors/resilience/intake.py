@@ -31,7 +31,14 @@ from kactors.api.resource import Resource
 from kactors.api.schema.conform import conform
 from kactors.plain_text import listed
 from kactors.resilience.problems import INSTALL, Refusal
-from kactors.resilience.release import STAND_IN, Release, identity_of, keeps_running, template_of
+from kactors.resilience.release import (
+    STAND_IN,
+    Identity,
+    Release,
+    identity_of,
+    keeps_running,
+    template_of,
+)
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import leaves_of
 from kactors.scenario.script.helm import HOOK, phases_of
@@ -165,9 +172,9 @@ class _Reader:
     minor: int
     has_programs: bool
     is_chart: bool
-    given: dict[tuple[str, str, str], Object] = attrs.field(factory=dict)
-    kept: dict[tuple[str, str, str], Object] = attrs.field(factory=dict)
-    workloads: set[tuple[str, str, str]] = attrs.field(factory=set)
+    given: dict[Identity, Object] = attrs.field(factory=dict)
+    kept: dict[Identity, Object] = attrs.field(factory=dict)
+    workloads: set[Identity] = attrs.field(factory=set)
     notes: dict[str, list[str]] = attrs.field(factory=dict)
     refusals: list[Refusal] = attrs.field(factory=list)
     has_definitions: bool = False
@@ -427,7 +434,7 @@ def _why_left_out(
 def _missing_objects(objects: Sequence[Object]) -> list[Object]:
     """Return a stand-in for each object that the given ones name and do not contain."""
     present = {*map(identity_of, objects), *_BUILT_IN}
-    missing: dict[tuple[str, str, str], Object] = {}
+    missing: dict[Identity, Object] = {}
     for obj in objects:
         namespaces = [_new("Namespace", namespace_of(obj))] if namespace_of(obj) else []
         for stand_in in (*namespaces, *needs_of(obj)):

@@ -155,17 +155,17 @@ def _abandoned_claims(old: Release, new: Release, gone: Objects, event: str) -> 
         unused = {v: claim for v, claim in _claims_of(before).items() if claim not in excused}
         empty = dict(_empty_volumes(heir, new, existing))
         added = {v for v, c in _claims_of(heir).items() if c not in _claims_of(before).values()}
-        losses = [
-            (empty[other], f"gets a new volume at {path} in place of the PVC {unused[volume][2]}")
-            for path, volume, other in _common_mounts(before, heir)
-            if volume in unused and other in empty
-        ]
+        losses = []
+        for path, volume, others in _common_mounts(before, heir):
+            if volume in unused and others <= empty.keys():
+                text = f"gets a new volume at {path} in place of the PVC {unused[volume][2]}"
+                losses.append((all(empty[other] for other in others), text))
         adds_only_empty_claims = added and added <= empty.keys()
         if adds_only_empty_claims and unused.keys() & _templates_of(before):
             text = f"replaces StatefulSet {before.label}, and gets other PVCs"
-            losses = [(all(empty[volume] for volume in added), text)]
+            losses.insert(0, (all(empty[volume] for volume in added), text))
         if losses:
-            is_sure, text = max(losses)
+            is_sure, text = max(losses, key=lambda loss: loss[0])
             yield Problem(
                 Severity.BROKEN if is_sure else Severity.ADVICE, Cause.LOST_DATA,
                 f"{heir.label} {text}", heir.manifest, workload=heir.label, event=event,
@@ -210,24 +210,25 @@ def _empty_volumes(
             yield volume["name"], True
 
 
-def _common_mounts(old: Workload, new: Workload) -> Iterator[tuple[str, str, str]]:
-    """Yield each path that a container mounts in both versions, with the names of both volumes."""
+def _common_mounts(old: Workload, new: Workload) -> Iterator[tuple[str, str, set[str]]]:
+    """Yield each path that a container mounts in both versions, with the old and new volumes."""
     for container in old.containers:
-        heir = _heir_of(container, old, new)
-        for mount, other in product(*(c.get("volumeMounts") or () for c in (container, heir))):
-            if mount["mountPath"].rstrip("/") == other["mountPath"].rstrip("/"):
-                yield mount["mountPath"], mount["name"], other["name"]
+        heirs = _heirs_of(container, old, new)
+        new_mounts = [mount for heir in heirs for mount in heir.get("volumeMounts") or ()]
+        for mount in container.get("volumeMounts") or ():
+            path = mount["mountPath"].rstrip("/")
+            if others := {m["name"] for m in new_mounts if m["mountPath"].rstrip("/") == path}:
+                yield path, mount["name"], others
 
 
-def _heir_of(container: Object, old: Workload, new: Workload) -> Object:
-    """Return the new version of a container, which may be renamed; empty if that is unclear."""
+def _heirs_of(container: Object, old: Workload, new: Workload) -> list[Object]:
+    """Return the containers that may be the new version of one, which may have been renamed."""
     if len(old.containers) == len(new.containers) == 1:
-        return new.containers[0]
+        return new.containers
     names, image = {c["name"] for c in old.containers}, repository_of(container)
-    heirs = [c for c in new.containers if c["name"] == container["name"]] or [
+    return [c for c in new.containers if c["name"] == container["name"]] or [
         c for c in new.containers if c["name"] not in names and repository_of(c) == image
     ]
-    return heirs[0] if len(heirs) == 1 else {}
 
 
 def _duplicate_keys(old: Object, new: Object, event: str) -> Iterator[Problem]:

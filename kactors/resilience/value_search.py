@@ -21,7 +21,7 @@ from kactors.errors import KactorsError
 from kactors.resilience.causes import evicted_at_once
 from kactors.resilience.chart_values import ChartValues, Key, joined, parse_values, prefix_of
 from kactors.resilience.patches import Change
-from kactors.resilience.release import Release, Workload, identity_of
+from kactors.resilience.release import Identity, Release, Workload, identity_of
 from kactors.scenario.manifest_files import Origin, Source, leaves_of, origin_in, read_source
 from kactors.scenario.manifest_rendering import ChartOptions, values_in
 from kactors.wire.yaml_writer import yaml_text
@@ -91,7 +91,7 @@ def _essence_of(name: str, wanted: Any) -> Any:
     return {} if name == "readinessProbe" else wanted
 
 
-def _has(target: tuple[str, str, str], path: Key, wanted: Any, release: Release) -> bool:
+def _has(target: Identity, path: Key, wanted: Any, release: Release) -> bool:
     return _contains(_field_in(release, target, path), wanted)
 
 
@@ -107,7 +107,7 @@ def _fields(patch: Object, path: Key = ()) -> Iterator[tuple[Key, Any]]:
             yield (*path, key), value
 
 
-def _field_in(release: Release, target: tuple[str, str, str], path: Key) -> Any:
+def _field_in(release: Release, target: Identity, path: Key) -> Any:
     return _value_at(next((o for o in release.objects if identity_of(o) == target), None), path)
 
 

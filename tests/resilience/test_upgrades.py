@@ -422,14 +422,21 @@ def test_a_volume_of_the_chart_may_have_the_data_unless_it_is_reserved(owner, se
     assert between(with_data(), new) == [f"{severity} lost-data"]
 
 
-def test_a_renamed_container_is_followed_if_it_is_alone_or_the_only_one_with_its_image():
+def test_a_renamed_container_is_followed_if_it_is_alone_or_keeps_its_image():
     alone, second = with_data("renamed"), with_sidecar(with_data("renamed"))
     alone.container |= {"name": "server", "image": "other:2"}
     second.container["name"] = "server"
     second.pod["containers"].reverse()
     assert between(with_data(), alone) == between(with_data(), second) == ["broken lost-data"]
     second.pod["containers"][0]["image"] = "web:2"
-    assert between(with_data(), second) == []
+    assert between(with_data(), second) == ["broken lost-data"]
+
+
+def test_a_sidecar_that_stays_is_not_the_heir_of_a_container_that_goes():
+    old, new = with_sidecar(with_data()), with_sidecar(with_data())
+    del new.pod["containers"][0], new.pod["volumes"][0]
+    new.pod["containers"][0]["image"] = "web:2"
+    assert between(old, new) == []
 
 
 def renamed_with_logs(web):
@@ -444,6 +451,8 @@ def test_a_renamed_stateful_set_that_may_get_its_data_may_also_get_a_further_dis
     new = renamed_with_logs(with_template())
     add_volume(new, "data-main-0")
     assert between(with_template(), new) == ["advice lost-data"]
+    new.objects[-1]["spec"]["claimRef"]["name"] = "logs-main-0"
+    assert between(with_template(), new) == ["broken lost-data"]
 
 
 def test_a_renamed_stateful_set_loses_its_disks_although_it_keeps_a_shared_claim():
@@ -477,6 +486,7 @@ def test_a_renamed_stateful_set_loses_its_disks():
         web.as_kind("StatefulSet")
         web.spec["volumeClaimTemplates"] = [{"metadata": {"name": "data"}, "spec": CLAIM}]
     assert (between(old, old), between(old, new)) == ([], ["broken lost-data"])
+    assert between(old, Web("diskless")) == []
     deployment = Web("db")
     deployment.mount("ReadWriteMany")
     assert between(old, deployment) == ["broken lost-data"]
