@@ -218,7 +218,7 @@ def _common_mounts(old: Workload, new: Workload) -> Iterator[tuple[str, str, set
         for mount in container.get("volumeMounts") or ():
             path = mount["mountPath"].rstrip("/")
             if others := {m["name"] for m in new_mounts if m["mountPath"].rstrip("/") == path}:
-                yield path, mount["name"], others
+                yield mount["mountPath"], mount["name"], others
 
 
 def _heirs_of(container: Object, old: Workload, new: Workload) -> list[Object]:

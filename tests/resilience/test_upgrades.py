@@ -428,8 +428,25 @@ def test_a_renamed_container_is_followed_if_it_is_alone_or_keeps_its_image():
     second.container["name"] = "server"
     second.pod["containers"].reverse()
     assert between(with_data(), alone) == between(with_data(), second) == ["broken lost-data"]
-    second.pod["containers"][0]["image"] = "web:2"
-    assert between(with_data(), second) == ["broken lost-data"]
+    second.container["image"] = "other:2"
+    assert between(with_data(), second) == []
+
+
+@pytest.mark.parametrize("step", [1, -1])
+@pytest.mark.parametrize(
+    ("spec", "problems"),
+    [
+        ({"storageClassName": "fast"}, ["broken lost-data"]),
+        ({}, ["advice lost-data"]),
+        ({"volumeName": "old"}, []),
+    ],
+)
+def test_a_container_that_is_split_loses_its_data_only_if_no_part_gets_it(spec, problems, step):
+    new = with_sidecar(with_data("renamed", **spec))
+    add_volume(new, "renamed")
+    new.container["name"], new.pod["containers"][1]["image"] = "server", "web:1"
+    new.pod["containers"] = new.pod["containers"][::step]
+    assert between(with_data(), new) == problems
 
 
 def test_a_sidecar_that_stays_is_not_the_heir_of_a_container_that_goes():
