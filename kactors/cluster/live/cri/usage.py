@@ -16,6 +16,8 @@ from kactors.transport.grpc import GrpcError
 _PERIOD: Final = 10.0
 #: Ratio of a pause to the duration of the scan before it: volumes may have many files.
 _PAUSE: Final = 20
+#: A busy machine makes any scan slow. Source: the kubelet's ``volumeStatsAggPeriod``.
+_LONGEST_PAUSE: Final = 60.0
 #: Names of interfaces whose traffic does not leave the machine, or is another's, too.
 _INNER: Final = ("lo", "veth")
 
@@ -79,7 +81,8 @@ class UsageTable:
                 self._usage = {}
             self.in_volumes = await trio.to_thread.run_sync(self.volumes.sizes)
             self.changed()
-            await trio.sleep(max(_PERIOD, (trio.current_time() - began) * _PAUSE))
+            pause = (trio.current_time() - began) * _PAUSE
+            await trio.sleep(min(max(_PERIOD, pause), _LONGEST_PAUSE))
 
     async def look(self) -> None:
         """Update the usage of all containers. Raises: `GrpcError`."""
