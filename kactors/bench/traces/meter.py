@@ -49,6 +49,9 @@ class Meter:
     Attributes:
         attempts: the CPU time of each scheduling attempt, in seconds.
         cpu_seconds: the CPU time of the replay, without `overhead_ns`.
+        scheduler_cpu_seconds: the part of it that an executable has used; None for a policy.
+        scheduler_latencies: the histograms of an executable's ``/metrics``, by a name for people;
+            each has ``count``, and ``mean``, ``p50``, ``p90`` and ``p99`` in seconds.
         memory_bytes: the largest size of the scheduler's data; None if it is unknown.
         overhead_ns: the CPU time spent on expensive measurements.
         complete: whether the replay has reached the end of the trace.
@@ -60,6 +63,8 @@ class Meter:
     def __init__(self, trace: Trace) -> None:
         self.attempts = Sketch()
         self.cpu_seconds = 0.0
+        self.scheduler_cpu_seconds: float | None = None
+        self.scheduler_latencies: dict[str, dict[str, float]] = {}
         self.memory_bytes: int | None = None
         self.overhead_ns = 0
         self.complete = False
@@ -219,6 +224,8 @@ class Meter:
             "fragmentation": {name: _mean(ends, shares[name]) for name in shares},
             "cpu_seconds": self.cpu_seconds,
             "pods_per_cpu_second": _ratio(self._bindings, self.cpu_seconds),
+            "scheduler_cpu_seconds": self.scheduler_cpu_seconds,
+            "scheduler_latencies_s": self.scheduler_latencies,
             "attempt_s": self.attempts.summary(),
             "memory_bytes": self.memory_bytes,
             "series": {
