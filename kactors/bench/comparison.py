@@ -1,7 +1,8 @@
 """Statistical comparison of benchmark results: whether two sets differ by more than noise.
 
-The Mann-Whitney U test compares the ranks of all measurements, so it needs no assumption about the
-distribution of the noise.
+Results of separate commands are compared with the Mann-Whitney U test, which compares the ranks of
+all measurements and so needs no assumption about the distribution of the noise. Alternating rounds
+of one command are compared in pairs (`Ratio`), because a pair shares the load of the machine.
 
 Source: Mann and Whitney, "On a Test of Whether one of Two Random Variables is Stochastically Larger
 than the Other", 1947; golang.org/x/perf/cmd/benchstat uses the same test.
@@ -10,8 +11,8 @@ than the Other", 1947; golang.org/x/perf/cmd/benchstat uses the same test.
 from bisect import bisect_left, bisect_right
 from collections import Counter
 from collections.abc import Sequence
-from math import comb
-from statistics import fmean
+from math import comb, cos, exp, log, pi, sin, sqrt, tan
+from statistics import fmean, stdev
 from typing import Any, Final
 
 import attrs
@@ -97,6 +98,90 @@ class Change:
             "significant": self.differs,
             "worse": self.regressed(),
         }
+
+
+@attrs.frozen
+class Ratio:
+    """How many times as large a figure is in a second set of rounds as in a first one.
+
+    The estimate is the geometric mean of the ratios of the rounds, and the interval is Student's
+    t-interval for their logarithms. A busy machine multiplies times rather than adding to them,
+    and with logarithms the verdict does not depend on which set comes first.
+
+    Attributes:
+        estimate: second divided by first; None if no round has both figures.
+        interval: the 95% confidence interval of the estimate; None with fewer than two rounds.
+        rounds: the number of rounds that have both figures.
+
+    Example:
+        >>> print(Ratio.of([1.0, 2.0, 1.5], [1.2, 2.5, 1.8]))
+        1.22 times as much (95% confidence interval 1.15 to 1.29)
+    """
+
+    estimate: float | None
+    interval: tuple[float, float] | None
+    rounds: int
+
+    @classmethod
+    def of(cls, first: Sequence[float], second: Sequence[float]) -> "Ratio":
+        """Compare the figures of the same rounds; a round in which one is 0 is left out."""
+        logs = [log(b / a) for a, b in zip(first, second, strict=True) if a > 0 and b > 0]
+        if len(logs) < 2:
+            return cls(exp(logs[0]) if logs else None, None, len(logs))
+        mean = fmean(logs)
+        margin = _critical_t(len(logs) - 1) * stdev(logs) / sqrt(len(logs))
+        return cls(exp(mean), (exp(mean - margin), exp(mean + margin)), len(logs))
+
+    @property
+    def differs(self) -> bool:
+        """Whether the difference is statistically significant: the interval does not contain 1."""
+        return self.interval is not None and not self.interval[0] <= 1 <= self.interval[1]
+
+    def __str__(self) -> str:
+        """Return the estimate, and how far it can be trusted."""
+        if self.estimate is None:
+            return "not measured"
+        estimate = f"{self.estimate:,.2f} times as much"
+        if self.interval is None:
+            return f"{estimate} (one round, so this may be noise)"
+        interval = "95% confidence interval {:,.2f} to {:,.2f}".format(*self.interval)
+        if self.differs:
+            return f"{estimate} ({interval})"
+        return f"no difference beyond noise ({estimate}, {interval})"
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the comparison as plain data."""
+        low, high = self.interval or (None, None)
+        return {
+            "estimate": self.estimate,
+            "low": low,
+            "high": high,
+            "rounds": self.rounds,
+            "significant": self.differs,
+        }
+
+
+def _critical_t(degrees: int) -> float:
+    """Return the bound within which Student's t lies with a probability of 95%.
+
+    This is the finite series for whole degrees of freedom, solved by bisection; SciPy would be a
+    large dependency for one number.
+
+    Example:
+        >>> [round(_critical_t(degrees), 3) for degrees in (1, 2, 5, 30)]
+        [12.706, 4.303, 2.571, 2.042]
+    """
+    odd = degrees % 2
+    low, high = 0.0, pi / 2
+    for _ in range(50):
+        angle = (low + high) / 2
+        total, term = 0.0, cos(angle) if odd else 1.0
+        for power in range(odd, degrees - 1, 2):
+            total += term
+            term *= cos(angle) ** 2 * (power + 1) / (power + 2)
+        within = (angle + sin(angle) * total) * 2 / pi if odd else sin(angle) * total
+        low, high = (angle, high) if within < 1 - _BELIEVED else (low, angle)
+    return sqrt(degrees) * tan(low)
 
 
 def can_differ(before: int, now: int) -> bool:

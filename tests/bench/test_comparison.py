@@ -2,9 +2,10 @@
 
 from itertools import combinations
 
+import numpy
 import pytest
 
-from kactors.bench.comparison import RateComparison, chance_of
+from kactors.bench.comparison import RateComparison, Ratio, chance_of
 
 SLOW = (100.0, 104.0, 98.0, 101.0)
 FAST = (120.0, 118.0, 125.0, 121.0)
@@ -36,3 +37,27 @@ def test_the_chance_is_that_of_all_orders() -> None:
     expected = sum(abs(total - 12) >= distance for total in sums) / len(sums)
 
     assert chance_of(before, now) == pytest.approx(expected)
+
+
+@pytest.mark.parametrize("rounds", [2, 3, 6])
+def test_the_interval_of_a_ratio_contains_the_truth_in_95_of_100_tries(rounds):
+    noise = numpy.random.default_rng(rounds).lognormal(0, 0.1, (600, 2, rounds))
+    intervals = [Ratio.of(first, 1.2 * second).interval for first, second in noise]
+    assert 0.92 < sum(low <= 1.2 <= high for low, high in intervals) / 600 < 0.98
+
+
+def test_a_ratio_ignores_load_that_both_sides_of_a_round_share():
+    first, second = [1.0, 3.0, 2.0, 5.0], [1.21, 3.57, 2.4, 6.05]
+    assert Ratio.of(first, second).differs
+    assert Ratio.of(second, first).estimate == pytest.approx(1 / Ratio.of(first, second).estimate)
+    assert str(Ratio.of(first, [1.1, 2.8, 2.1, 4.9])).startswith("no difference beyond noise")
+
+
+def test_a_ratio_of_one_round_or_of_none_claims_no_difference():
+    assert str(Ratio.of([1.0, 0.0], [2.0, 1.0])) == (
+        "2.00 times as much (one round, so this may be noise)"
+    )
+    assert str(Ratio.of([0.0], [1.0])) == "not measured"
+    assert Ratio.of([1.0], [2.0]).as_json() == {
+        "estimate": 2.0, "low": None, "high": None, "rounds": 1, "significant": False,
+    }  # fmt: skip
