@@ -19,6 +19,11 @@ SECOND: Final = 1_000_000_000
 START: Final = -(2**62)
 #: The `gang_size` of a pod whose gang consists of all pods of the trace that name it.
 WHOLE_GANG: Final = -1
+#: The note on pods that have a `PodArrival.gpu_share`.
+ROUNDED_UP: Final = (
+    f"a share of one {GPU} counts as a whole one, as Kubernetes allocates no less; "
+    "with --share-gpus such pods share GPUs"
+)
 #: A long error message keeps so many characters at each end.
 _MESSAGE_END: Final = 300
 _LABEL_VALUE: Final = re.compile(r"([A-Za-z0-9]([\w.-]{0,61}[A-Za-z0-9])?)?", re.ASCII)
@@ -45,6 +50,8 @@ class PodArrival(NamedTuple):
         duration_ns: how long the pod runs once it has a node; None if it does not end by itself.
         lifetime_ns: the time after its arrival at which it is deleted, whether it runs or not.
         gang_size: the number of pods of its ``spec.schedulingGroup`` that must start together.
+        gpu_share: the thousandths of one GPU, from 1 to 999, if the trace asks for a fraction of
+            a single GPU, and 0 otherwise. The object requests the whole GPU.
     """
 
     at_ns: int
@@ -52,6 +59,7 @@ class PodArrival(NamedTuple):
     duration_ns: int | None = None
     lifetime_ns: int | None = None
     gang_size: int = 0
+    gpu_share: int = 0
 
 
 class NodeChange(NamedTuple):
@@ -82,6 +90,7 @@ class Trace:
         until_ns: the time at which a replay stops; None to run until nothing more happens.
         resources: the resources to measure.
         has_gangs: whether any pod belongs to a gang.
+        shares_gpus: whether pods with a `PodArrival.gpu_share` share GPUs.
         notes: what was ignored or assumed, one sentence each.
     """
 
@@ -93,6 +102,7 @@ class Trace:
     resources: tuple[str, ...]
     until_ns: int | None = None
     has_gangs: bool = False
+    shares_gpus: bool = False
     notes: tuple[str, ...] = ()
 
 

@@ -196,4 +196,4 @@ def _adjusted(
         elif (pods := pods - 1) >= 0:
             size = event.gang_size
             size = census.gangs[gang_of(event.pod)] if size == WHOLE_GANG else size
-            yield PodArrival(at_ns, event.pod, event.duration_ns, event.lifetime_ns, size)
+            yield event._replace(at_ns=at_ns, gang_size=size)

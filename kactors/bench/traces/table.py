@@ -14,6 +14,7 @@ from kactors.bench.traces import cells
 from kactors.bench.traces.events import (
     GPU,
     GPU_MODEL,
+    ROUNDED_UP,
     SECOND,
     START,
     WHOLE_GANG,
@@ -261,23 +262,24 @@ class _Rows:
     def _count(self, field: str) -> int | None:
         return self._numeric(field, lambda text: cells.integer(text, 0, _REPLICAS_MAX))
 
-    def _amounts(self) -> Amounts:
-        amounts = []
+    def _amounts(self) -> tuple[Amounts, int]:
+        """Return the amounts, rounded up, and the thousandths of a single GPU that is shared."""
+        amounts, share = [], 0
         for name in self._resources:
-            exact = self._numeric(name, partial(self._amount, name=name))
-            if exact is not None:
-                amounts.append((name, ceil(exact)))
-        return tuple(amounts)
-
-    def _amount(self, text: str, name: str) -> Decimal:
-        exact = cells.amount(text, name, self._units[name])
-        shared = name == GPU and 0 < (self._numeric("gpu_milli", cells.number) or 0) < 1000
-        if "/" in name and (shared or exact % 1):
-            self._notes.add(
-                f"a share of one {name} counts as a whole one, as Kubernetes allocates no less",
-                self._line,
+            exact = self._numeric(
+                name, partial(cells.amount, resource=name, unit=self._units[name])
             )
-        return exact
+            if exact is None:
+                continue
+            milli = self._numeric("gpu_milli", cells.number) if name == GPU else None
+            is_shared = exact % 1 or (exact and 0 < (milli or 0) < 1000)
+            if name == GPU and is_shared and exact <= 1:
+                share = min(ceil(exact * (milli or 1000)), 999)
+                self._notes.add(ROUNDED_UP, self._line)
+            elif "/" in name and is_shared:
+                self._notes.add(f"an amount of {name} is rounded up to a whole number", self._line)
+            amounts.append((name, ceil(exact)))
+        return tuple(amounts), share
 
     def _priority(self, text: str) -> int:
         if text.lower() in self._priorities:
@@ -301,7 +303,7 @@ class _Rows:
         given = self._row.get("node") or self._row.get("name")
         if given is None:
             raise ValueError("a node needs a name, in the column 'node' or 'name'")
-        at_ns, capacity = self._moment("arrival"), self._amounts()
+        at_ns, (capacity, _) = self._moment("arrival"), self._amounts()
         if action == "put" and not capacity:
             raise ValueError(f"the node {given} has no resources: fill in cpu, memory or others")
         labels = dict(self._read("labels", cells.labels) or {})
@@ -335,7 +337,7 @@ class _Rows:
         return at_ns, duration_ns, lifetime_ns
 
     def _pods(self) -> Iterator[PodArrival]:
-        row, times, requests = self._row, self._times(), self._amounts()
+        row, times, (requests, share) = self._row, self._times(), self._amounts()
         if "node" in row:
             self._notes.add("the node of a pod is ignored: the scheduler chooses it", self._line)
         if any(name == "pods" for name, _ in requests):
@@ -352,4 +354,4 @@ class _Rows:
         labels, namespace = self._read("labels", cells.labels), row.get("namespace", "default")
         for replica in self._names_of_row(name):
             pod = make_pod(replica, spec, namespace=namespace, labels=labels, gang=gang)
-            yield PodArrival(times[0], pod, *times[1:], (size or WHOLE_GANG) if gang else 0)
+            yield PodArrival(times[0], pod, *times[1:], (size or WHOLE_GANG) if gang else 0, share)

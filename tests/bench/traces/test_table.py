@@ -11,10 +11,11 @@ import zipfile
 import pytest
 import zstandard
 
-from kactors.bench.traces.events import TraceError
+from kactors.bench.traces.events import ROUNDED_UP, PodArrival, TraceError
+from kactors.bench.traces.loading import load_trace
 from kactors.bench.traces.spool import Spool
 from kactors.runtime.random import stream
-from tests.bench.traces.helpers import read, replayed
+from tests.bench.traces.helpers import NODE, read, replayed, written
 
 PLAIN = "name,arrival,duration,cpu,memory,gpu\na,10,90,0.5,1Gi,\nb,70,3600,2,512Mi,1\n"
 PODS = [("a", 0, 90, None, 0.5, 1, 0), ("b", 60, 3600, None, 2, 0.5, 1)]
@@ -231,3 +232,15 @@ def test_a_number_that_is_not_known_gives_a_warning(tmp_path):
 def test_a_key_that_no_label_can_have_is_an_error(tmp_path):
     with pytest.raises(TraceError, match=r":2: column node_selector: 'zone!' is not the key"):
         read(tmp_path, b"arrival,cpu,node_selector\n0,1,zone!=a\n")
+
+
+@pytest.mark.parametrize(
+    ("content", "shares"),
+    [(ALIBABA_2023, [250, 0]), ("arrival,gpu\n0,0.5\n1,1\n2,1.5\n3,0\n", [500, 0, 0, 0])],
+)
+def test_a_fraction_of_a_single_gpu_is_kept_as_a_share(tmp_path, content, shares):
+    with load_trace([written(tmp_path, content)], nodes=[NODE]) as trace:
+        pods = [event for event in trace.events() if isinstance(event, PodArrival)]
+
+    assert [pod.gpu_share for pod in pods] == shares
+    assert sum(note.endswith(f"{ROUNDED_UP} (line 2)") for note in trace.notes) == 1
