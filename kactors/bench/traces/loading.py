@@ -19,7 +19,6 @@ from kactors.bench.traces.events import (
     Event,
     NodeChange,
     Notes,
-    PodArrival,
     Trace,
     TraceError,
     gang_of,
