@@ -92,6 +92,7 @@ class Trace:
         has_gangs: whether any pod belongs to a gang.
         shares_gpus: whether pods with a `PodArrival.gpu_share` share GPUs.
         notes: what was ignored or assumed, one sentence each.
+        formats: each file, with the format in which it was read.
     """
 
     title: str
@@ -104,12 +105,18 @@ class Trace:
     has_gangs: bool = False
     shares_gpus: bool = False
     notes: tuple[str, ...] = ()
+    formats: tuple[tuple[str, str], ...] = ()
 
 
 class Notes:
-    """Notes on ignored or assumed input in one file, with the first line of each kind."""
+    """Notes on ignored or assumed input in one file, with the first line of each kind.
+
+    Attributes:
+        format: the format in which the file is read.
+    """
 
     def __init__(self, file: str) -> None:
+        self.format = ""
         self._file = file
         self._counts: dict[str, list[int]] = {}
 

@@ -180,6 +180,7 @@ def load_trace(
             resources=census.resources(),
             has_gangs=census.has_gangs,
             notes=(*chain.from_iterable(notes), *census.notes()),
+            formats=tuple(zip(map(str, files), (note.format for note in notes), strict=True)),
         )
 
 

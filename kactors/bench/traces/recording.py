@@ -93,6 +93,7 @@ class Recording:
     def __init__(self, file: str, notes: Notes) -> None:
         self._file = file
         self._notes = notes
+        notes.format = "a recording of kubectl"
         self._pods: dict[str, _Pod] = {}
         self._ended: dict[str, None] = {}
         self._nodes: dict[str, Object] = {}

@@ -64,6 +64,7 @@ class SimKubeTrace:
     def __init__(self, file: str, notes: Notes) -> None:
         self._file = file
         self._notes = notes
+        notes.format = "a SimKube trace"
         self._tracked: Mapping[str, Any] = {}
         self._workloads: dict[_Owner, _Workload] = {}
         # The lifetimes come last in the file, so these objects must be kept until then.

@@ -65,6 +65,7 @@ def read_table(
     rest = iter(lines)
     head = list(islice(rest, _HEADER_LINES))
     skipped, delimiter, names, layout = _find_header(head, file, notes)
+    notes.format = layout.title
     reader = csv.reader(chain(head[skipped:], rest), delimiter=delimiter, skipinitialspace=True)
     rows = _Rows(
         layout,
