@@ -40,8 +40,14 @@ if TYPE_CHECKING:
     from kactors.images import write_archive as write_archive
     from kactors.scheduler.framework.plugin import Code as Code
     from kactors.scheduler.framework.plugin import FilterPlugin as FilterPlugin
+    from kactors.scheduler.framework.plugin import QueueSortPlugin as QueueSortPlugin
+    from kactors.scheduler.framework.plugin import ReservePlugin as ReservePlugin
     from kactors.scheduler.framework.plugin import ScorePlugin as ScorePlugin
     from kactors.scheduler.framework.plugin import Status as Status
+    from kactors.scheduler.node_info import NodeInfo as NodeInfo
+    from kactors.scheduler.pod_info import PodInfo as PodInfo
+    from kactors.scheduler.queue.nominator import QueuedPod as QueuedPod
+    from kactors.scheduler.vector.plugin import NodeArrays as NodeArrays
     from kactors.scheduler.vector.plugin import VectorFilterPlugin as VectorFilterPlugin
     from kactors.scheduler.vector.plugin import VectorScorePlugin as VectorScorePlugin
 else:

@@ -220,6 +220,9 @@ class SchedulerCore:
             return None  # Its binding is under way, will fail, and then be taken back.
         known = self.cache.remove_pod(pod.uid)
         if known is not None:
+            for framework in self.frameworks.values():
+                for plugin in framework.plugins.reserve:
+                    plugin.release(known, known.node_name)
             self.queue.move_all(Happening(ASSIGNED_POD_DELETE, known), now_ns)
         elif nominated or pod.nominated_node_name:
             node_name = nominated or pod.nominated_node_name

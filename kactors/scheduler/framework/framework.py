@@ -427,6 +427,14 @@ def build_framework(profile: Profile, registry: Registry, handle: Handle) -> Fra
         ]
         # What is named for the point itself keeps its place; the others follow.
         at_point[point] = [*named, *implied]
+    # Upstream refuses two, but a plugin that is added to the default ones can only mean to sort.
+    sorters = [plugin for plugin in at_point["queueSort"] if plugin.name != "PrioritySort"]
+    if len(sorters) > 1:
+        raise ConfigurationError(
+            f"{' and '.join(plugin.name for plugin in sorters)} sort the queue of profile "
+            f"{profile.scheduler_name}: enable only one"
+        )
+    at_point["queueSort"] = sorters or at_point["queueSort"]
     for point in ("queueSort", "bind"):
         if not at_point[point]:
             raise ConfigurationError(

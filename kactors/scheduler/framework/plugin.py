@@ -30,7 +30,13 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 import attrs
 
-from kactors.scheduler.framework.cluster_event import PluginEvent
+from kactors.scheduler.framework.cluster_event import (
+    Action,
+    ClusterEvent,
+    EventResource,
+    Hint,
+    PluginEvent,
+)
 from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.node_info import NodeInfo
 from kactors.scheduler.pod_info import PodInfo
@@ -192,8 +198,21 @@ class Plugin(abc.ABC):
     needs_state: ClassVar[bool] = False
 
     def events_to_register(self) -> Sequence[PluginEvent]:
-        """Return the events that may make a pod schedulable that this plugin rejected."""
-        return ()
+        """Return the events that may make a pod schedulable that this plugin rejected.
+
+        By default these are all events, as for upstream's plugins without ``EnqueueExtensions``.
+        """
+        every_event = ClusterEvent(EventResource.WILDCARD, ~Action(0))
+        if isinstance(self, ReservePlugin | PermitPlugin):
+            return (PluginEvent(every_event, _unless_taken_back),)
+        rejects = isinstance(self, PreEnqueuePlugin | PreFilterPlugin | FilterPlugin)
+        return (PluginEvent(every_event),) if rejects else ()
+
+
+def _unless_taken_back(_pod: PodInfo, old: object, new: object) -> Hint:
+    """Skip the removal of a pod that was never bound, or rejected pods would wake each other."""
+    is_taken_back = new is None and isinstance(old, PodInfo) and not old.pod["spec"].get("nodeName")
+    return Hint.SKIP if is_taken_back else Hint.QUEUE
 
 
 class PreEnqueuePlugin(Plugin):
@@ -314,6 +333,13 @@ class ReservePlugin(Plugin):
     @abc.abstractmethod
     def unreserve(self, state: CycleState, pod: PodInfo, node: str, /) -> None:
         """Undo `reserve`, even if that has failed or was never called."""
+
+    def release(self, pod: PodInfo, node: str, /) -> None:
+        """Free what a bound pod has reserved, now that it has ended or was deleted.
+
+        Upstream's plugins watch pods themselves for this. It is called for every pod that leaves
+        a node, including those that another profile or an earlier scheduler has placed.
+        """
 
 
 @attrs.frozen

@@ -35,8 +35,22 @@ class NodeArrays:
         """Return new arrays for these nodes."""
         return cls(nodes, Columns(nodes), np.arange(len(nodes)))
 
+    @property
+    def rows(self) -> Rows:
+        """The places of these nodes in the list from which they were taken."""
+        return self._rows
+
     def __len__(self) -> int:
         return len(self._rows)
+
+    def __getitem__(self, selection: Any) -> "NodeArrays":
+        """Return some of the nodes, selected as the elements of an array are."""
+        return NodeArrays(self._nodes, self._columns, self._rows[selection])
+
+    def names(self) -> NDArray[np.str_]:
+        """Return the name of each node."""
+        nodes = self._nodes
+        return np.array([nodes[row].name for row in self._rows.tolist()], str)
 
     def allocatable(self, resource: str) -> Floats:
         """Return how much of a resource each node has for pods."""

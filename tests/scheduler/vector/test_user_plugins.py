@@ -7,14 +7,23 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kactors.scheduler.config import DEFAULT_PLUGINS, PluginChoice, PointChoice, Profile
-from kactors.scheduler.errors import CycleError
+from kactors.scheduler.config import (
+    DEFAULT_PLUGINS,
+    PluginChoice,
+    PointChoice,
+    Profile,
+    SchedulerConfig,
+)
+from kactors.scheduler.core import SchedulerCore
+from kactors.scheduler.errors import ConfigurationError, CycleError
 from kactors.scheduler.framework.plugin import (
     Code,
     FilterPlugin,
     NodeRestriction,
     PreFilterPlugin,
     PreScorePlugin,
+    QueueSortPlugin,
+    ReservePlugin,
     ScorePlugin,
     Status,
 )
@@ -183,3 +192,73 @@ def test_a_subclass_of_a_built_in_plugin_uses_the_plain_form():
     twins.step("schedule")
 
     assert twins.vector.counted == {"vector": 0, "scalar": 2, "failed": 0}
+
+
+def core_with(*plugins):
+    profile = Profile(multi_point=(*DEFAULT_PLUGINS, *(PluginChoice(p.name) for p in plugins)))
+    registry = default_registry() | {p.name: lambda _args, _handle, p=p: p for p in plugins}
+    core = SchedulerCore(SchedulerConfig(profiles=(profile,)), registry=registry)
+    for name in ("n1", "n2"):
+        core.node_changed(None, making.node(name), 0)
+    return core
+
+
+class OnePodOnN2(VectorFilterPlugin, ReservePlugin):
+    """Keeps state of its own."""
+
+    name = "OnePodOnN2"
+
+    def __init__(self):
+        self.taken = {}
+
+    def filter_nodes(self, _state, _pod, nodes, /):
+        return (nodes.names() == "n2") & ("n2" not in self.taken)
+
+    def reserve(self, _state, pod, node, /):
+        self.taken[node] = pod.name
+
+    def unreserve(self, _state, _pod, node, /):
+        del self.taken[node]
+
+    def release(self, _pod, node, /):
+        del self.taken[node]
+
+
+def test_a_pod_that_a_users_filter_rejects_is_tried_again_when_another_releases_its_node():
+    plugin, first = OnePodOnN2(), making.pod("first")
+    core = core_with(plugin)
+    core.pod_changed(None, first, 0)
+    core.cycles.bound(core.schedule_one(0).binding)
+    bound = {**first, "spec": {**first["spec"], "nodeName": "n2"}}
+    core.pod_changed(first, bound, 0)
+    core.pod_changed(None, making.pod("second"), 0)
+    assert core.schedule_one(0).binding is None
+
+    core.pod_changed(bound, None, 1)
+
+    assert core.schedule_one(1).binding.pod.node_name == "n2"
+    assert plugin.taken == {"n2": "second"}
+
+
+class ByName(QueueSortPlugin):
+    """Sorts the queue."""
+
+    name = "ByName"
+
+    def sort_key(self, queued, /):
+        return (queued.pod.name,)
+
+
+def test_a_plugin_that_sorts_the_queue_replaces_the_default_one():
+    core = core_with(ByName())
+    for at_ns, name in enumerate("ba"):
+        core.pod_changed(None, making.pod(name), at_ns)
+
+    assert core.schedule_one(2).pod.name == "a"
+
+
+def test_two_plugins_that_sort_the_queue_are_refused():
+    other = type("Other", (ByName,), {"name": "Other"})
+
+    with pytest.raises(ConfigurationError, match="ByName and Other sort the queue"):
+        core_with(ByName(), other())
