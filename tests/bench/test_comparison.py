@@ -2,7 +2,7 @@
 
 from itertools import combinations
 
-import numpy
+import numpy as np
 import pytest
 
 from kactors.bench.comparison import RateComparison, Ratio, chance_of
@@ -41,7 +41,7 @@ def test_the_chance_is_that_of_all_orders() -> None:
 
 @pytest.mark.parametrize("rounds", [2, 3, 6])
 def test_the_interval_of_a_ratio_contains_the_truth_in_95_of_100_tries(rounds):
-    noise = numpy.random.default_rng(rounds).lognormal(0, 0.1, (600, 2, rounds))
+    noise = np.random.default_rng(rounds).lognormal(0, 0.1, (600, 2, rounds))
     intervals = [Ratio.of(first, 1.2 * second).interval for first, second in noise]
     assert 0.92 < sum(low <= 1.2 <= high for low, high in intervals) / 600 < 0.98
 
