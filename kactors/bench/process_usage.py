@@ -19,6 +19,11 @@ def with_descendants(pids: Iterable[int]) -> set[int]:
     return family
 
 
+def children_of(parent: int) -> set[int]:
+    """Return the direct children of a process."""
+    return {pid for pid, state in platforms.all_processes().items() if state.parent == parent}
+
+
 def cpu_seconds(pids: Iterable[int]) -> float:
     """Return the CPU time that processes have used so far."""
     states = filter(None, map(platforms.process_state, pids))

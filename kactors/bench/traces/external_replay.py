@@ -2,7 +2,8 @@
 
 A trace can span months, and an idle scheduler still wakes every second. So the trace has a clock of
 its own, which follows that of the simulation only while pods wait and the scheduler may still act.
-ADR 30 has the reasons.
+The wall clocks of all hosts are set to it, so that every timestamp in the API is one of the trace;
+the scheduler's timers run on the monotonic clock, which does not jump. ADR 30 has the reasons.
 """
 
 import os
@@ -32,7 +33,7 @@ from kactors.bench.traces.player import Player
 from kactors.client.indexer import Lister
 from kactors.client.informer import ResourceEventHandlerFuncs, SharedInformerFactory
 from kactors.programs.errors import ProgramError
-from kactors.runtime import Event, current_time_ns, move_on_after, open_nursery
+from kactors.runtime import Event, current_host, current_time_ns, move_on_after, open_nursery
 
 _HOST: Final = "scheduler"
 #: Below ``/var`` a program never sees the machine's own files.
@@ -46,6 +47,9 @@ _QUIET_NS: Final = 11 * SECOND
 #: The same after the last change; kube-scheduler tries waiting pods again after five minutes.
 _FINAL_QUIET_NS: Final = 340 * SECOND
 _START_SECONDS: Final = 120.0
+#: Clocks count nanoseconds in 64 bits, and so end in the year 2262.
+_YEARS_MAX: Final = 200
+_CLOCK_MAX_NS: Final = _YEARS_MAX * 365 * 86_400 * SECOND
 
 
 @attrs.frozen
@@ -88,6 +92,9 @@ class ExternalReplay:
         self._reported = Event()
         self._player: Player | None = None
         self._program: Any = None
+        #: The wall time at which the trace begins, and the executable's CPU time until then.
+        self._origin_ns = 0
+        self._start_up_seconds = 0.0
         if trace.has_gangs and not self._adapter.group_version:
             self.meter.notes.append(
                 "gangs are scheduled pod by pod: --scheduler-manifests has no CRD for PodGroups"
@@ -113,16 +120,35 @@ class ExternalReplay:
             finally:
                 family = process_usage.with_descendants([os.getpid()])
                 self.meter.cpu_seconds = process_usage.cpu_seconds(family) - began
-                self.meter.memory_bytes = process_usage.peak_memory(family - {os.getpid()})
+                self.meter.memory_bytes = process_usage.peak_memory(_traced_processes())
                 if self._player is not None:
-                    self._player.finish()
+                    used = process_usage.cpu_seconds(_traced_processes()) - self._start_up_seconds
+                    self.meter.scheduler_cpu_seconds = max(used, 0.0)  # it may have exited
+                    self._finish(self._player)
             self.meter.notes += world.simulation.limits_met
+
+    def _finish(self, player: Player) -> None:
+        player.finish()
+        if player.now_ns > _CLOCK_MAX_NS:
+            self.meter.notes.append(
+                f"the scheduler's clock has stopped after {_YEARS_MAX} years of the trace"
+            )
+
+    def _set_clocks(self, world: World) -> int:
+        """Set the wall clocks of all hosts to the time of the trace, once it runs; return it."""
+        if self._player is None:
+            return current_host().clock.wall_ns()
+        wall_ns = self._origin_ns + min(self._player.now_ns, _CLOCK_MAX_NS)
+        for host in world.hosts.values():
+            clock = host.machine.clock
+            clock.jump(wall_ns - clock.wall_ns())
+        return wall_ns
 
     async def _main(
         self, world: World, cluster: BenchCluster, folder: Path, system: System
     ) -> None:
         client = await cluster.admin(system)
-        mirror = Mirror(client, self._adapter)
+        mirror = Mirror(client, self._adapter, partial(self._set_clocks, world))
         await mirror.install(self._scheduler.manifests)
         self._start_program(world, cluster.serve_http(world, _HOST), folder)
         async with open_nursery() as nursery:
@@ -133,6 +159,9 @@ class ExternalReplay:
             )
             await informers.wait_for_cache_sync()
             await self._await_first_binding(mirror, pods.lister)
+            # Timestamps have whole seconds, and so they fall into the same ones as in the trace.
+            self._origin_ns = (current_host().clock.wall_ns() // SECOND + 1) * SECOND
+            self._start_up_seconds = process_usage.cpu_seconds(_traced_processes())
             self._player = Player(self._trace, mirror, self.meter)
             await self._play(self._player, mirror)
             if mirror.waiting:
@@ -235,6 +264,12 @@ class ExternalReplay:
         if self._player is not None and self._player.is_alive(uid):
             self._reports.append((uid, ""))
             self._reported.set()
+
+
+def _traced_processes() -> set[int]:
+    """Return the processes of the executable: those below our children, which are its tracers."""
+    family = process_usage.with_descendants([os.getpid()]) - {os.getpid()}
+    return family - process_usage.children_of(os.getpid())
 
 
 def _stored(pods: Lister, uid: str) -> Object:

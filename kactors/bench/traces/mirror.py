@@ -19,7 +19,7 @@ from kactors.bench.traces.events import valid_name
 from kactors.client.resource_client import ResourceClient
 from kactors.client.resources import MERGE_PATCH, GroupVersionResource
 from kactors.client.rest import Client
-from kactors.runtime import current_host, sleep
+from kactors.runtime import sleep
 
 POD_PREFIX: Final = "pod-"
 #: Each kind reaches a scheduler through a watch of its own. After this time in seconds it has seen
@@ -33,16 +33,20 @@ _READY: Final = ({"type": "Ready", "status": "True"},)
 class Mirror:
     """A player's `Cluster`, which queues the changes until `flush` writes them in order.
 
+    Args:
+        set_clocks: sets the wall clocks of the cluster to the time of the trace, and returns it.
+
     Attributes:
         nodes: the names of the nodes in the trace, by their names in the API.
         waiting: the names in the trace of the pods without a node, by the player's UIDs.
     """
 
-    def __init__(self, client: Client, adapter: PodAdapter) -> None:
+    def __init__(self, client: Client, adapter: PodAdapter, set_clocks: Callable[[], int]) -> None:
         self.nodes: dict[str, str] = {}
         self.waiting: dict[str, str] = {}
         self._client = client
         self._adapter = adapter
+        self._set_clocks = set_clocks
         self._writes: deque[Callable[[], Awaitable[None]]] = deque()
         self._plurals: dict[tuple[str, str], str] = {}
         self._gang_sizes: dict[str, int] = {}
@@ -117,7 +121,7 @@ class Mirror:
         Preemption prefers the victims that have started last, and Volcano takes only running ones.
         """
         del self.waiting[uid]
-        status = {"phase": "Running", "startTime": format_time(current_host().clock.wall_ns())}
+        status = {"phase": "Running", "startTime": format_time(self._set_clocks())}
         self._writes.append(partial(self._patch, self._owned[uid][0], {"status": status}, "status"))
 
     def _put_pod(self, obj: Object) -> None:
@@ -152,10 +156,11 @@ class Mirror:
             plural = resource.plural
         return self._client.resource(GroupVersionResource(group, version, plural))
 
-    async def _after_other_kinds(self, obj: Object) -> None:
+    async def _before_write(self, obj: Object) -> None:
         if obj["kind"] != self._last_kind:
             self._last_kind = obj["kind"]
             await sleep(_WATCH_SECONDS)
+        self._set_clocks()  # the API server stamps the object, and writing takes no time in a trace
 
     async def _ensure(self, obj: Object) -> None:
         if (obj["kind"], key_of(obj)) not in self._existing:
@@ -165,7 +170,7 @@ class Mirror:
     async def _create(self, obj: Object) -> None:
         if namespace_of(obj):
             await self._ensure(making.namespace(namespace_of(obj)))
-        await self._after_other_kinds(obj)
+        await self._before_write(obj)
         try:
             with suppress(AlreadyExists):  # such as the namespace "default"
                 await self._resource(obj).create(obj)
@@ -174,7 +179,7 @@ class Mirror:
             raise WorkloadRefused(f"{obj['kind']} {name} cannot be created: {problem}") from problem
 
     async def _replace_node(self, node: Object) -> None:
-        await self._after_other_kinds(node)
+        await self._before_write(node)
         await self._resource(node).update(node)
         await self._resource(node).update_status(node)
 
@@ -187,7 +192,7 @@ class Mirror:
 
     async def _delete(self, obj: Object) -> None:
         self._existing.discard((obj["kind"], key_of(obj)))
-        await self._after_other_kinds(obj)
+        await self._before_write(obj)
         with suppress(NotFound):  # a victim of preemption is gone already
             await self._resource(obj).delete(name_of(obj), namespace_of(obj))
 
