@@ -208,6 +208,7 @@ class ProcessState(NamedTuple):
         is_running: whether it computes or waits for a disk. macOS does not tell.
         cpu_seconds: its own CPU time.
         children_seconds: the CPU time of the children that it has waited for; 0 on macOS.
+        user_seconds: the part of both that was spent outside of the kernel; 0 on macOS.
     """
 
     parent: int
@@ -215,6 +216,7 @@ class ProcessState(NamedTuple):
     is_running: bool
     cpu_seconds: float
     children_seconds: float
+    user_seconds: float = 0.0
 
 
 def process_state(pid: int) -> ProcessState | None:
@@ -235,8 +237,9 @@ def process_state(pid: int) -> ProcessState | None:
     # The name, in parentheses, may contain anything; proc_pid_stat(5) lists the fields after it.
     fields = text.rpartition(")")[2].split()
     user, system, *children = (int(ticks) / os.sysconf("SC_CLK_TCK") for ticks in fields[11:15])
+    parent, session, is_running = int(fields[1]), int(fields[3]), fields[0] in {"R", "D"}
     return ProcessState(
-        int(fields[1]), int(fields[3]), fields[0] in {"R", "D"}, user + system, sum(children)
+        parent, session, is_running, user + system, sum(children), user + children[0]
     )
 
 

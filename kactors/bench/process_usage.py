@@ -24,6 +24,11 @@ def children_of(parent: int) -> set[int]:
     return {pid for pid, state in platforms.all_processes().items() if state.parent == parent}
 
 
+def user_seconds(pids: Iterable[int]) -> float:
+    """Return the CPU time that processes have used outside of the kernel so far; Linux only."""
+    return sum(state.user_seconds for state in filter(None, map(platforms.process_state, pids)))
+
+
 def cpu_seconds(pids: Iterable[int]) -> float:
     """Return the CPU time that processes have used so far."""
     states = filter(None, map(platforms.process_state, pids))

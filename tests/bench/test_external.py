@@ -8,13 +8,18 @@ from pathlib import Path
 
 import pytest
 
+from kactors.api.times import parse_time
 from kactors.bench.adapting import PodAdapter
 from kactors.bench.errors import BenchError
 from kactors.bench.external import read_scheduler
 from kactors.bench.traces.events import make_pod, pod_spec
+from kactors.bench.traces.external_replay import ExternalReplay
 from tests.cli.test_bench import run
 
 pytestmark = pytest.mark.usefixtures("young_garbage_only")
+needs_kube_scheduler = pytest.mark.skipif(
+    not shutil.which("kube-scheduler"), reason="kube-scheduler is not installed"
+)
 
 POLLING = shlex.join([sys.executable, str(Path(__file__).with_name("polling_scheduler.py"))])
 CONFIG = """
@@ -162,7 +167,7 @@ def test_a_scheduler_that_cannot_take_part_is_an_error(options, complaint):
     assert complaint in result.output
 
 
-@pytest.mark.skipif(not shutil.which("kube-scheduler"), reason="kube-scheduler is not installed")
+@needs_kube_scheduler
 def test_kube_scheduler_and_ours_agree_on_waits_preemptions_and_removed_nodes():
     trace = (
         "event,name,arrival,duration,cpu,priority,replicas\n"
@@ -178,3 +183,50 @@ def test_kube_scheduler_and_ours_agree_on_waits_preemptions_and_removed_nodes():
     for figure in ("pods", "preemptions", "displaced"):
         assert ours[figure] == theirs[figure]
     assert ours["utilization"] == pytest.approx(theirs["utilization"], rel=0.01)
+
+
+@needs_kube_scheduler
+def test_kube_scheduler_preempts_the_pod_that_started_last_in_the_trace():
+    rows = [f"{hour}h,{17 - hour}h,4,0" for hour in range(8)]
+    trace = "\n".join(["arrival,duration,cpu,priority", *rows, "8h,1m,4,100\n"])
+    cluster = ("--nodes=8", "--node-size=cpu=4,memory=8Gi")
+
+    _, (theirs,) = replay(trace, *cluster, "--scheduler=kube-scheduler")
+
+    # The victim begins again after 8 hours, and the pod that started last runs for 10.
+    assert round(theirs["makespan_s"] / 3600) == 18
+
+
+@needs_kube_scheduler
+@pytest.mark.slow
+def test_the_own_cpu_time_of_kube_scheduler_shows_how_many_nodes_it_scores():
+    options = []
+    for share in (10, 100):
+        header = CONFIG.partition("clientConnection")[0]
+        Path(f"{share}.yaml").write_text(f"{header}percentageOfNodesToScore: {share}\n")
+        options.append(f"--scheduler={share}=kube-scheduler --config {share}.yaml")
+
+    _, (few, every) = replay("arrival,cpu,replicas\n0,1,100\n", "--nodes=800", *options)
+
+    assert every["scheduler_cpu_seconds"] > 1.3 * few["scheduler_cpu_seconds"]
+
+
+def test_all_timestamps_in_the_api_are_those_of_the_trace(monkeypatch):
+    bound = []
+    monkeypatch.setattr(ExternalReplay, "_on_delete", lambda _self, pod: bound.append(pod))
+    trace = "arrival,duration,cpu\n0,1h,1\n30d,2h,1\n40d,1h,1\n"
+
+    _, (theirs,) = replay(trace, "--nodes=1", f"--scheduler={POLLING}")
+
+    _probe, first, second, *_ = bound
+    (scheduled,) = second["status"]["conditions"]
+    times = (
+        second["metadata"]["creationTimestamp"],
+        scheduled["lastTransitionTime"],
+        second["status"]["startTime"],
+        second["metadata"]["deletionTimestamp"],
+    )
+    origin_ns = parse_time(first["metadata"]["creationTimestamp"])
+    seconds = [(parse_time(time) - origin_ns) / 1e9 - 30 * 86400 for time in times]
+    assert seconds == pytest.approx([0, 0, 0, 7200], abs=1)  # it polls once a second
+    assert theirs["scheduler_cpu_seconds"] < theirs["cpu_seconds"] / 2
