@@ -21,6 +21,8 @@ import attrs
 _BELIEVED: Final = 0.05
 #: Rounds on each side that are needed to distinguish a difference from noise.
 ROUNDS_ENOUGH: Final = 4
+#: Alternating rounds that usually show a difference of 20% in the CPU time of two executables.
+PAIRS_ENOUGH: Final = 6
 
 
 @attrs.frozen

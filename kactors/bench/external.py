@@ -9,7 +9,7 @@ import subprocess
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Final
+from typing import Final, NamedTuple
 
 import attrs
 
@@ -30,8 +30,22 @@ _FLAGS: Final = {
     "kube-api-qps": str(REQUESTS_PER_SECOND),
     "kube-api-burst": str(REQUESTS_PER_SECOND),
 }
+LOOPBACK: Final = "127.0.0.1"
+_OPEN_PATHS: Final = "authorization-always-allow-paths"
 _HELP_SECONDS: Final = 20.0
 _LAST_LINES: Final = 3
+
+
+class MetricsPort(NamedTuple):
+    """The port of the loopback interface at which a scheduler serves ``/metrics``.
+
+    Attributes:
+        flags: the values of the flags that make it do so.
+    """
+
+    number: int
+    is_secure: bool
+    flags: Mapping[str, str]
 
 
 @attrs.frozen(kw_only=True)
@@ -56,9 +70,32 @@ class ExternalScheduler:
     config: Object | None = None
     manifests: tuple[Object, ...] = ()
 
-    def command(self, kubeconfig: str, config_path: str) -> list[str]:
+    def metrics_port(self, free: int) -> MetricsPort | None:
+        """Return how the scheduler serves its metrics, given a free port; None if it does not.
+
+        These are the flags of kube-scheduler and of Volcano. The port needs no credentials, so it
+        is never opened on another interface.
+        """
+        if self.known_flags >= {"secure-port", "bind-address", _OPEN_PATHS}:
+            port = _value_of(self.words, "secure-port") or str(free)
+            if _value_of(self.words, "bind-address") not in {None, LOOPBACK}:
+                return None
+            paths = "/healthz,/readyz,/livez,/metrics"
+            flags = {"secure-port": port, "bind-address": LOOPBACK, _OPEN_PATHS: paths}
+        elif self.known_flags >= {"listen-address", "enable-metrics"}:
+            address = _value_of(self.words, "listen-address") or f"{LOOPBACK}:{free}"
+            port = address.removeprefix(f"{LOOPBACK}:")
+            flags = {"listen-address": address, "enable-metrics": "true"}
+        else:
+            return None
+        is_port = port.isdecimal() and 0 < int(port) < 2**16
+        return MetricsPort(int(port), "secure-port" in flags, flags) if is_port else None
+
+    def command(
+        self, kubeconfig: str, config_path: str, metrics: MetricsPort | None = None
+    ) -> list[str]:
         """Return the command line, given the paths of the kubeconfig and of `config_text`."""
-        flags = {"kubeconfig": kubeconfig, **_FLAGS}
+        flags = {"kubeconfig": kubeconfig, **_FLAGS, **(metrics.flags if metrics else {})}
         added = [
             f"--{flag}={value}"
             for flag, value in flags.items()

@@ -5,8 +5,10 @@ prometheus ``promql/quantile.go``.
 """
 
 from bisect import bisect_left
-from collections.abc import Sequence
-from typing import Final
+from collections.abc import Mapping, Sequence
+from itertools import pairwise
+from math import inf
+from typing import Final, Self
 
 #: The percentiles that perfdash shows.
 PERCENTILES: Final = (50, 90, 95, 99)
@@ -31,6 +33,15 @@ class Histogram:
         self.total = 0.0
         self._bounds = tuple(bounds)
         self._counts = [0] * (len(self._bounds) + 1)
+
+    @classmethod
+    def of_buckets(cls, counts: Mapping[float, int], total: float) -> Self:
+        """Return the histogram with these cumulative counts by upper bound, including infinity."""
+        histogram = cls(sorted(bound for bound in counts if bound < inf))
+        cumulative = [0, *(counts[bound] for bound in histogram._bounds), counts[inf]]
+        histogram._counts = [count - below for below, count in pairwise(cumulative)]
+        histogram.count, histogram.total = counts[inf], total
+        return histogram
 
     def observe(self, seconds: float) -> None:
         """Add a duration."""

@@ -1,8 +1,8 @@
 """The results of a run, which are kept if the run is interrupted."""
 
 from collections import defaultdict
-from collections.abc import Iterator
-from typing import Final
+from collections.abc import Iterator, Mapping
+from typing import Final, NamedTuple
 
 import attrs
 
@@ -11,14 +11,37 @@ from kactors.bench.config import Workload
 from kactors.bench.data_items import DataItem
 from kactors.bench.histogram import Histogram
 from kactors.bench.plugin_times import PluginTimes
+from kactors.bench.thresholds import PER_CPU_SECOND, threshold_of
 from kactors.bench.throughput import Throughput
 
 LIVE: Final = "live"
+#: The parts of a live measurement, by their names in data items.
+SCHEDULER: Final = "Scheduler"
+CONTROL_PLANE: Final = "ControlPlane"
+METER: Final = "Meter"
+CPU_PER_POD: Final = "SchedulerCPUTimePerPod"
+#: A part that is busy for this share of the time can be the bottleneck; if others were not
+#: measured, it takes the second share.
+_BUSY: Final = 0.5
+_SATURATED: Final = 0.8
+
+
+class Series(NamedTuple):
+    """The name and the labels of a histogram in ``/metrics``."""
+
+    metric: str
+    labels: tuple[tuple[str, str], ...] = ()
+
+
+ALGORITHM_LATENCY: Final = Series("scheduler_scheduling_algorithm_duration_seconds")
+ATTEMPT_LATENCY: Final = Series(
+    "scheduler_scheduling_attempt_duration_seconds", (("result", "scheduled"),)
+)
 
 
 def rate_metric(meter: str) -> str:
     """Return the name of the data item with `Record.rate`."""
-    return "SchedulingThroughputOverall" if meter == LIVE else "SchedulingThroughputPerCPUSecond"
+    return "SchedulingThroughputOverall" if meter == LIVE else PER_CPU_SECOND
 
 
 @attrs.frozen
@@ -38,6 +61,20 @@ class Baseline:
     unit: str = "pods/s"
 
 
+@attrs.frozen
+class SchedulerUsage:
+    """What a scheduler executable has used for the measured pods, apart from the control plane.
+
+    Attributes:
+        memory_bytes: its largest resident memory since its start; None on macOS.
+        histograms: the durations that it has reported at ``/metrics`` during the measurement.
+    """
+
+    cpu_seconds: float
+    memory_bytes: int | None = None
+    histograms: Mapping[Series, Histogram] = attrs.field(factory=dict)
+
+
 @attrs.define
 class Record:
     """The results of one run of a workload.
@@ -45,7 +82,8 @@ class Record:
     Attributes:
         meter: the mode, ``algorithm``, ``end-to-end`` or ``live``.
         throughput: the throughput of the measured pods; None before they are created.
-        cpu_seconds: the CPU time of the measurement; live, that of the control plane, or 0.
+        cpu_seconds: the CPU time of the measurement; live, that of the control plane and the
+            scheduler, as far as their processes are known.
         meter_cpu_seconds: the CPU time of the live meter itself.
         events, seconds_with_events: the number of Events that a live meter has seen, and the time
             until the last of them.
@@ -61,6 +99,7 @@ class Record:
         profile: the time of each plugin, if it was measured.
         warnings: the input that was ignored, and the parts that were not measured.
         resized: the nodes on which the workload has resized a pod.
+        scheduler: the share of an executable in a live measurement; None without one.
     """
 
     workload: Workload
@@ -82,6 +121,7 @@ class Record:
     events: int = 0
     seconds_with_events: float = 0.0
     resized: frozenset[str] = frozenset()
+    scheduler: SchedulerUsage | None = None
 
     @property
     def measured_namespace(self) -> str:
@@ -109,8 +149,59 @@ class Record:
             return 0.0
         return self.throughput.count / self.seconds_with_events
 
+    @property
+    def scheduler_cpu_per_pod(self) -> float:
+        """The seconds of CPU time that an executable has used for each pod; 0 without one."""
+        if self.scheduler is None or self.throughput is None or not self.throughput.count:
+            return 0.0
+        return self.scheduler.cpu_seconds / self.throughput.count
+
+    @property
+    def cpu_times(self) -> dict[str, float]:
+        """The CPU seconds of each part of a live measurement that is known."""
+        own = {} if self.scheduler is None else {SCHEDULER: self.scheduler.cpu_seconds}
+        others = {
+            CONTROL_PLANE: round(self.cpu_seconds - own.get(SCHEDULER, 0.0), 6),
+            METER: self.meter_cpu_seconds,
+        }
+        return own | {part: seconds for part, seconds in others.items() if seconds > 0}
+
+    @property
+    def busy_shares(self) -> dict[str, float]:
+        """The share of a live measurement in which each part was busy; 1 is one whole core."""
+        if not self.seconds_with_events:
+            return {}
+        times = self.cpu_times
+        if self.scheduler and (choosing := self.scheduler.histograms.get(ALGORITHM_LATENCY)):
+            # It chooses nodes for one pod at a time, and is also busy while it waits for extenders.
+            times[SCHEDULER] = max(times[SCHEDULER], choosing.total)
+        return {part: seconds / self.seconds_with_events for part, seconds in times.items()}
+
+    @property
+    def bottleneck(self) -> str:
+        """The part that has limited the rate of a live measurement; empty if none stands out.
+
+        Without an executable, the control plane is what is measured, and so is never named.
+        """
+        shares = self.busy_shares
+        if shares.get(SCHEDULER, 0.0) >= _SATURATED:
+            return SCHEDULER  # the others may use several cores, and still have more to spare
+        part = max(shares, key=shares.__getitem__, default="")
+        needed = _SATURATED if part == METER and CONTROL_PLANE not in shares else _BUSY
+        if not part or shares[part] < needed or (part != METER and self.scheduler is None):
+            return SCHEDULER if shares.get(SCHEDULER, 0.0) >= _BUSY else ""
+        return part
+
     def items(self) -> Iterator[DataItem]:
-        """Yield the results as data items."""
+        """Yield the results as data items; the one that the threshold applies to contains it."""
+        threshold, selector = threshold_of(self.workload, self.meter), self.workload.selector
+        for item in self._items():
+            if threshold is not None and selector.matches(item):
+                data = {**item.data, f"{selector.bucket}Threshold": threshold}
+                item = attrs.evolve(item, data=data)
+            yield item
+
+    def _items(self) -> Iterator[DataItem]:
         if self.throughput is None or not self.throughput.count:
             return
         name = f"{self.workload.title}/{self.measured_namespace}"
@@ -119,21 +210,25 @@ class Record:
         def data_item(metric: str, data: dict[str, float], unit: str, **more: str) -> DataItem:
             return DataItem(data, unit, {**labels, "Metric": metric, **more})
 
-        data = self.throughput.buckets()
-        if self.workload.threshold is not None:
-            data["AverageThreshold"] = self.workload.threshold
-        yield data_item("SchedulingThroughput", data, "pods/s")
+        yield data_item("SchedulingThroughput", self.throughput.buckets(), "pods/s")
         if self.cpu_seconds:
             rate = {"Average": self.pods_per_cpu_second}
-            yield data_item("SchedulingThroughputPerCPUSecond", rate, "pods/s")
+            yield data_item(PER_CPU_SECOND, rate, "pods/s")
         if self.meter == LIVE:
             yield data_item(rate_metric(LIVE), {"Average": self.rate}, "pods/s")
         if self.seconds_with_events:
             rate = {"Average": self.rate_with_events}
             yield data_item("SchedulingThroughputWithEvents", rate, "pods/s")
             yield data_item("Events", {"Count": self.events}, "events")
-            times = {"ControlPlane": self.cpu_seconds, "Meter": self.meter_cpu_seconds}
-            yield data_item("CPUTime", {name: time for name, time in times.items() if time}, "s")
+            yield data_item("CPUTime", self.cpu_times, "s")
+            yield data_item("BusyShare", self.busy_shares, "cores")
+        if (usage := self.scheduler) is not None:
+            yield data_item(CPU_PER_POD, {"Average": 1000 * self.scheduler_cpu_per_pod}, "ms")
+            if usage.memory_bytes:
+                yield data_item("SchedulerMemory", {"Max": usage.memory_bytes / 2**20}, "MiB")
+            for series, histogram in usage.histograms.items():
+                data = {**histogram.milliseconds(), "Count": histogram.count}
+                yield data_item(series.metric, data, "ms", source="/metrics", **dict(series.labels))
         yield data_item("SchedulingDuration", {"Duration": self.throughput.seconds}, "s")
         for result, histogram in sorted(self.attempts.items()):
             buckets = histogram.milliseconds()

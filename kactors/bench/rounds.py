@@ -1,21 +1,24 @@
 """Repeated runs of one workload, and their comparison with earlier results."""
 
 import json
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from pathlib import Path
+from statistics import fmean, stdev
 from typing import Final
 
 import attrs
 
-from kactors.bench.comparison import RateComparison
+from kactors.bench.comparison import Change, RateComparison, Ratio
 from kactors.bench.config import Workload
 from kactors.bench.data_items import DataItem
 from kactors.bench.errors import BenchError
-from kactors.bench.record import Record, rate_metric
+from kactors.bench.record import CPU_PER_POD, LIVE, Record, rate_metric
 
 _ROUND: Final = "Round"
 
-#: From the name of a data item and its meter to the rates of all rounds.
+#: The values of all rounds, by the name of a data item and by `CPU_PER_POD` or, for rates, the
+#: meter. If a file has several executables, the name ends with that of one.
 Earlier = Mapping[tuple[str, str], tuple[float, ...]]
 
 
@@ -25,45 +28,126 @@ class Rounds:
 
     Attributes:
         records: the results of each run, including incomplete ones.
+        scheduler: the name of the executable of a live measurement, if there is one.
     """
 
     workload: Workload
     records: list[Record] = attrs.field(factory=list)
+    scheduler: str = ""
+
+    @property
+    def title(self) -> str:
+        """The name of the workload, and of the executable."""
+        return self.workload.title + (f" with {self.scheduler}" if self.scheduler else "")
+
+    @property
+    def measured(self) -> list[Record]:
+        """The runs that have scheduled pods; incomplete ones only if there are no others."""
+        runs = [record for record in self.records if record.throughput and record.throughput.count]
+        return [record for record in runs if record.complete] or runs
 
     @property
     def rates(self) -> tuple[float, ...]:
         """The throughput of each run with a result; see `Record.rate`."""
-        return tuple(record.rate for record in self.records if record.rate)
+        return tuple(record.rate for record in self.measured if record.rate)
 
     @property
     def typical(self) -> Record:
         """The run with the median throughput."""
-        known = [record for record in self.records if record.throughput is not None]
-        ordered = sorted(known or self.records, key=lambda record: record.rate)
+        ordered = sorted(self.measured or self.records, key=lambda record: record.rate)
         return ordered[len(ordered) // 2]
 
-    def items(self) -> Iterator[DataItem]:
-        """Yield the data items of the median run, with the throughput of all runs."""
-        rates = self.rates
-        for item in self.typical.items():
-            if item.labels["Metric"] == rate_metric(self.typical.meter) and len(rates) > 1:
-                data = {f"{_ROUND}{number}": rate for number, rate in enumerate(rates, 1)}
-                yield attrs.evolve(item, data={"Average": sum(rates) / len(rates), **data})
-            else:
-                yield item
+    @property
+    def _item_name(self) -> str:
+        return f"{self.workload.title}/{self.workload.collected.name}"
+
+    def ratios(self, first: "Rounds") -> dict[str, Ratio]:
+        """Compare an executable's CPU time per pod and its rate with another's, round by round."""
+        pairs = [
+            (theirs, ours)
+            for theirs, ours in zip(first.records, self.records, strict=False)
+            if theirs.complete and ours.complete
+        ]
+        return {
+            CPU_PER_POD: Ratio.of(
+                *([pair[side].scheduler_cpu_per_pod for pair in pairs] for side in (0, 1))
+            ),
+            rate_metric(LIVE): Ratio.of(*([pair[side].rate for pair in pairs] for side in (0, 1))),
+        }
+
+    def items(self, first: "Rounds | None" = None) -> Iterator[DataItem]:
+        """Yield the data items of the median run, with the mean and the spread of all runs.
+
+        Args:
+            first: the runs of the executable that this one is compared with.
+        """
+        record, named = self.typical, {"scheduler": self.scheduler} if self.scheduler else {}
+        runs = [{_key(item): item.data for item in run.items()} for run in self.measured]
+        for item in record.items():
+            rounds = [run[_key(item)] for run in runs if _key(item) in run]
+            is_compared = item.labels["Metric"] in {rate_metric(record.meter), CPU_PER_POD}
+            data = _with_spread(item.data, rounds, each=is_compared)
+            yield DataItem(data, item.unit, {**item.labels, **named})
+        labels = {"Name": self._item_name, "meter": record.meter, **named}
+        if limits := Counter(run.bottleneck or "None" for run in self.measured if run.busy_shares):
+            yield DataItem(limits, "rounds", {**labels, "Metric": "Bottleneck"})
+        if first is None or first is self:
+            return
+        for metric, ratio in self.ratios(first).items():
+            if ratio.estimate is not None:
+                data = {
+                    key.title(): float(x) for key, x in ratio.as_json().items() if x is not None
+                }
+                more = {"Metric": f"{metric}Ratio", "compared_with": first.scheduler}
+                yield DataItem(data, "ratio", {**labels, **more})
+
+    def before(self, earlier: Earlier, figure: str) -> tuple[float, ...]:
+        """Return the earlier rates of a meter, or the earlier `CPU_PER_POD`; empty if unknown."""
+        own = earlier.get((f"{self._item_name} {self.scheduler}", figure))
+        return own or earlier.get((self._item_name, figure), ())
 
     def compared(self, earlier: Earlier) -> RateComparison | None:
         """Compare the runs with earlier ones; return None if there are none of this workload."""
-        record = self.typical
-        name = f"{self.workload.title}/{record.measured_namespace}"
-        before = earlier.get((name, record.meter))
+        before = self.before(earlier, self.typical.meter)
         return RateComparison(before, self.rates) if before and self.rates else None
+
+    def cost_compared(self, earlier: Earlier) -> Change | None:
+        """Compare an executable's own CPU time with an earlier one; None unless both are known."""
+        before = tuple(1000 * value for value in self.before(earlier, CPU_PER_POD))
+        now = tuple(1e6 * run.scheduler_cpu_per_pod for run in self.measured if run.scheduler)
+        label = "own CPU time per pod in µs"
+        return Change(label, before, now, more_is_better=False) if before and now else None
 
     def compared_in_words(self, earlier: Earlier) -> str:
         """Return a line about the comparison with earlier runs."""
         comparison = self.compared(earlier)
-        verdict = "not measured then" if comparison is None else comparison.verdict
-        return f"{self.workload.title}, compared with earlier: {verdict}"
+        meters = [meter for name, meter in earlier if name == self._item_name]
+        if comparison is not None:
+            verdict = comparison.verdict
+        elif meters and self.typical.meter not in meters:
+            verdict = f"not comparable, because the baseline is of --meter {meters[0]}"
+        else:
+            verdict = "not measured then"
+        return f"{self.title}, compared with earlier: {verdict}"
+
+
+def _key(item: DataItem) -> tuple[tuple[str, str], ...]:
+    return tuple(item.labels.items())
+
+
+def _with_spread(
+    data: Mapping[str, float], rounds: list[Mapping[str, float]], *, each: bool
+) -> dict[str, float]:
+    """Add the mean and the standard deviation of each bucket; with ``each``, all averages too."""
+    result = dict(data)
+    for bucket in data:
+        values = [run[bucket] for run in rounds if bucket in run]
+        if len(values) > 1 and not bucket.endswith("Threshold"):
+            result |= {f"{bucket}Mean": fmean(values), f"{bucket}StdDev": stdev(values)}
+            if each:
+                result[bucket] = fmean(values)
+                result |= {f"{_ROUND}{number}": value for number, value in enumerate(values, 1)}
+    return result
 
 
 def read_earlier(file: Path) -> Earlier:
@@ -74,12 +158,16 @@ def read_earlier(file: Path) -> Earlier:
     """
     earlier: dict[tuple[str, str], tuple[float, ...]] = {}
     try:
-        for item in json.loads(file.read_bytes())["dataItems"]:
+        items = json.loads(file.read_bytes())["dataItems"]
+        has_several = len({item["labels"].get("scheduler") for item in items}) > 1
+        for item in items:
             labels, data = item["labels"], item["data"]
-            if labels["Metric"] == rate_metric(labels.get("meter", "")):
+            meter, metric = labels.get("meter", ""), labels["Metric"]
+            if metric in {rate_metric(meter), CPU_PER_POD}:
                 rounds = [float(data[key]) for key in data if key.startswith(_ROUND)]
-                rates = rounds or [float(data["Average"])]
-                earlier[labels["Name"], labels.get("meter", "")] = tuple(rates)
+                name = labels["Name"] + (f" {labels['scheduler']}" if has_several else "")
+                figure = metric if metric == CPU_PER_POD else meter
+                earlier[name, figure] = tuple(rounds or [float(data["Average"])])
     except (ValueError, KeyError, TypeError, AttributeError) as problem:
         raise BenchError(
             f"{file} is not what `kactors bench scheduler --json` writes: {problem!r}"

@@ -12,7 +12,7 @@ from kactors.bench.invariants import violations
 from kactors.bench.progress import Progress
 from kactors.bench.record import LIVE, Record
 from kactors.bench.settings import Settings
-from kactors.bench.thresholds import missed_thresholds
+from kactors.bench.thresholds import ALGORITHM, PER_CPU_SECOND, missed_thresholds, threshold_of
 
 #: New objects between two collections of the youngest, and so on; Python's own are 700, 10, 10.
 _THRESHOLDS: Final = (50_000, 20, 1000)
@@ -44,7 +44,7 @@ def _run_live(
 
 
 METERS: Final[Mapping[str, Callable[[Record, Progress, int, int, Settings], None]]] = {
-    "algorithm": _run_algorithm,
+    ALGORITHM: _run_algorithm,
     "end-to-end": _run_end_to_end,
     LIVE: _run_live,
 }
@@ -94,9 +94,15 @@ def run_workload(
         problems.append(str(problem))
     if record.complete and not (record.throughput and record.throughput.count):
         record.warnings.append("no pod was scheduled during the measurement, so it has no result")
-    if workload.threshold and not any(map(workload.selector.matches, record.items())):
+    threshold = threshold_of(workload, record.meter)
+    if workload.threshold and not threshold:
+        record.warnings.append(
+            "the threshold was not checked, because it is meant for a scheduler with an API "
+            f"server: use --meter live, or select the metric {PER_CPU_SECOND} for it"
+        )
+    elif threshold and not any(map(workload.selector.matches, record.items())):
         record.warnings.append(
             f"the threshold was not checked: there is no result for {workload.selector.metric}"
         )
-    missed = missed_thresholds(record.items(), workload.threshold, workload.selector)
+    missed = missed_thresholds(record.items(), threshold, workload.selector)
     return [*problems, *violations(record), *missed]

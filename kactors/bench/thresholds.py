@@ -4,12 +4,19 @@ Source: kubernetes test/integration/scheduler_perf/scheduler_perf.go (``applyThr
 """
 
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Self
+from typing import TYPE_CHECKING, Final, Self
 
 import attrs
 
 from kactors.bench.data_items import DataItem
 from kactors.bench.document import Part
+
+if TYPE_CHECKING:
+    from kactors.bench.config import Workload
+
+ALGORITHM: Final = "algorithm"
+#: Upstream has no such metric, so a threshold for it is one that was chosen for kactors.
+PER_CPU_SECOND: Final = "SchedulingThroughputPerCPUSecond"
 
 
 @attrs.frozen
@@ -57,6 +64,16 @@ class ThresholdSelector:
         )
 
 
+def threshold_of(workload: "Workload", meter: str) -> float | None:
+    """Return the threshold of a workload, unless it says nothing about a meter's results.
+
+    Upstream's metrics include an API server, which the meter ``algorithm`` does not have.
+    """
+    if meter == ALGORITHM and workload.selector.metric != PER_CPU_SECOND:
+        return None
+    return workload.threshold
+
+
 def missed_thresholds(
     items: Iterable[DataItem], threshold: float | None, selector: ThresholdSelector
 ) -> Iterator[str]:
@@ -74,5 +91,5 @@ def missed_thresholds(
             side = "below" if selector.expect_lower else "above"
             yield (
                 f"{name}: the {bucket} of {selector.metric} is {value:,.6g}, and has to be "
-                f"{side} {threshold:,.6g}"
+                f"{side} {threshold:,.10g}"
             )

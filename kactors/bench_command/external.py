@@ -7,18 +7,17 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+import attrs
+
 from kactors.bench.errors import BenchError
 from kactors.bench_command.options import BenchOptions
 
 if TYPE_CHECKING:
-    from rich.table import Table
-
     from kactors.api.objects import Object
     from kactors.bench.config import Workload
     from kactors.bench.external import ExternalScheduler
     from kactors.bench.live.kubeconfig import Kubeconfig
     from kactors.bench.live.target import LiveTarget
-    from kactors.bench.rounds import Earlier, Rounds
 
 
 def external_schedulers(
@@ -57,8 +56,10 @@ def _manifests(options: BenchOptions) -> tuple[Object, ...]:
     return objects
 
 
-def live_targets(options: BenchOptions, workloads: Sequence[Workload]) -> list[LiveTarget]:
-    """Return the target of each workload; ask before a cluster that kactors did not start is used.
+def live_targets(options: BenchOptions, workloads: Sequence[Workload]) -> list[list[LiveTarget]]:
+    """Return the targets of each workload, one for each executable.
+
+    Ask the user before a cluster that kactors did not start is used.
 
     Raises:
         BenchError: the kubeconfig or the scheduler is invalid, or options contradict each other.
@@ -69,10 +70,6 @@ def live_targets(options: BenchOptions, workloads: Sequence[Workload]) -> list[L
     from kactors.bench.live.target import LiveTarget
     from kactors.bench.process_usage import is_running
 
-    if len(options.schedulers) > 1:
-        raise BenchError(
-            "a live measurement takes one --scheduler: compare several with --json and --baseline"
-        )
     if options.scheduler_config is not None and not options.schedulers:
         raise BenchError(
             "a live cluster has its own configuration: --scheduler-config needs --scheduler there"
@@ -81,25 +78,33 @@ def live_targets(options: BenchOptions, workloads: Sequence[Workload]) -> list[L
         if not is_running(pid):
             raise BenchError(f"--pid: there is no process {pid} of this user")
     kubeconfig = None if options.kubeconfig is None else Kubeconfig.read(options.kubeconfig)
+    cluster = LiveTarget(
+        kubeconfig=kubeconfig,
+        scheduler_name=options.scheduler_name or DEFAULT_NAME,
+        manifests=_manifests(options),
+        pids=options.pids,
+        say=options.display.say,
+    )
     targets = []
     for workload in workloads:
-        scheduler = next(iter(external_schedulers(options, workload.scheduler_file)), None)
-        name = scheduler.scheduler_name if scheduler else options.scheduler_name or DEFAULT_NAME
-        targets.append(
-            LiveTarget(
-                kubeconfig=kubeconfig,
-                scheduler=scheduler,
-                scheduler_name=name,
-                manifests=scheduler.manifests if scheduler else _manifests(options),
-                pids=options.pids,
-                say=options.display.say,
+        schedulers = external_schedulers(options, workload.scheduler_file)
+        names = [scheduler.name for scheduler in schedulers]
+        if twice := next((name for name in names if names.count(name) > 1), None):
+            raise BenchError(
+                f"two schedulers are called {twice!r}: name one, as in --scheduler 'other=COMMAND'"
             )
+        targets.append(
+            [
+                attrs.evolve(cluster, scheduler=each, scheduler_name=each.scheduler_name)
+                for each in schedulers
+            ]
+            or [cluster]
         )
     if kubeconfig is not None:
         pods = max(workload.pods for workload in workloads)
         plan = f"create nodes without kubelets and {pods:,} or more pods, and remove them again"
         if options.schedulers:
-            plan += f", and run {options.schedulers[0]} with the same credentials"
+            plan += f", and run {' and '.join(options.schedulers)} with the same credentials"
         _ask(options, kubeconfig, plan)
         options.display.say(
             f"All new objects get the label {LABEL}. If this command is killed, remove them with:\n"
@@ -127,39 +132,3 @@ def _ask(options: BenchOptions, kubeconfig: Kubeconfig, plan: str) -> None:
     options.display.confirm(
         f"kactors did not start the cluster at {kubeconfig.server}. This command would {plan}."
     )
-
-
-def live_table(results: Sequence[Rounds], earlier: Earlier) -> Table:
-    """Return a table with one row for each workload of a live measurement."""
-    from rich.box import SIMPLE_HEAD
-    from rich.table import Table
-
-    table = Table(
-        title="pods scheduled per second (live)",
-        box=SIMPLE_HEAD,
-        padding=(0, 1, 0, 0),
-        caption_justify="left",
-    )
-    table.add_column("workload", overflow="fold")
-    for name in ("pods", "pods/s", "with\nEvents", "CPU s", "meter's\nCPU s", "p99\nwait s"):
-        table.add_column(name, justify="right")
-    notes = []
-    for result in results:
-        record = result.typical
-        if record.throughput is None or not record.throughput.count:
-            continue
-        table.add_row(
-            record.workload.title,
-            f"{record.throughput.count:,}",
-            f"{record.rate:,.0f}",
-            f"{record.rate_with_events:,.0f}" if record.rate_with_events else "-",
-            f"{record.cpu_seconds:,.1f}" if record.cpu_seconds else "-",
-            f"{record.meter_cpu_seconds:,.1f}" if record.meter_cpu_seconds else "-",
-            f"{record.waits.milliseconds()['Perc99'] / 1000:,.2f}",
-        )
-        if not record.cpu_seconds:
-            notes.append("For the CPU time, name the control plane's processes with --pid.")
-        if earlier:
-            notes.append(result.compared_in_words(earlier))
-    table.caption = "\n".join(dict.fromkeys(notes)) or None
-    return table

@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
+import textwrap
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 import attrs
 
 from kactors.bench.errors import BenchError
-from kactors.bench_command.external import live_table, live_targets
+from kactors.bench_command.external import live_targets
 from kactors.bench_command.options import NODES, PODS, UPSTREAM_FILTER, BenchOptions
 from kactors.safe_output import write_json, write_text
 
@@ -21,13 +22,17 @@ if TYPE_CHECKING:
     from kactors.bench.rounds import Earlier, Rounds
     from kactors.bench.settings import Settings
 
+#: Pipes and logs have 80 columns, in which a table has room for this many executables.
+_WIDTH: Final = 80
+_COLUMNS: Final = 3
+
 
 @attrs.define
 class _BenchResults:
     """The results so far.
 
     Attributes:
-        results: the results of each started workload.
+        results: the results of each started workload, for each executable.
         problems: descriptions of invalid results.
         complete: whether all workloads were completed.
     """
@@ -45,43 +50,41 @@ def measure_workloads(options: BenchOptions) -> bool:
     """
     from kactors.bench.data_items import as_data_items
     from kactors.bench.record import LIVE
-    from kactors.bench.rounds import read_earlier
+    from kactors.bench.rounds import Rounds, read_earlier
     from kactors.bench.settings import Settings
     from kactors.bench_command.report import draw_report
+    from kactors.bench_command.workload_figures import by_workload
 
     chosen = _chosen_workloads(options)
     if options.listed:
         return True
     settings = Settings() if options.meter == LIVE else options.settings()
     earlier = {} if options.baseline is None else read_earlier(options.baseline)
-    for workload in chosen:
-        counts = (
-            len(rates)
-            for (name, meter), rates in earlier.items()
-            if name.startswith(f"{workload.title}/") and meter == options.meter
-        )
-        options.require_rounds(workload.title, max(counts, default=0))
     if options.meter == LIVE:
-        all_settings = [Settings(target=target) for target in live_targets(options, chosen)]
+        all_settings = [
+            [Settings(target=target) for target in targets]
+            for targets in live_targets(options, chosen)
+        ]
     else:
-        all_settings = [settings] * len(chosen)
+        all_settings = [[settings]] * len(chosen)
         _name_gates(chosen, options)
+    for workload, contenders in zip(chosen, all_settings, strict=True):
+        for result in (Rounds(workload, scheduler=_scheduler_of(each)) for each in contenders):
+            options.require_rounds(result.title, len(result.before(earlier, options.meter)))
 
     def keep(session: _BenchResults) -> None:
         """Write the results so far, replacing earlier files."""
         if options.report is not None:
             write_text(draw_report(session.results, earlier, session.problems), options.report)
         if options.json_file is not None:
-            items = [item for result in session.results for item in result.items()]
+            groups = by_workload(session.results)
+            items = (item for group in groups for each in group for item in each.items(group[0]))
             write_json(as_data_items(items), options.json_file)
 
     session = _run(chosen, all_settings, options, keep=None if options.takes_stdout else keep)
     keep(session)
     if not options.takes_stdout:
-        table = live_table if options.meter == LIVE else _table
-        options.display.show(table(session.results, earlier))
-        if any(result.typical.profile is not None for result in session.results):
-            options.display.show(_plugin_table(session.results))
+        _show(session.results, earlier, options)
     failures = list(session.problems)
     if options.fail_on_regression and session.complete:
         failures += _regressions(session.results, earlier, options.tolerated_share)
@@ -97,8 +100,9 @@ def _chosen_workloads(options: BenchOptions) -> list[Workload]:
         if options.workload is not None or options.label_filter is not None or options.listed:
             raise BenchError("--workload, --label-filter and --list need --config FILE")
         workload = _workload(cluster, case or "basic", nodes, pods or PODS)
-        # The built-in thresholds are those of upstream's CI machines, not of the user's cluster.
-        return [attrs.evolve(workload, threshold=None) if options.meter == "live" else workload]
+        # The built-in thresholds are for an API server on upstream's CI machines.
+        keeps_threshold = options.meter == "end-to-end"
+        return [workload if keeps_threshold else attrs.evolve(workload, threshold=None)]
     if (nodes, pods, case, cluster) != (None, None, None, None):
         raise BenchError("--config cannot be combined with --nodes, --pods, --case or --cluster")
     entries = _choose(options.config, options.workload, options.label_filter, every=options.listed)
@@ -113,9 +117,11 @@ def _regressions(results: Sequence[Rounds], earlier: Earlier, tolerance: float) 
     for result in results:
         comparison = result.compared(earlier)
         if comparison is None:
-            yield f"{result.workload.title}: there is no throughput to compare with the baseline"
+            yield f"{result.title}: there is no throughput to compare with the baseline"
         elif comparison.differs and comparison.ratio < 1 - tolerance:
-            yield f"regression: {result.workload.title}: {comparison.verdict}"
+            yield f"regression: {result.title}: {comparison.verdict}"
+        if (change := result.cost_compared(earlier)) is not None and change.regressed(tolerance):
+            yield f"regression: {result.title}: {change}"
 
 
 def _workload(dump: Path | None, case: str, nodes: int | None, pods: int) -> Workload:
@@ -176,18 +182,14 @@ def _choose(
     return chosen
 
 
-def _listing(entries: Sequence[WorkloadEntry]) -> Table:
-    """Return a table of the workloads of a file."""
-    from rich.table import Table
-
-    table = Table()
-    for name in ("WORKLOAD", "LABELS"):
-        table.add_column(name, overflow="fold")
-    table.add_column("CI THRESHOLD", justify="right")
+def _listing(entries: Sequence[WorkloadEntry]) -> str:
+    """Return a line for each workload; a table would break names, which users copy."""
+    lines = []
     for workload in entries:
-        threshold = "" if workload.threshold is None else f"{workload.threshold:,.0f}"
-        table.add_row(workload.title, ", ".join(workload.labels), threshold)
-    return table
+        facts = [f"labels: {', '.join(workload.labels)}"] if workload.labels else []
+        facts += [f"threshold: {workload.threshold:,g}"] if workload.threshold else []
+        lines.append(workload.title + (f"  ({'; '.join(facts)})" if facts else ""))
+    return "\n".join(lines)
 
 
 def _name_gates(chosen: Sequence[Workload], options: BenchOptions) -> None:
@@ -201,7 +203,7 @@ def _name_gates(chosen: Sequence[Workload], options: BenchOptions) -> None:
 
 def _run(
     chosen: Sequence[Workload],
-    all_settings: Sequence[Settings],
+    all_settings: Sequence[Sequence[Settings]],
     options: BenchOptions,
     *,
     keep: Callable[[_BenchResults], None] | None,
@@ -213,24 +215,27 @@ def _run(
 
     session, rounds = _BenchResults(), options.rounds
     try:
-        for workload, settings in zip(chosen, all_settings, strict=True):
-            result = Rounds(workload)
-            session.results.append(result)
-            label = f"scheduling pods of {workload.title}"
-            with options.display.counting(label, workload.pods * rounds) as reach:
-                for number in range(rounds):
-                    record = Record(workload, options.meter)
-                    if number:
-                        record.baseline = result.records[0].baseline
+        for workload, contenders in zip(chosen, all_settings, strict=True):
+            results = [Rounds(workload, scheduler=_scheduler_of(each)) for each in contenders]
+            label, turns = f"scheduling pods of {workload.title}", _turns(len(results), rounds)
+            with options.display.counting(label, workload.pods * len(turns)) as reach:
+                for done, index in enumerate(turns):
+                    result, record = results[index], Record(workload, options.meter)
+                    if not result.records:
+                        session.results.append(result)
                     result.records.append(record)
-                    tell = partial(_update_progress, reach, number * workload.pods)
                     problems = run_workload(
-                        record, tell, seed=options.seed, masters=options.masters, settings=settings
+                        record,
+                        partial(_update_progress, reach, done * workload.pods),
+                        seed=options.seed,
+                        masters=options.masters,
+                        settings=contenders[index],
                     )
-                    session.problems += [f"{workload.title}: {problem}" for problem in problems]
-            warnings = (warning for record in result.records for warning in record.warnings)
-            for warning in dict.fromkeys(warnings):
-                options.display.say(f"warning: {workload.title}: {warning}")
+                    session.problems += [f"{result.title}: {problem}" for problem in problems]
+            for result in results:
+                warnings = (warning for record in result.records for warning in record.warnings)
+                for warning in dict.fromkeys(warnings):
+                    options.display.say(f"warning: {result.title}: {warning}")
             if keep is not None:
                 keep(session)
     except KeyboardInterrupt:
@@ -239,59 +244,70 @@ def _run(
     return session
 
 
+def _scheduler_of(settings: Settings) -> str:
+    """Return the name of the executable that is measured; empty if there is none."""
+    return settings.target.scheduler.name if settings.target and settings.target.scheduler else ""
+
+
+def _turns(contenders: int, rounds: int) -> list[int]:
+    """Return the order of the runs.
+
+    Every second round is reversed, so that neither going first nor a machine that gets slower
+    favours anyone.
+
+    Example:
+        >>> _turns(2, 4)
+        [0, 1, 1, 0, 0, 1, 1, 0]
+    """
+    order = range(contenders)
+    return [index for number in range(rounds) for index in order[:: -1 if number % 2 else 1]]
+
+
 def _update_progress(reach: Callable[[int], None], before: int, count: int) -> None:
     """Update the progress with the scheduled pods of this round."""
     reach(before + count)
 
 
-def _table(results: Sequence[Rounds], earlier: Earlier) -> Table:
-    """Return a table with one row for each workload; ratios use CPU time, which is more stable."""
+def _show(results: Sequence[Rounds], earlier: Earlier, options: BenchOptions) -> None:
+    """Print the figures of each workload below its name, and then what they mean."""
+    from kactors.bench_command import workload_figures as figures
+
+    show = options.display.show
+    for group in figures.by_workload(results):
+        if not any(result.measured for result in group):
+            show(f"{group[0].workload.title}: nothing was measured\n")
+            continue
+        show(_wrapped(figures.title(group)))
+        for start in range(0, len(group), _COLUMNS):
+            part = group[start : start + _COLUMNS]
+            show(_table(["", *(result.scheduler for result in part)], figures.rows(part)))
+        if (times := group[0].typical.profile) is not None:
+            rows = [
+                [f"{point}: {plugin}", f"{calls:,}", figures.duration([seconds])]
+                for point, plugin, calls, seconds in times.rows()
+            ]
+            show(_table(["time in plugins", "calls", "time"], rows))
+        if findings := list(figures.findings(group, earlier)):
+            show("\n".join(map(_wrapped, findings)) + "\n")
+    for text in figures.explanations(results):
+        show(_wrapped(text))
+
+
+def _wrapped(text: str) -> str:
+    indent = "    " if text.startswith(" ") else ""
+    return textwrap.fill(
+        text, _WIDTH, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False
+    )
+
+
+def _table(headings: Sequence[str], rows: Sequence[Sequence[str]]) -> Table:
+    """Return a table with labels in its first column, and numbers in the others."""
     from rich.box import SIMPLE_HEAD
     from rich.table import Table
 
-    # A row fits into 80 columns, which is what pipes and logs have.
-    meters = ", ".join(dict.fromkeys(result.typical.meter for result in results))
-    names = [result.typical.baseline.name for result in results if result.typical.baseline]
-    known = any(result.workload.threshold is not None for result in results)
-    table = Table(
-        title=f"pods scheduled per second ({meters})", box=SIMPLE_HEAD, padding=(0, 1, 0, 0)
-    )
-    table.add_column("workload", overflow="fold")
-    baseline_name = next(iter(names), "baseline")
-    for name in ("pods", "wall", "CPU", baseline_name, "ratio", *["CI threshold"] * known):
-        table.add_column(name, justify="right")
-    for result in results:
-        record = result.typical
-        throughput, baseline = record.throughput, record.baseline
-        if throughput is None or not throughput.count:
-            continue
-        threshold = record.workload.threshold
-        table.add_row(
-            record.workload.title,
-            f"{throughput.count:,}",
-            f"{throughput.buckets()['Average']:,.0f}",
-            f"{record.pods_per_cpu_second:,.0f}",
-            "" if baseline is None else f"{baseline.rate:,.0f}",
-            "" if baseline is None else f"{record.pods_per_cpu_second / baseline.rate:,.2f}",
-            *(["" if threshold is None else f"{threshold:,.0f}"] if known else ()),
-        )
-    if earlier:
-        table.caption_justify = "left"
-        table.caption = "\n".join(result.compared_in_words(earlier) for result in results)
-    return table
-
-
-def _plugin_table(results: Sequence[Rounds]) -> Table:
-    """Return a table of the time spent in each plugin, the slowest first."""
-    from rich.table import Table
-
-    table = Table(title="time in plugins")
-    for name in ("workload", "at", "plugin"):
-        table.add_column(name, overflow="fold")
-    for name in ("calls", "seconds"):
-        table.add_column(name, justify="right")
-    for result in results:
-        times = result.typical.profile
-        for point, plugin, calls, seconds in () if times is None else times.rows():
-            table.add_row(result.workload.title, point, plugin, f"{calls:,}", f"{seconds:,.3f}")
+    table = Table(box=SIMPLE_HEAD, padding=(0, 1, 0, 0), show_header=any(headings))
+    for column, name in enumerate(headings):
+        table.add_column(name, justify="right" if column else "left", overflow="fold")
+    for cells in rows:
+        table.add_row(*cells)
     return table

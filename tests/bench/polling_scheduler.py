@@ -5,18 +5,43 @@ import base64
 import json
 import os
 import ssl
+import threading  # noqa: TID251 - a user's program
 import time  # noqa: TID251 - a user's program
 import urllib.error
 import urllib.request
 from contextlib import suppress
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
+
+BOUND = []
+
+
+class Metrics(BaseHTTPRequestHandler):
+    """Claims that each binding has taken 3 ms."""
+
+    def do_GET(self):
+        name, count = "scheduler_scheduling_attempt_duration_seconds", len(BOUND)
+        buckets = {"0.002": 0, "0.004": count, "+Inf": count}
+        lines = [f'{name}_bucket{{result="scheduled",le="{le}"}} {n}' for le, n in buckets.items()]
+        lines.append(f'{name}_sum{{result="scheduled"}} {0.003 * count}')
+        self.send_response(200)
+        self.send_header("Content-Length", str(len(body := "\n".join(lines).encode())))
+        self.end_headers()
+        self.wfile.write(body)
 
 
 def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("--scheduler-name", default="default-scheduler")
     parser.add_argument("--exit", type=int)
+    if "WITH_METRICS" in os.environ:
+        parser.add_argument("--listen-address")
+        parser.add_argument("--enable-metrics")
     arguments = parser.parse_args()
+    if "WITH_METRICS" in os.environ:
+        host, _, port = arguments.listen_address.partition(":")
+        server = HTTPServer((host, int(port)), Metrics)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
     if arguments.exit:
         raise SystemExit(arguments.exit)
     config = json.loads(Path(os.environ["KUBECONFIG"]).read_text())
@@ -42,6 +67,7 @@ def main():
                 }
                 with suppress(urllib.error.HTTPError):
                     call(f"namespaces/{namespace}/pods/{name}/binding", binding)
+                    BOUND.append(name)
         time.sleep(1)
 
 

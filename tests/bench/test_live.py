@@ -18,6 +18,7 @@ from kactors.bench.record import Record
 from kactors.bench.run import run_workload
 from kactors.bench.settings import Settings
 from kactors.operators.scripted.live import LiveApi
+from kactors.runtime import sleep
 from tests.bench.test_external import POLLING
 from tests.cli.test_bench import run
 
@@ -143,6 +144,40 @@ def test_a_second_default_scheduler_is_refused(foreign):
     assert "would compete with it" in result.output
 
 
+def test_a_rival_without_a_lease_is_refused(plane, monkeypatch):
+    monkeypatch.setattr(live_run, "LEASES", "/apis/coordination.k8s.io/v1/namespaces/none/leases")
+
+    result = run(*SMALL, f"--kubeconfig={plane[0]}", f"--scheduler={POLLING}")
+
+    assert result.exit_code == 1
+    assert "takes pods with the schedulerName default-scheduler" in result.output
+
+
+def test_a_rival_that_is_late_shows_in_the_executables_own_count(plane, monkeypatch):
+    monkeypatch.setattr(live_run, "LEASES", "/apis/coordination.k8s.io/v1/namespaces/none/leases")
+    monkeypatch.setattr(live_run._LiveRun, "_check_for_rival", lambda *_: sleep(0))
+    idle = f"--scheduler=env WITH_METRICS=1 {POLLING} --scheduler-name=none"
+
+    result = run(*SMALL, f"--kubeconfig={plane[0]}", idle, "--scheduler-name=default-scheduler")
+
+    assert result.exit_code == 1
+    assert "has bound 4 of the 4 measured pods" in result.output
+
+
+def test_an_executables_own_figures_cover_only_the_measured_pods(plane):
+    polling = f"--scheduler=env WITH_METRICS=1 {POLLING} --scheduler-name=polling"
+
+    result = run(*SMALL, f"--kubeconfig={plane[0]}", f"--pid={plane[1]}", polling, "--json=-")
+
+    assert result.exit_code == 0, result.output
+    items = {
+        item["labels"]["Metric"]: item["data"] for item in json.loads(result.stdout)["dataItems"]
+    }
+    attempts = items["scheduler_scheduling_attempt_duration_seconds"]
+    assert (attempts["Count"], attempts["Average"]) == (4, pytest.approx(3))  # not the probe
+    assert set(items["CPUTime"]) == {"Scheduler", "ControlPlane", "Meter"}
+
+
 def test_an_executable_is_measured_on_a_new_control_plane_whatever_the_environment_says(
     plane, monkeypatch
 ):
@@ -154,6 +189,7 @@ def test_an_executable_is_measured_on_a_new_control_plane_whatever_the_environme
 
     assert result.exit_code == 0, result.output
     assert "only 0 Events were written for 4 pods" in result.output
+    assert "the scheduler's own latencies are unknown" in result.output
     assert contents(plane[0]) == before
 
 
@@ -199,7 +235,7 @@ def test_a_kubeconfig_that_cannot_be_followed_is_an_error(tmp_path, change, comp
         (("--scheduler-name=x",), "needs --scheduler or --kubeconfig"),
         (("--scheduler=x", "--meter=algorithm"), "cannot be combined with --meter algorithm"),
         (("--meter=live", "--profile"), "cannot be combined with a live measurement"),
-        (("--scheduler=x", "--scheduler=y"), "takes one --scheduler"),
+        (("--scheduler=true", "--scheduler=true"), "two schedulers are called 'true'"),
     ],
 )
 def test_options_without_effect_are_refused(options, complaint):
@@ -209,7 +245,7 @@ def test_options_without_effect_are_refused(options, complaint):
     assert complaint in result.output
 
 
-def test_a_built_in_case_has_no_threshold_in_a_live_measurement(monkeypatch):
+def test_a_built_in_case_has_its_threshold_only_end_to_end(monkeypatch):
     thresholds = []
 
     def note(record, *_, **__):
@@ -217,8 +253,8 @@ def test_a_built_in_case_has_no_threshold_in_a_live_measurement(monkeypatch):
         return []
 
     monkeypatch.setattr("kactors.bench.run.run_workload", note)
-    for meter in ("algorithm", "live"):
+    for meter in ("end-to-end", "algorithm", "live"):
         run("--nodes=5000", f"--meter={meter}")
 
     assert thresholds[0] > 0
-    assert thresholds[1] is None
+    assert thresholds[1:] == [None, None]

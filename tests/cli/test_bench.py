@@ -50,11 +50,12 @@ def test_the_json_is_perfdashs(meter: str) -> None:
     assert items[baseline]["data"]["Average"] > 0
 
 
-def test_the_table_has_a_row_for_each_workload() -> None:
+def test_the_text_names_the_workload_and_explains_its_figures() -> None:
     result = run("--nodes", "5", "--pods", "8")
 
     assert result.exit_code == 0, result.output
-    assert "plain form" in result.stdout
+    assert "SchedulingBasic/5Nodes_8Pods" in result.stdout
+    assert "The plain form is the same scheduler without numpy" in result.stdout
 
 
 def test_workloads_of_a_file_are_chosen(tmp_path: Path) -> None:
@@ -75,11 +76,34 @@ def test_workloads_of_a_file_are_chosen(tmp_path: Path) -> None:
     assert names("--label-filter", "-performance") == ["A/small/namespace-1"]
 
 
-def test_upstreams_threshold_is_in_the_data(tmp_path: Path) -> None:
-    """Beside what was measured."""
-    result = run("--config", str(written(tmp_path, CONFIG)), "--json", "-")
+def test_upstreams_threshold_is_in_the_data_of_a_whole_control_plane(tmp_path: Path) -> None:
+    config = str(written(tmp_path, CONFIG.replace("threshold: 100", "threshold: 100000000")))
 
-    assert json.loads(result.stdout)["dataItems"][0]["data"]["AverageThreshold"] == 100
+    result = run("--config", config, "--meter=end-to-end", "--json", "-")
+
+    assert result.exit_code == 1
+    assert json.loads(result.stdout)["dataItems"][0]["data"]["AverageThreshold"] == 100_000_000
+
+
+def test_the_algorithm_alone_is_never_put_beside_upstreams_threshold(tmp_path: Path) -> None:
+    config = str(written(tmp_path, CONFIG.replace("threshold: 100", "threshold: 987654321")))
+    data, page = tmp_path / "result.json", tmp_path / "page.html"
+
+    result = run("--config", config, f"--json={data}", f"--report={page}")
+
+    assert result.exit_code == 0, result.output
+    assert "the threshold was not checked" in result.stderr
+    assert "987654" not in (result.output + data.read_text() + page.read_text()).replace(",", "")
+
+
+def test_a_threshold_per_cpu_second_holds_for_the_algorithm_alone(tmp_path: Path) -> None:
+    selector = "{name: SchedulingThroughputPerCPUSecond, dataBucket: Average}"
+    own = f"threshold: 987654321, thresholdMetricSelector: {selector}"
+
+    result = run("--config", str(written(tmp_path, CONFIG.replace("threshold: 100", own))))
+
+    assert result.exit_code == 1
+    assert "has to be above 987,654,321" in result.stderr
 
 
 @pytest.mark.parametrize(

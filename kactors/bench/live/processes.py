@@ -16,6 +16,7 @@ from kactors.bench.errors import BenchError
 from kactors.bench.external import (
     REQUESTS_PER_SECOND,
     ExternalScheduler,
+    MetricsPort,
     environment_for,
     last_lines,
 )
@@ -85,11 +86,11 @@ def own_control_plane(data: Path, masters: int, *, with_scheduler: bool) -> Iter
 
 @contextmanager
 def scheduler_process(
-    scheduler: ExternalScheduler, kubeconfig: Path, folder: Path
+    scheduler: ExternalScheduler, kubeconfig: Path, folder: Path, metrics: MetricsPort | None
 ) -> Iterator[Child]:
     """Run another scheduler against the cluster of a kubeconfig; its files go into a folder."""
     config = folder / "scheduler.json"
     config.write_text(scheduler.config_text(str(kubeconfig)), encoding="utf-8")
-    command = scheduler.command(str(kubeconfig), str(config))
+    command = scheduler.command(str(kubeconfig), str(config), metrics)
     with _running(command, folder / "scheduler.log", environment_for(str(kubeconfig))) as child:
         yield child

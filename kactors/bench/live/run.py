@@ -19,15 +19,16 @@ from kactors.bench.adapting import PodAdapter, probe_objects
 from kactors.bench.clock import cpu_ns, wall_ns
 from kactors.bench.config import Workload
 from kactors.bench.errors import BenchError, Stuck, first_problem
-from kactors.bench.external import DEFAULT_NAME, takes_no_pods
+from kactors.bench.external import DEFAULT_NAME, ExternalScheduler, MetricsPort, takes_no_pods
 from kactors.bench.live.api import EVENTS, PODS, Api, Kind
 from kactors.bench.live.kubeconfig import Endpoint, Kubeconfig
+from kactors.bench.live.metrics import Reading, free_port, histograms_between, read_metrics
 from kactors.bench.live.owned import LABEL, LEASES, Creator, remove_labelled
 from kactors.bench.live.processes import Child, own_control_plane, scheduler_process
 from kactors.bench.live.target import LiveTarget
 from kactors.bench.pending_pods import Goal
 from kactors.bench.progress import Progress
-from kactors.bench.record import Record
+from kactors.bench.record import ATTEMPT_LATENCY, Record, SchedulerUsage
 from kactors.bench.steps import Steps, check_controllers
 from kactors.runtime import Event, current_host, move_on_after, open_nursery, sleep
 from kactors.transport.streams import network_of
@@ -42,6 +43,10 @@ _QUIET_POLLS: Final = 15
 #: The control plane is idle below this share of a core; it gets some seconds to become so.
 _IDLE_SHARE: Final = 0.2
 _IDLE_POLLS: Final = 20
+#: A scheduler of the cluster gets this long to take a pod; Volcano looks once a second.
+_RIVAL_SECONDS: Final = 2.5
+#: Linux reports CPU time in steps of 10 ms, which are 5% of this.
+_COARSE_SECONDS: Final = 0.2
 
 
 def run_live(record: Record, progress: Progress, target: LiveTarget, masters: int) -> None:
@@ -66,11 +71,8 @@ def run_live(record: Record, progress: Progress, target: LiveTarget, masters: in
             # In a loop of its own, so that it runs however the first one ends.
             stack.callback(_remove_run, kubeconfig, kinds, run, target)
 
-        def start_scheduler() -> Child | None:
-            scheduler = target.scheduler
-            if scheduler is None:
-                return None
-            return stack.enter_context(scheduler_process(scheduler, kubeconfig.file, folder))
+        def start_scheduler(scheduler: ExternalScheduler, port: MetricsPort | None) -> Child:
+            return stack.enter_context(scheduler_process(scheduler, kubeconfig.file, folder, port))
 
         live = _LiveRun(record, progress, attrs.evolve(target, pids=tuple(pids)), run)
         _with_api(endpoint, lambda api: live.run(api, kinds, start_scheduler))
@@ -138,9 +140,16 @@ class _LiveRun(Steps):
         self._nodes: dict[str, Object] = {}
         self._pids = set(target.pids)
         self._events_before = self._meter_began_ns = 0
+        self._scheduler_pids: set[int] = set()
+        self._scheduler_began = 0.0
+        self._metrics_port: MetricsPort | None = None
+        self._metrics_before: Reading | None = None
 
     async def run(
-        self, api: Api, kinds: dict[Kind, None], start_scheduler: Callable[[], Child | None]
+        self,
+        api: Api,
+        kinds: dict[Kind, None],
+        start_scheduler: Callable[[ExternalScheduler, MetricsPort | None], Child],
     ) -> None:
         """Prepare the cluster, and execute all operations of the workload."""
         target = self._target
@@ -150,13 +159,24 @@ class _LiveRun(Steps):
         first = ("CustomResourceDefinition", "Namespace")
         for obj in sorted(target.manifests, key=lambda obj: obj["kind"] not in first):
             await self._creator.ensure(obj)
-        child = start_scheduler()
+        node, pod = probe_objects(f"kactors-bench-{self._run}")
+        await self._creator.create(node)
+        await self._creator.create(pod)
+        child = None
+        if target.scheduler is not None:
+            if target.kubeconfig is not None:
+                await self._check_for_rival(pod)
+            self._metrics_port = target.scheduler.metrics_port(free_port())
+            child = start_scheduler(target.scheduler, self._metrics_port)
         async with open_nursery() as nursery:
             if child is not None:
-                self._pids.add(child.process.pid)
                 nursery.start_soon(self._guard, child)
-            await self._await_first_binding(child)
-            self._pids = process_usage.with_descendants(self._pids)
+            await self._await_first_binding(pod, child)
+            await self._creator.delete(pod)
+            await self._creator.delete(node)
+            if child is not None:
+                self._scheduler_pids = process_usage.with_descendants([child.process.pid])
+            self._pids = process_usage.with_descendants(self._pids) | self._scheduler_pids
             listed = Event()
             selector = f"{LABEL}={self._run}"
             nursery.start_soon(
@@ -177,15 +197,28 @@ class _LiveRun(Steps):
             and target.scheduler_name == DEFAULT_NAME
             and await self._api.get(f"{LEASES}/kube-scheduler")
         ):
-            raise BenchError(
-                f"the cluster has a scheduler, and {target.scheduler.name} would compete with it "
-                "for all pods: give its profile another schedulerName"
-            )
+            raise self._rival("holds the Lease kube-scheduler")
         if await self._creator.look_at_cluster():
             self._record.warnings.append(
                 "the cluster has other nodes, pods or controllers, so the measured pods got a node "
                 "selector and tolerations, which take the scheduler some time"
             )
+
+    async def _check_for_rival(self, probe: Object) -> None:
+        """Refuse a cluster in which the probe is scheduled before the executable has started."""
+        with move_on_after(_RIVAL_SECONDS):
+            while not (field(probe, "spec", "nodeName") or get_condition(probe, "PodScheduled")):
+                await self._creator.open_queue()
+                await sleep(_POLL_SECONDS)
+                probe = await self._api.get(PODS.path_of(probe)) or probe
+            raise self._rival(f"takes pods with the schedulerName {self._target.scheduler_name}")
+
+    def _rival(self, evidence: str) -> BenchError:
+        assert self._target.scheduler is not None, "only an executable can have a rival"
+        return BenchError(
+            f"the cluster has a scheduler that {evidence}, and {self._target.scheduler.name} would "
+            "compete with it: give its profile another schedulerName"
+        )
 
     async def _guard(self, child: Child) -> None:
         """End the run when the scheduler's process ends."""
@@ -194,11 +227,8 @@ class _LiveRun(Steps):
         assert self._target.scheduler is not None, "only another scheduler has a process"
         raise self._target.scheduler.ended(status, child.output)
 
-    async def _await_first_binding(self, child: Child | None) -> None:
+    async def _await_first_binding(self, pod: Object, child: Child | None) -> None:
         """Wait until a pod that is not part of the workload has a node."""
-        node, pod = probe_objects(f"kactors-bench-{self._run}")
-        await self._creator.create(node)
-        await self._creator.create(pod)
         with move_on_after(_PATIENCE):
             while not field(pod, "spec", "nodeName"):
                 await self._creator.open_queue()
@@ -207,8 +237,6 @@ class _LiveRun(Steps):
         if not field(pod, "spec", "nodeName"):
             output = "" if child is None else child.output
             raise takes_no_pods(self._target.scheduler_name, _PATIENCE, pod, output)
-        await self._creator.delete(pod)
-        await self._creator.delete(node)
 
     async def _store(self, obj: Object) -> None:
         await self._creator.create(obj)
@@ -251,7 +279,48 @@ class _LiveRun(Steps):
             if self._cpu_seconds() - before < 5 * _POLL_SECONDS * _IDLE_SHARE:
                 break
         self._events_before = await self._count_events()
+        self._metrics_before = await self._read_metrics()
+        self._scheduler_began = process_usage.cpu_seconds(self._scheduler_pids)
         self._meter_began_ns = cpu_ns()
+
+    async def _read_metrics(self) -> Reading | None:
+        """Return the executable's histograms; warn if there are none."""
+        scheduler, port = self._target.scheduler, self._metrics_port
+        if scheduler is None:
+            return None
+        reason = "its flags do not let it serve /metrics on 127.0.0.1"
+        if port is not None:
+            try:
+                reading = await read_metrics(port)
+            except BenchError as problem:
+                reason = str(problem)
+            else:
+                if reading[0]:
+                    return reading
+                reason = "/metrics has no histograms that begin with scheduler_ or volcano_"
+        self._record.warnings.append(f"the scheduler's own latencies are unknown: {reason}")
+        return None
+
+    async def _record_scheduler(self, cpu_seconds: float, pods: int) -> None:
+        """Record the executable's share of the measurement.
+
+        Raises:
+            BenchError: another scheduler has bound some of the pods.
+        """
+        memory = process_usage.peak_memory(self._scheduler_pids)
+        before = self._metrics_before
+        after = before and await self._read_metrics()
+        histograms = histograms_between(before, after) if before and after else {}
+        self._record.scheduler = SchedulerUsage(cpu_seconds, memory, histograms)
+        if cpu_seconds < _COARSE_SECONDS:
+            self._record.warnings.append(
+                f"the scheduler has used less than {_COARSE_SECONDS:g} s of CPU time, which is too "
+                "little to measure well: use more pods"
+            )
+        if self._target.kubeconfig is not None and after and ATTEMPT_LATENCY in after[0]:
+            own = histograms[ATTEMPT_LATENCY].count if ATTEMPT_LATENCY in histograms else 0
+            if own < pods:
+                raise self._rival(f"has bound {pods - own:,} of the {pods:,} measured pods")
 
     async def _stop(self) -> None:
         """Stop the clocks at the last Event, since a scheduler may put off writing them."""
@@ -259,11 +328,12 @@ class _LiveRun(Steps):
         if throughput is None:
             return
         record.meter_cpu_seconds = (cpu_ns() - self._meter_began_ns) / 1e9
-        count, quiet, ended_ns, ended_cpu = -1, 0, 0, 0.0
+        count, quiet, ended_ns, ended_cpu, ended_own = -1, 0, 0, 0.0, 0.0
         while quiet < _QUIET_POLLS:
             now_ns, now_cpu, quiet = wall_ns(), self._cpu_seconds(), quiet + 1
+            now_own = process_usage.cpu_seconds(self._scheduler_pids)
             if (latest := await self._count_events() - self._events_before) > count:
-                count, quiet, ended_ns, ended_cpu = latest, 0, now_ns, now_cpu
+                count, quiet, ended_ns, ended_cpu, ended_own = latest, 0, now_ns, now_cpu, now_own
             await sleep(_POLL_SECONDS)
         self._record_cpu_time(ended_cpu)
         record.events = count
@@ -272,3 +342,5 @@ class _LiveRun(Steps):
             record.warnings.append(
                 f"only {count:,} Events were written for {throughput.count:,} pods"
             )
+        if self._target.scheduler is not None:
+            await self._record_scheduler(ended_own - self._scheduler_began, throughput.count)
