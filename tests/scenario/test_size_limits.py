@@ -6,7 +6,7 @@ from kactors.api.formats import FORMATS
 from kactors.bench.cases import workload_of
 from kactors.bench.traces import cells
 from kactors.bench.traces.events import Notes
-from kactors.bench.traces.table import read_table
+from kactors.bench.traces.loading import read_events
 from kactors.cluster.topology import NodePool, Topology
 from kactors.errors import KactorsError
 from kactors.resilience.intake import take_in
@@ -119,10 +119,11 @@ def test_an_absurd_benchmark_is_refused():
         workload_of("basic", 100_000, 3 * MILLION)
 
 
-def test_a_long_invalid_cell_is_refused_with_a_short_message():
-    lines = ["name,arrival,duration,cpu\n", f"a,0,1,{'1' * 100_000}!\n"]
+def test_a_long_invalid_cell_is_refused_with_a_short_message(tmp_path):
+    file = tmp_path / "jobs.csv"
+    file.write_text(f"name,arrival,duration,cpu\na,0,1,{'1' * 100_000}!\n")
     with pytest.raises(KactorsError, match=r"jobs.csv:2: column cpu.*write it as") as caught:
-        list(read_table(lines, "jobs.csv", Notes("jobs.csv"), {}))
+        list(read_events(file, Notes("jobs.csv"), {}))
     assert len(str(caught.value)) < 1000
 
 

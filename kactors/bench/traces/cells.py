@@ -90,7 +90,13 @@ def integer(text: str, lowest: int, highest: int) -> int:
     return int(value)
 
 
-def _bounded(value: Decimal, text: str) -> Decimal:
+def priority(text: str) -> int:
+    """Return a priority, which has 32 bits."""
+    return integer(text, -(2**31), 2**31 - 1)
+
+
+def bounded(value: Decimal, text: str) -> Decimal:
+    """Return a time or an amount that is possible; ``text`` stands for it in errors."""
     if value < 0:
         raise ValueError(f"{text!r} is negative")
     if value >= _LARGEST:
@@ -98,13 +104,13 @@ def _bounded(value: Decimal, text: str) -> Decimal:
     return value
 
 
-def duration(text: str, unit_ns: int = SECOND) -> int:
+def duration(text: str, unit_ns: Decimal | int = SECOND) -> int:
     """Return the nanoseconds of a number of units, of ``1h30m``, or of ``01:30:00``."""
     if _PLAIN.fullmatch(text):
-        return round(_bounded(Decimal(text) * unit_ns, text))
+        return round(bounded(Decimal(text) * unit_ns, text))
     if (seconds := parse_seconds(text, signed=True)) is None:
         raise ValueError(f"{text!r} is not a duration: write {DURATION_EXAMPLES}")
-    return round(_bounded(Decimal(repr(seconds)) * SECOND, text))
+    return round(bounded(Decimal(repr(seconds)) * SECOND, text))
 
 
 def is_date(text: str) -> bool:
@@ -124,7 +130,7 @@ def _iso_date(text: str) -> str:
     return f"{year}-{month:0>2}-{day:0>2}{re.sub(r'^ ([0-9]):', _PADDED_HOUR, time)}"
 
 
-def moment(text: str, unit_ns: int = SECOND) -> int:
+def moment(text: str, unit_ns: Decimal | int = SECOND) -> int:
     """Return the nanoseconds of a time: a date, in UTC by default, or a `duration`."""
     try:
         if not is_date(text):
@@ -179,7 +185,7 @@ def amount(text: str, resource: str, unit: Decimal | int | None = None) -> Decim
         example = "512Mi or 4Gi" if is_in_bytes(resource) else "2 or 500m"
         raise ValueError(f"{text!r} is not an amount of {resource}: write it as {example}")
     assert parts is not None, "a text without a number has no known suffix"
-    value = _bounded(Decimal(parts[1]) * factor, text)
+    value = bounded(Decimal(parts[1]) * factor, text)
     if is_in_bytes(resource) and suffix in {"", "m"} and unit is None and 0 < value < MIB:
         raise ValueError(
             f"{text!r} would be {value:f} bytes: add a unit, as in {parts[1]}Mi or {parts[1]}Gi"

@@ -19,6 +19,8 @@ SECOND: Final = 1_000_000_000
 START: Final = -(2**62)
 #: The `gang_size` of a pod whose gang consists of all pods of the trace that name it.
 WHOLE_GANG: Final = -1
+#: The `gang_size` of a job that becomes a gang if it is too large for one node.
+DIVISIBLE: Final = -2
 #: The note on pods that have a `PodArrival.gpu_share`.
 ROUNDED_UP: Final = (
     f"a share of one {GPU} counts as a whole one, as Kubernetes allocates no less; "

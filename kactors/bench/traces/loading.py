@@ -1,6 +1,5 @@
-"""Loads a trace from files, whose formats are recognized by their content."""
+"""Loads a trace from files, checks it as a whole, and sorts its events."""
 
-import io
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -14,57 +13,41 @@ import attrs
 from kactors.api.objects import Object
 from kactors.bench.progress import Progress, silent
 from kactors.bench.traces.events import (
+    DIVISIBLE,
     START,
     WHOLE_GANG,
+    Amounts,
     Event,
     NodeChange,
     Notes,
+    PodArrival,
     Trace,
     TraceError,
     gang_of,
     initial_nodes,
 )
-from kactors.bench.traces.files import open_source
-from kactors.bench.traces.recording import Recording, json_values
-from kactors.bench.traces.simkube import SimKubeTrace, is_packed_trace, unpacked_parts
+from kactors.bench.traces.formats import Formats
+from kactors.bench.traces.jobs import amounts_of, divided
+from kactors.bench.traces.reading import Reading
 from kactors.bench.traces.spool import Spool
-from kactors.bench.traces.table import read_table
 from kactors.scheduler.node_info import NodeFacts
 from kactors.scheduler.requirements import requirements_of
-from kactors.scheduler.resources import Resources, is_extended
+from kactors.scheduler.resources import is_extended
 
 _TURN: Final = 1024
 
 
-def read_events(file: Path, notes: Notes, priorities: Mapping[str, int]) -> Iterator[Event]:
+def read_events(
+    file: Path, notes: Notes, priorities: Mapping[str, int], formats: Formats | None = None
+) -> Iterator[Event]:
     """Yield the events of a file, in any order.
 
     Raises:
         TraceError: the file cannot be read, or is invalid.
     """
-    with open_source(file) as source:
-        name = str(file)
-        start = source.head.decode(source.encoding, "replace").lstrip()
-        if is_packed_trace(source.head):
-            yield from SimKubeTrace(name, notes).events(unpacked_parts(io.BufferedReader(source)))
-        elif not start:
-            raise TraceError(f"{file}: the file is empty")
-        elif start.startswith(("{", "[")):
-            values = json_values(source.text(), name, notes)
-            first = next(values, None)
-            if first is None:
-                raise TraceError(f"{file}:1: the first JSON value is invalid or cut off")
-            if isinstance(first[1], dict) and "events" in first[1]:
-                parts = sorted(first[1].items(), key=lambda part: part[0] == "events")
-                yield from SimKubeTrace(name, notes).events(parts)
-            else:
-                yield from Recording(name, notes).events(chain([first], values))
-        elif start.startswith(("apiVersion:", "---")):
-            raise TraceError(
-                f"{file}: this is YAML: record with `-o json`, or give a dump with --cluster"
-            )
-        else:
-            yield from read_table(source.text(), name, notes, priorities)
+    with Reading(formats or Formats(), priorities) as reading:
+        yield from reading.events(file, notes)
+        yield from reading.rest()
 
 
 @attrs.define
@@ -75,6 +58,8 @@ class Census:
         first_ns, last_ns: the arrival of the first pod, and the time of the last event.
         requested, offered: the resources that any pod requests, and that any node has.
         gangs: the number of pods in the gangs whose size is not given.
+        sizes: the number of nodes with each capacity.
+        most_requested, most_offered: the largest amount of one pod, and of one node.
     """
 
     pods: int = 0
@@ -85,19 +70,24 @@ class Census:
     offered: set[str] = attrs.field(factory=set)
     has_gangs: bool = False
     gangs: Counter[tuple[str, str]] = attrs.field(factory=Counter)
+    sizes: Counter[Amounts] = attrs.field(factory=Counter)
+    most_requested: Counter[str] = attrs.field(factory=Counter)
+    most_offered: Counter[str] = attrs.field(factory=Counter)
 
     def count(self, event: Event) -> None:
         """Add an event."""
         self.last_ns = max(self.last_ns, event.at_ns)
         if isinstance(event, NodeChange):
             if event.node is not None:
+                capacity = amounts_of(NodeFacts.of(event.node).allocatable)
+                self.sizes[capacity] += event.name not in self.nodes
                 self.nodes.add(event.name)
-                self.offered.update(_names(NodeFacts.of(event.node).allocatable))
+                _raise(capacity, self.offered, self.most_offered)
             return
         self.pods += 1
         self.first_ns = min(self.first_ns, event.at_ns)
         needs = requirements_of(event.pod["spec"], event.pod["metadata"]["namespace"])
-        self.requested.update(_names(needs.requests))
+        _raise(amounts_of(needs.requests), self.requested, self.most_requested)
         self.has_gangs |= bool(event.gang_size)
         if event.gang_size == WHOLE_GANG:
             self.gangs[gang_of(event.pod)] += 1
@@ -112,12 +102,19 @@ class Census:
         return [
             f"pods request {name}, which no node has, so they are never scheduled"
             for name in sorted(self.requested - self.offered)
+        ] + [
+            f"some pods request more {name} than any node has, so they are never scheduled: use "
+            "larger nodes, or mark the totals of jobs as in --column gpu=COLUMN:per-job"
+            for name, most in sorted(self.most_offered.items())
+            if self.most_requested[name] > most
         ]
 
 
-def _names(amounts: Resources) -> Iterator[str]:
-    yield from filter(amounts.get, ("cpu", "memory", "ephemeral-storage"))
-    yield from amounts.scalars
+def _raise(amounts: Amounts, names: set[str], most: Counter[str]) -> None:
+    for name, amount in amounts:
+        if amount > most[name]:
+            names.add(name)
+            most[name] = amount
 
 
 @contextmanager
@@ -129,6 +126,8 @@ def load_trace(
     pods: int | None = None,
     speedup: float = 1.0,
     progress: Progress = silent,
+    trace_format: str | None = None,
+    columns: Sequence[str] = (),
 ) -> Iterator[Trace]:
     """Read and check all files, and yield their events as one trace, which begins with a pod.
 
@@ -138,22 +137,24 @@ def load_trace(
         pods: the number of pods after which the trace ends; None for all.
         speedup: the factor by which events follow each other faster; pods run as long as before.
         progress: called now and then with the number of pods that were read.
+        trace_format: the name of a built-in format, or the path of a file that maps columns.
+        columns: the meanings of columns, such as ``cpu=req_cpu:millicores``.
 
     Raises:
-        TraceError: a file is invalid, or there are no pods or no nodes.
+        TraceError: a file or a mapping is invalid, there are no nodes, or no pod requests anything.
     """
     by_name = {name.lower(): value for name, value in (priorities or {}).items()}
     notes = [Notes(str(file)) for file in files]
     census = Census()
     with TemporaryFile(prefix="kactors-trace-") as scratch:
         spool = Spool(scratch)
-        readers = (read_events(*pair, by_name) for pair in zip(files, notes, strict=True))
         try:
-            for event in chain(initial_nodes(nodes), chain.from_iterable(readers)):
-                spool.add(event)
-                census.count(event)
-                if not census.pods % _TURN:
-                    progress(census.pods)
+            with Reading(Formats(trace_format, columns), by_name) as reading:
+                readers = map(reading.events, files, notes)
+                events = chain(initial_nodes(nodes), chain.from_iterable(readers), reading.rest())
+                for event in _with_divided_jobs(events, reading, census, progress):
+                    spool.add(event)
+                    census.count(event)
             spool.flush()
         except OSError as problem:
             raise TraceError(
@@ -164,6 +165,11 @@ def load_trace(
         title = " + ".join(file.name for file in files)
         if not census.pods:
             raise TraceError(f"{title}: there are no pods: add a file with pods, or use --generate")
+        if not census.requested:
+            raise TraceError(
+                f"{title}: no pod requests anything, so every scheduler would look the same: add "
+                "requests, or name their column, as in --column cpu=COLUMN"
+            )
         if not census.nodes:
             raise TraceError(
                 f"{title}: there are no nodes: add a list of nodes with another --trace, or use "
@@ -182,6 +188,27 @@ def load_trace(
             notes=(*chain.from_iterable(notes), *census.notes()),
             formats=tuple(zip(map(str, files), (note.format for note in notes), strict=True)),
         )
+
+
+def _with_divided_jobs(
+    events: Iterable[Event], reading: Reading, census: Census, progress: Progress
+) -> Iterator[Event]:
+    """Yield the events; jobs that may be divided come last, when the census has all nodes."""
+    pods = 0
+    with TemporaryFile(prefix="kactors-trace-") as scratch:
+        jobs = Spool(scratch)
+        for event in events:
+            pods += isinstance(event, PodArrival)
+            if not pods % _TURN:
+                progress(pods)
+            if isinstance(event, PodArrival) and event.gang_size == DIVISIBLE:
+                jobs.add(event)
+            else:
+                yield event
+        if not census.nodes:
+            yield from initial_nodes(reading.spare_nodes())
+        jobs.flush()
+        yield from divided((job for job in jobs if isinstance(job, PodArrival)), census.sizes)
 
 
 def _adjusted(

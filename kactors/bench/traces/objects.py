@@ -24,6 +24,15 @@ _SPEC_FIELDS: Final = (
 _CONTAINER_FIELDS: Final = ("name", "image", "ports", "resources", "restartPolicy")
 
 
+def cause_of(problem: Exception) -> str:
+    """Return in words why an object could not be parsed."""
+    if isinstance(problem, KeyError):
+        return f"the field {problem} is missing"
+    if isinstance(problem, AttributeError | TypeError):
+        return f"a field has the wrong type ({problem})"
+    return str(problem) or "it ends too early"
+
+
 def belongs_to_node(pod: Object) -> bool:
     """Return whether a pod is static or a DaemonSet's, so that no policy chooses its node."""
     owner = owner_of_controller(pod)

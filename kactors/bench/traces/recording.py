@@ -22,7 +22,14 @@ from kactors.bench.traces.events import (
     PodArrival,
     TraceError,
 )
-from kactors.bench.traces.objects import MALFORMED, belongs_to_node, replayed_node, replayed_pod
+from kactors.bench.traces.objects import (
+    MALFORMED,
+    belongs_to_node,
+    cause_of,
+    replayed_node,
+    replayed_pod,
+)
+from kactors.bench.traces.refusals import KNOWN_FORMATS
 from kactors.errors import KactorsError
 
 _CHUNK: Final = 1 << 20
@@ -69,6 +76,14 @@ def json_values(stream: IO[str], file: str, notes: Notes) -> Iterator[tuple[int,
         position = end
 
 
+def is_recorded(value: Any) -> bool:
+    """Return whether a JSON value is a Kubernetes object, a watch event, or a list of them."""
+    if isinstance(value, list):
+        return not value or (isinstance(value[0], dict) and is_recorded(value[0]))
+    keys = value.keys() if isinstance(value, dict) else set()
+    return bool(keys & {"kind", "apiVersion"} or keys >= {"type", "object"} or "items" in keys)
+
+
 @attrs.define
 class _Pod:
     """A pod of the recording that has not ended yet."""
@@ -111,7 +126,7 @@ class Recording:
             except (KactorsError, *MALFORMED) as problem:
                 raise TraceError(
                     f"{self._file}:{line}: this is not a valid Kubernetes object or watch event: "
-                    f"{type(problem).__name__}: {problem}"
+                    f"{cause_of(problem)}. {KNOWN_FORMATS}"
                 ) from problem
         for pod in self._pods.values():
             self._notes.add("a pod has not ended in the recording, and runs until the end")

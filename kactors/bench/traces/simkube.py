@@ -14,7 +14,7 @@ import msgpack
 
 from kactors.api.objects import Object, field
 from kactors.bench.traces.events import SECOND, Notes, PodArrival, TraceError
-from kactors.bench.traces.objects import MALFORMED, replayed_pod
+from kactors.bench.traces.objects import MALFORMED, cause_of, replayed_pod
 from kactors.errors import KactorsError
 
 _VERSION: Final = 2
@@ -97,7 +97,7 @@ class SimKubeTrace:
         except (KactorsError, msgpack.UnpackException, *MALFORMED) as problem:
             raise TraceError(
                 f"{self._file}: this SimKube trace is damaged or cut off at {self._place}: "
-                f"{type(problem).__name__}: {problem}"
+                f"{cause_of(problem)}"
             ) from problem
 
     def _of_event(self, event: Object) -> Iterator[PodArrival]:

@@ -1,7 +1,7 @@
-"""Sorts events by time in a temporary file, so that a trace need not fit into memory."""
+"""Sorts records and events in a temporary file, so that a trace need not fit into memory."""
 
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from heapq import merge
 from operator import itemgetter
 from typing import IO, Any, Final
@@ -13,32 +13,31 @@ from kactors.bench.traces.events import Event, NodeChange, PodArrival
 _READ_BYTES: Final = 1 << 14
 
 
-class Spool:
-    """Events in any order, which can be read in the order of their times, any number of times.
+class SortedRecords:
+    """Records in any order, which can be read sorted by their first two values, repeatedly.
 
-    At equal times nodes come before pods; otherwise the order of `add` is kept.
+    Where those are equal, the order of `add` is kept.
 
     Args:
-        file: an empty file to keep the events in.
+        file: an empty file to keep the records in.
     """
 
-    #: The number of events that are sorted in memory.
-    RUN_EVENTS = 20_000
+    #: The number of records that are sorted in memory.
+    RUN_RECORDS = 20_000
 
     def __init__(self, file: IO[bytes]) -> None:
         self._file = file
-        self._unsorted: list[tuple[int, bool, bytes]] = []
+        self._unsorted: list[tuple[Any, Any, bytes]] = []
         self._runs: list[tuple[int, int]] = []
 
-    def add(self, event: Event) -> None:
-        """Add an event."""
-        is_pod = isinstance(event, PodArrival)
-        self._unsorted.append((event.at_ns, is_pod, msgpack.packb((event[0], is_pod, *event[1:]))))
-        if len(self._unsorted) >= self.RUN_EVENTS:
+    def add(self, record: Sequence[Any]) -> None:
+        """Add a record."""
+        self._unsorted.append((record[0], record[1], msgpack.packb(record)))
+        if len(self._unsorted) >= self.RUN_RECORDS:
             self.flush()
 
     def flush(self) -> None:
-        """Write the events that were added; this must precede the reading."""
+        """Write the records that were added; this must precede the reading."""
         start = self._file.tell()
         self._unsorted.sort(key=itemgetter(0, 1))
         self._file.writelines(packed for *_, packed in self._unsorted)
@@ -46,13 +45,27 @@ class Spool:
         self._runs.append((start, self._file.tell()))
         self._unsorted = []
 
-    def __iter__(self) -> Iterator[Event]:
-        runs = [self._read(start, end) for start, end in self._runs]
-        for at_ns, is_pod, *rest in merge(*runs, key=itemgetter(0, 1)):
-            yield PodArrival(at_ns, *rest) if is_pod else NodeChange(at_ns, *rest)
+    def __iter__(self) -> Iterator[Any]:
+        return merge(*(self._read(start, end) for start, end in self._runs), key=itemgetter(0, 1))
 
     def _read(self, start: int, end: int) -> Iterator[Any]:
         unpacker = msgpack.Unpacker(read_size=_READ_BYTES, strict_map_key=False)
         for offset in range(start, end, _READ_BYTES):
             unpacker.feed(os.pread(self._file.fileno(), min(_READ_BYTES, end - offset), offset))
             yield from unpacker
+
+
+class Spool:
+    """Events in any order, which can be read in the order of their times, with nodes first."""
+
+    def __init__(self, file: IO[bytes]) -> None:
+        self._records = SortedRecords(file)
+        self.flush = self._records.flush
+
+    def add(self, event: Event) -> None:
+        """Add an event."""
+        self._records.add((event[0], isinstance(event, PodArrival), *event[1:]))
+
+    def __iter__(self) -> Iterator[Event]:
+        for at_ns, is_pod, *rest in self._records:
+            yield PodArrival(at_ns, *rest) if is_pod else NodeChange(at_ns, *rest)

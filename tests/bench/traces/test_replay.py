@@ -99,7 +99,7 @@ def test_nodes_are_added_cordoned_and_removed(tmp_path):
 
 def test_a_change_of_an_unknown_node_is_an_error(tmp_path):
     with pytest.raises(TraceError, match="remove the node x, which does not exist"):
-        replayed(tmp_path, "arrival,event,name\n0,pod,p\n5,remove-node,x\n")
+        replayed(tmp_path, "arrival,event,name,cpu\n0,pod,p,1\n5,remove-node,x,\n")
 
 
 def test_pods_that_never_fit_are_counted_and_explained(tmp_path):
@@ -147,7 +147,7 @@ def test_a_pod_that_a_plugin_rejects_without_events_is_tried_again(tmp_path):
         def filter(self, _state, _pod, node, /):
             return Status(Code.UNSCHEDULABLE, ("taken",)) if node.pods else None
 
-    result = replayed(tmp_path, "arrival,duration\n0,10\n0,10\n", policy=with_plugin(Alone))
+    result = replayed(tmp_path, "duration,cpu\n10,1\n10,1\n", policy=with_plugin(Alone))
 
     assert result["pods"]["finished"] == 2
 

@@ -13,7 +13,7 @@ import zstandard
 
 from kactors.bench.traces.events import ROUNDED_UP, PodArrival, TraceError
 from kactors.bench.traces.loading import load_trace
-from kactors.bench.traces.spool import Spool
+from kactors.bench.traces.spool import SortedRecords
 from kactors.runtime.random import stream
 from tests.bench.traces.helpers import NODE, read, replayed, written
 
@@ -84,7 +84,7 @@ def test_what_is_ignored_is_reported(tmp_path):
 
 
 def test_what_spreadsheets_add_is_reported(tmp_path):
-    pods, notes = read(tmp_path, "arrival,duration\n46095.25,inf\n46095.75,1\nTotal,1\n")
+    pods, notes = read(tmp_path, "arrival,duration,cpu\n46095.25,inf,1\n46095.75,1,1\nTotal,1\n")
 
     assert [pod[1:3] for pod in pods] == [(0, None), (0.5, 1)]
     assert "a row of totals was ignored (line 4)" in notes
@@ -142,10 +142,12 @@ def test_damaged_files_give_a_trace_or_an_error(tmp_path):
 
 
 def test_rows_are_sorted_across_runs_and_keep_their_order_at_equal_times(tmp_path, monkeypatch):
-    monkeypatch.setattr(Spool, "RUN_EVENTS", 7)
+    monkeypatch.setattr(SortedRecords, "RUN_RECORDS", 7)
     rows = [(f"p{number}", number * 7 % 10) for number in range(50)]
 
-    pods, _ = read(tmp_path, "name,arrival\n" + "".join(f"{name},{at}\n" for name, at in rows))
+    pods, _ = read(
+        tmp_path, "name,arrival,cpu\n" + "".join(f"{name},{at},1\n" for name, at in rows)
+    )
 
     assert [pod[:2] for pod in pods] == sorted(rows, key=lambda row: row[1])
 
@@ -218,7 +220,7 @@ def test_alibaba_2026_has_gangs_and_spot_jobs(tmp_path):
 def test_one_date_with_a_single_reading_settles_the_order_of_day_and_month(tmp_path, dates):
     rows = "".join(f"{date} 9:00,1\n" for date in dates)
 
-    pods, _ = read(tmp_path, f"arrival,duration\n{rows}".encode())
+    pods, _ = read(tmp_path, f"arrival,cpu\n{rows}".encode())
 
     assert [pod[1] for pod in pods] == [0, 86_400]
 

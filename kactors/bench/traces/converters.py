@@ -1,0 +1,61 @@
+"""The base of the code that prepares rows where a mapping alone cannot express a format."""
+
+from collections.abc import Iterable, Sequence
+from contextlib import ExitStack
+from decimal import Decimal
+from typing import ClassVar
+
+from kactors.api.objects import Object
+from kactors.bench.traces import cells
+from kactors.bench.traces.events import Notes
+
+#: The cells of a row by the names of their columns.
+Row = dict[str, str]
+
+
+class Converter:
+    """Passes the rows of a file on unchanged. Subclasses raise `ValueError` for invalid ones.
+
+    Args:
+        names, head: the columns, and the first lines of the file.
+        stack: closes temporary files after the last row.
+    """
+
+    #: Whether one converter reads all files of its format, because their rows belong together.
+    SPANS_FILES: ClassVar[bool] = False
+
+    def __init__(
+        self,
+        names: Sequence[str],
+        head: Sequence[str],
+        notes: Notes,
+        stack: ExitStack,
+    ) -> None:
+        self.names = names
+        self.head = head
+        self.notes = notes
+        self.stack = stack
+        self.begin()
+
+    def begin(self) -> None:
+        """Check the columns, and prepare for the first row."""
+
+    def rows(self, row: Row, line: int) -> Iterable[Row]:  # noqa: ARG002 - subclasses need it
+        """Return the rows that a row of the file stands for, as far as they are known yet."""
+        return (row,)
+
+    def rest(self) -> Iterable[Row]:
+        """Return the remaining rows, after the last row of the last file."""
+        return ()
+
+    def spare_nodes(self) -> Iterable[Object]:
+        """Return the nodes that the file describes in passing, for a trace that has no others."""
+        return ()
+
+
+def number_in(row: Row, name: str) -> Decimal:
+    """Return the number in a column."""
+    try:
+        return cells.number(cells.plain_number(row.get(name, ""), decimal_comma=False))
+    except ValueError as problem:
+        raise ValueError(f"column {name}: {problem}") from None
