@@ -1,14 +1,18 @@
 #!/usr/bin/env bash
-# Measures the control plane of Kubernetes and that of kactors, one after the other, with the same
+# Measures the control plane of Kubernetes and that of kactors, in alternating order, with the same
 # command: `kactors bench scheduler --kubeconfig`. Both listen on 127.0.0.1 only, serve HTTPS with
 # their default admission plugins, sync to the same disk, and have no controller manager.
 #
-# Usage: control_planes.sh [NODES [PODS]]
+# Usage: control_planes.sh [NODES [PODS [PAIRS [OTHER]]]]
+# OTHER is another kactors executable, such as an earlier release, which is measured as a third side.
 # Needs kactors, etcd, kube-apiserver, kube-scheduler, openssl, curl and python3 on PATH.
 # The data go into a new folder below $TMPDIR, which should be on a real disk.
 set -euo pipefail
-nodes=${1:-5000} pods=${2:-10000}
-for program in kactors etcd kube-apiserver kube-scheduler openssl curl python3; do
+nodes=${1:-5000} pods=${2:-10000} pairs=${3:-1} other=${4:-}
+for number in "$nodes" "$pods" "$pairs"; do
+  [[ $number =~ ^[1-9][0-9]*$ ]] || { echo "NODES, PODS and PAIRS are numbers from 1, not '$number'" >&2; exit 2; }
+done
+for program in kactors ${other:+"$other"} etcd kube-apiserver kube-scheduler openssl curl python3; do
   command -v "$program" >/dev/null || { echo "$program is not on PATH" >&2; exit 2; }
 done
 work=$(mktemp -d)
@@ -63,7 +67,7 @@ print(*(server.getsockname()[1] for server in sockets))')
   printf '%s\n' "$admin,admin,1,system:masters" "$scheduler,system:kube-scheduler,2" >"$work/tokens.csv"
   write_kubeconfig "$work/kubeconfig" "$port" "$admin"
   write_kubeconfig "$work/scheduler.kubeconfig" "$port" "$scheduler"
-  start etcd etcd --data-dir "$work/etcd" --listen-client-urls "$client" --advertise-client-urls "$client" \
+  start etcd etcd --data-dir "$work/data" --listen-client-urls "$client" --advertise-client-urls "$client" \
     --listen-peer-urls "$peer" --initial-advertise-peer-urls "$peer" --initial-cluster "default=$peer"
   await etcd curl -fs --noproxy '*' "$client/health"
   start apiserver kube-apiserver --etcd-servers "$client" --bind-address 127.0.0.1 \
@@ -78,32 +82,44 @@ print(*(server.getsockname()[1] for server in sockets))')
     --kube-api-qps 5000 --kube-api-burst 5000
 }
 
-start_kactors() {
-  start kactors kactors up --data "$work/data" --masters 1 --nodes 0 --without kube-controller-manager \
+start_kactors() { # EXECUTABLE
+  start kactors "$1" up --data "$work/data" --masters 1 --nodes 0 --without kube-controller-manager \
     --set client.qps=5000 --set client.burst=5000
   await kactors grep -q '^ready after' "$work/kactors.log"
 }
 
-measure() { # NAME KUBECONFIG
-  kactors bench scheduler --nodes "$nodes" --pods "$pods" --kubeconfig "$2" --yes \
-    "${started[@]/#/--pid=}" --json "$work/$1.json"
+measure() { # SIDE PAIR
+  local kubeconfig=$work/data/kubeconfig
+  echo "pair $2 of $pairs: $1"
+  case $1 in
+    Kubernetes) start_kubernetes; kubeconfig=$work/kubeconfig ;;
+    kactors) start_kactors kactors ;;
+    other) start_kactors "$other" ;;
+  esac
+  kactors bench scheduler --nodes "$nodes" --pods "$pods" --kubeconfig "$kubeconfig" --yes \
+    "${started[@]/#/--pid=}" --json "$work/$1-$2.json"
   stop
+  rm -rf "$work/data" "$work"/*.log
 }
 
 echo "$(kube-apiserver --version), $(etcd --version | sed -n 1p), $(nproc) cores"
-start_kubernetes
-measure kubernetes "$work/kubeconfig"
-start_kactors
-measure kactors "$work/data/kubeconfig"
+sides=(Kubernetes kactors ${other:+other})
+for ((pair = 1; pair <= pairs; pair++)); do
+  # Each pair begins with another side, so that a drift of the machine favours none.
+  for turn in "${!sides[@]}"; do measure "${sides[(pair - 1 + turn) % ${#sides[@]}]}" "$pair"; done
+done
 
-python3 - "$work" <<'PYTHON'
-import json, pathlib, sys
+python3 - "$work" "$pairs" "${sides[@]}" <<'PYTHON'
+import json, pathlib, statistics, sys
 
-sides = [
-    {item["labels"]["Metric"]: item["data"] for item in json.loads(file.read_text())["dataItems"]}
-    for file in (pathlib.Path(sys.argv[1], f"{name}.json") for name in ("kubernetes", "kactors"))
-]
-print(f"{'':34}{'Kubernetes':>12}{'kactors':>12}{'ratio':>8}")
+work, pairs, real, *ours = sys.argv[1:]
+
+
+def figure(side, pair, metric, key):
+    items = json.loads(pathlib.Path(work, f"{side}-{pair}.json").read_text())["dataItems"]
+    return next(item["data"][key] for item in items if item["labels"]["Metric"] == metric)
+
+
 for label, metric, key in (
     ("pods per second", "SchedulingThroughputOverall", "Average"),
     ("the same until the last Event", "SchedulingThroughputWithEvents", "Average"),
@@ -111,6 +127,12 @@ for label, metric, key in (
     ("CPU seconds of the control plane", "CPUTime", "ControlPlane"),
     ("CPU seconds of the meter", "CPUTime", "Meter"),
 ):
-    real, ours = (side[metric][key] for side in sides)
-    print(f"{label:34}{real:12,.1f}{ours:12,.1f}{ours / real:8.2f}")
+    rows = {}
+    for pair in range(1, int(pairs) + 1):
+        base, *values = (figure(side, pair, metric, key) for side in (real, *ours))
+        rows[f"pair {pair}"] = [base, *(cell for value in values for cell in (value, value / base))]
+    rows["median"] = [statistics.median(column) for column in zip(*rows.values())]
+    print(f"\n{label:34}{real:>12}" + "".join(f"{side:>12}{'ratio':>12}" for side in ours))
+    for name, row in rows.items():
+        print(f"  {name:32}" + "".join(f"{cell:12,.2f}" for cell in row))
 PYTHON
