@@ -1,7 +1,7 @@
 """The base of the code that prepares rows where a mapping alone cannot express a format."""
 
 from collections.abc import Iterable, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from decimal import Decimal
 from typing import ClassVar
 
@@ -55,7 +55,10 @@ class Converter:
 
 def number_in(row: Row, name: str) -> Decimal:
     """Return the number in a column."""
+    text = row.get(name, "")
+    with suppress(ValueError):
+        return cells.number(text)
     try:
-        return cells.number(cells.plain_number(row.get(name, ""), decimal_comma=False))
+        return cells.number(cells.plain_number(text, decimal_comma=False))
     except ValueError as problem:
         raise ValueError(f"column {name}: {problem}") from None

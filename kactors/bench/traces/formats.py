@@ -10,6 +10,7 @@ from typing import Final
 
 import attrs
 
+from kactors.bench.traces.cells import number, plain_number
 from kactors.bench.traces.events import TraceError
 from kactors.bench.traces.layouts import (
     POD_FIELDS,
@@ -79,9 +80,9 @@ class Formats:
             self._unused[self._family] = f"--format {name}: no file has this format"
         elif exists(name):  # noqa: PTH110 - Path.exists raises for a name that is too long
             self._own = read_mappings(Path(name))
-            for number, layout in enumerate(self._own):
+            for index, layout in enumerate(self._own):
                 wanted = ", ".join(layout.header or layout.used())
-                self._unused[number] = f"--format {name}: no file has the columns {wanted}"
+                self._unused[index] = f"--format {name}: no file has the columns {wanted}"
         else:
             raise TraceError(
                 f"--format {name}: there is no such format or file: write one of "
@@ -164,14 +165,17 @@ class Formats:
         match = as_nodes if is_list else as_pods
         return match if len(match[1].columns) > 1 else None
 
-    def without_header(self, cells: Sequence[str], delimiter: str) -> Match | None:
+    def without_header(self, cells: Sequence[str], delimiter: str, file: str) -> Match | None:
         """Return how a table is read that has this row, if a built-in layout recognizes it."""
-        row = ",".join(cell.strip().replace(",", ".") for cell in cells)
+        row = ",".join(map(_plain_cell, cells))
         for layout in self._candidates():
             # Any table of 18 numbers would pass for the Standard Workload Format.
             if layout.family == "swf" != self._family and not delimiter.isspace():
                 continue
-            if len(cells) == len(layout.header) and re.fullmatch(layout.pattern, row):
+            width = len(layout.header)
+            if any(len(own.header) == width for own in self._own_of(file)):
+                continue
+            if 0 < width <= len(cells) and re.fullmatch(f"(?:{layout.pattern}),*", row):
                 return self.adapted(layout, layout.header)
         return None
 
@@ -181,7 +185,7 @@ class Formats:
         Raises:
             TraceError: several mappings fit.
         """
-        numbers = [str(number + 1) for number in range(width)]
+        numbers = [str(index + 1) for index in range(width)]
         named = [layout for layout in self._candidates() if layout.family == self._family]
         fitting = [
             layout
@@ -201,9 +205,19 @@ class Formats:
         given = self._of_nodes if layout.nodes else self._of_pods
         names = respelled(names, [name for column in given.values() for name in column.names])
         made = layout.used() if layout.converter else ()
-        ignore = [*self._ignore, *(() if layout.family else layout.ignore)]
+        # A pattern with * stands only for columns that have no meaning.
+        ignore = [
+            name
+            for name in (*self._ignore, *(() if layout.family else layout.ignore))
+            if "*" not in name
+        ]
+        if needed := [name for name in layout.reads if matches(name, ignore)]:
+            raise TraceError(f"--column ignore={needed[0]}: {layout.title} needs this column")
         there = {name for name in (*names, *made) if not matches(name, ignore)}
-        chosen = _present(given, {*names, *there})
+        chosen = {
+            field: _inherited(column, layout.columns.get(field))
+            for field, column in _present(given, {*names, *there}).items()
+        }
         taken = {name for column in chosen.values() for name in column.names}
         columns = {**_present(layout.columns, there - taken), **chosen}
         explicit = {*chosen, *(() if layout.family else columns)}
@@ -231,11 +245,18 @@ class Formats:
             if {*column.names} & {*layout.columns.get(field, Column(())).names}:
                 self._unused.pop((field, column), None)
         for pattern in self._ignore:
-            if any(fnmatchcase(name, pattern) for name in names):
+            if any(matches(name, [pattern]) for name in names):
                 self._unused.pop(("ignore", pattern), None)
-        for number, own in enumerate(self._own):
-            if (own.title, own.nodes, own.header) == (layout.title, layout.nodes, layout.header):
-                self._unused.pop(number, None)
+        for index, own in enumerate(self._own):
+            if (own.nodes, own.files, own.header) == (
+                layout.nodes,
+                layout.files,
+                layout.header,
+            ) and (
+                own.title == layout.title
+                and all({*column.names} & {*names} for column in own.columns.values())
+            ):
+                self._unused.pop(index, None)
 
     def unused(self) -> list[str]:
         """Return a sentence on each option that no file has needed so far."""
@@ -246,6 +267,23 @@ def matches(text: str, patterns: Sequence[str]) -> bool:
     """Return whether a text matches any of some patterns with ``*``, whatever its underscores."""
     plain = text.replace("_", "")
     return any(fnmatchcase(plain, pattern.replace("_", "")) for pattern in patterns)
+
+
+def _plain_cell(text: str) -> str:
+    """Return a cell without commas, and a number in its shortest form without an exponent."""
+    text = text.strip()
+    try:
+        return f"{number(plain_number(text, decimal_comma=False)).normalize():f}"
+    except ValueError:
+        return text.replace(",", ".")
+
+
+def _inherited(column: Column, old: Column | None) -> Column:
+    """Return a column with what the user has left unsaid taken from the one that it replaces."""
+    if old is None:
+        return column
+    keeps_unit = column.unit is None and column.names[0] in old.names
+    return Column(column.names, old.unit if keeps_unit else column.unit, column.per or old.per)
 
 
 def _is_position(column: Column) -> bool:

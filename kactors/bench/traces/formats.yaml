@@ -70,9 +70,10 @@ columns:
   gpu_share: gpu_milli
   gpu_model: gpu_spec
   priority: qos
-  arrival: creation_time
-  scheduled: scheduled_time
-  end: deletion_time
+  arrival: creation_time:s
+  scheduled: scheduled_time:s
+  end: deletion_time:s
+require: [cpu]
 ---
 title: Alibaba 2023, nodes
 family: alibaba-2023
@@ -88,9 +89,10 @@ columns:
   cpu: cpu_request
   gpu: gpu_request
   memory: memory_request:GiB
-  arrival: creation_time
-  scheduled: scheduled_time
-  end: deletion_time
+  arrival: creation_time:s
+  scheduled: scheduled_time:s
+  end: deletion_time:s
+require: [cpu]
 ---
 title: Alibaba 2026, jobs
 family: alibaba-2026
@@ -101,10 +103,11 @@ columns:
   cpu: cpu_request
   gpu: gpu_request
   workers: worker_num
-  arrival: submit_time
+  arrival: submit_time:s
   duration: duration
   priority: job_type
 priorities: {HP: 1, Spot: 0}
+require: [arrival]
 ---
 title: Alibaba 2026, nodes
 family: alibaba-2026
@@ -121,7 +124,7 @@ columns:
   name: job_id
   arrival: submit_time
   scheduled: start_time
-  finish: end_time
+  finish: end_time,fail_time,stop_time
   workers: node_num
   cpu: cpu_num:per-job
   gpu: gpu_num:per-job
@@ -166,7 +169,7 @@ header: [
   queue, partition, preceding_job, think_time,
 ]
 marks: [job_number, run_time, allocated_processors, requested_processors]
-pattern: '\d+(,-?[\d.]+([eE][-+]?\d+)?){17}'
+pattern: '\d+(,-?[\d.]+){17}'
 converter: swf
 reads: [job_number, status]
 columns:
@@ -196,7 +199,7 @@ columns:
   cpu: total_cpus:per-job
   memory: total_memory:bytes:per-job
   gpu: total_gpus:per-job
-ignore: ["max*", "min*", "ave*", "tres*", "*cpu", "*cpufreq*", "cputime*", ntasks, priority]
+ignore: ["max*", "min*", "ave*", "tres*", "*cpu", "*cpuraw", "*cpufreq*", "cputime*", ntasks, priority]
 missing: [Unknown]
 require: [arrival]
 ---
@@ -210,7 +213,7 @@ header: [
   cpu_request, memory_request, disk_space_request, different_machines_restriction,
 ]
 marks: [time, job_id, task_index, event_type, cpu_request, memory_request]
-pattern: '[\d.E+]+,[0-2]?,\d+,\d+,\d*,[0-8],[^,]*,\d?,\d+(,[-\d.eE]*){3},[01]?'
+pattern: '\d+,[0-2]?,\d+,\d+,\d*,[0-8],[^,]*,\d?,\d+(,[\d.]*){3},[01]?'
 converter: tasks-2011
 reads: [time, job_id, task_index, event_type]
 columns:
@@ -229,7 +232,7 @@ family: google-2011
 rows: nodes
 header: [time, machine_id, event_type, platform_id, cpus, memory]
 marks: [time, machine_id, event_type, platform_id, cpus, memory]
-pattern: '\d+,\d+,[0-2],([\w+/]+=*)?(,(0|1|0?\.\d+|1\.0+)?){2}'
+pattern: '\d+,\d+,[0-2],([\w+/]+=*)?(,(0|1|0\.\d+)?){2}'
 converter: machines-2011
 reads: [event_type]
 columns:

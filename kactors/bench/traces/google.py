@@ -58,7 +58,7 @@ class _Histories(Converter):
         for name in filter(row.get, self.VALUES):
             number_in(row, name)  # fails now, with a line
         if time_us < _AFTER_THE_END_US:
-            key = "-".join(row[name] for name in self.KEY)
+            key = "-".join(_identifier(row, name) for name in self.KEY)
             values = [row.get(name, "") for name in self.VALUES]
             # With the length in front, task 2 comes before task 10.
             self._records.add(((len(key), key), int(time_us), kind, values))
@@ -78,6 +78,15 @@ class _Histories(Converter):
     def given(self, values: Sequence[str]) -> Row:
         """Return the values that an event has."""
         return {name: text for name, text in zip(self.VALUES, values, strict=True) if text}
+
+
+def _identifier(row: Row, name: str) -> str:
+    text = row[name]
+    if text.isdecimal():
+        return text
+    if "e" in text.lower():  # different tasks would become one
+        raise ValueError(f"column {name}: a spreadsheet has rounded {text!r}: use the original")
+    return str(int(number_in(row, name)))
 
 
 class Tasks2011(_Histories):

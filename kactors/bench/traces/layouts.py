@@ -54,12 +54,13 @@ class Column:
     Attributes:
         names: the columns, of which the first one with a value counts.
         unit: what a number without a unit stands for; None for the field's default.
-        per: whether an amount is that of one ``pod``, of the whole ``job``, or of one ``cpu``.
+        per: whether an amount is that of one ``pod``, of the whole ``job``, or of one ``cpu``;
+            empty if the mapping does not say, which counts as ``pod``.
     """
 
     names: tuple[str, ...]
     unit: Decimal | int | None = None
-    per: str = "pod"
+    per: str = ""
 
 
 @attrs.frozen(kw_only=True)
@@ -73,7 +74,7 @@ class Layout:
         missing: the values that count as empty, by column; ``*`` stands for all columns.
         family: the name of a built-in format, which may have several kinds of files.
         marks: the columns by which a built-in layout is recognized.
-        pattern: matches its rows, joined by commas, if its files have no header.
+        pattern: matches its rows, with commas and plain numbers, if its files have no header.
         converter: the name of the `Converter` that prepares its rows.
         reads: the columns that the converter uses.
     """

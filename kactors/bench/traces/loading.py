@@ -164,7 +164,9 @@ def load_trace(
             raise TraceError(f"a pod or a node has an impossible value: {problem}") from problem
         title = " + ".join(file.name for file in files)
         if not census.pods:
-            raise TraceError(f"{title}: there are no pods: add a file with pods, or use --generate")
+            message = f"{title}: there are no pods: add a file with pods, or use --generate"
+            skipped = (note for note in chain.from_iterable(notes) if "was ignored" in note)
+            raise TraceError(". ".join([message, *skipped]))
         if not census.requested:
             raise TraceError(
                 f"{title}: no pod requests anything, so every scheduler would look the same: add "
@@ -215,6 +217,7 @@ def _adjusted(
     events: Iterable[Event], census: Census, pods: int, speedup: float
 ) -> Iterator[Event]:
     """Yield the events with times from 0 on, and with the sizes of all gangs."""
+    is_cut, gang, room = pods < census.pods, None, pods
     for event in events:
         at_ns = max(event.at_ns - census.first_ns, 0)
         at_ns = at_ns if speedup == 1 else round(at_ns / speedup)
@@ -223,4 +226,8 @@ def _adjusted(
         elif (pods := pods - 1) >= 0:
             size = event.gang_size
             size = census.gangs[gang_of(event.pod)] if size == WHOLE_GANG else size
+            if is_cut and size:  # the last gang must not wait for pods that never come
+                if gang != gang_of(event.pod):
+                    gang, room = gang_of(event.pod), pods + 1
+                size = min(size, room)
             yield event._replace(at_ns=at_ns, gang_size=size)

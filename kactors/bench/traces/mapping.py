@@ -45,8 +45,8 @@ def parse_column(field: str, text: str) -> Column:
     names = tuple(map(normal_name, listed.split(",")))
     if not all(names):
         raise ValueError("the name of a column is missing: write, for example, cpu=req_cpu:cores")
-    per = _SCOPES[options.pop().lower()] if options and options[-1].lower() in _SCOPES else "pod"
-    if per != "pod" and (not cells.resource_name(field) or per == field):
+    per = _SCOPES[options.pop().lower()] if options and options[-1].lower() in _SCOPES else ""
+    if per and (not cells.resource_name(field) or per == field):
         raise ValueError(f"{field} cannot be per-{per}: remove this")
     units = units_of(field)
     if not options:

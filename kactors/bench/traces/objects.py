@@ -47,6 +47,8 @@ def replayed_pod(pod: Object, notes: Notes, line: int = 0) -> Object:
     """
     metadata, given = pod["metadata"], pod["spec"]
     spec = {name: given[name] for name in _SPEC_FIELDS if given.get(name) is not None}
+    if "priority" in spec:
+        spec["priority"] = int(spec["priority"])
     for part in ("containers", "initContainers"):
         if given.get(part):
             spec[part] = [_container(container) for container in given[part]]

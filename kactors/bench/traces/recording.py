@@ -59,11 +59,13 @@ def json_values(stream: IO[str], file: str, notes: Notes) -> Iterator[tuple[int,
             raise TraceError(f"{file}:{line}: this value is nested too deeply") from None
         except ValueError as problem:
             at = getattr(problem, "pos", position)
-            if not _LAST_LINE.fullmatch(text, at):
+            # A line that is complete was not cut off by Ctrl-C.
+            is_whole_line = text.endswith("\n") and text[at:].strip()
+            if is_whole_line or not _LAST_LINE.fullmatch(text, at):
                 where = line + text.count("\n", position, at)
                 raise TraceError(
                     f"{file}:{where}: this is not JSON: {getattr(problem, 'msg', problem)}: remove "
-                    "what is not from `kubectl get -o json`"
+                    "what does not belong to it"
                 ) from None
             if ended:
                 notes.add("the last object is cut off, and was ignored", line)

@@ -1,5 +1,6 @@
 """Converts the rows of a table to events, as its layout says."""
 
+import itertools
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from decimal import Decimal
@@ -36,7 +37,7 @@ T = TypeVar("T")
 
 #: These cells say that there was a value, which is not known.
 _UNKNOWN: Final = frozenset({"nan", "na", "n/a", "#n/a"})
-EMPTY: Final = _UNKNOWN | frozenset({"", "-", "null", "none", "<none>", "\\n"})
+_EMPTY: Final = _UNKNOWN | frozenset({"", "-", "null", "none", "<none>", "\\n"})
 #: The numbers that spreadsheets have for the days from 2009 to 2036, if they were seconds.
 _DAY_NUMBERS: Final = range(40_000 * SECOND, 50_000 * SECOND)
 _ACTIONS: Final = {
@@ -71,7 +72,8 @@ class Rows:
         self._layout = layout
         self._notes = notes
         self._priorities = {**layout.priorities, **priorities}
-        self._suffix = f"-{part}" if part else ""
+        self._part = part
+        self._serials = itertools.count(1)
         self._decimal_comma = decimal_comma
         self._units = {field: column.unit for field, column in layout.columns.items()}
         self._headers = {field: " or ".join(each.names) for field, each in layout.columns.items()}
@@ -96,7 +98,7 @@ class Rows:
 
     def _missing(self, name: str) -> frozenset[str]:
         texts = [*self._layout.missing.get("*", ()), *self._layout.missing.get(name, ())]
-        return EMPTY | {text + zeros for text in texts for zeros in ("", ".0", ".00", ",0", ",00")}
+        return _EMPTY | {text + zeros for text in texts for zeros in ("", ".0", ".00", ",0", ",00")}
 
     def finish(self) -> None:
         """Report, after the last row, what concerns the whole table."""
@@ -107,7 +109,14 @@ class Rows:
             )
         if self._has_pods and "arrival" not in self._units:
             self._notes.add("there is no column 'arrival', so all pods arrive at once")
+        is_own = not self._layout.family
+        if is_own and "workers" in self._units and not all(self._per.values()):
+            self._notes.add("amounts count for each worker, unless they are marked with :per-job")
         if self._day_numbers and self._has_dates is not None:
+            if not is_own:
+                raise ValueError(
+                    "a spreadsheet seems to have turned the dates into numbers: use the original"
+                )
             self._notes.add(
                 "the times are read as seconds, but look like a spreadsheet's dates: if they are, "
                 "end the names of their columns with _days"
@@ -287,7 +296,7 @@ class Rows:
         count = self._count("replicas") if workers is None else workers
         gang, size = row.get("gang", ""), self._count("gang_size")
         if not gang and (size or (workers or 1) > 1):
-            gang, size = f"{name}-{self._line}{self._suffix}", size or count
+            gang, size = f"{name}-{self._part}-{next(self._serials)}", size or count
         if gang:
             size = size or WHOLE_GANG
         elif self._totals and count is None:

@@ -12,13 +12,13 @@ from kactors.bench.traces.events import Notes, TraceError
 from kactors.bench.traces.formats import Formats, Match
 from kactors.bench.traces.layouts import normal_name
 from kactors.bench.traces.refusals import unknown_table
-from kactors.bench.traces.rows import EMPTY
 
 _DELIMITERS: Final = (",", ";", "\t", "|", " ")
 #: The layout is looked for in this many lines that are no comments, and this many in all.
 _HEADER_LINES: Final = 50
 _HEAD_LINES: Final = 2000
 _COMMENT: Final = re.compile(r"#+\s|\s*;(?!\S.*;)")
+_SPREADSHEET_ERROR: Final = re.compile(r"#(N/A|[A-Z/0]+[!?])", re.IGNORECASE)
 _TOTALS: Final = frozenset({"total", "totals", "grand total", "sum"})
 #: The line below the header of a table whose columns have fixed widths.
 _RULE: Final = re.compile(r"-+( +-+)+\s*")
@@ -71,8 +71,8 @@ class Table:
                 row = _split(text, delimiter)
                 if len(row) < 2:
                     continue
-                if match := formats.without_header(row, delimiter):
-                    return self._first_row(len(row), delimiter), delimiter, match
+                if match := formats.without_header(row, delimiter, file):
+                    return self._first_row(index, len(match[0]), delimiter), delimiter, match
                 match = formats.with_header(row, file)
                 # A title may mention some columns, so most words between spaces must be known.
                 if match and (delimiter != " " or match[1].family or 2 * _known(match) > len(row)):
@@ -88,13 +88,13 @@ class Table:
                     return index, delimiter, match
         return None
 
-    def _first_row(self, width: int, delimiter: str) -> int:
+    def _first_row(self, recognized: int, width: int, delimiter: str) -> int:
         """Return the index of the first row, which need not be the one that was recognized."""
-        return next(
-            index
-            for index, text in enumerate([*self.head, ""])
-            if not text or (len(_split(text, delimiter)) == width and not _COMMENT.match(text))
-        )
+        for index, text in enumerate(self.head[:recognized]):
+            row = _split(text, delimiter)
+            if len(row) >= width and sum(map(bool, row)) > 2 and not _COMMENT.match(text):
+                return index
+        return recognized
 
     def _is_remark(self, text: str) -> bool:
         return self._has_semicolon_comments and text.lstrip().startswith(";")
@@ -141,7 +141,7 @@ class Table:
             texts = [text.strip() for text in row]
             if not any(texts) or self._is_header(texts):
                 continue
-            if texts[0].startswith(("#", "```")) and texts[0].lower() not in EMPTY:
+            if texts[0].startswith(("#", "```")) and not _SPREADSHEET_ERROR.fullmatch(texts[0]):
                 notes.add("a comment was ignored", self.line)
             elif texts[0].lower() in _TOTALS:
                 notes.add("a row of totals was ignored", self.line)

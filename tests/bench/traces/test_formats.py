@@ -214,6 +214,11 @@ REFUSED = {
     "Parquet": "PAR1\x15\x04",
     "lacks Submit and Elapsed": "JobID|JobName|AllocCPUS|State\n1|a|2|COMPLETED\n",
     "is cut off: run": samples.fixed_width(samples.SACCT, samples.sacct_rows(), 19),
+    "a spreadsheet has rounded": task(0, 0).replace(",7,", ",6.25E+09,"),
+    "turned the dates into numbers": f"{samples.HELIOS}\n1,u,v,1,1,1,FAILED,43952.4,,,5,0\n",
+    "no pods.*a job step was ignored": "JobID|Submit|Elapsed|NCPUS\n1.0|5|00:01|1\n",
+    "2: this is not JSON": '{"kind": "Service"}\n{"kind": "Service",}\n',
+    "'#REF!' is not a time": "arrival,cpu\n1,1\n#REF!,1\n",
     "has 5 fields instead of 18": swf_row(1) + "2 0 0 10 4\n",
 }
 FOREIGN = {
@@ -247,3 +252,25 @@ def test_a_job_of_tiresias_that_no_node_can_hold_is_reported_and_can_be_divided(
     assert "more nvidia.com/gpu than any node has" in read(tmp_path, content)[1]
     pods, _ = read(tmp_path, content, columns=["gpu=num_gpu:per-job"])
     assert pods == [(f"0-{number}", 0, 9, None, 0, 0, 2) for number in range(2)]
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        lambda text: text.replace("\n", ",\n"),
+        lambda text: text.replace(",0,", ",0.0,").replace("0.75", "7.5e-1"),
+        lambda text: f"My trace,,,,,,,,,,,,\n\n{text}",
+    ],
+    ids=["empty last column", "other numbers", "title"],
+)
+def test_a_file_without_a_header_is_recognized_after_other_programs_saved_it(tmp_path, change):
+    files = SAMPLES["google-2011"].files
+
+    assert read(tmp_path, change(files[0]), *files[1:])[0] == read(tmp_path, *files)[0]
+
+
+def test_a_gang_that_is_cut_by_the_limit_of_pods_is_smaller(tmp_path):
+    file = written(tmp_path, SAMPLES["helios"].files[0])
+
+    with load_trace([file], nodes=NODES, pods=4) as trace:
+        assert [event.gang_size for event in [*trace.events()][len(NODES) :]] == [2, 2, 0, 1]

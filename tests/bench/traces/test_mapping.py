@@ -211,3 +211,23 @@ def test_a_damaged_mapping_gives_a_trace_or_an_error(tmp_path):
         data[random.below(len(data))] = random.choice(b",:[{*\n -1.~\xff")
         with contextlib.suppress(TraceError):
             assert read(tmp_path, JOBS, trace_format=mapped(tmp_path, bytes(data)))[0]
+
+
+def test_a_total_of_a_built_in_format_stays_a_total_with_another_unit(tmp_path):
+    pods, _ = read(tmp_path, *SAMPLES["helios"].files, columns=["cpu=cpu_num:0.5cores"])
+
+    assert {pod[4] for pod in pods} == {24}
+
+
+def test_amounts_beside_mapped_workers_count_for_each_with_a_note(tmp_path):
+    pods, notes = read(
+        tmp_path, "gpu,nodes,gpu_mem\n1,2,9\n", columns=["workers=nodes", "ignore=*"]
+    )
+
+    assert [pod[6] for pod in pods] == [1, 1]
+    assert "amounts count for each worker" in notes
+
+
+def test_a_column_that_a_built_in_format_needs_cannot_be_ignored(tmp_path):
+    with pytest.raises(TraceError, match="sacct needs this column"):
+        read(tmp_path, *SAMPLES["sacct"].files, columns=["ignore=AllocTRES"])
