@@ -303,6 +303,7 @@ def _same_node_facts(old: NodeFacts, new: NodeFacts) -> bool:
         and old.unschedulable == new.unschedulable
         and old.allocatable == new.allocatable
         and old.images == new.images
+        and old.features == new.features
     )
 
 

@@ -168,7 +168,9 @@ class SchedulerCore:
             else:
                 self._unassigned(pod, now_ns)
         elif old is not None:
-            return self._gone(PodInfo.of(old), now_ns)
+            known = self.cache.pod(old["metadata"].get("uid", ""))
+            is_same = known is not None and known.pod is old
+            return self._gone(known if known and is_same else PodInfo.of(old, known), now_ns)
         return None
 
     def _assigned(self, known: PodInfo | None, pod: PodInfo, now_ns: int) -> None:

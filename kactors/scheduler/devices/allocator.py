@@ -11,8 +11,6 @@ Source: kubernetes staging/src/k8s.io/dynamic-resource-allocation/structured/int
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-import attrs
-
 from kactors.api.meta import key_of
 from kactors.api.objects import Object, field
 from kactors.api.placement import find_untolerated
@@ -20,6 +18,7 @@ from kactors.scheduler.devices.constraints import attribute_values, is_compatibl
 from kactors.scheduler.devices.device import Device, DeviceId, Pool, amounts_of, selected
 from kactors.scheduler.devices.inventory import Inventory
 from kactors.scheduler.errors import SchedulerError
+from kactors.scheduler.record import record
 
 #: Maximum devices of a claim.
 DEVICES_MAX: Final = 32
@@ -31,7 +30,7 @@ class AllocationError(SchedulerError):
     """The search for devices failed: a class or a pool is incomplete, or it took too long."""
 
 
-@attrs.frozen(eq=False)
+@record(eq=False)
 class Chosen:
     """A device that was chosen for a request.
 
@@ -51,7 +50,7 @@ class Chosen:
     derived: Sequence[Object] = ()
 
 
-@attrs.frozen(eq=False)
+@record(eq=False)
 class _Wanted:
     """A device request, or one of its alternatives."""
 
@@ -99,9 +98,7 @@ class Allocator:
         """
         # Devices in use matter only to requests with admin access, or for all devices.
         requests = [request for claim in claims for request in _device_requests(claim)]
-        every = any(
-            "firstAvailable" in request or _needs_all_devices(request) for request in requests
-        )
+        every = any(map(_needs_all_devices, requests))
         in_use = self._inventory.in_use
         self._devices = [
             (pool, device)
@@ -214,15 +211,16 @@ class Allocator:
                 return True
             self._release_device(pool, allocation.pop())
             return False
-        hopeless: set[tuple[str, bytes]] = set()
+        hopeless: set[bytes] = set()
         for position in range(start, len(self._devices)):
             pool, device = self._devices[position]
             # What is not shared and has no counters is as good as any of its kind.
             alike = not device.consumes and device.capacity is None and not device.taints
-            kind = (device.id[0], device.kind)
+            kind = device.kind
             if alike and kind in hopeless:
                 continue
             if not selected(device, wanted.selectors):
+                hopeless.add(kind)
                 continue
             self._steps += 1
             if self._steps > STEPS_MAX:
@@ -368,8 +366,10 @@ def _is_large_enough(device: Device, request: Object) -> bool:
 
 
 def _needs_all_devices(request: Object) -> bool:
-    exactly = request.get("exactly") or {}
-    return bool(exactly.get("adminAccess")) or exactly.get("allocationMode") == "All"
+    return any(
+        choice.get("adminAccess") or choice.get("allocationMode") == "All"
+        for choice in request.get("firstAvailable") or (request.get("exactly") or {},)
+    )
 
 
 def _by_policy(asked: int | None, there: int, policy: Object | None) -> int | None:

@@ -14,6 +14,7 @@ from kactors.api.placement import NodeSelector, selects_device
 from kactors.api.quantity import parse_quantity
 from kactors.scheduler.errors import SchedulerError
 from kactors.scheduler.node_info import NodeFacts
+from kactors.scheduler.record import record
 
 DeviceId = tuple[str, str, str]
 """Driver, pool and name."""
@@ -68,7 +69,7 @@ class DeviceLocation:
         return not self.nowhere
 
 
-@attrs.frozen(eq=False, kw_only=True)
+@record(eq=False, kw_only=True)
 class Device:
     """One device of a ResourceSlice.
 
@@ -106,18 +107,20 @@ class Device:
         shared = bool(device.get("allowMultipleAllocations"))
         packed: bytes = msgpack.packb([driver, *properties, shared])
         taints = [*(device.get("taints") or ())]
-        identity = {"driver": driver, "pool": pool, "device": device["name"]}
-        taints += [rule["spec"]["taint"] for rule in rules if selects_device(rule, identity)]
+        if rules:
+            identity = {"driver": driver, "pool": pool, "device": device["name"]}
+            taints += [rule["spec"]["taint"] for rule in rules if selects_device(rule, identity)]
+        consumes = [
+            (counter["counterSet"], amounts_of(counter.get("counters") or {}))
+            for counter in device.get("consumesCounters") or ()
+        ]
         return cls(
             id=(driver, pool, device["name"]),
             obj=device,
             kind=packed,
             place=location,
             taints=tuple(taints),
-            consumes=tuple(
-                (counter["counterSet"], amounts_of(counter.get("counters") or {}))
-                for counter in device.get("consumesCounters") or ()
-            ),
+            consumes=tuple(consumes),
             capacity=amounts_of(device.get("capacity") or {}) if shared else None,
         )
 
@@ -137,6 +140,23 @@ class Pool:
     devices: tuple[Device, ...]
     counters: Mapping[str, Amounts]
     complete: bool
+    _matching: dict[object, frozenset[DeviceId]] = attrs.field(factory=dict, init=False)
+
+    def matching(self, selectors: tuple[tuple[str, str], ...]) -> frozenset[DeviceId]:
+        """Return the devices that match all selectors; see `selected`."""
+        if selectors not in self._matching:
+            devices = (device.id for device in self.devices if selected(device, selectors))
+            self._matching[selectors] = frozenset(devices)
+        return self._matching[selectors]
+
+    @cached_property
+    def likeness(self) -> bytes | None:
+        """Equal for pools with equivalent devices; None if these share counters or capacity."""
+        if self.counters or any(device.capacity is not None for device in self.devices):
+            return None
+        devices = [(device.kind, repr(device.taints)) for device in self.devices]
+        packed: bytes = msgpack.packb([self.complete, self.has_binding_conditions, devices])
+        return packed
 
     @cached_property
     def has_groups(self) -> bool:

@@ -8,8 +8,6 @@ Source: kubernetes staging/src/k8s.io/dynamic-resource-allocation/structured/int
 
 from typing import Any, Final
 
-import attrs
-
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.scheduler.cluster_view import ClusterView
@@ -20,13 +18,15 @@ from kactors.scheduler.devices.device import (
     DeviceLocation,
     Pool,
     amounts_of,
+    selected,
 )
 from kactors.scheduler.node_info import NodeFacts
+from kactors.scheduler.record import record
 
 PoolKey = tuple[str, str]
 
 
-@attrs.frozen
+@record
 class _Held:
     """The part of a device that a claim uses; amounts are only set for shared devices."""
 
@@ -124,13 +124,10 @@ class Inventory:
         pools: list[object] = []
         for key in self._of_node.get(node, ()):
             pool = self._cached_pool(key)
-            if pool.counters or any(device.capacity is not None for device in pool.devices):
+            if pool.likeness is None:
                 return None
-            devices = [
-                (device.kind, repr(device.taints), device.id in self._users)
-                for device in pool.devices
-            ]
-            pools.append((pool.driver, pool.complete, *devices))
+            users = self._users
+            pools.append((pool.likeness, *[device.id in users for device in pool.devices]))
         return tuple(pools)
 
     def pools_for(self, node: NodeFacts) -> list[Pool]:
@@ -280,6 +277,24 @@ class Inventory:
     def in_use(self, device: DeviceId) -> bool:
         """Return whether a claim holds a device."""
         return device in self._users
+
+    def count(self, node: NodeFacts, selectors: tuple[tuple[str, str], ...]) -> tuple[int, int]:
+        """Return how many of a node's devices match some selectors, and how many are in use.
+
+        Raises:
+            SelectorError: a selector has no answer.
+        """
+        count = used = 0
+        for pool in self.pools_for(node):
+            key = (pool.driver, pool.name)
+            if key in self._shared:
+                reached = (device for device in pool.devices if device.place.reaches(node))
+                devices = frozenset(device.id for device in reached if selected(device, selectors))
+            else:
+                devices = pool.matching(selectors)
+            count += len(devices)
+            used += len(devices.intersection(self._in_pool.get(key, ())))
+        return count, used
 
     def consumed(self, device: DeviceId) -> dict[str, int]:
         """Return the capacity that claims consume of a shared device."""

@@ -30,7 +30,7 @@ from kactors.scheduler.devices.claims import (
     reserved,
     user_of,
 )
-from kactors.scheduler.devices.device import SelectorError, selected
+from kactors.scheduler.devices.device import SelectorError
 from kactors.scheduler.devices.inventory import Inventory
 from kactors.scheduler.effects import AwaitDevices, Effect, PatchPodStatus, PodName, WriteObject
 from kactors.scheduler.framework.cluster_event import (
@@ -303,21 +303,15 @@ class DynamicResources(
     def count_devices(self, resource: str, node: NodeInfo) -> tuple[int, int]:
         """Return how many devices of an extended resource a node has, and how many are in use."""
         device_class = self.class_of(self._handle.view.class_of_resource(resource)) or {}
-        selectors = [
+        selectors = tuple(
             (resource, field(selector, "cel", "expression", default=""))
             for selector in field(device_class, "spec", "selectors", default=())
-        ]
+        )
         self.inventory.refresh()
         try:
-            devices = [
-                device.id
-                for pool in self.inventory.pools_for(node.known)
-                for device in pool.devices
-                if device.place.reaches(node.known) and selected(device, selectors)
-            ]
+            return self.inventory.count(node.known, selectors)
         except SelectorError:
             return 0, 0  # as upstream: the resource then has no part in the score
-        return len(devices), sum(map(self.inventory.in_use, devices))
 
     def has_scores(self, state: CycleState) -> bool:
         """Return whether nodes may differ in which alternative of a request they satisfy."""

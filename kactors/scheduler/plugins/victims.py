@@ -116,7 +116,7 @@ def by_importance(pods: Iterable[PodInfo]) -> list[PodInfo]:
 
 
 def _importance_key(pod: PodInfo) -> tuple[float, float]:
-    return (-pod.priority, math.inf if pod.started_ns is None else pod.started_ns)
+    return (-pod.needs.priority, math.inf if pod.started_ns is None else pod.started_ns)
 
 
 def split_by_budgets(
@@ -161,19 +161,13 @@ def _harm(victims: Victims) -> tuple[float, ...]:
     pods = victims.pods
     if not pods:
         return (victims.violations,)
-    highest = pods[0].priority
-    started = min(
-        math.inf if pod.started_ns is None else pod.started_ns
-        for pod in pods
-        if pod.priority == highest
-    )
-    return (
-        victims.violations,
-        highest,
-        sum(pod.priority + 2**31 for pod in pods),
-        len(pods),
-        -started,
-    )
+    highest, total, started = pods[0].priority, 0, math.inf
+    for pod in pods:
+        priority = pod.needs.priority
+        total += priority + 2**31
+        if priority == highest and pod.started_ns is not None:
+            started = min(started, pod.started_ns)
+    return victims.violations, highest, total, len(pods), -started
 
 
 Remembered = dict[NodeInfo, tuple[int, int, Status | None]]
@@ -228,7 +222,7 @@ class Room:
                 continue
             elif fit is not None or type(plugin) not in _STATIC:
                 return None  # a node that is refused for its room may be refused for this as well
-        if fit is None or pod.needs.requests.scalars:
+        if fit is None or fit.devices(pod):
             return None
         return cls(framework, state, pod, fit, remembered={} if remembered is None else remembered)
 
@@ -267,7 +261,7 @@ class Room:
             cpu += has.cpu_milli
             memory += has.memory_bytes
             ephemeral += has.ephemeral_bytes
-        key = (
+        key: tuple[int, ...] = (
             cpu,
             memory,
             ephemeral,
@@ -277,6 +271,9 @@ class Room:
             there.ephemeral_bytes,
             there.pods,
         )
+        for name in self.pod.needs.requests.scalars:
+            used = sum(other.needs.requests.scalars.get(name, 0) for other in nominated)
+            key += (used + node.scalars.get(name, 0), there.scalars.get(name, 0))
         if key not in self.said:
             self.said[key] = self._ask(node, nominated, ())
         return self.said[key]
@@ -287,10 +284,20 @@ class Room:
         Args:
             budgets: all ``PodDisruptionBudget`` objects.
         """
+        victims = self.victims(node, budgets)
+        if victims is not None:
+            return victims
+        lower = [other for other in node.pods.values() if other.priority < self.pod.priority]
+        status = self._ask(node, self.nominated(node), lower) if lower else NO_VICTIMS
+        assert status is not None, f"sums say that {self.pod.key} does not fit on {node.name}"
+        return status
+
+    def victims(self, node: NodeInfo, budgets: Sequence[Object]) -> Victims | None:
+        """Return the victims on a node; None if preemption does not help there."""
         priority = self.pod.needs.priority
         lower = [other for other in node.pods.values() if other.needs.priority < priority]
         if not lower:
-            return NO_VICTIMS
+            return None
         wanted, there = self.pod.needs.requests, node.known.allocatable
         # The rest beside the pod; resources that it does not request are irrelevant.
         cpu: float = math.inf
@@ -302,6 +309,11 @@ class Room:
             memory = there.memory_bytes - node.memory_bytes - wanted.memory_bytes
         if wanted.ephemeral_bytes:
             ephemeral = there.ephemeral_bytes - node.ephemeral_bytes - wanted.ephemeral_bytes
+        extended = {
+            name: there.scalars.get(name, 0) - node.scalars.get(name, 0) - amount
+            for name, amount in wanted.scalars.items()
+            if not self.fit.ignores(name)
+        }
         nominated = self.nominated(node)
         places = there.pods - len(node.pods) - 1 + len(lower) - len(nominated)
         for pods, sign in ((lower, 1), (nominated, -1)):
@@ -310,10 +322,10 @@ class Room:
                 cpu += sign * has.cpu_milli
                 memory += sign * has.memory_bytes
                 ephemeral += sign * has.ephemeral_bytes
-        if cpu < 0 or memory < 0 or ephemeral < 0 or places < 0:
-            status = self._ask(node, nominated, lower)
-            assert status is not None, f"sums say that {self.pod.key} does not fit on {node.name}"
-            return status
+                for name in extended:
+                    extended[name] += sign * has.scalars.get(name, 0)
+        if min(cpu, memory, ephemeral, places, *extended.values()) < 0:
+            return None
         violating, others = split_by_budgets(by_importance(lower), budgets)
         victims: list[PodInfo] = []
         violations = 0
@@ -324,7 +336,10 @@ class Room:
                 and has.memory_bytes <= memory
                 and has.ephemeral_bytes <= ephemeral
                 and places
+                and not (extended and any(has.get(name) > extended[name] for name in extended))
             ):
+                for name in extended:
+                    extended[name] -= has.scalars.get(name, 0)
                 cpu -= has.cpu_milli
                 memory -= has.memory_bytes
                 ephemeral -= has.ephemeral_bytes

@@ -30,15 +30,20 @@ class Hints:
     def __init__(self, events: Mapping[str, Sequence[tuple[str, PluginEvent]]]) -> None:
         """Create the table from each profile's plugin names and their registered events."""
         self._events = events
+        self._interested: dict[tuple[EventResource, int], dict[str, None]] = {}
         self._asked: dict[tuple[str, EventResource, int], list[tuple[str, PluginEvent]]] = {}
 
     def interested(self, event: ClusterEvent) -> dict[str, None] | None:
         """Return the plugins that subscribe to an event; None for all."""
         if event.resource is EventResource.WILDCARD:
             return None
-        return {
-            plugin: None for profile in self._events for plugin, _ in self._wanted(profile, event)
-        }
+        key = (event.resource, event.action)
+        plugins = self._interested.get(key)
+        if plugins is None:
+            plugins = self._interested[key] = {
+                plugin: None for name in self._events for plugin, _ in self._wanted(name, event)
+            }
+        return plugins
 
     def strategy(self, queued: QueuedPod, happening: Happening) -> Strategy:
         """Return the queue for a pod after an event, by the hints of the rejecting plugins."""

@@ -21,8 +21,9 @@ class Nominator:
         changes: for derived data, each pod with the node that it waits for from then
             on, and None
             for one that waits no more.
-        forgotten: the number of times that `changes` was cleared, after which derived data must be
-            rebuilt.
+        touched: the node of each of these changes.
+        forgotten: the number of times that `changes` and `touched` were cleared, after which
+            derived data must be rebuilt.
     """
 
     #: Maximum length of the list of changes, which is cleared beyond it.
@@ -32,6 +33,7 @@ class Nominator:
         self.versions: dict[str, int] = {}
         self.highest: dict[str, int] = {}
         self.changes: list[tuple[PodInfo, str | None]] = []
+        self.touched: list[str] = []
         self.forgotten = 0
         self._versions = 0
         self._by_node: dict[str, dict[str, PodInfo]] = {}
@@ -62,13 +64,16 @@ class Nominator:
             self._record_change(node, pod, None)
         else:
             self.changes.append((pod, None))
+            self.touched.append(node)
             del self._by_node[node], self.versions[node], self.highest[node]
 
     def _record_change(self, node: str, pod: PodInfo, nominated_node: str | None) -> None:
         if len(self.changes) >= self.CHANGES_MAX:
             self.changes.clear()
+            self.touched.clear()
             self.forgotten += 1
         self.changes.append((pod, nominated_node))
+        self.touched.append(node)
         self._versions += 1
         self.versions[node] = self._versions
         self.highest[node] = max(pod.priority for pod in self._by_node[node].values())

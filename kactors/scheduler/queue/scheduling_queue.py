@@ -369,7 +369,10 @@ class UnschedulablePods:
 
     def refused_by(self, plugins: Iterable[str]) -> list[QueuedPod]:
         """Return the pods that at least one of these plugins rejected, longest waiting first."""
-        uids = {uid: None for plugin in plugins for uid in self._by_plugin.get(plugin, ())}
+        uids: dict[str, None] = {}
+        for plugin in plugins:
+            if plugin in self._by_plugin:
+                uids |= self._by_plugin[plugin]
         return [
             queued for _, queued in sorted(map(self._pods.__getitem__, uids), key=_sequence_number)
         ]

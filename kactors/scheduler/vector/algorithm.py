@@ -1,8 +1,8 @@
 """The vector algorithm, which calls plugins without a vector form for single nodes."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from functools import partial
-from typing import Any, Final, NoReturn
+from typing import Final, NoReturn
 
 import numpy as np
 from numpy.typing import NDArray
@@ -13,16 +13,17 @@ from kactors.scheduler.cache import Cache
 from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.framework.framework import Framework
 from kactors.scheduler.framework.plugin import FilterPlugin
-from kactors.scheduler.node_info import ClusterSnapshot
-from kactors.scheduler.plugins.dynamic_resources import DynamicResources
+from kactors.scheduler.node_info import ClusterSnapshot, NodeInfo
 from kactors.scheduler.plugins.node_affinity import pinned_nodes
 from kactors.scheduler.pod_info import PodInfo
-from kactors.scheduler.vector.columns import Floats, Rows
+from kactors.scheduler.requirements import Requirements
+from kactors.scheduler.vector.columns import Rows, RowStatuses
 from kactors.scheduler.vector.demands import Demand, has_demands, passes
+from kactors.scheduler.vector.device_scores import alternative_scores, resource_changes
 from kactors.scheduler.vector.engine import Engine
 from kactors.scheduler.vector.profile import VectorProfile
 from kactors.scheduler.vector.refusals import find_refusals
-from kactors.scheduler.vector.resource_columns import balance_scores, fit_scores
+from kactors.scheduler.vector.rejections import Rejections
 from kactors.scheduler.vector.shortcut import RowShortcut
 from kactors.scheduler.vector.signature import Signature
 from kactors.scheduler.vector.user_plugins import passing_rows
@@ -40,7 +41,7 @@ class VectorAlgorithm:
         engine: the data that is derived from the cache.
     """
 
-    #: Without effect: all nodes are looked at together. Programs may still read it.
+    #: Maximum kinds of pods whose rejections are kept; the oldest are dropped beyond it.
     REMEMBERED_MAX: Final = 16
 
     def __init__(
@@ -52,6 +53,7 @@ class VectorAlgorithm:
         self._chance = chance
         self.engine = Engine(cache)
         self._profiles: dict[str, VectorProfile | None] = {}
+        self._rejections: dict[tuple[VectorProfile, Requirements], Rejections] = {}
 
     def schedule(
         self, framework: Framework, state: CycleState, pod: PodInfo, snapshot: ClusterSnapshot
@@ -71,7 +73,7 @@ class VectorAlgorithm:
         else:
             first, count = 0, len(rows)
         index = 0
-        if count > 1:
+        if signature is not None and count > 1:
             index = self._best(self._totals(state, pod, snapshot, profile, signature, rows))
         row = first + index if isinstance(rows, slice) else int(rows[index])
         return Suggestion(snapshot.nodes[row].name, evaluated, count)
@@ -90,9 +92,8 @@ class VectorAlgorithm:
             return self.scalar.rank(framework, state, pod, snapshot)
         profile, signature, rows, evaluated = feasible
         nodes = [snapshot.nodes[row] for row in np.arange(len(snapshot))[rows]]
-        scored = len(nodes) > 1
         totals = [0]
-        if scored:
+        if signature is not None and len(nodes) > 1:
             same = 100 * profile.taint_score if signature.taints is None else 0
             totals = (self._totals(state, pod, snapshot, profile, signature, rows) + same).tolist()
         return Ranking(
@@ -101,8 +102,10 @@ class VectorAlgorithm:
 
     def _feasible(
         self, framework: Framework, state: CycleState, pod: PodInfo, snapshot: ClusterSnapshot
-    ) -> tuple[VectorProfile, Signature, Rows | slice, int] | None:
+    ) -> tuple[VectorProfile, Signature | None, Rows | slice, int] | None:
         """Return the feasible rows and the length of the search; None for the plain algorithm.
+
+        There is no signature if the pod fits on its nominated node, since nothing is scored then.
 
         Raises:
             FitError: no node is suitable.
@@ -118,18 +121,18 @@ class VectorAlgorithm:
             self.counted["scalar"] += 1
             return None
         shortcut, refused = None, -1
-        if pod.nominated_node_name or framework.handle.nominator.highest:
+        if self._rejections or pod.nominated_node_name or framework.handle.nominator.highest:
             shortcut = RowShortcut(self.engine, framework, profile, snapshot, demands)
             own_place = shortcut.own_place(state, pod)
-            if own_place is not None:
-                refused, would_do = own_place
-                if would_do:
-                    self.counted["vector"] += 1
-                    signature = self.engine.signature(pod, profile)
-                    return profile, signature, slice(refused, refused + 1), 1
+            refused, would_do = own_place or (-1, False)
+            if would_do:
+                self.counted["vector"] += 1
+                return profile, None, slice(refused, refused + 1), 1
+            if own_place is None:
+                self._fail_again(shortcut, state, pod)
         signature = self.engine.signature(pod, profile)
         feasible = self._beside_others(profile, pod, signature.feasible)
-        if shortcut is not None:
+        if shortcut is not None and framework.handle.nominator.highest:
             feasible, unsure = shortcut.beside_nominated(state, pod, feasible)
             demands = [*demands, *unsure]
         if filters:
@@ -259,7 +262,7 @@ class VectorAlgorithm:
                 feasible = feasible & (demand.answers != 0)
         while True:
             rows, evaluated = self._window(framework, signature, feasible)
-            chosen = np.arange(len(nodes))[rows]
+            chosen = np.arange(rows.start, rows.stop) if isinstance(rows, slice) else rows
             good = np.ones(len(chosen), bool)
             for plugin, demand in demands:
                 if demand.open:
@@ -285,8 +288,8 @@ class VectorAlgorithm:
         any.
         """
         totals: Ints = signature.local[rows]
-        if pod.needs.requests.scalars:
-            totals = totals + self._device_scores(pod, profile, rows)
+        if state.written:
+            totals = totals + self._device_scores(state, pod, snapshot.nodes, profile, rows)
         if signature.taints is not None:
             raw = signature.taints[rows]
             totals = totals + profile.taint_score * (100 - _normalised(raw))
@@ -309,32 +312,27 @@ class VectorAlgorithm:
         return totals
 
     def _device_scores(
-        self, pod: PodInfo, profile: VectorProfile, rows: Rows | slice
+        self,
+        state: CycleState,
+        pod: PodInfo,
+        nodes: Sequence[NodeInfo],
+        profile: VectorProfile,
+        rows: Rows | slice,
     ) -> Ints | int:
-        """Return by how much devices change the scores of resources.
-
-        Devices change without their nodes, so a signature's scores leave them out.
-        """
-        plugin = next(
-            (plugin for plugin in profile.demanding if isinstance(plugin, DynamicResources)), None
-        )
-        change: Ints | int = 0
-        scorers: Sequence[tuple[Any, Callable[..., Floats]]] = (
-            (profile.fit_score, fit_scores),
-            (profile.balance_score, balance_scores),
-        )
-        for weighted, scores in scorers:
-            if plugin is None or weighted is None:
-                continue
-            scorer, weight = weighted
-            if names := scorer.counter.scored(pod, scorer.resources):
-                columns, demands = self.engine.columns, self.engine.demands
-                columns.refresh()
-                chosen = np.arange(rows.start, rows.stop) if isinstance(rows, slice) else rows
-                devices = {name: demands.device_counts(plugin, name, chosen) for name in names}
-                of_rows = partial(scores, scorer, pod.needs, columns, chosen)
-                change = change + weight * (of_rows(devices) - of_rows()).astype(np.int64)
-        return change
+        """Return the weighted sum of the scores that depend on devices."""
+        plugin = profile.devices
+        if plugin is None or plugin.name not in state.written:
+            return 0
+        total: Ints | int = 0
+        chosen = np.arange(rows.start, rows.stop) if isinstance(rows, slice) else rows
+        if profile.devices_score and plugin.has_scores(state):
+            raw = alternative_scores(self.engine, plugin, state, pod, nodes, chosen)
+            total = profile.devices_score * _normalised(raw)
+        for scorer in (profile.fit_score, profile.balance_score):
+            if scorer is not None:
+                change = resource_changes(self.engine, plugin, scorer[0], pod, nodes, chosen)
+                total += scorer[1] * change
+        return total
 
     def _best(self, totals: Ints) -> int:
         """Return the index of the largest total, as `kactors.scheduler.algorithm.pick` does."""
@@ -359,8 +357,31 @@ class VectorAlgorithm:
         state.shortcut = shortcut
         framework.run_pre_filter(state, pod, snapshot.nodes)
         statuses = find_refusals(shortcut, state, pod, signature)
-        plugins = frozenset(status.plugin for status in statuses.counts())
-        raise FitError(pod, len(snapshot), statuses, rejected_by=plugins)
+        key = (shortcut.profile, pod.needs)
+        if not framework.handle.nominator.node_of(pod.uid) and shortcut.is_local(pod):
+            self._rejections.pop(key, None)
+            if len(self._rejections) >= self.REMEMBERED_MAX:
+                del self._rejections[next(iter(self._rejections))]
+            self._rejections[key] = Rejections(framework, state, pod, statuses)
+        raise _fit_error(pod, statuses)
+
+    def _fail_again(self, shortcut: RowShortcut, state: CycleState, pod: PodInfo) -> None:
+        """Raise `FitError` if an equal pod fitted nowhere, and no change since has made room."""
+        key = (shortcut.profile, pod.needs)
+        known = self._rejections.get(key)
+        if known is None or not shortcut.is_local(pod):
+            return
+        if not known.catch_up(pod, shortcut.snapshot):
+            del self._rejections[key]
+        elif (statuses := known.statuses(state, shortcut.snapshot)) is not None:
+            self.counted["failed"] += 1
+            state.shortcut, shortcut.rejections = shortcut, known
+            raise _fit_error(pod, statuses)
+
+
+def _fit_error(pod: PodInfo, statuses: RowStatuses) -> FitError:
+    plugins = frozenset(status.plugin for status in statuses.counts())
+    return FitError(pod, len(statuses), statuses, rejected_by=plugins)
 
 
 def _normalised(raw: Ints) -> Ints:

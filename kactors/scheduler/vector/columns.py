@@ -44,12 +44,12 @@ class Columns:
         self._dirty: dict[int, None] = {}
         self._scalars: dict[str, tuple[Floats, Floats]] = {}
         self._images: dict[str, NDArray[np.int64]] = {}
-        self._set_arrays(np.zeros((4, count)), np.zeros((6, count)))
+        self._set_arrays(np.zeros((10, count)))
         self._write_rows(range(count))
 
-    def _set_arrays(self, there: Floats, used: Floats) -> None:
-        self._there, self._used = there, used
-        self.cpu, self.memory, self.ephemeral, self.pods = there
+    def _set_arrays(self, amounts: Floats) -> None:
+        self._amounts = amounts
+        self.cpu, self.memory, self.ephemeral, self.pods = amounts[:4]
         (
             self.used_cpu,
             self.used_memory,
@@ -57,7 +57,7 @@ class Columns:
             self.used_pods,
             self.scored_cpu,
             self.scored_memory,
-        ) = used
+        ) = amounts[4:]
 
     def rearranged(self, change: "Rearrangement") -> "Columns":
         """Return the columns for another order of the nodes."""
@@ -69,7 +69,7 @@ class Columns:
             name: (there[change.take], used[change.take])
             for name, (there, used) in self._scalars.items()
         }
-        other._set_arrays(self._there[:, change.take], self._used[:, change.take])
+        other._set_arrays(self._amounts[:, change.take])
         other._images = {name: sizes[change.take] for name, sizes in self._images.items()}
         other._write_rows(change.fresh)
         for row in change.fresh:
@@ -115,12 +115,16 @@ class Columns:
             sizes[row] = images.get(name, 0)
 
     def _write_rows(self, rows: Iterable[int]) -> None:
-        there, used = self._there, self._used
-        for row in rows:
+        chosen = [*rows]
+        values: list[int] = []
+        for row in chosen:
             node = self._nodes[row]
             has = node.known.allocatable
-            there[:, row] = (has.cpu_milli, has.memory_bytes, has.ephemeral_bytes, has.pods)
-            used[:, row] = (
+            values += (
+                has.cpu_milli,
+                has.memory_bytes,
+                has.ephemeral_bytes,
+                has.pods,
                 node.cpu_milli,
                 node.memory_bytes,
                 node.ephemeral_bytes,
@@ -133,10 +137,12 @@ class Columns:
                 requested[row] = node.scalars.get(name, 0)
             amounts = (has.cpu_milli, has.memory_bytes, has.ephemeral_bytes, node.cpu_milli,
                        node.memory_bytes, node.scored_memory_bytes)  # fmt: skip
-            if max(amounts) >= AMOUNT_MAX or any(
-                amount >= AMOUNT_MAX for amount in has.scalars.values()
-            ):
+            if max(*amounts, *has.scalars.values()) >= AMOUNT_MAX:
                 self.exact = False
+        if len(chosen) == 1:
+            self._amounts[:, chosen[0]] = values
+        elif chosen:
+            self._amounts[:, chosen] = np.array(values, float).reshape(len(chosen), -1).T
 
 
 def percent(part: Floats, whole: Floats) -> Floats:
@@ -181,12 +187,19 @@ class RowStatuses(NodeStatuses):
         rows: the number of each row's status; None once a status was changed by name.
     """
 
-    def __init__(self, snapshot: ClusterSnapshot, rows: Numbers, table: StatusTable) -> None:
+    def __init__(
+        self,
+        snapshot: ClusterSnapshot,
+        rows: Numbers,
+        table: StatusTable,
+        counts: dict[Status, int] | None = None,
+    ) -> None:
         self.rows: Numbers | None = rows
         self.table = table
         self._snapshot = snapshot
         super().__init__()
         self._by_name: dict[str, Status] | None = None
+        self._counts = counts
 
     @property
     def _statuses(self) -> dict[str, Status]:
@@ -232,12 +245,10 @@ class RowStatuses(NodeStatuses):
             self._counts = {status: count for status, count in pairs if count}
         return dict(super().counts())
 
-    def rows_with(self, code: Code) -> NDArray[np.intp] | None:
-        """Return the rows whose status has a code; None if the rows have changed since."""
-        if self.rows is None:
-            return None
-        wanted = np.array([status.code is code for status in self.table.known], bool)
-        return np.flatnonzero(wanted[self.rows])
+    def mask_with(self, code: Code) -> NDArray[np.bool_]:
+        """Return for each row whether its status has a code."""
+        assert self.rows is not None, "no status was changed by name"
+        return np.array([status.code is code for status in self.table.known], bool).take(self.rows)
 
 
 @attrs.frozen(eq=False)
@@ -305,12 +316,9 @@ class RowAnswers:
         """Return results that are all unknown."""
         return cls(np.full(count, UNKNOWN, np.int8), reasons)
 
-    def forget(self, row: int | None = None) -> None:
+    def forget(self, row: int | slice = slice(None)) -> None:
         """Reset one row, or all, to unknown."""
-        if row is None:
-            self.answers[:] = UNKNOWN
-        else:
-            self.answers[row] = UNKNOWN
+        self.answers[row] = UNKNOWN
         self.open = True
 
     def rearrange(self, change: Rearrangement) -> None:
@@ -325,12 +333,15 @@ class RowAnswers:
     def ask(self, rows: Rows, question: Callable[[int], bool]) -> None:
         """Run the check for those of the rows that are unknown."""
         unknown = rows[self.answers[rows] == UNKNOWN]
-        if self.alike is None or not len(unknown):
-            for row in unknown:
-                self.answers[row] = question(int(row))
-            return
-        _, examples, example_of = np.unique(
-            self.alike[unknown], return_index=True, return_inverse=True
-        )
-        replies = [question(row) for row in unknown[examples].tolist()]
-        self.answers[unknown] = np.array(replies, np.int8)[example_of]
+        if len(unknown):
+            self.answers[unknown] = ask_examples(unknown, self.alike, question)
+
+
+def ask_examples(
+    rows: Rows, alike: NDArray[np.int64] | None, question: Callable[[int], int]
+) -> list[int] | NDArray[np.int64]:
+    """Return the answer for each row; of rows with one number in ``alike``, only one is asked."""
+    if alike is None or len(rows) == 1:
+        return [question(row) for row in rows.tolist()]
+    _, examples, example_of = np.unique(alike[rows], return_index=True, return_inverse=True)
+    return np.array([question(row) for row in rows[examples].tolist()], np.int64)[example_of]

@@ -4,12 +4,12 @@ If a plugin can compute its result for all rows at once, that is cached. Otherwi
 called for the rows that the scheduler checks.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Final
 
 import attrs
 import numpy as np
-from numpy.typing import NDArray
+from numpy.typing import ArrayLike, NDArray
 
 from kactors.scheduler.cache import Cache
 from kactors.scheduler.cluster_view import ClusterView
@@ -95,6 +95,9 @@ class Demands:
 
     Args:
         cache: the scheduler's cache.
+
+    Attributes:
+        kept_scores: the results of `scores` by row; NaN where they are unknown.
     """
 
     #: Maximum cached kinds of claims; the cache is cleared beyond it.
@@ -107,6 +110,7 @@ class Demands:
         self._alike: dict[DynamicResources, _Likeness] = {}
         self._devices: dict[tuple[DynamicResources, bytes, tuple[str, ...]], RowAnswers] = {}
         self._counts: dict[tuple[DynamicResources, str], Floats] = {}  # see `device_counts`
+        self.kept_scores: dict[tuple[object, ...], Floats] = {}
 
     def begin(self, nodes: Sequence[NodeInfo]) -> None:
         """Replace the list of nodes, and discard all results."""
@@ -115,11 +119,13 @@ class Demands:
         self._alike = {}
         self._devices = {}
         self._counts = {}
+        self.kept_scores = {}
 
     def rearrange(self, change: Rearrangement) -> None:
         """Move the results to the new rows of their nodes."""
         self._nodes = change.nodes
         self._counts = {}
+        self.kept_scores = {}
         self._attachments = None
         for plugin, alike in self._alike.items():
             numbers = alike.numbers[change.take]
@@ -139,6 +145,12 @@ class Demands:
             answers.forget(row)
         for counts in self._counts.values():
             counts[0, row] = UNKNOWN
+        self.forget_scores(row)
+
+    def forget_scores(self, row: int | slice) -> None:
+        """Record that the pods or the devices of a row have changed."""
+        for scores in self.kept_scores.values():
+            scores[row] = np.nan
 
     def of(
         self,
@@ -209,8 +221,7 @@ class Demands:
         """Return the rows on which devices for the claims can be allocated."""
         if device_claims.ready:
             return _ready(device_claims, len(self._nodes), masks)
-        touched = plugin.inventory.take_touched()
-        if touched:
+        if touched := plugin.inventory.take_touched():
             self._forget(plugin, touched)
         # What a resource is called matters only where nodes have it without devices.
         offered = tuple(name for name in device_claims.extended if columns.scalar(name)[0].any())
@@ -221,9 +232,34 @@ class Demands:
                 self._devices.clear()
             count = len(self._nodes)
             answers = self._devices[key] = RowAnswers.unknown(count, np.zeros(count, np.int64))
-        by_node = not device_claims.extended and not plugin.inventory.has_shared
-        answers.alike = self._likeness(plugin) if by_node else None
+        answers.alike = self.alike(plugin, device_claims)
         return answers
+
+    def scores(
+        self,
+        plugin: DynamicResources,
+        kind: tuple[object, ...],
+        rows: Rows,
+        compute: Callable[[Rows], ArrayLike],
+    ) -> NDArray[np.int64]:
+        """Return scores that depend only on a node, its pods and its devices.
+
+        Args:
+            kind: equal for pods with equal scores.
+            compute: returns the scores of the rows that have changed.
+        """
+        if touched := plugin.inventory.take_touched():
+            self._forget(plugin, touched)
+        key = (plugin, *kind)
+        scores = self.kept_scores.get(key)
+        if scores is None:
+            if len(self.kept_scores) >= self.KEPT_MAX:
+                self.kept_scores.clear()
+            scores = self.kept_scores[key] = np.full(len(self._nodes), np.nan)
+        unknown = rows[np.isnan(scores[rows])]
+        if len(unknown):
+            scores[unknown] = compute(unknown)
+        return scores[rows].astype(np.int64)
 
     def device_counts(
         self, plugin: DynamicResources, resource: str, rows: Rows
@@ -239,14 +275,19 @@ class Demands:
             counts[:, row] = plugin.count_devices(resource, self._nodes[row])
         return counts[0, rows], counts[1, rows]
 
-    def _likeness(self, plugin: DynamicResources) -> NDArray[np.int64]:
-        """Number the rows so that rows with equivalent free devices have equal numbers."""
+    def alike(self, plugin: DynamicResources, claims: DeviceClaims) -> NDArray[np.int64] | None:
+        """Number the rows so that rows with equivalent free devices have equal numbers.
+
+        None if more than a node's own devices decides about the claims.
+        """
+        if claims.extended or plugin.inventory.has_shared:
+            return None
         known = self._alike.get(plugin)
         if known is None:
             numbers = np.full(len(self._nodes), UNKNOWN, np.int64)
             known = self._alike[plugin] = _Likeness(numbers)
         numbers = known.numbers
-        for row in np.flatnonzero(numbers == UNKNOWN).tolist():
+        for row in (numbers == UNKNOWN).nonzero()[0].tolist():
             key = plugin.inventory.likeness(self._nodes[row].name)
             alone = ("row", row) if key is None else key
             numbers[row] = known.known.setdefault(alone, len(known.known))
@@ -257,32 +298,27 @@ class Demands:
         snapshot = self._cache.snapshot()
         nodes = [snapshot.get(name) for name in touched if name]
         rows = [node.row for node in nodes if node is not None and node.row >= 0]
-        for counts in self._counts.values():
-            counts[0, slice(None) if "" in touched else rows] = UNKNOWN
+        if "" in touched:
+            self._alike.pop(plugin, None)
         alike = self._alike.get(plugin)
-        if alike is not None:
-            if "" in touched:
-                del self._alike[plugin]
-            else:
-                alike.numbers[rows] = UNKNOWN
-        for (of_plugin, *_), answers in self._devices.items():
-            if of_plugin is not plugin:
-                continue
-            if "" in touched:
-                answers.forget()
-                continue
-            for node in nodes:
-                if node is not None and node.row >= 0:
-                    answers.forget(node.row)
+        for row in (slice(None),) if "" in touched else rows:
+            self.forget_scores(row)
+            for counts in self._counts.values():
+                counts[0, row] = UNKNOWN
+            if alike is not None:
+                alike.numbers[row] = UNKNOWN
+            for key, answers in self._devices.items():
+                if key[0] is plugin:
+                    answers.forget(row)
 
 
 def _lacks_vector_form(
     plugin: FilterPlugin, view: ClusterView, state: CycleState, pod: PodInfo
 ) -> bool:
-    """Return whether storage or devices are scored for a pod, or it needs drivers on the node."""
+    """Return whether free storage is scored for a pod, or it needs drivers on the node."""
     if isinstance(plugin, NodeVolumeLimits):
         return any(requires_driver(view, driver) for driver, _ in attached(pod, view, None))
-    return isinstance(plugin, VolumeBinding | DynamicResources) and plugin.has_scores(state)
+    return isinstance(plugin, VolumeBinding) and plugin.has_scores(state)
 
 
 def _disks(in_use: bool, pod: PodInfo, nodes: Sequence[NodeInfo]) -> RowAnswers:

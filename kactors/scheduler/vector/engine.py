@@ -204,6 +204,8 @@ class Engine:
         if change.pod is not None:
             if change.pod.volumes is not None:
                 self.demands.touch(row)
+            if self.demands.kept_scores:
+                self.demands.forget_scores(row)
             self.pods.touch(row)
             self.topology.change(change.pod, row, change.sign)
             if self._affinity is not None:

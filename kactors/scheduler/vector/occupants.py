@@ -194,23 +194,28 @@ class Occupants:
             if restarts[position].row >= 0:
                 self._dirty[restarts[position].row] = None
         self._position = len(restarts)
-        for row in self._dirty:
-            self._read_node_pods(row)
-        self._dirty = {}
+        if self._dirty:
+            self._read_rows([*self._dirty])
+            self._dirty = {}
 
-    def _read_node_pods(self, row: int) -> None:
-        node = self.nodes[row]
-        pods = by_importance(node.pods.values())
-        count, width = len(pods), self.numbers.shape[1]
+    def _read_rows(self, rows: list[int]) -> None:
+        pods: list[PodInfo] = []
+        counts = []
+        for row in rows:
+            node = self.nodes[row]
+            self.pods[row], self._versions[row] = by_importance(node.pods.values()), node.version
+            pods += self.pods[row]
+            counts.append(len(node.pods))
+        count, width = max(counts), self.numbers.shape[1]
         if count > width:
             more = ((0, 0), (0, max(count - width, width // 2)))
             self.numbers = np.pad(self.numbers, more, constant_values=-1)
             self.started = np.pad(self.started, more)
-        kind = self.kinds.of
-        self.pods[row], self._versions[row] = pods, node.version
-        self.numbers[row, :count] = [kind(pod) for pod in pods]
-        self.numbers[row, count:] = -1
-        self.started[row, :count] = [
+        indices, slots = (np.arange(count) < np.array(counts)[:, None]).nonzero()
+        places = np.array(rows)[indices], slots
+        self.numbers[rows] = -1
+        self.numbers[places] = [*map(self.kinds.of, pods)]
+        self.started[places] = [
             NOT_STARTED if pod.started_ns is None else pod.started_ns for pod in pods
         ]
 

@@ -8,6 +8,7 @@ import attrs
 from kactors.scheduler.framework.framework import Framework
 from kactors.scheduler.framework.plugin import FilterPlugin, Plugin, PreFilterPlugin
 from kactors.scheduler.plugins.balanced_allocation import NodeResourcesBalancedAllocation
+from kactors.scheduler.plugins.dynamic_resources import DynamicResources
 from kactors.scheduler.plugins.image_locality import ImageLocality
 from kactors.scheduler.plugins.inter_pod_affinity import InterPodAffinity
 from kactors.scheduler.plugins.node_affinity import NodeAffinity
@@ -49,6 +50,8 @@ class VectorProfile:
         fit_filter, ...: filters.
         fit_score, ...: scores with their weights.
         demanding: filters for volumes and devices.
+        devices: the one of them that allocates devices.
+        devices_score: the weight of its score; 0 if that is disabled.
         scored: names of the resources that scores look at.
         alone: filters that look at the pod and the node alone, in their order.
         late: filters that look at more, in their order.
@@ -75,6 +78,8 @@ class VectorProfile:
     any_score: bool
     demanding: tuple[PreFilterPlugin, ...]
     scored: frozenset[str]
+    devices: DynamicResources | None = None
+    devices_score: int = 0
     alone: tuple[FilterPlugin, ...] = ()
     late: tuple[FilterPlugin, ...] = ()
     ordered: bool = True
@@ -110,6 +115,7 @@ class VectorProfile:
 
         taints, fit = find_scorer(TaintToleration), find_scorer(NodeResourcesFit)
         balance = find_scorer(NodeResourcesBalancedAllocation)
+        devices = find_scorer(DynamicResources)
         resources = (*(fit[0].resources if fit else ()), *(balance[0].resources if balance else ()))
         return cls(
             cordon_filter=find_filter(NodeUnschedulable),
@@ -130,6 +136,11 @@ class VectorProfile:
             any_score=bool(table.score),
             demanding=tuple(plugin for plugin in table.pre_filter if isinstance(plugin, DEMANDING)),
             scored=frozenset(resource.name for resource in resources),
+            devices=next(
+                (plugin for plugin in table.pre_filter if isinstance(plugin, DynamicResources)),
+                None,
+            ),
+            devices_score=devices[1] if devices else 0,
             alone=tuple(plugin for plugin in built_in if not isinstance(plugin, _LATE)),
             late=tuple(
                 plugin

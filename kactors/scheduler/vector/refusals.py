@@ -145,7 +145,7 @@ def _see_nominated(
     if not framework.handle.nominator.highest:
         return
     beside = shortcut.engine.pods.beside(framework.handle.nominator, pod, shortcut.snapshot)
-    wanted = np.unique(beside[0])
+    wanted = np.bincount(beside[0]).nonzero()[0]
     late = [plugin.name for plugin in (*shortcut.profile.late, *shortcut.user_filters)]
     about = np.array(
         [refusal.plugin in _ABOUT_PODS or refusal.plugin in late for refusal in table.known]

@@ -26,6 +26,7 @@ from kactors.scheduler.vector.engine import Engine
 from kactors.scheduler.vector.occupants import NOT_STARTED, more_beside
 from kactors.scheduler.vector.preemption import Tried, VictimSearch
 from kactors.scheduler.vector.profile import VectorProfile
+from kactors.scheduler.vector.rejections import Rejections
 from kactors.scheduler.vector.spread import SpreadCounts
 
 Mask = NDArray[np.bool_]
@@ -43,6 +44,7 @@ class RowShortcut:
         framework: the profile.
         profile: the vector form of the profile.
         demands: the demands of volumes and devices.
+        rejections: the results of earlier pods of this kind, up to date; None if none are kept.
     """
 
     engine: Engine
@@ -50,6 +52,7 @@ class RowShortcut:
     profile: VectorProfile
     snapshot: ClusterSnapshot
     demands: Sequence[Demand] = ()
+    rejections: Rejections | None = None
 
     @property
     def user_filters(self) -> Sequence[FilterPlugin]:
@@ -63,6 +66,16 @@ class RowShortcut:
     def around(self, pod: PodInfo) -> AffinityPlan | None:
         """Return the affinity plan of the pod."""
         return self.engine.affinity(pod, self.profile) if self.profile.pods_filter else None
+
+    def is_local(self, pod: PodInfo) -> bool:
+        """Return whether the filters' results for a node depend only on it and on its pods."""
+        users, fit = self.profile.users, self.profile.fit_filter
+        if self.demands or (users is not None and (users.filters or users.pre_filters)):
+            return False
+        if self.spread(pod) is not None or (fit is not None and fit.devices(pod)):
+            return False
+        around = self.around(pod)
+        return around is None or not around.matters()
 
     def constraints(self, pod: PodInfo) -> Constraints:
         """Return the pod's constraints that depend on other pods."""
@@ -90,7 +103,7 @@ class RowShortcut:
         decide.
         """
         beside = self.engine.pods.beside(self.framework.handle.nominator, pod, self.snapshot)
-        rows = np.unique(beside[0])
+        rows = np.bincount(beside[0]).nonzero()[0]
         rows = rows[feasible[rows]]
         if not len(rows):
             return feasible, ()
@@ -129,9 +142,10 @@ class RowShortcut:
         self, plugin: DefaultPreemption, state: CycleState, pod: PodInfo, statuses: NodeStatuses
     ) -> Candidate | dict[str, int] | None:
         """Return the best node for preemption; see `Shortcut`."""
-        rows = statuses.rows_with(Code.UNSCHEDULABLE) if isinstance(statuses, RowStatuses) else None
-        if rows is None:
+        if not isinstance(statuses, RowStatuses) or statuses.rows is None:
             return None
+        known = self.rejections
+        rows = known.resolvable() if known else statuses.mask_with(Code.UNSCHEDULABLE).nonzero()[0]
         handle, count = self.framework.handle, len(rows)
         hopeless = len(self.snapshot) - count
         failures = {NOT_HELPFUL: hopeless} if hopeless else {}
@@ -142,13 +156,16 @@ class RowShortcut:
             return failures
         if any(user.name not in state.skip_filter for user in self.user_filters):
             return None  # Only the plugin can tell which pods are in its way.
-        wanted, start = plugin.wanted(count), plugin.start(count)
-        rows = np.roll(rows, -start)
-        pods = self.engine.pods
-        occupants = pods.occupants(self.snapshot)
-        beside = pods.beside(handle.nominator, pod, self.snapshot)
-        budgets = pods.budgets(handle.view)
-        search = VictimSearch(pod, self.constraints(pod), occupants, budgets, beside)
+        wanted = plugin.wanted(count)
+        if not wanted:
+            return None
+        start = plugin.start(count)
+        if known is not None and self.engine.pods.budgets(handle.view) is None:
+            best = known.least_harm(state, pod, rows, (start, wanted), partial(self._search, pod))
+            if best is not None:
+                return best
+        rows = np.concatenate((rows[start:], rows[:start]))
+        search, occupants = self._search(pod), self.engine.pods.occupants(self.snapshot)
         ask = partial(self._ask, plugin, state, pod)
         choice = _Choice(wanted, ask)
         # A few more than are wanted: most nodes are candidates, but seldom all of them.
@@ -168,6 +185,13 @@ class RowShortcut:
         for reason, number in choice.failures().items():
             failures[reason] = failures.get(reason, 0) + number
         return failures
+
+    def _search(self, pod: PodInfo) -> VictimSearch:
+        pods, handle = self.engine.pods, self.framework.handle
+        occupants = pods.occupants(self.snapshot)
+        beside = pods.beside(handle.nominator, pod, self.snapshot)
+        budgets = pods.budgets(handle.view)
+        return VictimSearch(pod, self.constraints(pod), occupants, budgets, beside)
 
     def _ask(
         self, plugin: DefaultPreemption, state: CycleState, pod: PodInfo, row: int

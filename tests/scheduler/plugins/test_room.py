@@ -15,6 +15,8 @@ from kactors.scheduler.plugins.victims import Room, select_victims
 from kactors.scheduler.pod_info import PodInfo
 from tests.scheduler.making import Surroundings, info, node
 
+GPU = "example.com/gpu"
+
 
 def some_pod(name: str, chance: Random) -> PodInfo:
     """Draw a pod that only needs room, or none."""
@@ -22,7 +24,7 @@ def some_pod(name: str, chance: Random) -> PodInfo:
         name,
         cpu=chance.choice([None, "100m", "500m", "1"]),
         memory=chance.choice([None, "200Mi", "1Gi"]),
-        requests={"ephemeral-storage": "1Gi"} if chance.chance(0.3) else {},
+        requests=chance.choice([{}, {}, {"ephemeral-storage": "1Gi"}, {GPU: "1"}, {GPU: "2"}]),
         priority=chance.below(4),
         labels={"app": chance.choice(["web", "db"])},
         status={"startTime": f"2026-01-01T00:00:0{chance.below(10)}Z"},
@@ -50,7 +52,7 @@ def tried(around: Surroundings, pod: PodInfo) -> tuple[Framework, CycleState]:
 def test_the_same_victims_and_the_same_reasons(seed: int) -> None:
     """Both forms choose the same pods, for any pods on the node, nominated pods and budgets."""
     chance, around = stream(seed, "room"), Surroundings()
-    more = {"ephemeral-storage": "3Gi"}
+    more = {"ephemeral-storage": "3Gi", GPU: "3"}
     for number in range(3):
         size = chance.choice(["1", "2"])
         around.add_nodes(node(f"n{number}", cpu=size, memory="2Gi", pods=5, more=more))
@@ -85,7 +87,6 @@ DEMANDING: dict[str, dict[str, Any]] = {
     "host ports": {"ports": [{"hostPort": 80, "containerPort": 80}]},
     "other pods": {"affinity": {"podAntiAffinity": APART}},
     "topology": {"topologySpreadConstraints": [SPREAD]},
-    "an extended resource": {"requests": {"example.com/gpu": "1"}},
 }
 
 

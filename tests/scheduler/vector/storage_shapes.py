@@ -86,6 +86,14 @@ def some_device_claim(number: int, chance: Random) -> Object:
     if chance.chance(0.2):
         exactly["tolerations"] = [{"operator": "Exists"}]
     devices: Object = {"requests": [{"name": "r", "exactly": exactly}]}
+    if chance.chance(0.5):
+        large = [{"cel": {"expression": 'device.attributes["gpu.example.com"].size == 1'}}]
+        alternatives = [
+            {"name": "three", "deviceClassName": "gpu", "count": 3},
+            {"name": "large", "deviceClassName": "gpu", "selectors": large},
+            {"name": "any", **exactly},
+        ]
+        devices = {"requests": [{"name": "r", "firstAvailable": alternatives[chance.below(2) :]}]}
     if chance.chance(0.2):
         devices["constraints"] = [{"matchAttribute": "gpu.example.com/size"}]
     name = f"devices-{number}"
