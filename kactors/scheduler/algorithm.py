@@ -349,5 +349,5 @@ class ExtendedCycle:
             return framework.run_post_filters(state, pod, statuses)
         candidates = yield from self.extenders.preempt(pod, result)
         if not candidates:
-            return PostFilterResult("", message="preemption: no extender accepts any victims")
+            return PostFilterResult(None, message="preemption: no candidate node for preemption")
         return preemption.decide(pod, candidates)

@@ -5,7 +5,7 @@ from typing import Any, Self
 
 import attrs
 
-from kactors.api.objects import Object
+from kactors.api.objects import Object, field
 from kactors.runtime.random import stream
 from kactors.scheduler.algorithm import Algorithm, ExtendedCycle, ScalarAlgorithm
 from kactors.scheduler.cache import Cache
@@ -77,6 +77,8 @@ class SchedulerCore:
         self.nominator = Nominator()
         self.groups = PodGroups()
         self._latest_ns = 0
+        # Until 1.34, the event handlers take the binding of a nominated pod for its deletion.
+        self._binding_frees_place = self.config.minor <= 34
         chosen = default_registry() if registry is None else registry
         self.frameworks: dict[str, Framework] = {}
         ignored = [name for extender in self.config.extenders for name in extender.ignored]
@@ -165,6 +167,8 @@ class SchedulerCore:
                 self.groups.see(pod)
             if pod.node_name:
                 self._assigned(known, pod, now_ns)
+                if self._binding_frees_place and old is not None and _is_nominated(old):
+                    self._left_place(PodInfo.of(old), now_ns)
             else:
                 self._unassigned(pod, now_ns)
         elif old is not None:
@@ -311,6 +315,10 @@ class SchedulerCore:
         """Return the time of the next scheduled action, without further changes; None for none."""
         times = (self.queue.next_flush_ns(), self.cycles.waiting.next_expiry_ns())
         return min((time for time in times if time is not None), default=None)
+
+
+def _is_nominated(pod: Object) -> bool:
+    return not pod["spec"].get("nodeName") and bool(field(pod, "status", "nominatedNodeName"))
 
 
 def _ignoring(profile: Profile, resources: Sequence[str]) -> Profile:

@@ -102,9 +102,17 @@ class EffectRunner:
         The scheduler retries the pod in any case, which produces the missing effects again.
         """
         failed: list[Effect] = []
+        spared: set[PodName] = set()
         for effect in effects:
             try:
-                await self._run(effect)
+                if isinstance(effect, EvictPod):
+                    spared.add(effect.pod)
+                    # After one failure the room is not made, so no further victim has to go.
+                    given_up = any(isinstance(other, EvictPod) for other in failed)
+                    if not given_up and await self._evict(effect):
+                        spared.remove(effect.pod)
+                elif not (isinstance(effect, RecordEvent) and effect.pod in spared):
+                    await self._run(effect)
             except (ApiError, ClientError):
                 failed.append(effect)
         return failed
@@ -116,8 +124,6 @@ class EffectRunner:
                 await self._bind(effect)
             case PatchPodStatus():
                 await self._patch(effect)
-            case EvictPod():
-                await self._evict(effect)
             case AskExtender(question):
                 await self._bind_by_extender(question)
             case WriteObject():
@@ -279,10 +285,12 @@ class EffectRunner:
             patch = {"metadata": {"uid": pod.uid}, "status": status}
             await self._pods.patch(pod.name, patch, pod.namespace, subresource="status")
 
-    async def _evict(self, effect: EvictPod) -> None:
-        """Set the victim's condition and delete it, unless another pod has its name now."""
+    async def _evict(self, effect: EvictPod) -> bool:
+        """Set the victim's condition and delete it; return False if it is gone or going anyway."""
         pod = effect.pod
         known = self._known.get(pod.name, pod.namespace) or {}
+        if field(known, "metadata", "deletionTimestamp"):
+            return False
         reason = "PreemptionByScheduler"
         condition = _condition(known, "DisruptionTarget", "True", reason, effect.message)
         patch = {"metadata": {"uid": pod.uid}, "status": {"conditions": [condition]}}
@@ -291,7 +299,8 @@ class EffectRunner:
             options = {"preconditions": {"uid": pod.uid}}
             await self._pods.delete(pod.name, pod.namespace, options=options)
         except NotFound:
-            return
+            return False
+        return True
 
 
 def _pod_reference(pod: PodName) -> Object:

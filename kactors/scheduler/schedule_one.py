@@ -7,7 +7,7 @@ Source: kubernetes pkg/scheduler/schedule_one.go.
 """
 
 from collections import deque
-from collections.abc import Generator, Mapping
+from collections.abc import Generator, Iterator, Mapping
 from typing import Any, Final
 
 import attrs
@@ -16,13 +16,21 @@ from kactors.scheduler.algorithm import Algorithm, ExtendedCycle, FitError
 from kactors.scheduler.binding import Binding, WaitingPods
 from kactors.scheduler.cache import Cache
 from kactors.scheduler.composite_cycle import CompositeCycle
-from kactors.scheduler.effects import AskExtender, Effect, PatchPodStatus, PodName, RecordEvent
+from kactors.scheduler.effects import (
+    AskExtender,
+    Effect,
+    EvictPod,
+    PatchPodStatus,
+    PodName,
+    RecordEvent,
+)
 from kactors.scheduler.errors import CycleError
 from kactors.scheduler.extenders import ExtenderRequest
 from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.framework.framework import Framework
 from kactors.scheduler.framework.plugin import Code, PostFilterResult, Status
 from kactors.scheduler.group_cycle import GroupCycle
+from kactors.scheduler.plugins.default_preemption import DefaultPreemption
 from kactors.scheduler.plugins.gang_scheduling import GangScheduling
 from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.queue.events import ASSIGNED_POD_DELETE, Happening
@@ -51,13 +59,17 @@ class SchedulingAttempt:
 
 @attrs.frozen(kw_only=True)
 class _Failure:
-    """The reason for a failed attempt, for the queue and the pod's status."""
+    """The reason for a failed attempt, for the queue and the pod's status.
+
+    Attributes:
+        nominated_node: None keeps the pod's nomination, which only PostFilter plugins ask for.
+    """
 
     reason: str
     message: str
     rejected_by: frozenset[str] = frozenset()
     pending_by: frozenset[str] = frozenset()
-    nominated_node: str | None = None
+    nominated_node: str | None = ""
     effects: tuple[Effect, ...] = ()
 
 
@@ -130,15 +142,15 @@ class ScheduleOne:
             chosen = yield from self._extended.schedule(framework, state, pod, snapshot)
             return self._keep(framework, state, queued, chosen.node, now_ns)
         except FitError as error:
-            failure = _failure_of_fit_error(error, PostFilterResult(None))
-            if error.may_preempt:
+            result = _without_post_filters(framework, error)
+            if result is None:
                 try:
                     result = yield from self._extended.make_room(
                         framework, state, pod, error.statuses
                     )
-                    failure = _failure_of_fit_error(error, result)
                 except CycleError as problem:
-                    failure = _Failure(reason="SchedulerError", message=str(problem))
+                    result = PostFilterResult(None, message=str(problem))
+            failure = _failure_of_fit_error(error, result)
         except CycleError as error:
             failure = _Failure(reason="SchedulerError", message=str(error))
         return SchedulingAttempt(pod, effects=self._fail(queued, failure, now_ns))
@@ -315,8 +327,6 @@ class ScheduleOne:
         self, binding: Binding, failure: _Failure, now_ns: int
     ) -> SchedulingAttempt:
         self._undo(binding, now_ns)
-        if binding.nominated:
-            failure = attrs.evolve(failure, nominated_node="")
         effects = self._fail(binding.queued, failure, now_ns)
         return SchedulingAttempt(binding.pod, effects=effects)
 
@@ -336,12 +346,12 @@ class ScheduleOne:
         self, framework: Framework, state: CycleState, pod: PodInfo, error: FitError
     ) -> _Failure:
         """Run the PostFilter plugins for a pod without a feasible node."""
-        result = PostFilterResult(None)
-        if error.may_preempt:
+        result = _without_post_filters(framework, error)
+        if result is None:
             try:
                 result = framework.run_post_filters(state, pod, error.statuses)
             except CycleError as problem:
-                return _Failure(reason="SchedulerError", message=str(problem))
+                result = PostFilterResult(None, message=str(problem))
         return _failure_of_fit_error(error, result)
 
     def _skip(self, pod: PodInfo) -> SchedulingAttempt:
@@ -363,10 +373,38 @@ class ScheduleOne:
             self._nominator.nominate(pod, failure.nominated_node)
         name = _pod_name_of(pod)
         return (
-            *failure.effects,
+            *(self._spare_waiting(failure.effects, now_ns) if self.waiting else failure.effects),
             RecordEvent(name, "Warning", "FailedScheduling", "Scheduling", _note(failure.message)),
             PatchPodStatus(name, failure.reason, failure.message, failure.nominated_node),
         )
+
+    def _spare_waiting(self, effects: tuple[Effect, ...], now_ns: int) -> Iterator[Effect]:
+        """Return the victims that Permit plugins delay to the queue, instead of deleting them.
+
+        Source: kubernetes pkg/scheduler/framework/preemption/executor.go (``PreemptPod``).
+        """
+        spared: set[PodName] = set()
+        for effect in effects:
+            if isinstance(effect, EvictPod) and (binding := self.waiting.reject(effect.pod.uid)):
+                spared.add(effect.pod)
+                for framework in self._frameworks.values():
+                    preemption = framework.plugins.get(DefaultPreemption.name)
+                    if isinstance(preemption, DefaultPreemption):
+                        preemption.preemptions.spare(effect.pod.uid)
+                message = "waiting on permit for pod: preempted"
+                yield from self.binding_failed(binding, message, now_ns)
+            elif isinstance(effect, RecordEvent) and effect.pod in spared:
+                yield attrs.evolve(effect, message=f"{effect.message} (in kube-scheduler memory).")
+            else:
+                yield effect
+
+
+def _without_post_filters(framework: Framework, error: FitError) -> PostFilterResult | None:
+    """Return the result for a pod that no PostFilter plugin can help; None for other pods."""
+    if not framework.plugins.post_filter or not error.node_count:
+        return PostFilterResult("")
+    # DefaultPreemption would find no candidate, and end the nomination of a pod that may preempt.
+    return None if error.may_preempt else PostFilterResult("" if error.pod.needs.preempts else None)
 
 
 def _nominate(binding: Binding) -> tuple[Effect, ...]:

@@ -198,7 +198,7 @@ def test_a_preemption_that_failed() -> None:
 
 
 def test_a_nominated_pod_takes_its_node() -> None:
-    """Room was made for it there, so no other node is looked at, however good; and it stays so."""
+    """Room was made for it there, so no other node is looked at; a failed binding ends that."""
     scheduler = core(node("busy"), node("idle"), node("free"))
     for number in range(5):
         scheduler.pod_changed(None, pod(f"p{number}", node_name="busy"), 0)
@@ -210,7 +210,7 @@ def test_a_nominated_pod_takes_its_node() -> None:
     assert binding.pod.node_name == "busy"
     assert scheduler.nominator.node_of(binding.pod.uid) == ""
     scheduler.cycles.binding_failed(binding, "the apiserver is away", 0)
-    assert scheduler.nominator.node_of(binding.pod.uid) == "busy"
+    assert scheduler.nominator.node_of(binding.pod.uid) == ""
 
 
 def test_permission_is_waited_for() -> None:

@@ -15,7 +15,14 @@ from kactors.client.indexer import Lister
 from kactors.client.rest import Client
 from kactors.runtime import sim
 from kactors.scheduler.effect_runner import EffectRunner
-from kactors.scheduler.effects import BindPod, Effect, EvictPod, PatchPodStatus, PodName
+from kactors.scheduler.effects import (
+    BindPod,
+    Effect,
+    EvictPod,
+    PatchPodStatus,
+    PodName,
+    RecordEvent,
+)
 from tests.scheduler.making import pod
 
 POD = PodName("default", "p", "default-p")
@@ -56,6 +63,10 @@ class FakePods:
         if self.answers and (answer := self.answers.pop(0)) is not None:
             raise answer
 
+    def event(self, _about: Object, _type: str, reason: str, _message: str) -> None:
+        """Be the recorder of events, too."""
+        self.calls.append(reason)
+
     async def delete(self, name: str, namespace: str, *, options: Mapping[str, Any]) -> None:
         """Take note."""
         self.calls.append(f"delete {options['preconditions']['uid']}")
@@ -76,7 +87,7 @@ def runner_of(pods: FakePods, minor: int = MINOR) -> EffectRunner:
     """Return who carries out effects on the pod."""
     client = cast("Client", pods)
     known = cast("Lister", FakeLister(pods))
-    return EffectRunner(client, cast("EventRecorder", None), known, minor=minor)
+    return EffectRunner(client, cast("EventRecorder", pods), known, minor=minor)
 
 
 def failures(pods: FakePods, *effects: Effect) -> list[Effect]:
@@ -193,3 +204,28 @@ def test_what_could_not_be_done_is_known() -> None:
 
     assert failures(FakePods(UNKNOWN), evict) == [evict]
     assert failures(FakePods(), evict) == failures(FakePods(NotFound("pods", "p")), evict) == []
+
+
+@pytest.mark.parametrize(
+    ("answer", "terminating", "calls"),
+    [
+        (None, False, ["patch status", "delete default-p", "Preempted"] * 2),
+        (None, True, []),
+        (NotFound("pods", "p"), False, ["patch status"] * 2 + ["delete default-p", "Preempted"]),
+        (UNKNOWN, False, ["patch status"]),
+    ],
+    ids=["both go", "terminating", "the first is gone", "the first fails"],
+)
+def test_only_victims_that_were_deleted_get_an_event(
+    answer: Exception | None, terminating: bool, calls: list[str]
+) -> None:
+    """Terminating victims are left alone, and so are those after a failed eviction."""
+    pods = FakePods(answer)
+    if terminating:
+        pods.pod["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
+    effects: list[Effect] = []
+    for victim in (POD, attrs.evolve(POD, name="q")):
+        event = RecordEvent(victim, "Normal", "Preempted", "Preempting", "for another")
+        effects += [EvictPod(victim, "make room", "other"), event]
+
+    assert run(pods, *effects).calls == calls

@@ -42,6 +42,8 @@ from kactors.scheduler.requirements import Requirements
 
 #: The reason counted for nodes that refuse the pod whatever other pods are there.
 NOT_HELPFUL: Final = "Preemption is not helpful for scheduling"
+#: The beginning of the error for a node that only an extender has rejected.
+_NO_VICTIM_NEEDED: Final = "expected at least one victim pod"
 
 
 class DefaultPreemption(PreEnqueuePlugin, PostFilterPlugin):
@@ -197,6 +199,8 @@ class DefaultPreemption(PreEnqueuePlugin, PostFilterPlugin):
                 chosen = violating if candidate.victims.violations else harmless
                 if len(chosen) < wanted:
                     chosen.append(candidate)
+                else:  # matters only if no candidate at all is wanted
+                    failures[NOT_HELPFUL] = failures.get(NOT_HELPFUL, 0) + 1
                 if harmless and len(harmless) + len(violating) >= wanted:
                     break
             else:
@@ -238,13 +242,20 @@ class DefaultPreemption(PreEnqueuePlugin, PostFilterPlugin):
         if isinstance(victims, Status):
             return victims
         if not victims.pods:
-            text = f'expected at least one victim pod on node "{node.name}"'
+            text = f'{_NO_VICTIM_NEEDED} on node "{node.name}"'
             return Status(Code.ERROR, (text,))
         return Candidate(node.name, victims)
 
     def _effects(self, pod: PodInfo, best: Candidate) -> list[Effect]:
-        """Return the effects: evict the victims, and remove less important pods' nominations."""
-        effects: list[Effect] = []
+        """Return the effects: remove less important pods' nominations, and evict the victims."""
+        effects: list[Effect] = [
+            PatchPodStatus(
+                PodName(other.namespace, other.name, other.uid), "", "", nominated_node=""
+            )
+            for other in self._handle.nominator.pods_of(best.node)
+            if other.priority < pod.priority
+            and not all(victim.terminating for victim in best.victims.pods)
+        ]
         message = f"Preempted by pod {pod.uid} on node {best.node}"
         for victim in best.victims.pods:
             name = PodName(victim.namespace, victim.name, victim.uid)
@@ -253,13 +264,6 @@ class DefaultPreemption(PreEnqueuePlugin, PostFilterPlugin):
             )
             effects.append(EvictPod(name, condition, pod.uid))
             effects.append(RecordEvent(name, "Normal", "Preempted", "Preempting", message))
-        effects += [
-            PatchPodStatus(
-                PodName(other.namespace, other.name, other.uid), "", "", nominated_node=""
-            )
-            for other in self._handle.nominator.pods_of(best.node)
-            if other.priority < pod.priority
-        ]
         return effects
 
 
@@ -268,6 +272,9 @@ _NOTHING: Final = (-1, NO_VICTIMS)
 
 def _no_candidates(nodes: int, failures: Mapping[str, int]) -> PostFilterResult:
     """Return the result if preemption helps on no node, with the number of nodes by reason."""
+    if errors := sorted(reason for reason in failures if reason.startswith(_NO_VICTIM_NEEDED)):
+        text = errors[0] if len(errors) == 1 else f"[{', '.join(errors)}]"
+        return PostFilterResult(None, message=f"preemption: {text}")
     listed = sorted(f"{count} {reason}" for reason, count in failures.items())
     message = f"preemption: 0/{nodes} nodes are available: {', '.join(listed)}."
     return PostFilterResult("", message=message)
@@ -312,11 +319,16 @@ class Preemptions:
             for victim in tuple(self._victims):
                 self.goes_on(victim)
             self._look_at = 128 + 2 * len(self._victims)
-        self._victims[uid] = tuple(victims)
+        self._victims[uid] = tuple(filter(self._cache.pod, victims))
 
     def end(self, uid: str) -> None:
         """Remove a pod whose victims are gone; no error if it is unknown."""
         self._victims.pop(uid, None)
+
+    def spare(self, victim: str) -> None:
+        """Stop waiting for a victim that goes back to the queue, and may get another node."""
+        for uid, victims in self._victims.items():
+            self._victims[uid] = tuple(other for other in victims if other != victim)
 
     def goes_on(self, uid: str) -> bool:
         """Return whether a victim of this pod still exists and is not terminating."""

@@ -1,4 +1,4 @@
-"""Why a kind of pod fits on no node, and what preemption would cost, kept from pod to pod.
+"""The cache of rejections and of the harm of preemption, for pods that fit on no node.
 
 In a full cluster, one pod after the other fails for the same reasons, and only the node of the last
 preemption has changed. If no filter looks beyond the node itself, the others keep their results.

@@ -1,4 +1,4 @@
-"""What is kept from one failed pod to the next changes no decision and no message."""
+"""The cache of rejections changes no decision and no message."""
 
 import pytest
 from hypothesis import given, settings
