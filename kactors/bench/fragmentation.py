@@ -5,8 +5,8 @@ Gradient Descent", USENIX ATC 2023, which defines this measure for GPUs.
 """
 
 from collections import Counter
-from collections.abc import Sequence
-from typing import Final
+from collections.abc import Collection, Sequence
+from typing import Final, NamedTuple
 
 import numpy as np
 
@@ -14,13 +14,31 @@ import numpy as np
 SIZES_MAX: Final = 64
 
 
+class SharedGpus(NamedTuple):
+    """The single GPUs of nodes, if pods share them.
+
+    Attributes:
+        column: the index of their resource.
+        whole: the amount of one GPU.
+        parts: for each node, what is left of each GPU that is partly used.
+    """
+
+    column: int
+    whole: int
+    parts: Sequence[Collection[int]]
+
+
 def fragmentation(
-    free: Sequence[Sequence[int]], sizes: Counter[tuple[int, ...]], resources: int
+    free: Sequence[Sequence[int]],
+    sizes: Counter[tuple[int, ...]],
+    resources: int,
+    gpus: SharedGpus | None = None,
 ) -> list[float]:
     """Return for each resource the share of its free amount on nodes where a pod does not fit.
 
     The share is the mean over the pods that request the resource. A pod does not fit if the node
-    lacks any resource, so free GPUs on a node without free CPU count as fragmented.
+    lacks any resource, so free GPUs on a node without free CPU count as fragmented. So does
+    the rest of a shared GPU that is too small for the pod, even if another GPU of the node will do.
 
     Args:
         free: the free amounts of each node.
@@ -35,12 +53,22 @@ def fragmentation(
     by_frequency = sizes.most_common()
     unusable: dict[tuple[int, ...], list[float]] = {}
     shares = []
+    if gpus is not None:
+        owners = np.repeat(np.arange(len(free)), [len(parts) for parts in gpus.parts])
+        parts = np.array([part for parts in gpus.parts for part in parts], np.float64)
     for column, total in enumerate(room.sum(axis=1).tolist()):
         typical = [(size, count) for size, count in by_frequency if size[column]][:SIZES_MAX]
         for size, _ in typical:
             if size not in unusable:
                 too_small = (room < np.array(size, np.float64)[:, None]).any(axis=0)
+                if gpus is not None:
+                    wanted, left = size[gpus.column], room[gpus.column]
+                    rests = parts * (parts < min(wanted, gpus.whole))
+                    slivers = np.bincount(owners, rests, len(free))
+                    too_small |= left - slivers < wanted
                 unusable[size] = (room * too_small).sum(axis=1).tolist()
+                if gpus is not None:
+                    unusable[size][gpus.column] += float(slivers[~too_small].sum())
         pods = sum(count for _, count in typical)
         wasted = sum(unusable[size][column] * count for size, count in typical)
         shares.append(wasted / pods / total if pods and total else 0.0)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import importlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 import attrs
@@ -12,15 +12,23 @@ from kactors.api.features import MINOR
 from kactors.bench.config import Workload
 from kactors.bench.errors import BenchError
 from kactors.bench.gates import open_gates
-from kactors.scheduler.config import PluginChoice, SchedulerConfig
+from kactors.scheduler.config import PluginChoice, PointChoice, Profile, SchedulerConfig
 from kactors.scheduler.framework.cycle_state import Handle
-from kactors.scheduler.framework.framework import PluginFactory, Registry
+from kactors.scheduler.framework.framework import EXTENSION_POINTS, PluginFactory, Registry
 from kactors.scheduler.framework.plugin import Plugin
 from kactors.scheduler.plugins.gang_scheduling import GangScheduling
 from kactors.scheduler.plugins.registry import default_registry
 
 if TYPE_CHECKING:
     from kactors.bench.live.target import LiveTarget
+    from kactors.scheduler.pod_info import PodInfo
+
+
+class ReplayPlugin(Plugin):
+    """A plugin that needs to know the workload or the seed of a replay."""
+
+    def prepare(self, pods: Iterable[PodInfo], seed: int, /) -> None:
+        """Look at all pods of the trace before the replay; ``seed`` is that of the round."""
 
 
 def load_plugin(text: str) -> type[Plugin]:
@@ -37,9 +45,9 @@ def load_plugin(text: str) -> type[Plugin]:
     except (ImportError, AttributeError) as problem:
         raise BenchError(f"the plugin {text!r} cannot be imported: {problem}") from problem
     if not (isinstance(attribute, type) and issubclass(attribute, Plugin)):
-        raise BenchError(
-            f"{text!r} is not a plugin: inherit from kactors.scheduler.framework.plugin"
-        )
+        raise BenchError(f"{text!r} is not a plugin: inherit from kactors.cluster.ScorePlugin")
+    if not isinstance(getattr(attribute, "name", None), str):
+        raise BenchError(f"the plugin {text!r} has no name: add name = {name!r} to its class")
     return attribute
 
 
@@ -62,19 +70,41 @@ class Settings:
     target: LiveTarget | None = None
 
     def config_for(self, workload: Workload) -> SchedulerConfig | None:
-        """Return the configuration for a workload, or None for the default one."""
+        """Return the configuration for a workload, or None for the default one.
+
+        Raises:
+            BenchError: a plugin is only for replays.
+        """
+        for plugin in self.plugins:
+            if issubclass(plugin, ReplayPlugin):
+                raise BenchError(f"the plugin {plugin.name} needs --trace or --generate")
         config = self.config or workload.scheduler
-        more = tuple(PluginChoice(plugin.name) for plugin in self.plugins)
-        if workload.gates.get("GenericWorkload") and not _has_gangs(config):
-            more = (PluginChoice(GangScheduling.name), *more)
-        if not more:
+        gangs = bool(workload.gates.get("GenericWorkload")) and not _has_gangs(config)
+        if not gangs and not self.plugins:
             return config
         config = config or SchedulerConfig()
-        profiles = tuple(
-            attrs.evolve(profile, multi_point=(*profile.multi_point, *more))
-            for profile in config.profiles
-        )
+        profiles = tuple(self.with_plugins(profile, gangs=gangs) for profile in config.profiles)
         return attrs.evolve(config, profiles=profiles)
+
+    def with_plugins(self, profile: Profile, *, gangs: bool) -> Profile:
+        """Return a profile with the additional plugins, and with GangScheduling if asked for."""
+        wanted = [GangScheduling.name] * gangs + [plugin.name for plugin in self.plugins]
+        enabled = {choice.name for choice in profile.multi_point}
+        added = [PluginChoice(name) for name in dict.fromkeys(wanted) if name not in enabled]
+        points = {name: self._at_point(name, point) for name, point in profile.points.items()}
+        return attrs.evolve(profile, multi_point=(*profile.multi_point, *added), points=points)
+
+    def _at_point(self, name: str, point: PointChoice) -> PointChoice:
+        """Keep the additional plugins at an extension point that disables ``*``."""
+        named = point.disabled | {choice.name for choice in point.enabled}
+        kept = [
+            PluginChoice(plugin.name)
+            for plugin in dict.fromkeys(self.plugins)
+            if "*" in named
+            and plugin.name not in named
+            and issubclass(plugin, EXTENSION_POINTS.get(name, ()))
+        ]
+        return attrs.evolve(point, enabled=(*point.enabled, *kept))
 
     def open_gates(self, workload: Workload) -> frozenset[str]:
         """Return the optional features that are on; a profile can turn on pod groups, too."""
@@ -82,9 +112,16 @@ class Settings:
         return open_gates({**workload.gates, "GenericWorkload": has_gangs})
 
     def registry(self) -> Registry | None:
-        """Return the available plugins, or None for the default ones."""
+        """Return the available plugins, or None for the default ones.
+
+        Raises:
+            BenchError: two plugins have the same name.
+        """
         if not self.plugins:
             return None
+        names = [plugin.name for plugin in dict.fromkeys(self.plugins)]
+        if twice := next((name for name in names if names.count(name) > 1), None):
+            raise BenchError(f"two plugins are called {twice!r}: give each class its own name")
         known: Mapping[str, PluginFactory] = {
             plugin.name: _plugin_factory(plugin) for plugin in self.plugins
         }

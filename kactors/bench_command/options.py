@@ -55,7 +55,12 @@ class BenchOptions:
     listed: bool
     traces: tuple[Path, ...]
     generate: str | None
+    trace_format: str | None
+    columns: tuple[str, ...]
     policies: tuple[str, ...]
+    ties: str | None
+    share_gpus: bool
+    inflate: str | None
     node_size: str | None
     speedup: float | None
     until: str | None
@@ -82,11 +87,12 @@ class BenchOptions:
     report: IO[str] | None
     json_file: IO[str] | None
     csv_file: IO[str] | None
+    pods_csv_file: IO[str] | None
 
     @property
     def takes_stdout(self) -> bool:
         """Whether one of the files is standard output, which then must contain nothing else."""
-        return any(map(is_stdout, (self.report, self.json_file, self.csv_file)))
+        return any(map(is_stdout, (self.report, self.json_file, self.csv_file, self.pods_csv_file)))
 
     @property
     def tolerated_share(self) -> float:

@@ -2,17 +2,23 @@
 
 import csv
 import io
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from decimal import Decimal
+from itertools import chain
+from statistics import fmean, stdev
 from typing import Final, NamedTuple
 
-from kactors.bench.traces.comparing import Comparison, Result
+from kactors.bench.traces.cells import is_in_bytes
+from kactors.bench.traces.comparing import EXECUTABLE_COST, Comparison, Outcome, Result
 from kactors.bench.traces.events import SECOND
+from kactors.bench.traces.meter import PodRecord
 from kactors.bench.traces.summaries import PERCENTILES
 
 #: Tables show this many priorities, the highest ones; JSON and CSV have all.
 _PRIORITIES_SHOWN: Final = 8
 #: A replay that lasts this many times as long as its arrivals mostly shows a cluster that empties.
 _TAIL_FACTOR: Final = 20
+_TIES: Final = {"random": "a random one", "first": "the first one"}
 _STATISTICS: Final = ("mean", *(f"p{percent}" for percent in PERCENTILES), "max")
 _TIME_UNITS: Final = ((86400, "d"), (3600, "h"), (60, "min"), (1, "s"), (1e-3, "ms"), (1e-6, "µs"))
 
@@ -25,7 +31,18 @@ class Figure(NamedTuple):
     unit: str = ""
 
 
-def _figures(result: Result, *, brief: bool) -> Iterator[tuple[Figure, float | None]]:
+_Figures = Iterator[tuple[Figure, float | None]]
+
+
+def _of_inflation(result: Result) -> _Figures:
+    for name, label in (("arrived", "arrived"), ("running", "placed"), ("pending", "not placed")):
+        yield Figure("workload", f"pods {label}"), result["pods"][name]
+    yield Figure("workload", "preemptions"), result["preemptions"]
+    for resource, share in result["final_utilization"].items():
+        yield Figure("allocated at the end", resource, "share"), share
+
+
+def _of_workload(result: Result, *, brief: bool) -> _Figures:
     pods, workload = result["pods"], "workload"
     yield Figure(workload, "pods arrived"), pods["arrived"]
     yield Figure(workload, "pods finished"), pods["finished"]
@@ -53,6 +70,16 @@ def _figures(result: Result, *, brief: bool) -> Iterator[tuple[Figure, float | N
     for section in ("utilization", "fragmentation"):
         for resource, share in result[section].items():
             yield Figure(section, resource, "share"), share
+
+
+def _of_executable(result: Result) -> _Figures:
+    yield Figure("executable alone", "CPU time", "s"), result["scheduler_cpu_seconds"]
+    yield Figure("executable alone", "CPU time per pod", "s"), result[EXECUTABLE_COST]
+    yield Figure("executable alone", "peak resident memory", "bytes"), result["memory_bytes"]
+    yield Figure("executable with the simulation", "CPU time", "s"), result["cpu_seconds"]
+
+
+def _of_policy(result: Result, *, brief: bool) -> _Figures:
     yield Figure("scheduler", "pods per CPU second"), result["pods_per_cpu_second"]
     yield Figure("scheduler", "CPU time", "s"), result["cpu_seconds"]
     attempts = result["attempt_s"]
@@ -63,11 +90,43 @@ def _figures(result: Result, *, brief: bool) -> Iterator[tuple[Figure, float | N
     yield Figure("scheduler", "memory", "bytes"), result["memory_bytes"]
 
 
-def figure_table(comparison: Comparison, *, brief: bool) -> dict[Figure, list[float | None]]:
-    """Return each figure with its value for each policy, in the first round."""
-    columns = [dict(_figures(outcome.results[0], brief=brief)) for outcome in comparison.outcomes]
-    figures = dict.fromkeys(figure for column in columns for figure in column)
-    return {figure: [column.get(figure) for column in columns] for figure in figures}
+def shown_results(outcome: Outcome) -> list[Result]:
+    """Return the complete rounds, or the interrupted one if there is no other."""
+    return [result for result in outcome.results if result["complete"]] or outcome.results
+
+
+def figure_table(comparison: Comparison, *, brief: bool) -> dict[Figure, list[list[float]]]:
+    """Return each figure with the values of the rounds, for each policy."""
+    table: dict[Figure, list[list[float]]] = {}
+    for column, outcome in enumerate(comparison.outcomes):
+        for result in shown_results(outcome):
+            for figure, value in chain(
+                _of_inflation(result)
+                if comparison.inflation
+                else _of_workload(result, brief=brief),
+                _of_executable(result)
+                if outcome.is_executable
+                else _of_policy(result, brief=brief),
+            ):
+                cells = table.setdefault(figure, [[] for _ in comparison.outcomes])
+                if value is not None:
+                    cells[column].append(value)
+    return table
+
+
+def cell_text(values: Sequence[float], unit: str) -> str:
+    """Return the mean of some rounds with their standard deviation, unless all are equal.
+
+    Example:
+        >>> cell_text([0.951, 0.953], "share"), cell_text([3, 3], "")
+        ('95.20 ± 0.14 %', '3')
+    """
+    if len(set(values)) < 2:
+        return figure_text(values[0] if values else None, unit)
+    mean, deviation = fmean(values), stdev(values)
+    if unit == "share":
+        return f"{100 * mean:.2f} ± {100 * deviation:.2f} %"
+    return f"{figure_text(mean, unit)} ± {figure_text(deviation, unit)}"
 
 
 def figure_text(value: float | None, unit: str) -> str:
@@ -91,7 +150,7 @@ def figure_text(value: float | None, unit: str) -> str:
 
 def _digits(value: float) -> str:
     if value < 0.1:
-        return f"{value:.2g}"
+        return format(Decimal(f"{value:.2g}"), "f")
     return f"{value:,.{0 if value >= 100 else 1 if value >= 10 else 2}f}"
 
 
@@ -104,8 +163,19 @@ def column_names(comparison: Comparison) -> list[str]:
 
 
 def remarks(comparison: Comparison) -> Iterator[str]:
-    """Yield what a table leaves out: further priorities and rounds, and the baseline."""
+    """Yield what a table leaves out: its conditions, further priorities, and comparisons."""
     results = [outcome.results[0] for outcome in comparison.outcomes]
+    if (rounds := max((len(it.rounds) for it in comparison.outcomes), default=0)) > 1:
+        seeds = f"{comparison.seed} to {comparison.seed + rounds - 1}"
+        yield f"Figures are the mean ± the standard deviation over the seeds {seeds}."
+    for rule, meaning in _TIES.items():
+        if names := [it.name for it in comparison.outcomes if it.results[0]["ties"] == rule]:
+            yield f"Of equally good nodes, {meaning} was chosen by: {', '.join(names)}."
+    if len({outcome.is_executable for outcome in comparison.outcomes}) > 1:
+        yield (
+            'The figures under "scheduler" are those of kactors\' algorithm without an API server, '
+            "and cannot be compared with an executable's."
+        )
     if any(len(result["priorities"]) > _PRIORITIES_SHOWN for result in results):
         yield f"These are the highest {_PRIORITIES_SHOWN} priorities; --json and --csv have all."
     busy_s = comparison.trace.span_ns / SECOND
@@ -116,45 +186,69 @@ def remarks(comparison: Comparison) -> Iterator[str]:
             f"{figure_text(end_s, 's')}; --until stops the replay earlier."
         )
     for outcome in comparison.outcomes:
-        if len(rounds := outcome.rounds) > 1:
-            rates = [values["pods_per_cpu_second"] for values in rounds]
-            waits = [values["mean_waiting_s"] for values in rounds]
-            yield (
-                f"{outcome.name}, in {len(rounds)} rounds: {min(rates):,.0f} to {max(rates):,.0f} "
-                f"pods per CPU second, a mean waiting time of {figure_text(min(waits), 's')} to "
-                f"{figure_text(max(waits), 's')}"
-            )
+        if cost := comparison.relative_cost(outcome):
+            yield f"CPU time of {outcome.name}, compared with {cost[0]}: {cost[1]}"
         if comparison.baseline:
-            for change in [*map(str, outcome.changes(comparison.baseline))] or ["not measured"]:
+            for change in [*map(str, comparison.changes(outcome))] or ["not measured"]:
                 yield f"{outcome.name}, compared with earlier: {change}"
+
+
+def workload_text(comparison: Comparison) -> str:
+    """Return the size of the workload."""
+    trace = comparison.trace
+    if comparison.inflation:
+        return f"pods inflated to {comparison.inflation} of {trace.nodes:,} nodes"
+    return f"{trace.pods:,} pods on {trace.nodes:,} nodes"
 
 
 def as_text(comparison: Comparison) -> str:
     """Return the figures with one column for each policy."""
-    trace = comparison.trace
     rows, section = [["", *column_names(comparison)]], ""
     for figure, values in figure_table(comparison, brief=True).items():
         if figure.section != section:
             section = figure.section
             rows.append([section, *[""] * len(values)])
-        rows.append([f"  {figure.name}", *(figure_text(value, figure.unit) for value in values)])
+        rows.append([f"  {figure.name}", *(cell_text(cell, figure.unit) for cell in values)])
     first, *widths = (max(map(len, column)) for column in zip(*rows, strict=True))
     lines = [
         "   ".join([label.ljust(first), *map(str.rjust, texts, widths)]).rstrip()
         for label, *texts in rows
     ]
-    title = f"{trace.title}: {trace.pods:,} pods on {trace.nodes:,} nodes"
+    title = f"{comparison.trace.title}: {workload_text(comparison)}"
     return "\n".join([title, "", *lines, "", *remarks(comparison)]).rstrip()
 
 
 def as_csv(comparison: Comparison) -> str:
-    """Return all figures, one in each row, with one column for each policy."""
-    text = io.StringIO()
+    """Return all figures, one in each row, with a column of means for each policy.
+
+    After more than one round, a column of standard deviations follows for each policy.
+    """
+    text, names = io.StringIO(), column_names(comparison)
+    has_spread = any(len(outcome.rounds) > 1 for outcome in comparison.outcomes)
+    names += [f"{name} (standard deviation)" for name in names if has_spread]
     writer = csv.writer(text, lineterminator="\n")
-    writer.writerow(["section", "figure", "unit", *map(_inert, column_names(comparison))])
+    writer.writerow(["section", "figure", "unit", *map(_inert, names)])
     for figure, values in figure_table(comparison, brief=False).items():
-        writer.writerow([*map(_inert, figure), *values])
+        means = (fmean(cell) if len(set(cell)) > 1 else next(iter(cell), None) for cell in values)
+        deviations = (stdev(cell) if len(cell) > 1 else None for cell in values if has_spread)
+        writer.writerow([*map(_inert, figure), *means, *deviations])
     return text.getvalue()
+
+
+class PodTable:
+    """A CSV file with one row for each pod of each replay."""
+
+    def __init__(self, resources: Sequence[str]) -> None:
+        self.text = io.StringIO()
+        self._writer = csv.writer(self.text, lineterminator="\n")
+        units = ("_milli" if name == "cpu" else "_bytes" * is_in_bytes(name) for name in resources)
+        requests = (_inert(name + unit) for name, unit in zip(resources, units, strict=True))
+        self._writer.writerow(["policy", "seed", *PodRecord._fields[:-1], *requests])
+
+    def add(self, policy: str, seed: int, pod: PodRecord) -> None:
+        """Add a row."""
+        cells = (policy, seed, *pod[:-1], *pod.requests)
+        self._writer.writerow(_inert(cell) if isinstance(cell, str) else cell for cell in cells)
 
 
 def _inert(text: str) -> str:

@@ -1,12 +1,22 @@
 """The HTML report of ``kactors bench scheduler --trace``: the figures, and plots over time."""
 
 from collections.abc import Iterator, Sequence
+from functools import reduce
 from html import escape
 from itertools import groupby
-from typing import Final
+from operator import getitem
+from typing import Final, NamedTuple
 
 from kactors.bench.traces.comparing import Comparison
-from kactors.bench_command.trace_figures import column_names, figure_table, figure_text, remarks
+from kactors.bench_command.trace_figures import (
+    cell_text,
+    column_names,
+    figure_table,
+    figure_text,
+    remarks,
+    shown_results,
+    workload_text,
+)
 from kactors.scenario.report.markup import WIDTH, heading, key, path, plot, row, tag, text_at
 from kactors.scenario.report.style import CAMPAIGN_PAGE, STYLE
 
@@ -25,12 +35,21 @@ _STYLE: Final = (
 .figures th.number { text-align: right; } .figures tbody th { font-weight: 400; }
 .figures thead th:first-child { font-weight: 600; text-transform: uppercase; }
 .legend .key { font-size: 13px; } .axis .plot { background: none; }
+.plot svg { overflow: hidden; }
 """
 )
 _HEIGHT: Final = 120
 _MARGIN: Final = 3
 _TICKS: Final = 5
 _COUNTS: Final = {"pending": "waiting", "running": "running", "nodes_used": "nodes in use"}
+
+
+class _Line(NamedTuple):
+    """The means of a quantity in one round of a policy, in intervals with these ends."""
+
+    policy: int
+    ends: Sequence[float]
+    values: Sequence[float]
 
 
 def draw_trace_report(comparison: Comparison) -> str:
@@ -41,9 +60,12 @@ def draw_trace_report(comparison: Comparison) -> str:
         verdict, look = "✗ invalid results", "bad"
     elif not comparison.complete:
         verdict, look = "○ incomplete", "unsure"
-    title = f"{trace.pods:,} pods on {trace.nodes:,} nodes"
+    title = escape(workload_text(comparison))
     head = tag("h1", f"{tag('span', verdict, class_='verdict')} {title}")
     head += tag("p", escape(trace.title), class_="facts")
+    head += "".join(
+        tag("p", escape(line), class_="facts") for line in str(comparison.overview()).splitlines()
+    )
     if warnings := [*trace.notes, *comparison.warnings()]:
         head += tag("ul", "".join(tag("li", escape(text)) for text in warnings), class_="warnings")
     wrong = "".join(tag("li", tag("b", escape(problem))) for problem in problems)
@@ -65,7 +87,7 @@ def _tables(comparison: Comparison) -> Iterator[str]:
     for section, members in groupby(figures, lambda figure: figure.section):
         rows = []
         for figure in members:
-            texts = (figure_text(value, figure.unit) for value in figures[figure])
+            texts = (cell_text(values, figure.unit) for values in figures[figure])
             cells = "".join(tag("td", text, class_="number") for text in texts)
             rows.append(tag("tr", tag("th", escape(figure.name), scope="row") + cells))
         header = tag("thead", tag("tr", tag("th", escape(section)) + names))
@@ -73,23 +95,41 @@ def _tables(comparison: Comparison) -> Iterator[str]:
 
 
 def _plots(comparison: Comparison) -> Iterator[str]:
-    series = [outcome.results[0]["series"] for outcome in comparison.outcomes]
-    ends = [curves["end_s"] for curves in series]
-    last_s = max(times[-1] for times in ends)
-    keys = (key(_look(index), name) for index, name in enumerate(column_names(comparison)))
-    legend = tag("p", "".join(keys), class_="legend")
-    axis = _axis(last_s)
+    trace, inflation = comparison.trace, comparison.inflation
+    series = [
+        (index, result["series"])
+        for index, outcome in enumerate(comparison.outcomes)
+        for result in shown_results(outcome)
+    ]
+
+    def lines(*keys: str) -> list[_Line]:
+        return [_Line(index, it["end_s"], reduce(getitem, keys, it)) for index, it in series]
+
+    names = (key(_look(index), name) for index, name in enumerate(column_names(comparison)))
+    rounds = " Each round is one line." * (len(series) > len(comparison.outcomes))
+    legend = tag("p", "".join(names) + rounds, class_="legend")
+    axis = _axis(max(curves["end_s"][-1] for _, curves in series), inflated=bool(inflation))
+    if inflation:
+        resource = inflation.resource_in(trace)
+        free = [
+            line._replace(values=[1 - share for share in line.values])
+            for line in lines("utilization", resource)
+        ]
+        # The lines begin at 100 %, and differ only near their ends.
+        top = min(2 * max(line.values[-1] for line in free), 1.0) or 1.0
+        yield heading("The share of the capacity that is not allocated") + legend
+        yield _plot(resource, free, "share", top, 2 * _HEIGHT) + axis
     yield heading("Pods and nodes") + legend
     for name, label in _COUNTS.items():
-        yield _plot(label, ends, [curves[name] for curves in series], "")
+        yield _plot(label, lines(name), "")
     yield axis
     for section, title in (
         ("utilization", "Utilization: the requested share of the capacity"),
-        ("fragmentation", "Fragmentation: the share of the free amount where a pod does not fit"),
+        ("fragmentation", "Fragmentation: the share of the free amount that a pod cannot use"),
     ):
         yield heading(title) + legend
-        for resource in comparison.trace.resources:
-            yield _plot(resource, ends, [curves[section][resource] for curves in series], "share")
+        for resource in trace.resources:
+            yield _plot(resource, lines(section, resource), "share")
         yield axis
 
 
@@ -97,38 +137,33 @@ def _look(index: int) -> str:
     return f"c{index % len(_COLORS)}"
 
 
-def _axis(last_s: float) -> str:
-    ticks = [
-        text_at(
-            WIDTH * tick / _TICKS,
-            0,
-            figure_text(last_s * tick / _TICKS, "s"),
-            "soft",
-            before=tick == _TICKS,
-        )
-        for tick in range(_TICKS + 1)
-    ]
-    return row("virtual time", plot(18, (), ticks), look="axis")
+def _axis(last_s: float, *, inflated: bool) -> str:
+    ticks = []
+    for tick in range(_TICKS + 1):
+        at_s = last_s * tick / _TICKS
+        text = f"{at_s:.4g} %" if inflated else figure_text(at_s, "s")
+        ticks.append(text_at(WIDTH * tick / _TICKS, 0, text, "soft", before=tick == _TICKS))
+    return row("demand" if inflated else "virtual time", plot(18, (), ticks), look="axis")
 
 
 def _plot(
-    label: str, ends: Sequence[Sequence[float]], curves: Sequence[Sequence[float]], unit: str
+    label: str, lines: Sequence[_Line], unit: str, top: float = 0.0, height: int = _HEIGHT
 ) -> str:
-    """Return a plot with one line for each policy, through the middles of its intervals."""
-    last_s = max(times[-1] for times in ends) or 1.0
-    top = max(max(values) for values in curves)
+    """Return a plot whose lines go through the middles of their intervals, up to ``top``."""
+    last_s = max(line.ends[-1] for line in lines) or 1.0
+    top = top or max(max(line.values) for line in lines)
     shapes = []
-    for index, (times, values) in enumerate(zip(ends, curves, strict=True)):
+    for index, times, values in lines:
         middles = [(start + end) / 2 for start, end in zip([0.0, *times], times, strict=False)]
         points = zip(
             [0.0, *middles, times[-1] or last_s], [values[0], *values, values[-1]], strict=True
         )
         data = "L".join(
             f"{WIDTH * at_s / last_s:.1f} "
-            f"{_MARGIN + (_HEIGHT - 2 * _MARGIN) * (1 - value / (top or 1)):.1f}"
+            f"{_MARGIN + (height - 2 * _MARGIN) * (1 - value / (top or 1)):.1f}"
             for at_s, value in points
         )
         shapes.append(path(f"M{data}", f"line {_look(index)}"))
-    scale = [text_at(0, _HEIGHT - 19, "0", "tick")]
+    scale = [text_at(0, height - 19, "0", "tick")]
     scale += [text_at(0, 0, figure_text(top, unit), "tick")] if top else []
-    return row(label, plot(_HEIGHT, shapes, scale))
+    return row(label, plot(height, shapes, scale))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from math import isfinite
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
     from kactors.api.objects import Object
     from kactors.bench.traces.comparing import Comparison, Contender
     from kactors.bench.traces.events import Trace
+    from kactors.bench.traces.inflation import Inflation
     from kactors.bench.traces.policies import Policy
 
 
@@ -29,36 +31,48 @@ def compare_on_trace(options: BenchOptions) -> bool:
         BenchError: the trace, a policy or the baseline is invalid.
     """
     from kactors.bench.traces.comparing import Comparison, earlier_rounds, read_baseline
+    from kactors.bench.traces.gpu_sharing import share_gpus
     from kactors.bench.traces.policies import read_policies
-    from kactors.bench_command.trace_figures import as_text
+    from kactors.bench_command.trace_figures import PodTable, as_text
 
     has_ours = options.policies or options.plugins or not options.schedulers
-    policies = read_policies(options.policies, options.settings()) if has_ours else []
+    policies = read_policies(options.policies, options.settings(), options.ties) if has_ours else []
     contenders = _with_executables(policies, options)
     baseline, rounds = options.baseline, options.rounds
-    until_ns = _until_ns(options.until)
+    until_ns, inflation = _until_ns(options.until), _inflation(options.inflate)
     with _open_trace(options) as whole:
-        trace = attrs.evolve(whole, until_ns=until_ns)
-        earlier = {} if baseline is None else read_baseline(baseline, trace)
+        trace = attrs.evolve(share_gpus(whole) if options.share_gpus else whole, until_ns=until_ns)
+        pods = PodTable(trace.resources)
+        on_pod = None if options.pods_csv_file is None else pods.add
+        comparison = Comparison(trace, options.seed, inflation=inflation, on_pod=on_pod)
+        trace = comparison.trace
+        earlier = {} if baseline is None else read_baseline(baseline, trace, inflation)
+        comparison.baseline = earlier
         for policy in policies:
             policy.scheduler(trace)  # a mistake in the last one should not wait for the others
         for contender in contenders:
             options.require_rounds(contender.name, len(earlier_rounds(earlier, contender.name)))
         for note in trace.notes:
             options.display.say(f"warning: {note}")
-        comparison = Comparison(trace, options.seed, earlier)
+        for line in str(comparison.overview()).splitlines():
+            options.display.say(line)
+        if inflation:
+            options.display.say(
+                f"Inflated to {inflation}, the first round has {trace.pods:,} pods."
+            )
         try:
             total = trace.pods * len(contenders) * rounds
             with options.display.counting("replaying pods", total) as reach:
                 comparison.run(
                     contenders,
                     rounds,
-                    lambda name, pods: reach(pods, name.replace("[", "(")),
+                    lambda name, count: reach(count, name.replace("[", "(")),
                     lambda: None if options.takes_stdout else _write_files(comparison, options),
                 )
         except KeyboardInterrupt:
             options.display.say_interrupted()
     _write_files(comparison, options)
+    write_text(pods.text.getvalue(), options.pods_csv_file)
     if not options.takes_stdout:
         options.display.show(as_text(comparison))
     failures = list(comparison.problems())
@@ -66,7 +80,7 @@ def compare_on_trace(options: BenchOptions) -> bool:
         failures += [
             f"regression: {outcome.name}: {change}"
             for outcome in comparison.outcomes
-            for change in outcome.changes(earlier)
+            for change in comparison.changes(outcome)
             if change.regressed(options.tolerated_share)
         ]
     for line in (*(f"warning: {warning}" for warning in comparison.warnings()), *failures):
@@ -131,6 +145,8 @@ def _open_trace(options: BenchOptions) -> Iterator[Trace]:
                     pods=options.pods,
                     speedup=options.speedup or 1.0,
                     progress=reach,
+                    trace_format=options.trace_format,
+                    columns=options.columns,
                 )
             )
         yield trace
@@ -202,6 +218,18 @@ def _until_ns(text: str | None) -> int | None:
         return None if text is None else max(cells.duration(text), 1)
     except ValueError as problem:
         raise BenchError(f"--until: {problem}") from None
+
+
+def _inflation(text: str | None) -> Inflation | None:
+    from kactors.bench.traces.inflation import Inflation
+
+    if text is None:
+        return None
+    # The percent sign is required, because 1.3 could mean 130 %.
+    parts = re.fullmatch(r"\s*(\S+?)\s*=\s*([0-9]{1,6}(\.[0-9]+)?)\s*%\s*", text)
+    if parts is None:
+        raise BenchError(f"--inflate: write a resource and a percentage, as in gpu=130%: {text!r}")
+    return Inflation(parts[1], float(parts[2]))
 
 
 def _priorities(texts: tuple[str, ...]) -> Mapping[str, int]:

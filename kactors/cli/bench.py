@@ -30,12 +30,18 @@ CASES: Final = ("basic", "node-affinity", "spread", "preemption")
 METERS: Final = ("algorithm", "end-to-end", "live")
 #: The parameters that only traces have, and those that they do not have.
 _OF_TRACES: Final = (
+    "trace_format",
+    "columns",
     "policies",
+    "ties",
+    "share_gpus",
+    "inflate",
     "node_size",
     "speedup",
     "until",
     "priorities",
     "csv_file",
+    "pods_csv_file",
     "kubernetes",
 )
 _OF_WORKLOADS: Final = (
@@ -112,8 +118,24 @@ def bench() -> None:
     "traces",
     multiple=True,
     type=click.Path(exists=True, dir_okay=False, allow_dash=True, path_type=Path),
-    help="Replay the pods and nodes in this file in virtual time: CSV, an Alibaba GPU trace, a "
-    "SimKube trace, or the output of `kubectl get pods --watch -o json`. Can be repeated.",
+    help="Replay the pods and nodes in this file in virtual time: CSV, a public trace such as "
+    "Alibaba's or Google's, SWF, or the output of sacct or of `kubectl get pods --watch -o json`. "
+    "Can be repeated.",
+)
+@click.option(
+    "--format",
+    "trace_format",
+    metavar="NAME|FILE",
+    help="Format of the --trace files, if it is not recognized: a name such as swf or sacct, or a "
+    "YAML file that maps columns.",
+)
+@click.option(
+    "--column",
+    "columns",
+    multiple=True,
+    metavar="FIELD=COLUMN[:UNIT]",
+    help="Meaning of a column of a --trace file, as in cpu=req_cpu:millicores or ignore=gpu_util. "
+    "Can be repeated.",
 )
 @click.option(
     "--generate",
@@ -125,8 +147,26 @@ def bench() -> None:
     "policies",
     multiple=True,
     metavar="[NAME=]POLICY",
-    help="Replay the trace with this policy: default, bin-packing, a KubeSchedulerConfiguration "
-    "file, a plugin as MODULE:CLASS, or several of these joined by '+'. Can be repeated.",
+    help="Replay the trace with this policy: default, bin-packing, random-ties, first-ties, a "
+    "KubeSchedulerConfiguration file, a plugin as MODULE:CLASS, or several of these joined by '+'. "
+    "Can be repeated.",
+)
+@click.option(
+    "--ties",
+    type=click.Choice(("random", "first")),
+    help="Which of several equally good nodes the policies choose.  [default: random, as "
+    "kube-scheduler does]",
+)
+@click.option(
+    "--share-gpus",
+    is_flag=True,
+    help="Let pods that request a fraction of a GPU share one, instead of taking a whole GPU.",
+)
+@click.option(
+    "--inflate",
+    metavar="RESOURCE=PERCENT",
+    help="Replay random jobs of the trace, which never end, until they request this much of the "
+    "nodes' capacity, as in gpu=130%.",
 )
 @kubernetes_option
 @click.option(
@@ -266,6 +306,13 @@ def bench() -> None:
     metavar="FILE",
     help="Write the figures of a trace as CSV to FILE; '-' prints them instead of the text.",
 )
+@click.option(
+    "--pods-csv",
+    "pods_csv_file",
+    type=OutputPath(),
+    metavar="FILE",
+    help="Write one row for each pod of each replay to FILE, with its node and its times.",
+)
 @click.pass_context
 def scheduler(context: click.Context, /, **values: Any) -> None:
     """Measure a scheduler's speed, or compare policies on a trace.
@@ -320,6 +367,26 @@ def _check_combination(options: BenchOptions, given: Mapping[str, str], *, repla
         (replays, _OF_WORKLOADS, "cannot be combined with --trace or --generate"),
         (not replays, _OF_TRACES, "needs --trace or --generate"),
         (not replays and not is_live, _OF_LIVE, f"cannot be combined with --meter {options.meter}"),
+        (
+            options.generate is not None,
+            ("trace_format", "columns"),
+            "cannot be combined with --generate",
+        ),
+        (
+            options.inflate is not None,
+            ("speedup", "until"),
+            "cannot be combined with --inflate, which sets the times",
+        ),
+        (
+            bool(options.schedulers),
+            ("share_gpus",),
+            "cannot be combined with --scheduler, which would not see single GPUs",
+        ),
+        (
+            bool(options.schedulers) and not options.policies and not options.plugins,
+            ("ties",),
+            "applies to --policy, and not to --scheduler",
+        ),
         (is_live, _NOT_OF_LIVE, "cannot be combined with a live measurement"),
         (not has_cluster, _OF_KUBECONFIG, "needs --kubeconfig"),
         (has_cluster, ("masters",), "cannot be combined with --kubeconfig"),

@@ -4,9 +4,11 @@ import csv
 import json
 import sys
 from pathlib import Path
+from statistics import fmean, stdev
 
 import pytest
 
+from kactors.bench import GPU_MILLI
 from kactors.bench.traces.player import Player
 from tests.cli.test_bench import run
 
@@ -148,3 +150,72 @@ def test_mistakes_are_usage_errors(arguments, message):
 
     assert result.exit_code == 2
     assert message in result.stderr
+
+
+def test_two_halves_run_on_one_gpu_only_if_it_is_shared():
+    header = (
+        "name,cpu_milli,memory_mib,num_gpu,gpu_milli,creation_time,deletion_time,scheduled_time"
+    )
+    Path("t.csv").write_text(f"{header}\na,1000,1024,1,500,0,100,0\nb,1000,1024,1,500,0,100,0\n")
+    options = ("--trace=t.csv", "--nodes=1", "--node-size=cpu=8,memory=8Gi,gpu=1", "--json=-")
+
+    results = [run(*options), run(*options, "--share-gpus")]
+
+    assert [json.loads(it.stdout)["policies"][0]["waiting_s"]["max"] for it in results] == [100, 0]
+    assert ["counts as a whole one" in result.stderr for result in results] == [True, False]
+
+
+def test_every_figure_has_its_rounds_its_mean_and_its_spread():
+    workload = ("--generate=rate=8/m,gpu=choice(0.3,0.5,2)", "--pods=30", "--nodes=2", "--rounds=3")
+    files = ("--json=r.json", "--csv=r.csv", "--report=r.html", "--pods-csv=pods.csv")
+
+    result = run(*workload, "--share-gpus", "--inflate=gpu=110%", *files)
+
+    (policy,) = json.loads(Path("r.json").read_text())["policies"]
+    allocated = [0.0] * 3
+    for pod in csv.DictReader(Path("pods.csv").read_text().splitlines()):
+        allocated[int(pod["seed"])] += bool(pod["node"]) * int(pod[GPU_MILLI]) / 16_000
+    mean, deviation = fmean(allocated), stdev(allocated)
+    figure = f"final_utilization.{GPU_MILLI}"
+    assert [values[figure] for values in policy["rounds"]] == pytest.approx(allocated)
+    assert {f"utilization.{GPU_MILLI}", "fragmentation.cpu"} <= policy["rounds"][2].keys()
+    assert policy["summary"][figure]["stdev"] == pytest.approx(deviation)
+    assert f"{100 * mean:.2f} ± {100 * deviation:.2f} %" in result.stdout
+    row = next(it for it in csv.reader(Path("r.csv").read_text().splitlines()) if GPU_MILLI in it)
+    assert [float(cell) for cell in row[3:]] == pytest.approx([mean, deviation])
+    assert "that is not allocated" in Path("r.html").read_text()
+    assert "still wait" not in result.stderr
+
+
+def test_each_pod_has_a_row():
+    Path("t.csv").write_text(
+        "name,arrival,duration,cpu,priority\n=a,0,10,8,0\nb,4,2,8,1\nc,5,1,9,0\n"
+    )
+
+    run("--trace=t.csv", "--nodes=1", "--node-size=cpu=8", "--pods-csv=pods.csv")
+
+    assert Path("pods.csv").read_text().splitlines()[1:] == [
+        "default,0,default,b,,1,finished,node-0,0,4.0,4.0,6.0,0.0,8000,0",
+        "default,0,default,'=a,,0,finished,node-0,1,0.0,6.0,16.0,2.0,8000,0",
+        "default,0,default,c,,0,pending,,0,5.0,,,,9000,0",
+    ]
+
+
+def test_the_rule_for_ties_is_applied_and_told():
+    Path("t.csv").write_text("arrival,duration,cpu\n" + "".join(f"{at}0,1,1\n" for at in range(9)))
+    policies = ("--policy=default", "--policy=random-ties")
+
+    result = run("--trace=t.csv", "--nodes=9", "--ties=first", *policies, "--pods-csv=pods.csv")
+
+    rows = list(csv.DictReader(Path("pods.csv").read_text().splitlines()))
+    assert {row["node"] for row in rows[:9]} == {"node-0"} != {row["node"] for row in rows[9:]}
+    assert "the first one was chosen by: default." in result.stdout
+    assert "a random one was chosen by: random-ties." in result.stdout
+
+
+def test_a_plugin_scores_even_if_the_configuration_disables_all_scores():
+    config = Path(__file__).parents[2] / "examples" / "gpu_sharing" / "own_scores.yaml"
+
+    result = run(*ON_NODES, f"--policy={config}+fullest_plugin:Fullest", "--json=-")
+
+    assert json.loads(result.stdout)["policies"][0]["waiting_s"]["max"] == 0

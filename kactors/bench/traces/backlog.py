@@ -11,6 +11,7 @@ from typing import Any, Final
 import attrs
 from sortedcontainers import SortedDict
 
+from kactors.bench.traces.gpu_sharing import GpuShare
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.framework.framework import Framework
 from kactors.scheduler.node_info import NodeInfo
@@ -57,6 +58,12 @@ class Backlog:
                 core.frameworks.values(), core.config.profiles, strict=True
             )
         )
+        self._local = _LOCAL_FILTERS | {
+            plugin.name
+            for framework in core.frameworks.values()
+            for plugin in framework.plugins.filter
+            if isinstance(plugin, GpuShare)
+        }
         self._sort = next(iter(core.frameworks.values())).plugins.queue_sort[0]
         self._lines: dict[Hashable, _Line] = {}
         self._places: dict[str, tuple[_Line, _Place]] = {}
@@ -70,7 +77,7 @@ class Backlog:
         gangs = self._core.frameworks[pods[0].needs.scheduler_name].gangs
         key = _line_key(pods, 0 if gangs is None else gangs.minimum(pods[0]))
         reasons = frozenset[str]().union(*(entry.rejected_by for entry in queued))
-        if not self._usable or key is None or not reasons - {"GangScheduling"} <= _LOCAL_FILTERS:
+        if not self._usable or key is None or not reasons - {"GangScheduling"} <= self._local:
             return
         first = QueuedPod(pods[0], added_ns=arrived_ns, timestamp_ns=arrived_ns)
         place = (self._sort.sort_key(first), pods[0].uid)

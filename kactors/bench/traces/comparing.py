@@ -5,30 +5,40 @@ import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from pathlib import Path
+from statistics import fmean, stdev
 from typing import Any, Final, Protocol
 
 import attrs
 
-from kactors.bench.comparison import Change
+from kactors.bench.comparison import Change, Ratio
 from kactors.bench.errors import BenchError
 from kactors.bench.progress import Progress
 from kactors.bench.traces.events import Trace
-from kactors.bench.traces.meter import Meter
+from kactors.bench.traces.inflation import Inflation
+from kactors.bench.traces.meter import STILL_WAITING, Meter, PodRecord
+from kactors.bench.traces.overview import Overview, overview
 
 #: The result of one replay; see `Meter.result`.
 Result = Mapping[str, Any]
 #: The values of the compared figures in each round, by the name of a policy.
 Baseline = Mapping[str, Sequence[Mapping[str, float]]]
 
+#: The cost of a policy includes the replay, and that of an executable is its own, so the two are
+#: never compared.
+POLICY_RATE: Final = "pods_per_cpu_second"
+EXECUTABLE_COST: Final = "scheduler_cpu_seconds_per_pod"
 #: The figures that are compared with a baseline: their labels, and whether more is better.
 COMPARED: Final = {
-    "pods_per_cpu_second": ("pods per CPU second", True),
+    POLICY_RATE: ("pods per CPU second", True),
+    EXECUTABLE_COST: ("own CPU time per pod", False),
     "mean_waiting_s": ("mean waiting time", False),
     "p99_waiting_s": ("99th percentile of waiting time", False),
     "makespan_s": ("makespan", False),
     "never_scheduled": ("pods never scheduled", False),
     "preemptions": ("preemptions", False),
 }
+#: With inflation, the figure that is compared as well, for each resource.
+_FINAL: Final = "final_utilization."
 
 
 class Run(Protocol):
@@ -60,20 +70,38 @@ class Outcome:
 
     @property
     def rounds(self) -> list[dict[str, float]]:
-        """The compared figures of each complete round."""
+        """The figures of each complete round; dots join the names of nested ones."""
         return [
             {
                 "mean_waiting_s": result["waiting_s"]["mean"],
                 "p99_waiting_s": result["waiting_s"]["p99"],
-                **{name: result[name] for name in COMPARED if name in result},
+                **dict(_numbers({**result, "series": None}, "")),
             }
             for result in self.results
             if result["complete"]
         ]
 
-    def changes(self, baseline: Baseline) -> list[Change]:
+    @property
+    def is_executable(self) -> bool:
+        """Whether the scheduler is a program, and not a policy of kactors' scheduler."""
+        return self.results[0]["detail"] is not None
+
+    def summary(self) -> dict[str, dict[str, float | None]]:
+        """Return ``mean``, ``stdev``, ``min`` and ``max`` of each figure of `rounds`."""
+        rounds = self.rounds
+        names = dict.fromkeys(name for values in rounds for name in values)
+        return {name: spread([it[name] for it in rounds if name in it]) for name in names}
+
+    def changes(self, baseline: Baseline, *, inflated: bool = False) -> list[Change]:
         """Compare with the policy of the same name, or with the only one of the baseline."""
         before, now = earlier_rounds(baseline, self.name), self.rounds
+        if not before or not now:
+            return []
+        figures = {
+            name: (f"{name.removeprefix(_FINAL)} allocated at the end", True)
+            for name in now[0]
+            if inflated and name.startswith(_FINAL)
+        }
         return [
             Change(
                 label,
@@ -81,8 +109,27 @@ class Outcome:
                 tuple(values[name] for values in now),
                 more_is_better,
             )
-            for name, (label, more_is_better) in (COMPARED.items() if before and now else ())
+            for name, (label, more_is_better) in (COMPARED | figures).items()
+            if all(name in values for values in (*before, *now))
+            and not (name == POLICY_RATE and self.is_executable)
         ]
+
+
+def spread(values: Sequence[float]) -> dict[str, float | None]:
+    """Return the mean, the sample's standard deviation (None for one value) and the extremes."""
+    deviation = stdev(values) if len(values) > 1 else None
+    return {"mean": fmean(values), "stdev": deviation, "min": min(values), "max": max(values)}
+
+
+def _numbers(values: Result, prefix: str) -> Iterator[tuple[str, float]]:
+    for name, value in values.items():
+        if name == "priorities":
+            for group in value:
+                yield from _numbers({**group, "priority": None}, f"priority.{group['priority']}.")
+        elif isinstance(value, dict):
+            yield from _numbers(value, f"{prefix}{name}.")
+        elif isinstance(value, int | float) and not isinstance(value, bool):
+            yield f"{prefix}{name}", value
 
 
 def earlier_rounds(baseline: Baseline, name: str) -> Sequence[Mapping[str, float]]:
@@ -95,8 +142,11 @@ class Comparison:
     """The results of all schedulers on one trace, so far.
 
     Attributes:
-        seed: the schedulers' seed in the first round; each further round takes the next.
+        trace: the workload of the first round; only inflation makes that of the others differ.
+        seed: the seed of the first round; each further round takes the next.
         complete: whether all replays have ended.
+        inflation: the demand to which the trace is inflated, anew with the seed of each round.
+        on_pod: called for each pod of each replay, with the scheduler's name and the seed.
     """
 
     trace: Trace
@@ -104,6 +154,23 @@ class Comparison:
     baseline: Baseline = attrs.field(factory=dict)
     outcomes: list[Outcome] = attrs.field(factory=list)
     complete: bool = False
+    inflation: Inflation | None = attrs.field(default=None, kw_only=True)
+    on_pod: Callable[[str, int, PodRecord], None] | None = attrs.field(default=None, kw_only=True)
+    _original: Trace = attrs.field(init=False)
+    _overview: Overview | None = attrs.field(init=False, default=None)
+
+    def __attrs_post_init__(self) -> None:
+        self._original = self.trace
+        self.trace = self._trace_of(self.seed)
+
+    def _trace_of(self, seed: int) -> Trace:
+        return self.inflation.of(self._original, seed) if self.inflation else self._original
+
+    def overview(self) -> Overview:
+        """Return the summary of the trace before any inflation; it needs the trace to be open."""
+        if self._overview is None:
+            self._overview = overview(self._original)
+        return self._overview
 
     def run(
         self,
@@ -118,12 +185,19 @@ class Comparison:
             progress: called with the current scheduler's name, and the pods of all replays so far.
             after_each: called after each replay.
         """
-        # Rounds are the outer loop, so that a busy spell of the machine slows all schedulers.
+        self.overview()
+        pods = 0
+        # Rounds are the outer loop, so that a busy spell of the machine slows all schedulers, and
+        # every other round runs backwards, so that none always follows the same one.
         for number in range(rounds):
-            for index, contender in enumerate(contenders):
-                before = (number * len(contenders) + index) * self.trace.pods
-                tell = partial(_tell, progress, contender.name, before)
-                replay = contender.replay(self.trace, self.seed + number, tell)
+            seed = self.seed + number
+            trace = self._trace_of(seed) if number else self.trace
+            for index, contender in list(enumerate(contenders))[:: -1 if number % 2 else 1]:
+                tell = partial(_tell, progress, contender.name, pods)
+                replay = contender.replay(trace, seed, tell)
+                if self.on_pod is not None:
+                    replay.meter.on_pod = partial(self.on_pod, contender.name, seed)
+                pods += self.trace.pods
                 try:
                     replay.run()
                 finally:
@@ -144,7 +218,23 @@ class Comparison:
     def warnings(self) -> Iterator[str]:
         """Yield the notes about the replays."""
         for outcome in self.outcomes:
-            yield from (f"{outcome.name}: {note}" for note in outcome.results[0]["notes"])
+            for note in outcome.results[0]["notes"]:
+                if not (self.inflation and note.startswith(STILL_WAITING)):  # as is its purpose
+                    yield f"{outcome.name}: {note}"
+
+    def changes(self, outcome: Outcome) -> list[Change]:
+        """Return how a scheduler's figures differ from the baseline."""
+        return outcome.changes(self.baseline, inflated=self.inflation is not None)
+
+    def relative_cost(self, outcome: Outcome) -> tuple[str, Ratio] | None:
+        """Return the first scheduler of the same kind, and a later one's CPU time against it."""
+        first = next(it for it in self.outcomes if it.is_executable == outcome.is_executable)
+        if first is outcome:
+            return None
+        figure = "scheduler_cpu_seconds" if outcome.is_executable else "cpu_seconds"
+        pairs = list(zip(first.rounds, outcome.rounds, strict=False))
+        costs = ([pair[side].get(figure, 0.0) for pair in pairs] for side in (0, 1))
+        return first.name, Ratio.of(*costs)
 
     def as_json(self) -> dict[str, Any]:
         """Return the results as plain data; details are those of the first round."""
@@ -156,6 +246,9 @@ class Comparison:
                 "nodes": trace.nodes,
                 "resources": trace.resources,
                 "notes": trace.notes,
+                "shares_gpus": trace.shares_gpus,
+                "inflation": self.inflation and str(self.inflation),
+                "overview": self._overview and self._overview.as_json(),
             },
             "seed": self.seed,
             "complete": self.complete,
@@ -164,7 +257,10 @@ class Comparison:
                     "name": outcome.name,
                     **outcome.results[0],
                     "rounds": outcome.rounds,
-                    "changes": [change.as_json() for change in outcome.changes(self.baseline)],
+                    "changes": [change.as_json() for change in self.changes(outcome)],
+                    "summary": outcome.summary(),
+                    "relative_cpu_time": (cost := self.relative_cost(outcome))
+                    and {"to": cost[0], **cost[1].as_json()},
                 }
                 for outcome in self.outcomes
             ],
@@ -175,25 +271,33 @@ def _tell(progress: Callable[[str, int], None], name: str, before: int, pods: in
     progress(name, before + pods)
 
 
-def read_baseline(file: Path, trace: Trace) -> Baseline:
+def read_baseline(file: Path, trace: Trace, inflation: Inflation | None = None) -> Baseline:
     """Read the results that ``--json`` has written for the same trace.
 
     Raises:
-        BenchError: the file has another format, or is about a trace of another size.
+        BenchError: the file has another format, or is about another workload.
     """
     try:
         earlier = json.loads(file.read_bytes())
         size = (int(earlier["trace"]["pods"]), int(earlier["trace"]["nodes"]))
+        mode = (earlier["trace"].get("shares_gpus", False), earlier["trace"].get("inflation"))
         baseline = {
             policy["name"]: [
-                {name: float(values[name]) for name in COMPARED} for values in policy["rounds"]
+                {
+                    name: float(value)
+                    for name, value in values.items()
+                    if name != POLICY_RATE or policy.get("detail") is None
+                }
+                for values in policy["rounds"]
             ]
             for policy in earlier["policies"]
         }
-    except (ValueError, KeyError, TypeError) as problem:
+    except (ValueError, KeyError, TypeError, AttributeError) as problem:
         raise BenchError(
             f"{file} is not what `kactors bench scheduler --json` writes for a trace: {problem!r}"
         ) from problem
+    if mode != (trace.shares_gpus, inflation and str(inflation)):
+        raise BenchError(f"{file} has another --share-gpus or --inflate: record the baseline again")
     if size != (trace.pods, trace.nodes):
         raise BenchError(
             f"{file} is about {size[0]:,} pods on {size[1]:,} nodes, but this trace has "

@@ -10,6 +10,8 @@ from typing import Final
 
 from kactors.bench.traces import cells
 from kactors.bench.traces.events import (
+    GPU,
+    ROUNDED_UP,
     SECOND,
     NodeChange,
     PodArrival,
@@ -98,6 +100,9 @@ def _parse_setting(key: str, text: str) -> Distribution:
             "this setting is unknown: use rate, duration, priority, gang, cpu, memory, gpu, or a "
             "resource such as example.com/fpga"
         )
+    if key == GPU:  # in thousandths, because a pod may ask for a share of one
+        step = 1 if "." in text else 1000
+        return parse_distribution(text, lambda value: ceil(1000 * cells.amount(value, key)), step)
     return parse_distribution(
         text, lambda value: cells.whole_amount(value, key), _STEPS.get(key, 1)
     )
@@ -128,10 +133,12 @@ def generate(description: str, pods: int, nodes: Sequence[NodeChange], seed: int
     sample = min(pods, 1000)
     for change in nodes:
         census.count(change)
+    has_shares = False
     for arrival in _arrivals(settings, sample, seed):
         census.count(arrival)
+        has_shares |= bool(arrival.gpu_share)
     rare = {key for key in settings if "/" in key or key == "ephemeral-storage"}
-    notes = census.notes()
+    notes = census.notes() + [ROUNDED_UP] * has_shares
     census.requested |= rare  # the sample may lack them
     return Trace(
         title=f"generated ({','.join(f'{key}={text}' for key, text in texts.items())})",
@@ -153,10 +160,12 @@ def _arrivals(settings: Mapping[str, Distribution], pods: int, seed: int) -> Ite
     while made < pods:
         job = {key: int(draw(random)) for key, (draw, random) in draws.items()}
         size = min(max(job.get("gang", 1), 1), pods - made)
+        thousandths = job.get(GPU, 0)
+        job[GPU], share = ceil(thousandths / 1000), thousandths if thousandths < 1000 else 0
         spec = pod_spec(tuple((name, job[name]) for name in resources), job.get("priority", 0))
         gang = f"gang-{made}" if size > 1 else ""
         for number in range(made, made + size):
             pod = make_pod(f"pod-{number}", spec, gang=gang)
-            yield PodArrival(at_ns, pod, job["duration"], None, size if gang else 0)
+            yield PodArrival(at_ns, pod, job["duration"], None, size if gang else 0, share)
         made += size
         at_ns += job["rate"]

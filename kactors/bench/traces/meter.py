@@ -1,14 +1,15 @@
 """Collects the results of one replay, whichever scheduler places the pods."""
 
 from collections import Counter
-from collections.abc import Sequence
-from typing import Any, Final
+from collections.abc import Callable, Sequence
+from typing import Any, Final, NamedTuple
 
 import attrs
 
 from kactors.bench.clock import cpu_ns
-from kactors.bench.fragmentation import fragmentation
+from kactors.bench.fragmentation import SharedGpus, fragmentation
 from kactors.bench.traces.events import SECOND, Trace
+from kactors.bench.traces.gpu_sharing import GPU_MILLI, WHOLE
 from kactors.bench.traces.summaries import Curves, Sketch
 from kactors.scheduler.resources import Resources
 
@@ -18,10 +19,37 @@ Size = tuple[int, ...]
 #: The fates of a pod: it ran to its end or was deleted while it ran; it was deleted while it
 #: waited; it still runs at the end; it still waits at the end.
 FATES: Final = ("finished", "withdrawn", "running", "pending")
+#: The beginning of the note about pods without a node.
+STILL_WAITING: Final = "pods that still wait at the end"
 _COUNTS: Final = ("pending", "running", "nodes_used")
 _PENDING, _RUNNING, _NODES_USED = range(len(_COUNTS))
 _SIZES_MAX: Final = 2048
 _PROBLEMS_MAX: Final = 10
+
+
+class PodRecord(NamedTuple):
+    """What became of one pod. Times are virtual seconds, and None for what has not happened.
+
+    Attributes:
+        fate: ``finished``, ``withdrawn`` while it waited, or ``running`` or ``pending`` at the end.
+        node, start_s: those of its latest start.
+        evictions: how often it was preempted, or lost its node.
+        waiting_s: the sum of its waits; None if it never had a node.
+        requests: the amounts of the trace's resources, in millicores, bytes and pieces.
+    """
+
+    namespace: str
+    name: str
+    gang: str
+    priority: int
+    fate: str
+    node: str
+    evictions: int
+    arrival_s: float
+    start_s: float | None
+    end_s: float | None
+    waiting_s: float | None
+    requests: Size
 
 
 @attrs.define
@@ -35,9 +63,12 @@ class _Priority:
 
 @attrs.define
 class _Node:
+    """A node; ``shared_gpus`` has the free thousandths of each GPU that has shares on it."""
+
     capacity: Size
     free: list[int]
     pods: int = 0
+    shared_gpus: dict[int, int] = attrs.field(factory=dict)
 
 
 class Meter:
@@ -50,28 +81,30 @@ class Meter:
         attempts: the CPU time of each scheduling attempt, in seconds.
         cpu_seconds: the CPU time of the replay, without `overhead_ns`.
         scheduler_cpu_seconds: the part of it that an executable has used; None for a policy.
-        scheduler_latencies: the histograms of an executable's ``/metrics``, by a name for people;
-            each has ``count``, and ``mean``, ``p50``, ``p90`` and ``p99`` in seconds.
         memory_bytes: the largest size of the scheduler's data; None if it is unknown.
         overhead_ns: the CPU time spent on expensive measurements.
         complete: whether the replay has reached the end of the trace.
         problems: descriptions of invalid results.
         notes: warnings about this replay.
         detail: the level of detail of the simulated API server; None for a replay without one.
+        ties: the rule by which one of several best nodes was chosen; None for an executable.
+        on_pod: called once for each pod, when it leaves or the replay ends.
     """
 
     def __init__(self, trace: Trace) -> None:
         self.attempts = Sketch()
         self.cpu_seconds = 0.0
         self.scheduler_cpu_seconds: float | None = None
-        self.scheduler_latencies: dict[str, dict[str, float]] = {}
         self.memory_bytes: int | None = None
         self.overhead_ns = 0
         self.complete = False
         self.problems: list[str] = []
         self.notes: list[str] = []
         self.detail: str | None = None
+        self.ties: str | None = None
+        self.on_pod: Callable[[PodRecord], None] | None = None
         self.arrived = 0
+        self._gpu_column = trace.resources.index(GPU_MILLI) if trace.shares_gpus else None
         self._resources = trace.resources
         self._bindings = self._displaced = self._now_ns = self._last_end_ns = 0
         self._fates = dict.fromkeys(FATES, 0)
@@ -127,18 +160,22 @@ class Meter:
         if len(self._sizes) > _SIZES_MAX:
             self._sizes = Counter(dict(self._sizes.most_common(_SIZES_MAX // 2)))
 
-    def pod_started(self, name: str, size: Size, node_name: str) -> None:
-        """Record that a pod got a node, and check that it has room there."""
+    def pod_started(self, name: str, size: Size, node_name: str, gpu: int | None = None) -> None:
+        """Record that a pod got a node, and perhaps a share of a GPU; check that it has room."""
         self._bindings += 1
-        node = self._move(size, node_name, 1)
+        node = self._move(size, node_name, gpu, 1)
+        if (column := self._gpu_column) is not None and size[column]:
+            shared = node.shared_gpus.values()
+            if min(shared, default=0) < 0 or node.free[column] < sum(shared):
+                self.problem(f"pod {name} was bound to {node_name}, where no single GPU has room")
         if min(node.free) < 0:
             for resource, amount, free in zip(self._resources, size, node.free, strict=True):
                 if amount and free < 0:
                     self.problem(f"pod {name} was bound to {node_name}, which lacks {resource}")
 
-    def pod_stopped(self, size: Size, node_name: str) -> None:
+    def pod_stopped(self, size: Size, node_name: str, gpu: int | None = None) -> None:
         """Record that a pod has left its node; it counts as pending until `pod_left`."""
-        self._move(size, node_name, -1)
+        self._move(size, node_name, gpu, -1)
 
     def pod_evicted(self, priority: int, *, preempted: bool) -> None:
         """Record that a pod was preempted, or that its node was removed."""
@@ -165,7 +202,7 @@ class Meter:
     def _of_priority(self, priority: int) -> _Priority:
         return self._priorities.get(priority) or self._priorities.setdefault(priority, _Priority())
 
-    def _move(self, size: Size, node_name: str, sign: int) -> _Node:
+    def _move(self, size: Size, node_name: str, gpu: int | None, sign: int) -> _Node:
         self._curves.advance(self._now_ns)
         node, levels = self._nodes[node_name], self._levels
         levels[_PENDING] -= sign
@@ -175,12 +212,20 @@ class Meter:
         for column, amount in enumerate(size):
             node.free[column] -= sign * amount
             levels[len(_COUNTS) + column] += sign * amount
+        if gpu is not None and self._gpu_column is not None:
+            free = node.shared_gpus.pop(gpu, WHOLE) - sign * size[self._gpu_column]
+            if free != WHOLE:
+                node.shared_gpus[gpu] = free
         return node
 
     def _fragmentation(self) -> list[float]:
         began_ns = cpu_ns()
         free = [node.free for node in self._nodes.values()]
-        shares = fragmentation(free, self._sizes, len(self._resources))
+        gpus = None
+        if self._gpu_column is not None:
+            parts = [node.shared_gpus.values() for node in self._nodes.values()]
+            gpus = SharedGpus(self._gpu_column, WHOLE, parts)
+        shares = fragmentation(free, self._sizes, len(self._resources), gpus)
         self.overhead_ns += cpu_ns() - began_ns
         return shares
 
@@ -201,6 +246,7 @@ class Meter:
             "problems": self.problems,
             "notes": self.notes,
             "detail": self.detail,
+            "ties": self.ties,
             "pods": {"arrived": self.arrived, **self._fates},
             "never_scheduled": sum(group.never_scheduled for _, group in priorities),
             "preemptions": sum(group.preemptions for _, group in priorities),
@@ -221,11 +267,17 @@ class Meter:
             "utilization": {
                 name: _ratio(_mean(ends, used[name]), _mean(ends, capacity[name])) for name in used
             },
+            "final_utilization": {
+                name: _ratio(*self._levels[len(_COUNTS) + column :: count])
+                for column, name in enumerate(self._resources)
+            },
             "fragmentation": {name: _mean(ends, shares[name]) for name in shares},
             "cpu_seconds": self.cpu_seconds,
             "pods_per_cpu_second": _ratio(self._bindings, self.cpu_seconds),
             "scheduler_cpu_seconds": self.scheduler_cpu_seconds,
-            "scheduler_latencies_s": self.scheduler_latencies,
+            "scheduler_cpu_seconds_per_pod": (
+                self.scheduler_cpu_seconds and _ratio(self.scheduler_cpu_seconds, self.arrived)
+            ),
             "attempt_s": self.attempts.summary(),
             "memory_bytes": self.memory_bytes,
             "series": {

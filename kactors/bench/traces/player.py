@@ -5,15 +5,18 @@ the caller tells it the time, and reports the scheduler's bindings and preemptio
 """
 
 from heapq import heapify, heappop, heappush
-from typing import Protocol
+from typing import Final, Protocol
 
 import attrs
 
 from kactors.api.objects import Object, replaced
 from kactors.bench.traces.events import SECOND, NodeChange, PodArrival, Trace, TraceError, gang_of
-from kactors.bench.traces.meter import Meter, Size
+from kactors.bench.traces.meter import Meter, PodRecord, Size
 from kactors.scheduler.node_info import NodeFacts
 from kactors.scheduler.requirements import requirements_of
+
+#: The annotation with the seconds for which a pod will run, for plugins such as shortest job first.
+DURATION: Final = "kactors.dev/duration-seconds"
 
 
 class Cluster(Protocol):
@@ -34,6 +37,8 @@ class _Pod:
         obj: its current object; an evicted pod gets a new one with another UID.
         since_ns: when it began to wait.
         waited_ns: the sum of its completed waits; None if it has never had a node.
+        gpu: the GPU of its node of which it has a share.
+        started_ns, last_node: the time and the node of its latest start.
     """
 
     arrival: PodArrival
@@ -43,6 +48,10 @@ class _Pod:
     since_ns: int
     waited_ns: int | None = None
     node: str = ""
+    gpu: int | None = None
+    started_ns: int | None = None
+    last_node: str = ""
+    evictions: int = 0
 
 
 @attrs.define
@@ -120,8 +129,12 @@ class Player:
                 self._change_node(event)
             self._next = next(self._events, None)
 
-    def bound(self, uid: str, node: str) -> None:
-        """Start a pod that the scheduler has bound; ignore one that was deleted meanwhile."""
+    def bound(self, uid: str, node: str, gpu: int | None = None) -> None:
+        """Start a pod that the scheduler has bound; ignore one that was deleted meanwhile.
+
+        Args:
+            gpu: the index of the GPU of which the pod gets a share.
+        """
         pod = self._pods.get(uid)
         if pod is None:
             return
@@ -129,10 +142,11 @@ class Player:
         if node not in self._nodes:
             self._meter.problem(f"pod {name} was bound to {node}, which does not exist")
             return
-        pod.node = node
+        pod.node = pod.last_node = node
+        pod.gpu, pod.started_ns = gpu, self.now_ns
         pod.waited_ns = (pod.waited_ns or 0) + self.now_ns - pod.since_ns
         self._on_node[node][uid] = pod
-        self._meter.pod_started(name, pod.size, node)
+        self._meter.pod_started(name, pod.size, node, gpu)
         if pod.arrival.gang_size:
             self._gangs[gang_of(pod.obj)].started = True
         if pod.arrival.duration_ns is not None:
@@ -149,6 +163,7 @@ class Player:
     def _evict(self, uid: str, *, preempted: bool) -> None:
         pod = self._pods.get(uid)
         if pod is not None:
+            pod.evictions += 1
             self._meter.pod_evicted(pod.priority, preempted=preempted)
             self._delete(pod)
             self._create(pod)
@@ -182,7 +197,10 @@ class Player:
     def _create(self, pod: _Pod) -> None:
         self._serial += 1
         uid, arrival = f"{self._serial:012d}", pod.arrival
-        pod.obj = {**arrival.pod, "metadata": {**arrival.pod["metadata"], "uid": uid}}
+        metadata = {**arrival.pod["metadata"], "uid": uid}
+        if arrival.duration_ns is not None:
+            metadata["annotations"] = {DURATION: str(arrival.duration_ns / SECOND)}
+        pod.obj = {**arrival.pod, "metadata": metadata}
         self._pods[uid] = pod
         if arrival.lifetime_ns is not None:
             self._end_at(max(arrival.at_ns + arrival.lifetime_ns, self.now_ns), uid)
@@ -193,7 +211,7 @@ class Player:
         del self._pods[uid]
         if pod.node:
             del self._on_node[pod.node][uid]
-            self._meter.pod_stopped(pod.size, pod.node)
+            self._meter.pod_stopped(pod.size, pod.node, pod.gpu)
             pod.node, pod.since_ns = "", self.now_ns
         self._cluster.delete(pod.obj)
 
@@ -209,6 +227,23 @@ class Player:
         if waited_ns is not None and waiting:
             waited_ns += self.now_ns - pod.since_ns
         self._meter.pod_left(fate, pod.priority, waited_ns)
+        if self._meter.on_pod is not None:
+            arrival, metadata = pod.arrival, pod.obj["metadata"]
+            record = PodRecord(
+                namespace=metadata["namespace"],
+                name=metadata["name"],
+                gang=gang_of(pod.obj)[1] if arrival.gang_size else "",
+                priority=pod.priority,
+                fate=fate,
+                node=pod.last_node,
+                evictions=pod.evictions,
+                arrival_s=arrival.at_ns / SECOND,
+                start_s=None if pod.started_ns is None else pod.started_ns / SECOND,
+                end_s=self.now_ns / SECOND if fate in {"finished", "withdrawn"} else None,
+                waiting_s=None if waited_ns is None else waited_ns / SECOND,
+                requests=pod.size,
+            )
+            self._meter.on_pod(record)
 
     def _leave_gang(self, key: tuple[str, str]) -> None:
         gang = self._gangs[key]
@@ -233,6 +268,7 @@ class Player:
         if change.action == "remove":
             evicted = list(self._on_node[name].values())
             for pod in evicted:
+                pod.evictions += 1
                 self._meter.pod_evicted(pod.priority, preempted=False)
                 self._delete(pod)
             del self._nodes[name], self._on_node[name]

@@ -11,7 +11,8 @@ from kactors.bench.clock import cpu_ns
 from kactors.bench.progress import Progress, silent
 from kactors.bench.traces.backlog import Backlog
 from kactors.bench.traces.events import SECOND, Trace
-from kactors.bench.traces.meter import Meter
+from kactors.bench.traces.gpu_sharing import GpuShare
+from kactors.bench.traces.meter import STILL_WAITING, Meter
 from kactors.bench.traces.player import Player
 from kactors.scheduler.binding import Binding
 from kactors.scheduler.core import SchedulerCore
@@ -49,6 +50,7 @@ class Replay:
         backlog: bool = True,
     ) -> None:
         self.meter = Meter(trace)
+        self.meter.ties = core.config.ties
         self._until_ns = trace.until_ns
         self._core = core
         self._progress = progress
@@ -99,11 +101,6 @@ class Replay:
                 retry_ns = now_ns + patience_ns if self._may_retry() else None
             elif now_ns == retry_ns:
                 retry_ns = None
-            if (
-                player.alive >= 2 * self._measured_alive
-                or self.meter.arrived >= 4 * self._measured_arrived
-            ):
-                self._measure_memory()
 
     def _may_retry(self) -> bool:
         queue = self._core.queue
@@ -146,7 +143,9 @@ class Replay:
         status = {"startTime": format_time(now_ns)}
         bound = {**pod, "spec": {**pod["spec"], "nodeName": node}, "status": status}
         self._core.pod_changed(pod, bound, now_ns)
-        self._player.bound(uid, node)
+        plugins = binding.framework.plugins.reserve
+        gpus = (plugin.devices.get(uid) for plugin in plugins if isinstance(plugin, GpuShare))
+        self._player.bound(uid, node, next(gpus, None))
         if binding.pod.nominated_node_name:
             self._backlog.freed(binding.pod.nominated_node_name)
 
@@ -223,6 +222,12 @@ class Replay:
         """Show the deletion of an object to the scheduler."""
         core, now_ns = self._core, self._player.now_ns
         if obj["kind"] == "Pod":
+            # The scheduler's data is largest just before a pod leaves, or at the end.
+            if (
+                self._player.alive >= 2 * self._measured_alive
+                or self.meter.arrived >= 4 * self._measured_arrived
+            ):
+                self._measure_memory()
             uid = obj["metadata"]["uid"]
             self._backlog.give_back(uid)
             placed = core.cache.pod(uid)
@@ -243,7 +248,7 @@ class Replay:
         uid, (pod, _) = next(iter(self._waiting.items()))
         reason = self._reasons.get(uid, "its gang is incomplete, or a plugin holds it back")
         self.meter.notes.append(
-            f"pods that still wait at the end: {len(self._waiting):,}; the first is "
+            f"{STILL_WAITING}: {len(self._waiting):,}; the first is "
             f"{pod['metadata']['name']}: {reason}"
         )
 
