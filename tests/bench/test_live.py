@@ -4,6 +4,7 @@ import json
 import re
 import sys
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -13,12 +14,18 @@ from kactors.bench.live import run as live_run
 from kactors.bench.live.kubeconfig import Kubeconfig
 from kactors.bench.live.owned import LABEL
 from kactors.bench.live.processes import own_control_plane
+from kactors.bench.live.relay import Relay
 from kactors.bench.live.target import LiveTarget
 from kactors.bench.record import Record
 from kactors.bench.run import run_workload
 from kactors.bench.settings import Settings
+from kactors.cluster.live.data_directory import DataDirectory
 from kactors.operators.scripted.live import LiveApi
-from kactors.runtime import sleep
+from kactors.runtime import Event, current_host, open_nursery, sleep
+from kactors.transport.http2.carrier import Carrier
+from kactors.transport.http2.connection import Http2Connection
+from kactors.transport.http2.headers import encode_headers
+from kactors.transport.streams import network_of
 from tests.bench.test_external import POLLING
 from tests.cli.test_bench import run
 
@@ -191,6 +198,42 @@ def test_an_executable_is_measured_on_a_new_control_plane_whatever_the_environme
     assert "only 0 Events were written for 4 pods" in result.output
     assert "the scheduler's own latencies are unknown" in result.output
     assert contents(plane[0]) == before
+
+
+def test_the_relay_answers_over_http2_with_the_rights_of_each_request(plane, tmp_path):
+    server, answers = Kubeconfig.read(plane[0]).endpoint(), {}
+
+    async def ask(connection, name, *credentials):
+        done, parts = Event(), answers.setdefault(name, [])
+
+        def take(part, *, ended):
+            parts.append(part)
+            if ended:
+                done.set()
+
+        owner = SimpleNamespace(on_headers=take, on_data=take, on_reset=id, on_room=list)
+        request = [(":method", "GET"), (":path", "/api/v1/namespaces"), *credentials]
+        connection.open(encode_headers(request), owner).end()
+        await done.wait()
+
+    async def main(_api):
+        relay, connection = Relay(DataDirectory(plane[0].parent), server), Http2Connection()
+        async with open_nursery() as nursery:
+            await relay.start(nursery, tmp_path / "config")
+            to = Kubeconfig.read(tmp_path / "config").endpoint()
+            to.tls.set_alpn_protocols(["h2"])
+            stream = await network_of(current_host()).connect(to.host, to.port, tls=to.tls)
+            nursery.start_soon(Carrier(stream, connection).run)
+            await ask(connection, "admin", ("authorization", f"Bearer {to.token}"))
+            await ask(connection, "nobody")
+            nursery.cancel_scope.cancel()
+        await relay.aclose()
+
+    live_run._with_api(server, main)
+
+    head, *body = answers["admin"]
+    assert (head[":status"], json.loads(b"".join(body))["kind"]) == ("200", "NamespaceList")
+    assert answers["nobody"][0][":status"] in {"401", "403"}
 
 
 def test_credentials_come_from_files_beside_the_kubeconfig_or_from_a_plugin(foreign):

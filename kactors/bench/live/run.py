@@ -25,12 +25,14 @@ from kactors.bench.live.kubeconfig import Endpoint, Kubeconfig
 from kactors.bench.live.metrics import Reading, free_port, histograms_between, read_metrics
 from kactors.bench.live.owned import LABEL, LEASES, Creator, remove_labelled
 from kactors.bench.live.processes import Child, own_control_plane, scheduler_process
+from kactors.bench.live.relay import Relay
 from kactors.bench.live.target import LiveTarget
 from kactors.bench.pending_pods import Goal
 from kactors.bench.progress import Progress
 from kactors.bench.record import ATTEMPT_LATENCY, Record, SchedulerUsage
 from kactors.bench.steps import Steps, check_controllers
-from kactors.runtime import Event, current_host, move_on_after, open_nursery, sleep
+from kactors.cluster.live.data_directory import DataDirectory
+from kactors.runtime import Event, Nursery, current_host, move_on_after, open_nursery, sleep
 from kactors.transport.streams import network_of
 
 ResultT = TypeVar("ResultT")
@@ -71,11 +73,25 @@ def run_live(record: Record, progress: Progress, target: LiveTarget, masters: in
             # In a loop of its own, so that it runs however the first one ends.
             stack.callback(_remove_run, kubeconfig, kinds, run, target)
 
-        def start_scheduler(scheduler: ExternalScheduler, port: MetricsPort | None) -> Child:
-            return stack.enter_context(scheduler_process(scheduler, kubeconfig.file, folder, port))
+        async def measure(api: Api) -> None:
+            relay = None if target.kubeconfig else Relay(DataDirectory(data), endpoint)
 
-        live = _LiveRun(record, progress, attrs.evolve(target, pids=tuple(pids)), run)
-        _with_api(endpoint, lambda api: live.run(api, kinds, start_scheduler))
+            async def start_scheduler(
+                scheduler: ExternalScheduler, port: MetricsPort | None, nursery: Nursery
+            ) -> Child:
+                file = kubeconfig.file
+                if relay is not None:
+                    await relay.start(nursery, file := folder / "kubeconfig")
+                return stack.enter_context(scheduler_process(scheduler, file, folder, port))
+
+            live = _LiveRun(record, progress, attrs.evolve(target, pids=tuple(pids)), run)
+            try:
+                await live.run(api, kinds, start_scheduler)
+            finally:
+                if relay is not None:
+                    await relay.aclose()
+
+        _with_api(endpoint, measure)
 
 
 def _ignored_settings(workload: Workload, target: LiveTarget) -> Iterator[str]:
@@ -149,7 +165,9 @@ class _LiveRun(Steps):
         self,
         api: Api,
         kinds: dict[Kind, None],
-        start_scheduler: Callable[[ExternalScheduler, MetricsPort | None], Child],
+        start_scheduler: Callable[
+            [ExternalScheduler, MetricsPort | None, Nursery], Awaitable[Child]
+        ],
     ) -> None:
         """Prepare the cluster, and execute all operations of the workload."""
         target = self._target
@@ -162,14 +180,13 @@ class _LiveRun(Steps):
         node, pod = probe_objects(f"kactors-bench-{self._run}")
         await self._creator.create(node)
         await self._creator.create(pod)
-        child = None
-        if target.scheduler is not None:
-            if target.kubeconfig is not None:
-                await self._check_for_rival(pod)
-            self._metrics_port = target.scheduler.metrics_port(free_port())
-            child = start_scheduler(target.scheduler, self._metrics_port)
+        if target.scheduler is not None and target.kubeconfig is not None:
+            await self._check_for_rival(pod)
         async with open_nursery() as nursery:
-            if child is not None:
+            child = None
+            if target.scheduler is not None:
+                self._metrics_port = target.scheduler.metrics_port(free_port())
+                child = await start_scheduler(target.scheduler, self._metrics_port, nursery)
                 nursery.start_soon(self._guard, child)
             await self._await_first_binding(pod, child)
             await self._creator.delete(pod)
@@ -333,7 +350,10 @@ class _LiveRun(Steps):
             now_ns, now_cpu, quiet = wall_ns(), self._cpu_seconds(), quiet + 1
             now_own = process_usage.cpu_seconds(self._scheduler_pids)
             if (latest := await self._count_events() - self._events_before) > count:
-                count, quiet, ended_ns, ended_cpu, ended_own = latest, 0, now_ns, now_cpu, now_own
+                # The scheduler may have written the Events while they were counted.
+                ended_own = process_usage.cpu_seconds(self._scheduler_pids)
+                count, quiet, ended_ns = latest, 0, now_ns
+                ended_cpu = now_cpu + ended_own - now_own
             await sleep(_POLL_SECONDS)
         self._record_cpu_time(ended_cpu)
         record.events = count
