@@ -42,6 +42,7 @@ __all__ = [
     "decode_request",
     "encode",
     "encode_value",
+    "hand_over",
     "is_paranoid",
     "paranoid",
 ]
@@ -57,6 +58,10 @@ _SHARED_PARTS = frozenset({"spec", "status"})
 _SHARED_SPECS = 1024
 """The maximum of these that are kept for sharing with later versions and other objects."""
 
+_HANDED_MAX = 256
+_HANDED_BYTES_MAX = 16 << 10
+"""The limits on the objects that wait for their first `decode`, which may never come."""
+
 
 class _Mode:
     paranoid = False
@@ -66,6 +71,7 @@ class _Shared:
     """A cache of decoded objects by their bytes and revisions, the latest last."""
 
     objects: dict[tuple[bytes, int], Object] = {}  # noqa: RUF012 - there is one table in a process
+    handed: dict[bytes, Object] = {}  # noqa: RUF012 - as above; see `hand_over`
     swept_at = 2 * _RECENT  # at this number, objects that nothing holds are looked for
     old = 0  # the number of objects that were held at the last search; they come first
     all_swept_at = 2 * _RECENT  # if so many are old, they are searched as well
@@ -111,6 +117,18 @@ def decode(body: bytes, revision: int = 0) -> Object:
         return _decode_shared(body, revision) if shared is None else shared
     except (ValueError, TypeError, AttributeError, msgpack.UnpackException) as problem:
         raise InternalError(f"StorageError: corrupt object: {problem}") from problem
+
+
+def hand_over(obj: Object, body: bytes) -> None:
+    """Let the next `decode` of ``body`` use the parts of ``obj``, which must not change any more.
+
+    ``body`` is the result of `encode` for ``obj``. Its watch event comes a moment after a write,
+    and decoding would build the same few dozen dicts and lists again.
+    """
+    if len(body) <= _HANDED_BYTES_MAX and not _Mode.paranoid:
+        if len(_Shared.handed) >= _HANDED_MAX:
+            _Shared.handed.clear()
+        _Shared.handed[body] = obj
 
 
 def decode_request(body: bytes) -> Object:
@@ -170,6 +188,20 @@ def _with_revision(obj: Any, revision: int) -> Object:
 
 def _decode_shared(body: bytes, revision: int) -> Object:
     """Decode an object, and keep it for other callers with the same version."""
+    handed = _Shared.handed.pop(body, None) if revision else None
+    if handed is None:
+        obj = _decode_parts(body)
+    else:
+        obj = {**handed, "metadata": dict(handed["metadata"])}
+        obj["metadata"].pop("resourceVersion", None)  # so that the new one is the last key
+    if len(_Shared.objects) >= _Shared.swept_at:
+        _forget_unheld()
+    versioned = _Shared.objects[body, revision] = _with_revision(obj, revision)
+    return versioned
+
+
+def _decode_parts(body: bytes) -> Object:
+    """Decode an object, whose spec and status are shared with equal ones."""
     fields = msgpack.Unpacker(None, strict_map_key=False, max_buffer_size=len(body))
     fields.feed(body)
     obj: Object = {}
@@ -181,10 +213,7 @@ def _decode_shared(body: bytes, revision: int) -> Object:
             obj[name] = _unpack(body[begin : fields.tell()])
         else:
             obj[name] = fields.unpack()
-    if len(_Shared.objects) >= _Shared.swept_at:
-        _forget_unheld()
-    versioned = _Shared.objects[body, revision] = _with_revision(obj, revision)
-    return versioned
+    return obj
 
 
 def _forget_unheld() -> None:

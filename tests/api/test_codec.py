@@ -3,7 +3,7 @@
 import pytest
 
 from kactors.api import codec
-from kactors.api.codec import decode, decode_request, encode, is_paranoid, paranoid
+from kactors.api.codec import decode, decode_request, encode, hand_over, is_paranoid, paranoid
 from kactors.api.errors import BadRequest
 from kactors.wire import encode_value
 
@@ -39,6 +39,30 @@ def test_equal_specs_are_shared_by_all_versions_and_objects() -> None:
     assert third["spec"]["a"][0] is True
     with paranoid():
         assert decode(encode(first), 7)["spec"] is not first["spec"]
+
+
+def test_an_object_that_was_handed_over_is_not_built_again() -> None:
+    """The result is that of decoding, even in the order of keys, and the object stays as it is."""
+    pod = {"metadata": {"resourceVersion": "3", "name": "handed"}, "spec": {"a": [1]}}
+    body = encode(pod)
+    hand_over(pod, body)
+
+    assert decode(body, 7)["spec"] is pod["spec"]
+    assert list(decode(body, 7)["metadata"].items()) == [
+        ("name", "handed"), ("resourceVersion", "7"),
+    ]  # fmt: skip
+    assert pod["metadata"]["resourceVersion"] == "3"
+    with paranoid():
+        assert decode(body, 7) == {**pod, "metadata": {"name": "handed", "resourceVersion": "7"}}
+        assert decode(body, 7)["spec"] is not pod["spec"]
+
+
+def test_objects_that_are_handed_over_and_never_decoded_take_bounded_memory() -> None:
+    for data in ("x" * 20_000, *range(1000)):
+        obj = {"metadata": {}, "data": data}
+        hand_over(obj, encode(obj))
+        assert len(codec._Shared.handed) <= 256
+        assert data != "x" * 20_000 or encode(obj) not in codec._Shared.handed
 
 
 def test_in_paranoid_mode_nothing_is_shared() -> None:

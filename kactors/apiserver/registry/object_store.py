@@ -9,7 +9,7 @@ from typing import Final, TypeVar
 
 import attrs
 
-from kactors.api.codec import Memo, decode, encode
+from kactors.api.codec import Memo, decode, encode, hand_over
 from kactors.api.errors import (
     AlreadyExists,
     ApiError,
@@ -169,7 +169,7 @@ class ObjectStore:
     # Creating ---------------------------------------------------------------------------------
 
     async def create(self, write: Write, obj: Object) -> Written:
-        """Create an object. The given object is modified.
+        """Create an object. The given object is modified, and must not be changed afterwards.
 
         Raises:
             AlreadyExists: an object with this name exists.
@@ -185,13 +185,15 @@ class ObjectStore:
         # (https://github.com/kubernetes/kubernetes/issues/115489).
         names = _NAME_ATTEMPTS if generated else 1
         while True:
-            body = _encode(write, await self._complete(write, request, obj))
+            complete = await self._complete(write, request, obj)
+            body = _encode(write, complete)
             check_unversioned(version)
             claims = await self._claims(write, None, body)
             done = await self.backend.storage.swap(
                 write.key, 0, body, lease=lease, claims=claims, dry_run=write.dry_run
             )
             if done.revision:
+                hand_over(complete, body)
                 return Written(body, 0 if write.dry_run else done.revision, created=True)
             if done.current is not None:
                 names -= 1

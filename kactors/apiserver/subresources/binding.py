@@ -3,7 +3,7 @@
 Source: ``pkg/registry/core/pod/storage/storage.go`` of Kubernetes, `BindingREST`.
 """
 
-from kactors.api.codec import decode
+from kactors.api.codec import decode, hand_over
 from kactors.api.errors import ApiError, Conflict
 from kactors.api.features import enabled
 from kactors.api.field_errors import FieldError, aggregate, not_supported, required
@@ -66,7 +66,10 @@ async def _admitted(store: ObjectStore, write: Write, binding: Object) -> Attemp
         problem = _problem(write.name, pod, binding)
         if problem:
             raise Conflict("pods/binding", write.name, problem)
-        return WriteDecision(encode_checked(_bound_pod(pod, binding, store.backend.now())))
+        bound = _bound_pod(pod, binding, store.backend.now())
+        body = encode_checked(bound)
+        hand_over(bound, body)
+        return WriteDecision(body)
 
     return attempt
 
