@@ -1,6 +1,5 @@
 """Admission plugins for pods: resizes, topology labels, RuntimeClasses and priorities."""
 
-from collections.abc import Iterator
 from typing import ClassVar, Final
 
 import attrs
@@ -11,6 +10,7 @@ from kactors.api.objects import Object, field
 from kactors.api.pods import amounts_of, total_requests
 from kactors.api.quantity import parse_quantity
 from kactors.apiserver.admission.plugin import AdmissionRequest, Operation, Plugin
+from kactors.apiserver.backend import Backend
 from kactors.apiserver.cache.watchers import EVERYTHING
 
 _OS: Final = "kubernetes.io/os"
@@ -180,6 +180,11 @@ class Priority(Plugin):
     operations = (Operation.CREATE, Operation.UPDATE, Operation.DELETE)
     resources = frozenset({"pods", f"{_RESOURCE}.{_GROUP}"})
 
+    def __init__(self, backend: Backend) -> None:
+        super().__init__(backend)
+        self._defaults: list[Object] = []
+        self._defaults_version = -1
+
     async def admit(self, request: AdmissionRequest) -> None:
         """Set the priority of a new pod, and protect the system's priority classes.
 
@@ -246,10 +251,13 @@ class Priority(Plugin):
             priority_class.get("preemptionPolicy", ""),
         )
 
-    def _global_defaults(self) -> Iterator[Object]:
-        for entry in self.backend.caches.of(_GROUP, _RESOURCE).select(EVERYTHING):
-            if entry.object.get("globalDefault"):
-                yield entry.object
+    def _global_defaults(self) -> list[Object]:
+        cache = self.backend.caches.of(_GROUP, _RESOURCE)
+        if cache.version != self._defaults_version:
+            classes = (entry.object for entry in cache.select(EVERYTHING))
+            self._defaults = [obj for obj in classes if obj.get("globalDefault")]
+            self._defaults_version = cache.version
+        return self._defaults
 
     async def validate(self, request: AdmissionRequest) -> None:
         """Refuse a second default PriorityClass.

@@ -224,7 +224,8 @@ class HttpFront(Actor):
             )
             return await self._watch(exchange, watch, wanted)
         # An apply gets no default manager: it must name one, or is refused.
-        if verb in _WRITES and media_type_of(request) != _APPLY:
+        media_type = media_type_of(request)
+        if verb in _WRITES and media_type != _APPLY:
             query.setdefault("fieldManager", _manager_of(request))
         connecting = connect_options(target, request)
         whole = verb in _CHECKED and not target.subresource
@@ -251,7 +252,7 @@ class HttpFront(Actor):
             target.subresource,
             query,
             body,
-            media_type_of(request),
+            media_type,
             info.token,
             info.impersonation,
             self._origin(exchange),
@@ -458,7 +459,7 @@ def _manager_of(request: Request) -> str:
     """
     sent = request.header(b"user-agent").encode("latin-1")
     agent = sent.decode(errors="replace").partition("/")[0]
-    printable = "".join(character for character in agent if character.isprintable())
+    printable = agent if agent.isprintable() else "".join(filter(str.isprintable, agent))
     return printable.encode()[:_MANAGER_BYTES_MAX].decode(errors="ignore")
 
 

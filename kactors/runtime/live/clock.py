@@ -28,6 +28,8 @@ class LiveClock(Clock):
 
     def wall_ns(self) -> int:
         """Return the wall time, in nanoseconds since the epoch."""
+        if not self.skewed:
+            return time.time_ns() + self._jumped_ns
         true_ns = self._true_ns()
         return time.time_ns() + self._jumped_ns + self.local_ns(true_ns) - true_ns
 
