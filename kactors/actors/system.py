@@ -91,8 +91,7 @@ class System:
         self.kept_down: Set[str] = frozenset()
         self.failures = 0
         self.dead_letters = DeadLetters(host, recorder, expected=expect_crashes)
-        # Only in the simulated world are receivers in this process.
-        codec = encode_shared if loopback else encode
+        codec = encode_shared if loopback or self.mostly_local else encode
         self.large_answers = LargeAnswers(self._start_soon, codec)
         self.sender = Sender(
             host, transport, self.dead_letters, self.large_answers.encode, codec, loopback=loopback
@@ -114,6 +113,10 @@ class System:
         self._received: Counter[str] = Counter()  # by lives that have ended
         self._lives: dict[str, int] = {}  # of actors that have ended
         self._nursery: Nursery | None = None
+
+    #: Set for a live process whose actors mostly talk to each other, so that they share messages as
+    #: in the simulated world. Elsewhere the table of shared messages would be filled in vain.
+    mostly_local = False
 
     # `kactors.actors.shortcuts.system` replaces these two parts.
     _new_stream_table: Callable[..., StreamTable] = StreamTable

@@ -22,6 +22,7 @@ if __name__ == "__main__":  # as in commands: garbage collections would slow the
 
 import trio  # noqa: TID251 - live-only module
 
+from kactors.actors.system import System
 from kactors.cluster.live.child import FAULTS
 from kactors.cluster.live.data_directory import DataDirectory
 from kactors.cluster.live.desired_faults import until_end_of_input
@@ -29,6 +30,7 @@ from kactors.cluster.live.machines.namespaces import enter
 from kactors.cluster.live.process import Apply, run_process
 from kactors.errors import KactorsError
 from kactors.runtime import Event
+from kactors.runtime.sim.huge_pages import use_huge_pages
 
 
 def log(line: str) -> None:
@@ -84,6 +86,15 @@ async def _ordered_to_end_on_asyncio() -> str:
     return reasons[0]
 
 
+def _fastest_loop() -> asyncio.AbstractEventLoop:
+    """Return a loop of uvloop if that is installed, and otherwise one of asyncio."""
+    try:
+        import uvloop
+    except ImportError:
+        return asyncio.new_event_loop()
+    return uvloop.new_event_loop()
+
+
 def main(directory: str, process: str, *more: str) -> int:
     """Run a process; return its exit status."""
     appliers: list[Apply] = []
@@ -104,9 +115,12 @@ def main(directory: str, process: str, *more: str) -> int:
     try:
         if machine:
             enter(machine)
+        is_master = process in data.settings().topology.master_names
+        System.mostly_local = is_master  # its etcd, apiserver and scheduler
         # Actors run faster on asyncio, but containers and the channel of faults need trio.
-        if not more and process in data.settings().topology.master_names:
-            why = asyncio.run(run(_ordered_to_end_on_asyncio))
+        if not more and is_master:
+            with asyncio.Runner(loop_factory=_fastest_loop) as runner:
+                why = runner.run(run(_ordered_to_end_on_asyncio))
         else:
             why = trio.run(run, partial(ordered_to_end, appliers))
     except (KactorsError, OSError) as problem:
@@ -118,4 +132,6 @@ def main(directory: str, process: str, *more: str) -> int:
 if __name__ == "__main__":
     gc.freeze()
     gc.enable()
+    # The collector runs when the heap has grown, which is when there are new pages to convert.
+    gc.callbacks.append(lambda _phase, _info: use_huge_pages())
     sys.exit(main(*sys.argv[1:]))
