@@ -115,7 +115,7 @@ def duration(text: str, unit_ns: Decimal | int = SECOND) -> int:
 
 def is_date(text: str) -> bool:
     """Return whether a time is a date: with its year first, as 31.01.2026, or as 31 Jan 2026."""
-    return bool(_YEAR_FIRST.match(text) or _DAY_FIRST.match(text))
+    return not text.isdecimal() and bool(_YEAR_FIRST.match(text) or _DAY_FIRST.match(text))
 
 
 def _iso_date(text: str) -> str:

@@ -1,8 +1,9 @@
 """The base of the code that prepares rows where a mapping alone cannot express a format."""
 
 from collections.abc import Iterable, Sequence
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from decimal import Decimal
+from functools import lru_cache
 from typing import ClassVar
 
 from kactors.api.objects import Object
@@ -56,9 +57,12 @@ class Converter:
 def number_in(row: Row, name: str) -> Decimal:
     """Return the number in a column."""
     text = row.get(name, "")
-    with suppress(ValueError):
-        return cells.number(text)
     try:
-        return cells.number(cells.plain_number(text, decimal_comma=False))
+        return Decimal(text) if text.isdecimal() else _number(text)
     except ValueError as problem:
         raise ValueError(f"column {name}: {problem}") from None
+
+
+@lru_cache(maxsize=4096)
+def _number(text: str) -> Decimal:
+    return cells.number(cells.plain_number(text, decimal_comma=False))

@@ -24,6 +24,8 @@ from kactors.bench.traces.mapping import parse_column, parse_field, parse_patter
 from kactors.bench.traces.sacct import is_sacct_header
 
 _PLAIN: Final = Layout(title="CSV")
+#: No built-in layout without a header has more columns.
+_WIDEST: Final = 18
 #: The formats that are not defined by a mapping.
 _OTHER_FAMILIES: Final = ("csv", "kubectl", "simkube")
 
@@ -144,30 +146,35 @@ class Formats:
         return sorted(layouts, key=lambda layout: layout.family != self._family)
 
     def _built_in(self, cells: Sequence[str], names: list[str]) -> Match | None:
+        joined = [name.replace("_", "") for name in names]
         for layout in self._candidates():
-            known = respelled(names, [*layout.used(), *layout.marks])
             if layout.family == "sacct":
-                fits = is_sacct_header(known if self._family == "sacct" else cells)
+                fits = is_sacct_header(joined if self._family == "sacct" else cells)
             else:
-                fits = bool(layout.marks) and all(mark in known for mark in layout.marks)
+                marks = [mark.replace("_", "") for mark in layout.marks]
+                fits = bool(marks) and all(mark in joined for mark in marks)
             if fits:
-                return self.adapted(layout, known)
+                return self.adapted(layout, respelled(names, [*layout.used(), *layout.marks]))
         return None
 
     def _plain(self, names: list[str]) -> Match | None:
+        if not (self._of_pods or self._of_nodes or any(map(plain_field, names))):
+            return None
         as_pods, as_nodes = (
             self.adapted(attrs.evolve(_PLAIN, nodes=nodes), names) for nodes in (False, True)
         )
-        fields = as_pods[1].columns.keys()
+        fields = {*as_pods[1].columns}
         if "node" in self._of_nodes and self._of_nodes["node"].names[0] in as_nodes[0]:
-            fields = fields - {"name"}  # the column with the names of the nodes may be called so
+            fields.discard("name")  # the column with the names of the nodes may be called so
         is_list = "node" in as_nodes[1].columns and not fields & POD_FIELDS
         match = as_nodes if is_list else as_pods
         return match if len(match[1].columns) > 1 else None
 
     def without_header(self, cells: Sequence[str], delimiter: str, file: str) -> Match | None:
         """Return how a table is read that has this row, if a built-in layout recognizes it."""
-        row = ",".join(map(_plain_cell, cells))
+        if any(cells[_WIDEST:]):
+            return None
+        row = ",".join(map(_plain_cell, cells[:_WIDEST]))
         for layout in self._candidates():
             # Any table of 18 numbers would pass for the Standard Workload Format.
             if layout.family == "swf" != self._family and not delimiter.isspace():

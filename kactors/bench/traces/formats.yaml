@@ -145,6 +145,13 @@ columns:
   gpu: gpu_num:per-job
 require: [arrival, duration]
 ---
+# Source: github.com/SymbioticLab/Tiresias, simulator/60_job.csv. A job may span several nodes.
+title: Tiresias, jobs
+family: tiresias
+marks: [job_id, num_gpu, submit_time, iterations, model_name, duration]
+columns: {name: job_id, arrival: "submit_time:s", duration: duration, gpu: "num_gpu:per-job"}
+require: [arrival]
+---
 # Source: the README of github.com/msr-fiddle/philly-traces. philly.py makes rows of the JSON.
 title: Philly, jobs
 family: philly

@@ -95,7 +95,7 @@ class Tasks2011(_Histories):
     KEY = ("job_id", "task_index")
     TYPE = "event_type"
     VALUES = ("priority", "cpu_request", "memory_request")
-    TYPES = ("SUBMIT", "SCHEDULE", *_ENDS, *_UPDATES)
+    TYPES: ClassVar[tuple[str, ...]] = ("SUBMIT", "SCHEDULE", *_ENDS, *_UPDATES)
 
     def of_history(self, key: str, events: Sequence[_Event]) -> Iterator[Row]:
         """Yield the runs of a task, each with the requests that it had when it was scheduled."""
@@ -157,7 +157,7 @@ class Machines2011(_Histories):
     KEY = ("machine_id",)
     TYPE = "event_type"
     VALUES = ("cpus", "memory")
-    TYPES = ("ADD", "REMOVE", "UPDATE")
+    TYPES: ClassVar[tuple[str, ...]] = ("ADD", "REMOVE", "UPDATE")
 
     def of_history(self, key: str, events: Sequence[_Event]) -> Iterator[Row]:
         """Yield the changes of a machine."""

@@ -10,7 +10,7 @@ from kactors.bench.traces.layouts import Layout, plain_field
 
 KNOWN_FORMATS: Final = (
     "kactors reads CSV, the Standard Workload Format, the output of sacct, the traces of Alibaba, "
-    "Google, Helios, Acme and Philly, recordings of kubectl, and SimKube's traces; see "
+    "Google, Helios, Acme, Philly and Tiresias, recordings of kubectl, and SimKube's traces; see "
     "docs/guides/trace_formats.md"
 )
 _ALIBABA_2018: Final = "Alibaba's trace of 2018: give batch_task and machine_meta instead"
@@ -109,6 +109,8 @@ def _doubt(name: str, layout: Layout) -> str | None:
         return f"the column {name} may be the share of a GPU: if so, add {option}gpu_share={name}"
     if field in fields and not layout.family:
         return f"the columns {fields[field].names[0]} and {name} mean the same"
+    if field in {"replicas", "gang", "gang_size"} and not layout.converter:
+        return f"this format has no column {name}: to use it, add {option}{field}={name}"
     if {"unit", "units"} & {*words}:
         return (
             f"the column {name} seems to hold the unit of another: name that unit as in "

@@ -159,6 +159,8 @@ class Rows:
 
     def _numeric(self, field: str, parse: Callable[[str], T]) -> T | None:
         """Read a cell that a spreadsheet may have formatted as a number."""
+        if field not in self._row:
+            return None
 
         def parse_plain(text: str) -> T:
             if not _PLAIN_CELL.fullmatch(text):
@@ -173,9 +175,10 @@ class Rows:
             if self._day_first is not None:
                 text = cells.year_first(text, day_first=self._day_first)
             at_ns = cells.moment(text, self._units[field] or SECOND)
-            if self._has_dates not in {None, cells.is_date(text)}:
+            is_date = cells.is_date(text)
+            if self._has_dates not in {None, is_date}:
                 raise ValueError(f"{text!r}: write all times as dates, or none")
-            self._has_dates = cells.is_date(text)
+            self._has_dates = is_date
             self._day_numbers &= at_ns in _DAY_NUMBERS and self._units[field] is None
             return at_ns
 
@@ -210,7 +213,7 @@ class Rows:
         amounts, share = self._exact_amounts(), 0
         if any(name == "pods" for name in amounts):
             raise ValueError("column pods is the capacity of a node: write 'replicas' for pods")
-        gpus = amounts.get(GPU, 0)
+        gpus = amounts.get(GPU, Decimal(0))
         unit = self._units.get("gpu_share")
         part = self._numeric("gpu_share", partial(cells.amount, resource=GPU, unit=unit))
         if part and gpus and part > 1:

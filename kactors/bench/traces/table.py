@@ -64,7 +64,9 @@ class Table:
         """Return the index of the header or the first row, the delimiter, and the layout."""
         self._header: list[str] = []
         # A comment may mention some columns, but some programs also write the header as one.
-        numbered = sorted(enumerate(self.head), key=lambda pair: bool(_COMMENT.match(pair[1])))
+        numbered = [pair for pair in enumerate(self.head) if not _COMMENT.match(pair[1])]
+        comments = [pair for pair in enumerate(self.head) if _COMMENT.match(pair[1])]
+        numbered += comments[:_HEADER_LINES]
         for index, text in numbered:
             headers = []
             for delimiter in _DELIMITERS:

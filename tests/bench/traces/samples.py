@@ -224,7 +224,12 @@ OLD_SACCT = "JobID|Submit|Start|End|NCPUS|NNodes|ReqMem|ReqGRES|"
 PHILLY_MACHINES = table(
     "machineId,number of GPUs,single GPU mem", ((f"m{number}", 8, " 24GB") for number in NODES)
 )
+TIRESIAS = table(
+    "job_id,num_gpu,submit_time,iterations,model_name,duration,interval",
+    ((job.id, 6 * job.workers, job.submit, 600, "vgg19", job.seconds, 30) for job in JOBS),
+)
 SAMPLES = {
+    "tiresias": without_nodes(TIRESIAS, (GPU,)),
     "swf": without_nodes(swf(), (CPU, MEMORY)),
     "sacct": without_nodes(table(SACCT, sacct_rows(), "|")),
     "sacct-fixed": without_nodes(fixed_width(SACCT, sacct_rows(), 55)),

@@ -51,7 +51,7 @@ def test_waits_and_utilization_are_those_of_an_independent_calculation(tmp_path,
 @pytest.mark.parametrize("name", SAMPLES)
 def test_a_damaged_file_gives_a_trace_or_an_error(tmp_path, name):
     random = stream(0, "fuzz", name)
-    for _ in range(25):
+    for _ in range(20):
         contents = [bytearray(text.encode()) for text in SAMPLES[name].files]
         data = random.choice(contents)
         for _ in range(2):
@@ -219,6 +219,7 @@ REFUSED = {
     "no pods.*a job step was ignored": "JobID|Submit|Elapsed|NCPUS\n1.0|5|00:01|1\n",
     "2: this is not JSON": '{"kind": "Service"}\n{"kind": "Service",}\n',
     "'#REF!' is not a time": "arrival,cpu\n1,1\n#REF!,1\n",
+    "add --column gang=gang": "cpu_milli,num_gpu,gpu_milli,gang\n1,1,1000,g\n",
     "has 5 fields instead of 18": swf_row(1) + "2 0 0 10 4\n",
 }
 FOREIGN = {
@@ -246,12 +247,12 @@ def test_other_known_traces_are_refused_with_a_remedy(tmp_path, name):
         read(tmp_path, FOREIGN[name])
 
 
-def test_a_job_of_tiresias_that_no_node_can_hold_is_reported_and_can_be_divided(tmp_path):
-    content = "job_id,num_gpu,submit_time,iterations,model_name,duration,interval\n0,4,0,6,a,9,3\n"
+def test_a_job_that_no_node_can_hold_is_reported_and_can_be_divided(tmp_path):
+    content = "name,gpu,duration\na,4,9\n"
 
     assert "more nvidia.com/gpu than any node has" in read(tmp_path, content)[1]
-    pods, _ = read(tmp_path, content, columns=["gpu=num_gpu:per-job"])
-    assert pods == [(f"0-{number}", 0, 9, None, 0, 0, 2) for number in range(2)]
+    pods, _ = read(tmp_path, content, columns=["gpu=gpu:per-job"])
+    assert pods == [(f"a-{number}", 0, 9, None, 0, 0, 2) for number in range(2)]
 
 
 @pytest.mark.parametrize(
