@@ -29,6 +29,7 @@ Shape = Callable[[int], Object]
 """From a number to an object."""
 
 ZONES = 3
+SIZES = ("large", "small")
 HOSTNAME = "kubernetes.io/hostname"
 ZONE = "topology.kubernetes.io/zone"
 
@@ -46,6 +47,15 @@ def rows(quick: bool) -> Iterable[Row]:
             better="higher",
             rounds=rounds,
         )
+    yield compare(
+        "core: devices with alternatives (firstAvailable), 500 nodes",
+        alternatives(True, 500, many // 5),
+        alternatives(False, 500, few * 5),
+        unit="pods/s",
+        baseline_name="plain form",
+        better="higher",
+        rounds=rounds,
+    )
     yield alone(
         "core: pods that fit nowhere, tried in turn with others, 5,000 nodes",
         hopeless(5000, many // 10),
@@ -144,6 +154,32 @@ def hopeless(nodes: int, count: int) -> Measure:
         started_ns = time.thread_time_ns()
         while scheduler.schedule_one(0) is not None:
             pass
+        return count * 1e9 / (time.thread_time_ns() - started_ns)
+
+    return measure
+
+
+def alternatives(vector: bool, nodes: int, count: int) -> Measure:
+    """Return a measure of pods a second that prefer a large device, which every third node has."""
+
+    def measure() -> float:
+        scheduler = SchedulerCore(vector=vector)
+        for size in SIZES:
+            scheduler.object_changed("DeviceClass", None, device_class(size))
+        for number in range(nodes):
+            scheduler.node_changed(None, equal_node(number), 0)
+            scheduler.object_changed("ResourceSlice", None, device_slice(number))
+        for number in range(count + WARM):
+            claim = claim_with_alternatives(number)
+            scheduler.object_changed("ResourceClaim", None, claim)
+            uses = [{"name": "gpu", "resourceClaimName": claim["metadata"]["name"]}]
+            scheduler.pod_changed(None, plain_pod(number, resourceClaims=uses), 0)
+        for _ in range(WARM):
+            scheduler.schedule_one(0)
+        started_ns = time.thread_time_ns()
+        while (attempt := scheduler.schedule_one(0)) is not None:
+            assert attempt.binding is not None, f"no node for {attempt.pod.key}"
+            scheduler.cycles.bound(attempt.binding)
         return count * 1e9 / (time.thread_time_ns() - started_ns)
 
     return measure
@@ -248,6 +284,32 @@ def replica_set() -> Object:
         "metadata": {"name": "web", "namespace": "default"},
         "spec": {"selector": {"matchLabels": {"app": "web"}}},
     }
+
+
+def device_class(size: str) -> Object:
+    """Return the class of the devices of one size, each of which has a driver of its own."""
+    selector = {"cel": {"expression": f'device.driver == "{size}.example.com"'}}
+    return {"metadata": {"name": size}, "spec": {"selectors": [selector]}}
+
+
+def device_slice(number: int) -> Object:
+    """Return the eight devices of a node."""
+    name = f"node-{number:05}"
+    spec = {
+        "driver": f"{SIZES[number % 3 > 0]}.example.com",
+        "nodeName": name,
+        "pool": {"name": name, "generation": 1, "resourceSliceCount": 1},
+        "devices": [{"name": f"gpu-{index}"} for index in range(8)],
+    }
+    return {"metadata": {"name": name}, "spec": spec}
+
+
+def claim_with_alternatives(number: int) -> Object:
+    """Return a claim of a large device, or else a small one."""
+    choices = [{"name": size, "deviceClassName": size} for size in SIZES]
+    metadata = {"name": f"claim-{number}", "namespace": "default", "uid": f"claim-{number}"}
+    requests = [{"name": "gpu", "firstAvailable": choices}]
+    return {"metadata": metadata, "spec": {"devices": {"requests": requests}}}
 
 
 main = command("scheduler", rows, about=__doc__)

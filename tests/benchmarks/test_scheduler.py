@@ -16,6 +16,11 @@ def test_the_core_confirms_its_pods() -> None:
     assert scheduler.core(20, 10)() > 0
 
 
+def test_pods_with_alternatives_get_devices() -> None:
+    """The large devices run out, and the remaining pods take small ones."""
+    assert scheduler.alternatives(True, 3, 10)() > 0
+
+
 def test_kinds_of_pods() -> None:
     """Pods of one kind share what they ask for, pods of many kinds do not."""
     plain = {PodInfo.of(scheduler.plain_pod(number)).needs for number in range(20)}
