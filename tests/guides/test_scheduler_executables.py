@@ -27,4 +27,4 @@ def test_the_options_of_each_command_go_together(tmp_path, monkeypatch):
     for command in re.findall(r"^\$ kactors bench scheduler (.*)", GUIDE.read_text(), re.MULTILINE):
         run(*shlex.split(command))
 
-    assert meters == ["trace", "trace", "live", "live", "live"]
+    assert meters == ["trace", "trace", *["live"] * 5]
