@@ -36,6 +36,7 @@ SINCE: Final = {
     # Upstream has no feature gates for the following.
     "BackOffExpiration": 35,
     "BalanceChangeScoring": 36,
+    "BindingIsNoDeletion": 35,
     "BindingRetries": 37,
     "BindingValidation": 37,
     "CSINodeStatus": 37,

@@ -40,6 +40,8 @@ def _of_inflation(result: Result) -> _Figures:
     yield Figure("workload", "preemptions"), result["preemptions"]
     for resource, share in result["final_utilization"].items():
         yield Figure("allocated at the end", resource, "share"), share
+    for resource, share in result["final_fragmentation"].items():
+        yield Figure("fragmentation at the end", resource, "share"), share
 
 
 def _of_workload(result: Result, *, brief: bool) -> _Figures:
@@ -239,16 +241,22 @@ class PodTable:
     """A CSV file with one row for each pod of each replay."""
 
     def __init__(self, resources: Sequence[str]) -> None:
-        self.text = io.StringIO()
-        self._writer = csv.writer(self.text, lineterminator="\n")
+        self._text = io.StringIO()
+        self._starts: dict[int, int] = {}
+        self._writer = csv.writer(self._text, lineterminator="\n")
         units = ("_milli" if name == "cpu" else "_bytes" * is_in_bytes(name) for name in resources)
         requests = (_inert(name + unit) for name, unit in zip(resources, units, strict=True))
         self._writer.writerow(["policy", "seed", *PodRecord._fields[:-1], *requests])
 
     def add(self, policy: str, seed: int, pod: PodRecord) -> None:
         """Add a row."""
+        self._starts.setdefault(seed, self._text.tell())
         cells = (policy, seed, *pod[:-1], *pod.requests)
         self._writer.writerow(_inert(cell) if isinstance(cell, str) else cell for cell in cells)
+
+    def text_before(self, seed: int) -> str:
+        """Return the file without the round of a seed, which was interrupted."""
+        return self._text.getvalue()[: self._starts.get(seed)]
 
 
 def _inert(text: str) -> str:

@@ -42,12 +42,11 @@ def compare_on_trace(options: BenchOptions) -> bool:
     until_ns, inflation = _until_ns(options.until), _inflation(options.inflate)
     with _open_trace(options) as whole:
         trace = attrs.evolve(share_gpus(whole) if options.share_gpus else whole, until_ns=until_ns)
+        earlier = {} if baseline is None else read_baseline(baseline, trace, inflation)
         pods = PodTable(trace.resources)
         on_pod = None if options.pods_csv_file is None else pods.add
-        comparison = Comparison(trace, options.seed, inflation=inflation, on_pod=on_pod)
+        comparison = Comparison(trace, options.seed, earlier, inflation=inflation, on_pod=on_pod)
         trace = comparison.trace
-        earlier = {} if baseline is None else read_baseline(baseline, trace, inflation)
-        comparison.baseline = earlier
         for policy in policies:
             policy.scheduler(trace)  # a mistake in the last one should not wait for the others
         for contender in contenders:
@@ -72,7 +71,8 @@ def compare_on_trace(options: BenchOptions) -> bool:
         except KeyboardInterrupt:
             options.display.say_interrupted()
     _write_files(comparison, options)
-    write_text(pods.text.getvalue(), options.pods_csv_file)
+    kept = len(comparison.outcomes[0].results) if comparison.outcomes else 0
+    write_text(pods.text_before(options.seed + kept), options.pods_csv_file)
     if not options.takes_stdout:
         options.display.show(as_text(comparison))
     failures = list(comparison.problems())
@@ -171,7 +171,13 @@ def _generated_trace(options: BenchOptions, description: str) -> Trace:
             changes.append(event)
         texts += notes
     changes.sort(key=lambda change: change.at_ns)
-    trace = generate(description, options.pods or GENERATED_PODS, changes, options.seed)
+    trace = generate(
+        description,
+        options.pods or GENERATED_PODS,
+        changes,
+        options.seed,
+        shares=options.share_gpus,
+    )
     return attrs.evolve(trace, notes=(*texts, *trace.notes))
 
 

@@ -5,6 +5,7 @@ from typing import Any, Self
 
 import attrs
 
+from kactors.api.features import enabled
 from kactors.api.objects import Object, field
 from kactors.runtime.random import stream
 from kactors.scheduler.algorithm import Algorithm, ExtendedCycle, ScalarAlgorithm
@@ -77,8 +78,8 @@ class SchedulerCore:
         self.nominator = Nominator()
         self.groups = PodGroups()
         self._latest_ns = 0
-        # Until 1.34, the event handlers take the binding of a nominated pod for its deletion.
-        self._binding_frees_place = self.config.minor <= 34
+        # Earlier event handlers take the binding of a nominated pod for its deletion.
+        self._binding_frees_place = not enabled("BindingIsNoDeletion", self.config.minor)
         chosen = default_registry() if registry is None else registry
         self.frameworks: dict[str, Framework] = {}
         ignored = [name for extender in self.config.extenders for name in extender.ignored]
@@ -228,7 +229,7 @@ class SchedulerCore:
         if known is not None:
             for framework in self.frameworks.values():
                 for plugin in framework.plugins.reserve:
-                    plugin.release(known, known.node_name)
+                    plugin.pod_left(known, known.node_name)
             self.queue.move_all(Happening(ASSIGNED_POD_DELETE, known), now_ns)
         elif nominated or pod.nominated_node_name:
             node_name = nominated or pod.nominated_node_name

@@ -219,3 +219,29 @@ def test_a_plugin_scores_even_if_the_configuration_disables_all_scores():
     result = run(*ON_NODES, f"--policy={config}+fullest_plugin:Fullest", "--json=-")
 
     assert json.loads(result.stdout)["policies"][0]["waiting_s"]["max"] == 0
+
+
+def test_a_round_that_is_interrupted_counts_for_no_policy():
+    Path("stop_plugin.py").write_text(
+        "from kactors.bench import ReplayPlugin\nfrom fullest_plugin import Fullest\n"
+        "class Stop(Fullest, ReplayPlugin):\n"
+        "    def prepare(self, pods, seed):\n        if seed == 2: raise KeyboardInterrupt\n"
+    )
+    options = ("--policy=default", "--policy=stop_plugin:Stop", "--rounds=4", "--pods-csv=pods.csv")
+
+    result = run(*ON_NODES, *options, "--json=-")
+
+    assert [len(policy["rounds"]) for policy in json.loads(result.stdout)["policies"]] == [2, 2]
+    rows = csv.DictReader(Path("pods.csv").read_text().splitlines())
+    assert {row["seed"] for row in rows} == {"0", "1"}
+
+
+def test_an_inflated_workload_is_compared_with_a_baseline_of_other_seeds():
+    workload = ("--generate=gpu=choice(1,2)", "--pods=9", "--nodes=2", "--inflate=gpu=150%")
+    run(*workload, "--json=old.json")
+
+    other_seed = run(*workload, "--seed=5", "--baseline=old.json")
+    other_demand = run(*workload, "--inflate=gpu=140%", "--baseline=old.json")
+
+    assert "nvidia.com/gpu allocated at the end, in percent: 100.0 before" in other_seed.stdout
+    assert "another --share-gpus or --inflate" in other_demand.stderr

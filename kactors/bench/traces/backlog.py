@@ -21,7 +21,7 @@ from kactors.scheduler.queue.nominator import QueuedPod
 #: Filters that give another answer for a node only after it has changed or lost a pod.
 _LOCAL_FILTERS: Final = frozenset(
     {"NodeAffinity", "NodePorts", "NodeResourcesFit", "NodeUnschedulable", "TaintToleration"}
-)
+) | {GpuShare.name}
 _KNOWN_POST_FILTERS: Final = frozenset({"DefaultPreemption", "DynamicResources"})
 
 #: The place of a pod in the queue: the key of the QueueSort plugin, and the UID.
@@ -58,12 +58,6 @@ class Backlog:
                 core.frameworks.values(), core.config.profiles, strict=True
             )
         )
-        self._local = _LOCAL_FILTERS | {
-            plugin.name
-            for framework in core.frameworks.values()
-            for plugin in framework.plugins.filter
-            if isinstance(plugin, GpuShare)
-        }
         self._sort = next(iter(core.frameworks.values())).plugins.queue_sort[0]
         self._lines: dict[Hashable, _Line] = {}
         self._places: dict[str, tuple[_Line, _Place]] = {}
@@ -77,7 +71,7 @@ class Backlog:
         gangs = self._core.frameworks[pods[0].needs.scheduler_name].gangs
         key = _line_key(pods, 0 if gangs is None else gangs.minimum(pods[0]))
         reasons = frozenset[str]().union(*(entry.rejected_by for entry in queued))
-        if not self._usable or key is None or not reasons - {"GangScheduling"} <= self._local:
+        if not self._usable or key is None or not reasons - {"GangScheduling"} <= _LOCAL_FILTERS:
             return
         first = QueuedPod(pods[0], added_ns=arrived_ns, timestamp_ns=arrived_ns)
         place = (self._sort.sort_key(first), pods[0].uid)

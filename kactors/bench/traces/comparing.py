@@ -30,7 +30,7 @@ EXECUTABLE_COST: Final = "scheduler_cpu_seconds_per_pod"
 #: The figures that are compared with a baseline: their labels, and whether more is better.
 COMPARED: Final = {
     POLICY_RATE: ("pods per CPU second", True),
-    EXECUTABLE_COST: ("own CPU time per pod", False),
+    EXECUTABLE_COST: ("own CPU time per pod in µs", False),
     "mean_waiting_s": ("mean waiting time", False),
     "p99_waiting_s": ("99th percentile of waiting time", False),
     "makespan_s": ("makespan", False),
@@ -63,7 +63,7 @@ class Contender(Protocol):
 
 @attrs.define
 class Outcome:
-    """The results of one scheduler, one for each round; only the last may be incomplete."""
+    """The results of one scheduler, one for each round; an interrupted first one is incomplete."""
 
     name: str
     results: list[Result] = attrs.field(factory=list)
@@ -98,15 +98,16 @@ class Outcome:
         if not before or not now:
             return []
         figures = {
-            name: (f"{name.removeprefix(_FINAL)} allocated at the end", True)
+            name: (f"{name.removeprefix(_FINAL)} allocated at the end, in percent", True)
             for name in now[0]
             if inflated and name.startswith(_FINAL)
         }
+        factors = dict.fromkeys(figures, 100.0) | {EXECUTABLE_COST: 1e6}
         return [
             Change(
                 label,
-                tuple(values[name] for values in before),
-                tuple(values[name] for values in now),
+                tuple(values[name] * factors.get(name, 1) for values in before),
+                tuple(values[name] * factors.get(name, 1) for values in now),
                 more_is_better,
             )
             for name, (label, more_is_better) in (COMPARED | figures).items()
@@ -186,6 +187,23 @@ class Comparison:
             after_each: called after each replay.
         """
         self.overview()
+        try:
+            self._run_rounds(contenders, rounds, progress, after_each)
+        finally:
+            # Means over different seeds could not be compared, so a round counts for all or none.
+            counts = [len(outcome.rounds) for outcome in self.outcomes]
+            if len(counts) == len(contenders) and (shared := min(counts, default=0)):
+                for outcome in self.outcomes:
+                    del outcome.results[shared:]
+        self.complete = True
+
+    def _run_rounds(
+        self,
+        contenders: Sequence[Contender],
+        rounds: int,
+        progress: Callable[[str, int], None],
+        after_each: Callable[[], None],
+    ) -> None:
         pods = 0
         # Rounds are the outer loop, so that a busy spell of the machine slows all schedulers, and
         # every other round runs backwards, so that none always follows the same one.
@@ -207,7 +225,6 @@ class Comparison:
                 del replay
                 gc.collect()  # or the next replay would pay for this one's garbage
                 after_each()
-        self.complete = True
 
     def problems(self) -> Iterator[str]:
         """Yield the invalid results of all rounds."""
@@ -272,14 +289,17 @@ def _tell(progress: Callable[[str, int], None], name: str, before: int, pods: in
 
 
 def read_baseline(file: Path, trace: Trace, inflation: Inflation | None = None) -> Baseline:
-    """Read the results that ``--json`` has written for the same trace.
+    """Read the results that ``--json`` has written for the same trace, before any inflation.
 
     Raises:
         BenchError: the file has another format, or is about another workload.
     """
     try:
         earlier = json.loads(file.read_bytes())
-        size = (int(earlier["trace"]["pods"]), int(earlier["trace"]["nodes"]))
+        pods = (earlier["trace"].get("inflation") and earlier["trace"]["overview"]) or earlier[
+            "trace"
+        ]
+        size = (int(pods["pods"]), int(earlier["trace"]["nodes"]))
         mode = (earlier["trace"].get("shares_gpus", False), earlier["trace"].get("inflation"))
         baseline = {
             policy["name"]: [

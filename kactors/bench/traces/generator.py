@@ -81,6 +81,22 @@ def _rounded(draw: Distribution, step: int) -> Distribution:
     return lambda random: ceil(min(draw(random), _DRAWN_MAX) / step) * step
 
 
+def _has_fraction(text: str) -> bool:
+    """Return whether a valid distribution of GPUs names an amount that is not whole."""
+    amounts: list[int] = []
+
+    def parse(value: str) -> int:
+        amounts.append(_thousandths(value))
+        return 1
+
+    parse_distribution(text, parse)
+    return any(amount % 1000 for amount in amounts)
+
+
+def _thousandths(gpus: str) -> int:
+    return ceil(1000 * cells.amount(gpus, GPU))
+
+
 def _parse_setting(key: str, text: str) -> Distribution:
     if key == "rate":
         count, _, unit = text.partition("/")
@@ -100,20 +116,20 @@ def _parse_setting(key: str, text: str) -> Distribution:
             "this setting is unknown: use rate, duration, priority, gang, cpu, memory, gpu, or a "
             "resource such as example.com/fpga"
         )
-    if key == GPU:  # in thousandths, because a pod may ask for a share of one
-        step = 1 if "." in text else 1000
-        return parse_distribution(text, lambda value: ceil(1000 * cells.amount(value, key)), step)
     return parse_distribution(
         text, lambda value: cells.whole_amount(value, key), _STEPS.get(key, 1)
     )
 
 
-def generate(description: str, pods: int, nodes: Sequence[NodeChange], seed: int = 0) -> Trace:
+def generate(
+    description: str, pods: int, nodes: Sequence[NodeChange], seed: int = 0, *, shares: bool = False
+) -> Trace:
     """Return a trace whose jobs arrive at random, as a Poisson process.
 
     Args:
         description: settings such as ``rate=10/s,gpu=choice(0,1,8)``; see `DEFAULTS` for the rest.
         nodes: the events of the nodes, in the order of their times.
+        shares: whether to draw fractions of GPUs, if the description has any.
 
     Raises:
         TraceError: a setting is invalid.
@@ -128,21 +144,25 @@ def generate(description: str, pods: int, nodes: Sequence[NodeChange], seed: int
             settings[key] = _parse_setting(key, text)
         except ValueError as problem:
             raise TraceError(f"--generate {key}={text}: {problem}") from None
+    has_fraction = GPU in texts and _has_fraction(texts[GPU])
+    shares &= has_fraction
+    if shares:
+        settings[GPU] = parse_distribution(texts[GPU], _thousandths)
     nodes = [change._replace(at_ns=max(change.at_ns, 0)) for change in nodes]
     census = Census()
     sample = min(pods, 1000)
     for change in nodes:
         census.count(change)
-    has_shares = False
-    for arrival in _arrivals(settings, sample, seed):
+    for arrival in _arrivals(settings, sample, seed, shares=shares):
         census.count(arrival)
-        has_shares |= bool(arrival.gpu_share)
     rare = {key for key in settings if "/" in key or key == "ephemeral-storage"}
-    notes = census.notes() + [ROUNDED_UP] * has_shares
+    notes = census.notes() + [ROUNDED_UP] * has_fraction
     census.requested |= rare  # the sample may lack them
     return Trace(
         title=f"generated ({','.join(f'{key}={text}' for key, text in texts.items())})",
-        events=lambda: merge(nodes, _arrivals(settings, pods, seed), key=itemgetter(0)),
+        events=lambda: merge(
+            nodes, _arrivals(settings, pods, seed, shares=shares), key=itemgetter(0)
+        ),
         pods=pods,
         nodes=len(census.nodes),
         span_ns=max(census.last_ns * pods // sample, SECOND),
@@ -152,7 +172,9 @@ def generate(description: str, pods: int, nodes: Sequence[NodeChange], seed: int
     )
 
 
-def _arrivals(settings: Mapping[str, Distribution], pods: int, seed: int) -> Iterator[PodArrival]:
+def _arrivals(
+    settings: Mapping[str, Distribution], pods: int, seed: int, *, shares: bool
+) -> Iterator[PodArrival]:
     # Each setting has its own stream, so that a change of one leaves the others as they were.
     draws = {key: (draw, stream(seed, "trace", key)) for key, draw in settings.items()}
     resources = sorted(key for key in settings if cells.resource_name(key))
@@ -160,8 +182,9 @@ def _arrivals(settings: Mapping[str, Distribution], pods: int, seed: int) -> Ite
     while made < pods:
         job = {key: int(draw(random)) for key, (draw, random) in draws.items()}
         size = min(max(job.get("gang", 1), 1), pods - made)
-        thousandths = job.get(GPU, 0)
-        job[GPU], share = ceil(thousandths / 1000), thousandths if thousandths < 1000 else 0
+        share = job[GPU] if shares and job[GPU] < 1000 else 0
+        if shares:
+            job[GPU] = ceil(job[GPU] / 1000)
         spec = pod_spec(tuple((name, job[name]) for name in resources), job.get("priority", 0))
         gang = f"gang-{made}" if size > 1 else ""
         for number in range(made, made + size):

@@ -19,8 +19,7 @@ from kactors.api.objects import Object, replaced
 from kactors.api.quantity import value
 from kactors.bench.settings import ReplayPlugin
 from kactors.bench.traces.events import GPU, ROUNDED_UP, Event, PodArrival, Trace, TraceError
-from kactors.scheduler.cache import Cache
-from kactors.scheduler.framework.cycle_state import CycleState
+from kactors.scheduler.framework.cycle_state import CycleState, Handle
 from kactors.scheduler.framework.plugin import ReservePlugin, Status
 from kactors.scheduler.node_info import NodeInfo
 from kactors.scheduler.pod_info import PodInfo
@@ -88,70 +87,73 @@ def _fits(gpus: Gpus, wanted: int) -> Any:
     return (gpus == WHOLE).sum(axis=-1) * WHOLE >= wanted
 
 
-def _placements(gpus: Gpus, wanted: int) -> tuple[NDArray[np.intp], NDArray[np.intp], Gpus]:
-    """Return for each way to place a pod the row, the GPU if it is shared, and what is left."""
-    if 0 < wanted < WHOLE:
-        rows, devices = np.nonzero(gpus >= wanted)
-        after = gpus[rows]
-        after[np.arange(len(rows)), devices] -= wanted
-        return rows, devices, after
-    rows, idle = np.arange(len(gpus)), gpus == WHOLE
-    return rows, rows, np.where(idle & (idle.cumsum(axis=1) * WHOLE <= wanted), 0, gpus)
-
-
 class GpuShare(VectorFilterPlugin, ReservePlugin):
-    """Rejects nodes whose single GPUs lack room, and puts a share on the fullest GPU with room.
+    """Rejects nodes whose single GPUs lack room, and chooses the GPU for a share.
 
     Attributes:
         devices: the index of the GPU of each pod that has a share, by its UID.
+        scorer: the plugin that prefers some GPUs; of equally good ones the fullest is taken.
+        gpus, versions: for each row of the cluster its GPUs, and a number that grows when the node
+            changes; see `refresh`.
     """
 
-    name: ClassVar[str] = "GpuShare"
+    name = "GpuShare"
     reason = "node(s) had no single GPU with room"
 
-    def attach(self, cache: Cache) -> None:
-        """Begin to follow a scheduler; this is no constructor, so that subclasses need no call."""
+    def __init__(self, _args: Object, handle: Handle) -> None:
         self.devices: dict[str, int] = {}
-        self._cache = cache
+        self.scorer: GpuScorePlugin | None = None
+        self.gpus: Gpus = np.zeros((0, 0), np.int64)
+        self.versions = np.zeros(0, np.int64)
+        self._handle = handle
         self._generation = (-1, -1)
+        self._position = self._version = 0
 
     def filter(self, _state: CycleState, pod: PodInfo, node: NodeInfo, /) -> Status | None:
         """Check one node, from which preemption may have taken pods."""
         wanted = pod.needs.requests.get(GPU_MILLI)
-        return None if _fits(self._free_gpus(node), wanted) else self.rejection
+        return None if _fits(self.free_gpus(node), wanted) else self.rejection
 
     def filter_nodes(
         self, _state: CycleState, pod: PodInfo, nodes: NodeArrays, /
     ) -> NDArray[np.bool_]:
         """Check nodes of the cluster."""
-        self._refresh()
-        return np.asarray(_fits(self._gpus[nodes.rows], pod.needs.requests.get(GPU_MILLI)))
+        self.refresh()
+        return np.asarray(_fits(self.gpus[nodes.rows], pod.needs.requests.get(GPU_MILLI)))
 
     def reserve(self, _state: CycleState, pod: PodInfo, node: str, /) -> None:
         """Choose the GPU for a share. Whole GPUs are alike, so it is enough to count them."""
-        info = self._cache.snapshot().get(node)
-        if info is not None and 0 < pod.needs.requests.get(GPU_MILLI) < WHOLE:
-            without = info.clone()
-            without.remove(pod.uid)
-            gpus = self._free_gpus(without)
-            devices, scores = self._score_devices(pod, without, gpus)
-            self.devices[pod.uid] = int(devices[np.lexsort((gpus[devices], -scores))[0]])
+        info, wanted = self._handle.snapshot.get(node), pod.needs.requests.get(GPU_MILLI)
+        if info is None or not 0 < wanted < WHOLE:
+            return
+        info = info.clone()
+        info.remove(pod.uid)
+        gpus = self.free_gpus(info)
+        devices = np.flatnonzero(gpus >= wanted)
+        scores = np.zeros(len(devices))
+        if self.scorer is not None:
+            scores = _score_placements(self.scorer, pod, NodeArrays.of([info]), gpus[None])[1]
+        # A victim of preemption must not take the GPU that it has left for another pod.
+        for other in self._handle.nominator.pods_of(node):
+            if other.priority >= pod.priority and other.uid != pod.uid:
+                info.add(other)
+        is_promised = self.free_gpus(info)[devices] < wanted
+        self.devices[pod.uid] = int(devices[np.lexsort((gpus[devices], -scores, is_promised))[0]])
 
     def unreserve(self, _state: CycleState, pod: PodInfo, _node: str, /) -> None:
         """Free the GPU of a pod that is not bound after all."""
         self.devices.pop(pod.uid, None)
 
-    def release(self, pod: PodInfo, _node: str, /) -> None:
-        """Free the GPU of a pod that has left."""
+    def pod_left(self, pod: PodInfo, _node: str, /) -> None:
+        """Free the GPU of a pod."""
         self.devices.pop(pod.uid, None)
 
-    def _score_devices(
-        self, pod: PodInfo, _node: NodeInfo, gpus: Gpus, /
-    ) -> tuple[NDArray[np.intp], NDArray[np.float64]]:
-        devices = np.flatnonzero(gpus >= pod.needs.requests.get(GPU_MILLI))
-        return devices, np.zeros(len(devices))
+    def free_gpus(self, node: NodeInfo) -> Gpus:
+        """Return the free thousandths of each GPU of one node.
 
-    def _free_gpus(self, node: NodeInfo) -> Gpus:
+        Raises:
+            TraceError: the node has too many GPUs.
+        """
         count = node.known.allocatable.get(GPU_MILLI) // WHOLE
         if count > _GPUS_MAX:
             raise TraceError(f"node {node.name} has {count:,} GPUs; at most {_GPUS_MAX} are shared")
@@ -170,28 +172,27 @@ class GpuShare(VectorFilterPlugin, ReservePlugin):
             gpus[gpus.index(fullest)] -= wanted
         return np.array(gpus, np.int64)
 
-    def _refresh(self) -> None:
-        """Bring the array of all GPUs up to date, and count the changes of each row."""
-        cache, snapshot = self._cache, self._cache.snapshot()
+    def refresh(self) -> None:
+        """Bring `gpus` and `versions` up to date."""
+        cache, snapshot = self._handle.cache, self._handle.snapshot
         if self._generation == (snapshot.epoch, cache.forgotten):
             changed = [change.node for change in cache.changes[self._position :]]
         else:
             self._generation, changed = (snapshot.epoch, cache.forgotten), snapshot.nodes
-            self._gpus: Gpus = np.zeros((len(snapshot), 0), np.int64)
-            self._versions = np.zeros(len(snapshot), np.int64)
-            self._scores: dict[Requirements, tuple[NDArray[np.float64], NDArray[np.int64]]] = {}
-        self._position: int = len(cache.changes)
+            self.gpus = np.zeros((len(snapshot), 0), np.int64)
+            self.versions = np.zeros(len(snapshot), np.int64)
+        self._position, self._version = len(cache.changes), self._version + 1
         for node in changed:
             if node.row >= 0:
-                gpus = self._free_gpus(node)
-                if (missing := len(gpus) - self._gpus.shape[1]) > 0:
-                    self._gpus = np.pad(self._gpus, ((0, 0), (0, missing)))
-                self._gpus[node.row] = 0
-                self._gpus[node.row, : len(gpus)] = gpus
-                self._versions[node.row] += 1
+                gpus = self.free_gpus(node)
+                if (missing := len(gpus) - self.gpus.shape[1]) > 0:
+                    self.gpus = np.pad(self.gpus, ((0, 0), (0, missing)))
+                self.gpus[node.row] = 0
+                self.gpus[node.row, : len(gpus)] = gpus
+                self.versions[node.row] = self._version
 
 
-class GpuScorePlugin(GpuShare, VectorScorePlugin, ReplayPlugin):
+class GpuScorePlugin(VectorScorePlugin, ReplayPlugin):
     """A plugin that chooses both the node and the GPU of a pod, in a trace that shares GPUs."""
 
     #: True if a score depends only on the pod's spec and on the node, so that it can be reused.
@@ -212,39 +213,53 @@ class GpuScorePlugin(GpuShare, VectorScorePlugin, ReplayPlugin):
                 They have one row for each placement, which may be padded with zeros.
         """
 
+    def attach_gpus(self, share: GpuShare) -> None:
+        """Join a scheduler; the replay calls this, so that subclasses can have any constructor."""
+        share.scorer, self.__share = self, share
+        self.__cached: dict[Requirements, tuple[NDArray[np.float64], NDArray[np.int64]]] = {}
+
     def score(self, _state: CycleState, pod: PodInfo, node: NodeInfo, /) -> int:
         """Return the score of one node."""
-        return int(self._score_devices(pod, node, self._free_gpus(node))[1].max())
+        gpus = self.__share.free_gpus(node)[None]
+        return int(_best_scores(self, pod, NodeArrays.of([node]), gpus)[0])
 
     def score_nodes(self, _state: CycleState, pod: PodInfo, nodes: NodeArrays, /) -> NDArray[Any]:
         """Return the scores of nodes of the cluster."""
-        self._refresh()
+        share, cached = self.__share, self.__cached
+        share.refresh()
         if not self.caches_scores:
-            return self._best(pod, nodes)
-        count = len(self._versions)
-        if pod.needs not in self._scores:
-            if len(self._scores) * count > _CACHED_MAX:
-                self._scores.clear()
-            self._scores[pod.needs] = np.zeros(count), np.zeros(count, np.int64)
-        scores, versions = self._scores[pod.needs]
-        stale = nodes[versions[nodes.rows] != self._versions[nodes.rows]]
+            return _best_scores(self, pod, nodes, share.gpus[nodes.rows])
+        count = len(share.versions)
+        if pod.needs not in cached or len(cached[pod.needs][0]) != count:
+            if len(cached) * count > _CACHED_MAX:
+                cached.clear()
+            cached[pod.needs] = np.zeros(count), np.zeros(count, np.int64)
+        scores, versions = cached[pod.needs]
+        stale = nodes[versions[nodes.rows] != share.versions[nodes.rows]]
         if len(stale):
-            scores[stale.rows] = self._best(pod, stale)
-            versions[stale.rows] = self._versions[stale.rows]
+            scores[stale.rows] = _best_scores(self, pod, stale, share.gpus[stale.rows])
+            versions[stale.rows] = share.versions[stale.rows]
         return scores[nodes.rows]
 
-    def _best(self, pod: PodInfo, nodes: NodeArrays) -> NDArray[np.float64]:
-        rows, _, scores = self._score_placements(pod, nodes, self._gpus[nodes.rows])
-        return np.maximum.reduceat(scores, np.searchsorted(rows, np.arange(len(nodes))))
 
-    def _score_devices(
-        self, pod: PodInfo, node: NodeInfo, gpus: Gpus, /
-    ) -> tuple[NDArray[np.intp], NDArray[np.float64]]:
-        return self._score_placements(pod, NodeArrays.of([node]), gpus[None])[1:]
+def _score_placements(
+    plugin: GpuScorePlugin, pod: PodInfo, nodes: NodeArrays, gpus: Gpus
+) -> tuple[NDArray[np.intp], NDArray[np.float64]]:
+    """Return the index of the node and the score of each way to place a pod."""
+    wanted = pod.needs.requests.get(GPU_MILLI)
+    if 0 < wanted < WHOLE:
+        rows, devices = np.nonzero(gpus >= wanted)
+        after = gpus[rows]
+        after[np.arange(len(rows)), devices] -= wanted
+    else:
+        rows, idle = np.arange(len(gpus)), gpus == WHOLE
+        after = np.where(idle & (idle.cumsum(axis=1) * WHOLE <= wanted), 0, gpus)
+    scores = plugin.score_gpus(pod, nodes[rows], gpus[rows], after)
+    return rows, np.broadcast_to(scores, len(rows)).astype(np.float64)
 
-    def _score_placements(
-        self, pod: PodInfo, nodes: NodeArrays, gpus: Gpus
-    ) -> tuple[NDArray[np.intp], NDArray[np.intp], NDArray[np.float64]]:
-        rows, devices, after = _placements(gpus, pod.needs.requests.get(GPU_MILLI))
-        scores = self.score_gpus(pod, nodes[rows], gpus[rows], after)
-        return rows, devices, np.broadcast_to(scores, len(rows)).astype(np.float64)
+
+def _best_scores(
+    plugin: GpuScorePlugin, pod: PodInfo, nodes: NodeArrays, gpus: Gpus
+) -> NDArray[np.float64]:
+    rows, scores = _score_placements(plugin, pod, nodes, gpus)
+    return np.maximum.reduceat(scores, np.searchsorted(rows, np.arange(len(nodes))))

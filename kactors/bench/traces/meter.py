@@ -166,7 +166,9 @@ class Meter:
         node = self._move(size, node_name, gpu, 1)
         if (column := self._gpu_column) is not None and size[column]:
             shared = node.shared_gpus.values()
-            if min(shared, default=0) < 0 or node.free[column] < sum(shared):
+            # The shares of a GPU that was removed still count against the node's total.
+            has_all = max(node.shared_gpus, default=0) * WHOLE < node.capacity[column]
+            if min(shared, default=0) < 0 or (has_all and node.free[column] < sum(shared)):
                 self.problem(f"pod {name} was bound to {node_name}, where no single GPU has room")
         if min(node.free) < 0:
             for resource, amount, free in zip(self._resources, size, node.free, strict=True):
@@ -271,6 +273,7 @@ class Meter:
                 name: _ratio(*self._levels[len(_COUNTS) + column :: count])
                 for column, name in enumerate(self._resources)
             },
+            "final_fragmentation": dict(zip(self._resources, self._fragmentation(), strict=True)),
             "fragmentation": {name: _mean(ends, shares[name]) for name in shares},
             "cpu_seconds": self.cpu_seconds,
             "pods_per_cpu_second": _ratio(self._bindings, self.cpu_seconds),

@@ -11,7 +11,7 @@ from kactors.bench.errors import BenchError
 from kactors.bench.progress import Progress, silent
 from kactors.bench.settings import ReplayPlugin, Settings, load_plugin
 from kactors.bench.traces.events import PodArrival, Trace
-from kactors.bench.traces.gpu_sharing import GpuShare
+from kactors.bench.traces.gpu_sharing import GpuScorePlugin, GpuShare
 from kactors.bench.traces.replay import Replay
 from kactors.scheduler.config import Profile, SchedulerConfig
 from kactors.scheduler.core import SchedulerCore
@@ -68,22 +68,23 @@ class Policy:
         except (SchedulerError, TypeError) as problem:  # a plugin may lack an abstract method
             raise BenchError(f"policy {self.name}: {problem}") from problem
         for framework in core.frameworks.values():
+            share = framework.plugins.get(GpuShare.name)
             for plugin in framework.plugins:
-                if isinstance(plugin, GpuShare):
-                    plugin.attach(core.cache)
+                if isinstance(plugin, GpuScorePlugin) and isinstance(share, GpuShare):
+                    plugin.attach_gpus(share)
                 if isinstance(plugin, ReplayPlugin):
                     plugin.prepare(_pods(trace), seed)
         return core
 
     def _settings_for(self, trace: Trace) -> Settings:
-        """Return the settings with exactly one plugin that assigns GPUs, if these are shared."""
+        """Return the settings with the plugin that assigns GPUs, if these are shared."""
         plugins = self.settings.plugins
-        sharing = [plugin.name for plugin in dict.fromkeys(plugins) if issubclass(plugin, GpuShare)]
+        sharing = [cls.name for cls in dict.fromkeys(plugins) if issubclass(cls, GpuScorePlugin)]
         if sharing and not trace.shares_gpus:
             raise BenchError(f"policy {self.name}: the plugin {sharing[0]} needs --share-gpus")
         if len(sharing) > 1:
             raise BenchError(f"policy {self.name}: {' and '.join(sharing)} assign GPUs: use one")
-        if trace.shares_gpus and not sharing:
+        if trace.shares_gpus:
             plugins = (GpuShare, *plugins)
         return attrs.evolve(self.settings, plugins=plugins)
 

@@ -143,9 +143,10 @@ class Replay:
         status = {"startTime": format_time(now_ns)}
         bound = {**pod, "spec": {**pod["spec"], "nodeName": node}, "status": status}
         self._core.pod_changed(pod, bound, now_ns)
-        plugins = binding.framework.plugins.reserve
-        gpus = (plugin.devices.get(uid) for plugin in plugins if isinstance(plugin, GpuShare))
-        self._player.bound(uid, node, next(gpus, None))
+        share = binding.framework.plugins.get(GpuShare.name)
+        self._player.bound(
+            uid, node, share.devices.get(uid) if isinstance(share, GpuShare) else None
+        )
         if binding.pod.nominated_node_name:
             self._backlog.freed(binding.pod.nominated_node_name)
 
@@ -156,8 +157,8 @@ class Replay:
                 self._player.preempted(effect.pod.uid)
             elif isinstance(effect, PatchPodStatus):
                 if effect.reason:
-                    self._reasons[pod.uid] = effect.message
-                if effect.reason == "SchedulerError":
+                    self._reasons[effect.pod.uid] = effect.message
+                if effect.reason == "SchedulerError" and effect.pod.uid == pod.uid:
                     self.meter.problem(f"{pod.key}: {effect.message}")
                     may_wait = False
                 if effect.nominated_node is not None:

@@ -211,8 +211,9 @@ class Plugin(abc.ABC):
 
 def _unless_taken_back(_pod: PodInfo, old: object, new: object) -> Hint:
     """Skip the removal of a pod that was never bound, or rejected pods would wake each other."""
-    is_taken_back = new is None and isinstance(old, PodInfo) and not old.pod["spec"].get("nodeName")
-    return Hint.SKIP if is_taken_back else Hint.QUEUE
+    if new is None and isinstance(old, PodInfo) and old.node_name:
+        return Hint.QUEUE if old.pod["spec"].get("nodeName") else Hint.SKIP
+    return Hint.QUEUE
 
 
 class PreEnqueuePlugin(Plugin):
@@ -334,7 +335,7 @@ class ReservePlugin(Plugin):
     def unreserve(self, state: CycleState, pod: PodInfo, node: str, /) -> None:
         """Undo `reserve`, even if that has failed or was never called."""
 
-    def release(self, pod: PodInfo, node: str, /) -> None:
+    def pod_left(self, pod: PodInfo, node: str, /) -> None:
         """Free what a bound pod has reserved, now that it has ended or was deleted.
 
         Upstream's plugins watch pods themselves for this. It is called for every pod that leaves

@@ -25,6 +25,7 @@ from kactors.bench.errors import BenchError
 from kactors.bench.fragmentation import SharedGpus, fragmentation
 from kactors.bench.traces.events import GPU, NodeChange, PodArrival, gang_of
 from kactors.bench.traces.meter import Meter
+from kactors.cluster import ReservePlugin
 from tests.bench.traces.helpers import written
 
 pytestmark = pytest.mark.usefixtures("young_garbage_only")
@@ -138,13 +139,29 @@ def test_cached_scores_change_no_decision_while_pods_come_go_and_preempt(tmp_pat
     assert result["pods"]["finished"] == 120
 
 
+class Emptiest(GpuScorePlugin, ReservePlugin):
+    """Prefers the emptiest GPU, and has Reserve methods of its own."""
+
+    name = "Emptiest"
+
+    def score_gpus(self, _pod, _nodes, before, after):
+        return (before * (before != after)).max(axis=1) / 10
+
+    def reserve(self, *_):
+        pass
+
+    unreserve = reserve
+
+
+def test_a_victim_does_not_take_the_gpu_that_it_has_left(tmp_path):
+    rows = ["a,0,100,0.5,1,", "victim,1,100,0.3,0,", "high,2,10,1,1,"]
+
+    pods, _ = replay(tmp_path, rows, [2], own(Emptiest))
+
+    assert (pods["victim"].evictions, pods["victim"].start_s, pods["high"].start_s) == (1, 2, 2)
+
+
 def test_a_plugin_chooses_the_gpu_too(tmp_path):
-    class Emptiest(GpuScorePlugin):
-        name = "Emptiest"
-
-        def score_gpus(self, _pod, _nodes, before, after):
-            return (before * (before != after)).sum(axis=1) / 10
-
     rows = ["a,0,100,0.2,,", "b,1,100,0.2,,", "whole,2,10,1,,"]
 
     waits = [

@@ -220,11 +220,11 @@ class OnePodOnN2(VectorFilterPlugin, ReservePlugin):
     def unreserve(self, _state, _pod, node, /):
         del self.taken[node]
 
-    def release(self, _pod, node, /):
+    def pod_left(self, _pod, node, /):
         del self.taken[node]
 
 
-def test_a_pod_that_a_users_filter_rejects_is_tried_again_when_another_releases_its_node():
+def test_a_pod_that_a_users_filter_rejects_is_tried_again_when_another_leaves_its_node():
     plugin, first = OnePodOnN2(), making.pod("first")
     core = core_with(plugin)
     core.pod_changed(None, first, 0)
