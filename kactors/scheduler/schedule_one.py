@@ -62,7 +62,7 @@ class _Failure:
     """The reason for a failed attempt, for the queue and the pod's status.
 
     Attributes:
-        nominated_node: None keeps the pod's nomination, which only PostFilter plugins ask for.
+        nominated_node: None keeps the pod's nomination.
     """
 
     reason: str

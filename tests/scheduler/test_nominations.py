@@ -160,3 +160,17 @@ def test_the_binding_of_a_nominated_pod_wakes_others_until_1_34(minor: int, wait
     scheduler.pod_changed(high, pod("high", cpu="1", priority=1, node_name="n"), 0)
 
     assert scheduler.queue.pending().unschedulable == waiting
+
+
+@pytest.mark.parametrize("vector", [False, True])
+def test_a_pod_keeps_its_nomination_among_equal_terminating_victims(vector: bool) -> None:
+    """Another nomination would retry all waiting pods, which would change theirs, without end."""
+    names = [f"n{number}" for number in range(20)]
+    scheduler = core(*(node(name, cpu="1") for name in names), vector=vector)
+    going = {"deletionTimestamp": "2026-01-01T00:00:00Z"}
+    for name in names:
+        scheduler.pod_changed(None, pod(f"on-{name}", cpu="1", node_name=name, metadata=going), 0)
+
+    high = pod("high", cpu="1", priority=1, status={"nominatedNodeName": "n7"})
+
+    assert status_after(scheduler, high).nominated_node == "n7"

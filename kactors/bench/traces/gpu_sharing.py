@@ -71,12 +71,12 @@ def _shared_events(events: Iterator[Event]) -> Iterator[Event]:
             yield event._replace(node=_with_thousandths(event.node, "status", WHOLE))
 
 
-def _with_thousandths(obj: Object, key: str, each: int) -> Object:
-    """Return a container or a node whose lists of resources have ``each`` for each GPU."""
+def _with_thousandths(obj: Object, key: str, per_gpu: int) -> Object:
+    """Return a container or a node whose lists of resources have ``per_gpu`` for each GPU."""
     for part in ("requests", "limits", "capacity", "allocatable"):
         amounts = {**((obj.get(key) or {}).get(part) or {})}
         if GPU in amounts:
-            amounts[GPU_MILLI] = str(each * value(amounts.pop(GPU)))
+            amounts[GPU_MILLI] = str(per_gpu * value(amounts.pop(GPU)))
             obj = replaced(obj, amounts, key, part)
     return obj
 

@@ -42,8 +42,8 @@ def shares(requests: Amounts, count: int, totals: Collection[str]) -> Iterator[A
 
 def _share(name: str, total: int, count: int, index: int) -> int:
     step = _CORE if name == "cpu" and not total % _CORE and total >= count * _CORE else 1
-    each, remainder = divmod(total // step, count)
-    return step * (each + (index < remainder))
+    quotient, remainder = divmod(total // step, count)
+    return step * (quotient + (index < remainder))
 
 
 def divided(jobs: Iterable[PodArrival], sizes: Counter[Amounts]) -> Iterator[PodArrival]:

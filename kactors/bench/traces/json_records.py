@@ -74,7 +74,9 @@ def _of_philly_job(job: dict[str, Any], notes: Notes) -> Iterator[Row]:
         for attempt in attempts
     )
     servers = next(filter(None, placements), [])
-    times = [(_text(each.get("start_time")), _text(each.get("end_time"))) for each in attempts]
+    times = [
+        (_text(attempt.get("start_time")), _text(attempt.get("end_time"))) for attempt in attempts
+    ]
     lengths = [cells.moment(end) - cells.moment(start) for start, end in times if start and end]
     still_runs = bool(times and times[-1][0] and not times[-1][1])
     if not servers or not (lengths or still_runs):

@@ -76,7 +76,9 @@ class Rows:
         self._serials = itertools.count(1)
         self._decimal_comma = decimal_comma
         self._units = {field: column.unit for field, column in layout.columns.items()}
-        self._headers = {field: " or ".join(each.names) for field, each in layout.columns.items()}
+        self._headers = {
+            field: " or ".join(column.names) for field, column in layout.columns.items()
+        }
         self._resources = sorted(field for field in self._units if cells.resource_name(field))
         self._per = {name: layout.columns[name].per for name in self._resources}
         # An amount for each CPU belongs to whatever the CPUs belong to.
@@ -223,9 +225,9 @@ class Rows:
             )
         if part and part < 1 < gpus:
             self._notes.add("shares of several GPUs count as whole ones", self._line)
-        each = gpus / count if GPU in self._totals and gpus % 1 else gpus
-        if 0 < each <= 1 and (each < 1 or (part or 1) < 1):
-            share = min(ceil(each * (part or 1) * 1000), 999)
+        per_pod = gpus / count if GPU in self._totals and gpus % 1 else gpus
+        if 0 < per_pod <= 1 and (per_pod < 1 or (part or 1) < 1):
+            share = min(ceil(per_pod * (part or 1) * 1000), 999)
             amounts[GPU] = Decimal(count if GPU in self._totals else 1)
             self._notes.add(ROUNDED_UP, self._line)
         return self._rounded(amounts), share

@@ -57,12 +57,12 @@ class SwfConverter(Converter):
         count = min(sizes.get("maxnodes") or 1, processors)
         if not 0 < count <= PODS_MAX:
             return
-        each = ceil(processors / count)
-        memory = ceil(cells.bounded(self._most_memory * cells.KIB * each, "requested_memory"))
+        cores = ceil(processors / count)
+        memory = ceil(cells.bounded(self._most_memory * cells.KIB * cores, "requested_memory"))
         self.notes.add(
-            f"the header gives the nodes: {count:,} with {each:,} processors each, and with enough "
+            f"the header gives the nodes: {count:,} with {cores:,} processors each, and with enough "
             "memory for every job"
         )
         for number in range(count):
-            capacity = (("cpu", 1000 * each), ("memory", memory), ("pods", max(each, 110)))
+            capacity = (("cpu", 1000 * cores), ("memory", memory), ("pods", max(cores, 110)))
             yield make_node(f"node-{number}", capacity)

@@ -97,6 +97,26 @@ class DefaultPreemption(PreEnqueuePlugin, PostFilterPlugin):
         objection = self._objection(pod, statuses)
         if objection:
             return Status(Code.UNSCHEDULABLE, (f"preemption: {objection}",), self.name)
+        found = self._search(state, pod, statuses)
+        if isinstance(found, list) and (own := self._awaited(state, pod, statuses)):
+            # It wins ties. Each new nomination retries the waiting pods, so they would never rest.
+            return [own, *(other for other in found if other.node != own.node)]
+        return found
+
+    def _awaited(self, state: CycleState, pod: PodInfo, statuses: NodeStatuses) -> Candidate | None:
+        """Return the pod's nominated node, if all its victims there are terminating already."""
+        name = self._handle.nominator.node_of(pod.uid)
+        node = self._handle.snapshot.get(name) if name else None
+        if node is None or statuses.get(name).code is not Code.UNSCHEDULABLE:
+            return None
+        own = self.candidate(state, pod, node, self._handle.view.all_of("PodDisruptionBudget"))
+        if isinstance(own, Candidate) and all(victim.terminating for victim in own.victims.pods):
+            return own
+        return None
+
+    def _search(
+        self, state: CycleState, pod: PodInfo, statuses: NodeStatuses
+    ) -> list[Candidate] | PostFilterResult:
         nodes = self._handle.snapshot.nodes
         if state.shortcut is not None:
             best = state.shortcut.least_harm(self, state, pod, statuses)

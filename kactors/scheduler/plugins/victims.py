@@ -170,9 +170,6 @@ def _harm(victims: Victims) -> tuple[float, ...]:
     return victims.violations, highest, total, len(pods), -started
 
 
-Remembered = dict[NodeInfo, tuple[int, int, Status | None]]
-
-
 #: Plugins that read the node object only: preemption cannot change their refusal.
 _STATIC = (NodeAffinity, NodeName, NodeUnschedulable, TaintToleration)
 
@@ -191,26 +188,15 @@ class Room:
         framework: the framework whose pods may be nominated.
         state: the state of the pod's cycle.
         fit: the only plugin that can refuse.
-        said: cached results, by the amounts of a node with its nominated pods.
-        remembered: answers of `beside_nominated` with the versions of the node and of its
-            nominations; may be shared by pods with equal requirements.
     """
 
     framework: Framework
     state: CycleState
     pod: PodInfo
     fit: NodeResourcesFit
-    said: dict[tuple[int, ...], Status | None] = attrs.field(factory=dict)
-    remembered: Remembered = attrs.field(factory=dict)
 
     @classmethod
-    def of(
-        cls,
-        framework: Framework,
-        state: CycleState,
-        pod: PodInfo,
-        remembered: Remembered | None = None,
-    ) -> Self | None:
+    def of(cls, framework: Framework, state: CycleState, pod: PodInfo) -> Self | None:
         """Return the state for a pod; None if its preemption depends on more than resources."""
         fit: NodeResourcesFit | None = None
         for plugin in framework.plugins.filter:
@@ -224,7 +210,7 @@ class Room:
                 return None  # a node that is refused for its room may be refused for this as well
         if fit is None or fit.devices(pod):
             return None
-        return cls(framework, state, pod, fit, remembered={} if remembered is None else remembered)
+        return cls(framework, state, pod, fit)
 
     def matters_alone(self, refusal: Status) -> bool:
         """Return whether a node was rejected only because of insufficient resources."""
@@ -238,45 +224,6 @@ class Room:
             for other in self.framework.handle.nominator.pods_of(node.name)
             if other.priority >= pod.priority and other.uid != pod.uid
         ]
-
-    def beside_nominated(self, node: NodeInfo) -> Status | None:
-        """Return the rejection of a node if the pods nominated to it are taken into account.
-
-        A pod that fits together with them also fits without them, so one check is enough.
-        """
-        nominations = self.framework.handle.nominator.versions.get(node.name, 0)
-        known = self.remembered.get(node)
-        if known is not None and known[0] == node.version and known[1] == nominations:
-            return known[2]
-        result = self._status_with_nominated(node)
-        self.remembered[node] = node.version, nominations, result
-        return result
-
-    def _status_with_nominated(self, node: NodeInfo) -> Status | None:
-        nominated = self.nominated(node)
-        there = node.known.allocatable
-        cpu, memory, ephemeral = node.cpu_milli, node.memory_bytes, node.ephemeral_bytes
-        for other in nominated:
-            has = other.needs.requests
-            cpu += has.cpu_milli
-            memory += has.memory_bytes
-            ephemeral += has.ephemeral_bytes
-        key: tuple[int, ...] = (
-            cpu,
-            memory,
-            ephemeral,
-            len(node.pods) + len(nominated),
-            there.cpu_milli,
-            there.memory_bytes,
-            there.ephemeral_bytes,
-            there.pods,
-        )
-        for name in self.pod.needs.requests.scalars:
-            used = sum(other.needs.requests.scalars.get(name, 0) for other in nominated)
-            key += (used + node.scalars.get(name, 0), there.scalars.get(name, 0))
-        if key not in self.said:
-            self.said[key] = self._ask(node, nominated, ())
-        return self.said[key]
 
     def select_victims(self, node: NodeInfo, budgets: Sequence[Object]) -> Victims | Status:
         """Return the same as the function `select_victims`, from the total requests of a node.

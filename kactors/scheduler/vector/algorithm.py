@@ -363,7 +363,7 @@ class VectorAlgorithm:
             if len(self._rejections) >= self.REMEMBERED_MAX:
                 del self._rejections[next(iter(self._rejections))]
             self._rejections[key] = Rejections(framework, state, pod, statuses)
-        raise _fit_error(pod, statuses)
+        raise self._fit_error(pod, statuses)
 
     def _fail_again(self, shortcut: RowShortcut, state: CycleState, pod: PodInfo) -> None:
         """Raise `FitError` if an equal pod fitted nowhere, and no change since has made room."""
@@ -376,12 +376,12 @@ class VectorAlgorithm:
         elif (statuses := known.statuses(state, shortcut.snapshot)) is not None:
             self.counted["failed"] += 1
             state.shortcut, shortcut.rejections = shortcut, known
-            raise _fit_error(pod, statuses)
+            raise self._fit_error(pod, statuses)
 
-
-def _fit_error(pod: PodInfo, statuses: RowStatuses) -> FitError:
-    plugins = frozenset(status.plugin for status in statuses.counts())
-    return FitError(pod, len(statuses), statuses, rejected_by=plugins)
+    def _fit_error(self, pod: PodInfo, statuses: RowStatuses) -> FitError:
+        self.scalar.next_start %= len(statuses)  # as after the plain form's scan of all nodes
+        plugins = frozenset(status.plugin for status in statuses.counts())
+        return FitError(pod, len(statuses), statuses, rejected_by=plugins)
 
 
 def _normalised(raw: Ints) -> Ints:

@@ -288,8 +288,9 @@ class Demands:
             known = self._alike[plugin] = _Likeness(numbers)
         numbers = known.numbers
         for row in (numbers == UNKNOWN).nonzero()[0].tolist():
-            key = plugin.inventory.likeness(self._nodes[row].name)
-            alone = ("row", row) if key is None else key
+            name = self._nodes[row].name
+            key = plugin.inventory.likeness(name)
+            alone = name if key is None else key  # not the row, which another node may get
             numbers[row] = known.known.setdefault(alone, len(known.known))
         return numbers
 

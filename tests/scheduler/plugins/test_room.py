@@ -70,7 +70,6 @@ def test_the_same_victims_and_the_same_reasons(seed: int) -> None:
 
     for place in around.cache.snapshot().nodes:
         expected = framework.run_filters_with_nominated_pods(state, pod, place)
-        assert room.beside_nominated(place) == expected
         if expected is not None and room.matters_alone(expected):
             victims = select_victims(framework, state.clone(), pod, place.clone(), budgets)
             assert room.select_victims(place, budgets) == victims

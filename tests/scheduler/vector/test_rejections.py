@@ -8,12 +8,13 @@ from kactors.api.objects import Object
 from kactors.runtime.random import Random, stream
 from kactors.scheduler.algorithm import ScalarAlgorithm
 from kactors.scheduler.config import Profile
+from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.effects import EvictPod
 from kactors.scheduler.node_info import NodeFacts
 from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.vector import algorithm
 from kactors.scheduler.vector.algorithm import VectorAlgorithm
-from tests.scheduler.making import Surroundings, info, node
+from tests.scheduler.making import Surroundings, info, node, pod
 from tests.scheduler.vector.test_preemption import GPU, preempt, some_budget, some_pod
 
 NODES = 24
@@ -109,3 +110,56 @@ def test_only_the_first_of_equal_pods_examines_all_nodes(monkeypatch: pytest.Mon
 
     assert examined == ["p0"]
     assert len([*around.nominator.nodes()]) == NODES
+
+
+def node_for(scheduler: SchedulerCore, obj: Object) -> str:
+    """Schedule a pod, and delete it if it fits nowhere."""
+    scheduler.pod_changed(None, obj, 0)
+    binding = scheduler.schedule_one(0).binding
+    if binding is None:
+        scheduler.pod_changed(obj, None, 0)
+    return binding.pod.node_name if binding else ""
+
+
+def test_both_forms_search_from_the_same_node_after_a_failure_in_a_smaller_cluster() -> None:
+    nodes, chosen = [node(f"n{number}") for number in range(200)], set()
+    for scheduler in (SchedulerCore(vector=False), SchedulerCore()):
+        for obj in nodes:
+            scheduler.node_changed(None, obj, 0)
+        node_for(scheduler, pod("first", cpu="1"))
+        for obj in nodes[90:]:
+            scheduler.node_changed(obj, None, 0)
+        node_for(scheduler, pod("large", cpu="99"))
+        for obj in nodes[90:]:
+            scheduler.node_changed(None, obj, 0)
+        chosen.add(node_for(scheduler, pod("last", cpu="1")))
+
+    assert len(chosen) == 1
+
+
+def test_a_new_node_does_not_inherit_the_answer_about_the_devices_of_its_row() -> None:
+    scheduler = SchedulerCore()
+    scheduler.object_changed("DeviceClass", None, {"metadata": {"name": "c"}, "spec": {}})
+
+    def add_node(name: str, size: str) -> None:
+        device = {"name": "g", "allowMultipleAllocations": True, "capacity": {"m": {"value": size}}}
+        pool = {"name": name, "generation": 1, "resourceSliceCount": 1}
+        spec = {"driver": "d", "nodeName": name, "pool": pool, "devices": [device]}
+        scheduler.node_changed(None, node(name), 0)
+        scheduler.object_changed("ResourceSlice", None, {"metadata": {"name": name}, "spec": spec})
+
+    def claim(name: str, size: str) -> str:
+        choice = {"name": "a", "deviceClassName": "c", "capacity": {"requests": {"m": size}}}
+        spec = {"devices": {"requests": [{"name": "r", "firstAvailable": [choice]}]}}
+        metadata = {"name": name, "namespace": "default", "uid": name}
+        scheduler.object_changed("ResourceClaim", None, {"metadata": metadata, "spec": spec})
+        claims = [{"name": "g", "resourceClaimName": name}]
+        return node_for(scheduler, pod(name, resourceClaims=claims))
+
+    for name in "abcde":
+        add_node(name, "4")
+    assert claim("large", "99") == ""
+    scheduler.node_changed(node("a"), None, 0)
+    add_node("f", "80")
+
+    assert claim("small", "40") == "f"
