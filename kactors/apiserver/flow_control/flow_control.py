@@ -10,7 +10,7 @@ Source: ``staging/src/k8s.io/apiserver/pkg/util/flowcontrol/apf_controller.go`` 
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
 from math import ceil
-from typing import Final, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 import attrs
 
@@ -34,8 +34,7 @@ from kactors.wire import evolve
 _ALL: Final = "*"
 
 
-@attrs.frozen
-class RequestAttributes:
+class RequestAttributes(NamedTuple):
     """The attributes of a request that FlowSchemas match.
 
     Attributes:
