@@ -64,6 +64,10 @@ class Histogram:
             start = bound
         return start if self.count else 0.0
 
+    def exceeds_buckets(self, part: float) -> bool:
+        """Return whether a quantile lies above the last bound, so that only that is known."""
+        return self.count - self._counts[-1] < part * self.count
+
     def milliseconds(self) -> dict[str, float]:
         """Return percentiles and the average in milliseconds, as the buckets of a data item."""
         buckets = {

@@ -188,9 +188,8 @@ class Record:
             return SCHEDULER  # the others may use several cores, and still have more to spare
         part = max(shares, key=shares.__getitem__, default="")
         needed = _SATURATED if part == METER and CONTROL_PLANE not in shares else _BUSY
-        if not part or shares[part] < needed or (part != METER and self.scheduler is None):
-            return SCHEDULER if shares.get(SCHEDULER, 0.0) >= _BUSY else ""
-        return part
+        is_ours = part == METER or (part == CONTROL_PLANE and self.scheduler is not None)
+        return part if is_ours and shares[part] >= needed else ""
 
     def items(self) -> Iterator[DataItem]:
         """Yield the results as data items; the one that the threshold applies to contains it."""

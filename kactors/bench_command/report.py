@@ -118,7 +118,7 @@ def _draw_costs(results: Sequence[Rounds]) -> Iterator[str]:
     costs = [[run.scheduler_cpu_per_pod for run in result.measured] for result in results]
     if not (most := max(max(values, default=0.0) for values in costs)):
         return
-    yield heading(f"own CPU time per pod, from 0 to {figures.duration([most])}")
+    yield heading("own CPU time per pod in each round")
     for result, values in zip(results, costs, strict=True):
         if values:
             places = (WIDTH * 0.7 * value / most for value in values)
@@ -165,7 +165,8 @@ def _draw_latency(name: str, histogram: Histogram) -> str:
         for percentile in PERCENTILES[1:]
     ]
     values = " · ".join(
-        f"p{percentile} {figures.duration([histogram.quantile(percentile / 100)])}"
+        f"p{percentile} {'over ' if histogram.exceeds_buckets(percentile / 100) else ''}"
+        + figures.duration([histogram.quantile(percentile / 100)])
         for percentile in (PERCENTILES[0], PERCENTILES[-1])
     )
     text = f"{values} · {histogram.count:,} times"

@@ -194,11 +194,13 @@ def _bottlenecks(records: Sequence[Record]) -> Iterator[str]:
                 "scheduler by its own CPU time, and not by pods per second or by latencies that "
                 "include the binding."
             )
-    if idle := sum(record.scheduler is not None and not record.bottleneck for record in records):
-        runs = f" in {idle} of {len(records)} runs" if len(records) > 1 else ""
+    if unclear := [record for record in records if record.scheduler and not record.bottleneck]:
+        runs = f" in {len(unclear)} of {len(records)} runs" if len(records) > 1 else ""
+        own = fmean(record.busy_shares.get(SCHEDULER, 0.0) for record in unclear)
         yield (
-            f"The scheduler was idle for most of the time{runs}, so pods per second do not show "
-            "its speed. It waited for the cluster, its own timers or rate limit, or a free core."
+            f"No part was clearly the bottleneck{runs}. The scheduler was busy for only {own:.0%} "
+            "of the time, so pods per second do not show its speed. It waited for the cluster, its "
+            "own timers or rate limit, or a free core."
         )
 
 

@@ -73,3 +73,11 @@ def test_metrics_are_served_only_on_the_loopback_interface(flags, given, port, a
 
     assert (metrics and metrics.number) == port
     assert added in scheduler.command("/k", "/c", metrics)
+
+
+def test_a_quantile_above_the_last_bucket_is_known_to_be_only_a_bound():
+    reading = parse_metrics(exposition("scheduler_x_seconds", "a", (0, 6, 10), 99))
+
+    (histogram,) = histograms_between(({}, {}), reading).values()
+
+    assert (histogram.exceeds_buckets(0.5), histogram.exceeds_buckets(0.99)) == (False, True)
