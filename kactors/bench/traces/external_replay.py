@@ -92,8 +92,8 @@ class ExternalReplay:
         self._reported = Event()
         self._player: Player | None = None
         self._program: Any = None
-        #: The wall time at which the trace begins, and the executable's CPU time until then. Only
-        #: user time counts, because the kernel charges the stops of tracing to system time.
+        #: The wall time at which the trace begins, and the executable's CPU time before its pods.
+        #: Only user time counts, because the kernel charges the stops of tracing to system time.
         self._origin_ns = 0
         self._start_up_seconds = 0.0
         if trace.has_gangs and not self._adapter.group_version:
@@ -127,6 +127,9 @@ class ExternalReplay:
                     self.meter.scheduler_cpu_seconds = max(used, 0.0)  # it may have exited
                     self._finish(self._player)
             self.meter.notes += world.simulation.limits_met
+
+    def _end_start_up(self) -> None:
+        self._start_up_seconds = process_usage.user_seconds(_traced_processes())
 
     def _finish(self, player: Player) -> None:
         player.finish()
@@ -162,7 +165,8 @@ class ExternalReplay:
             await self._await_first_binding(mirror, pods.lister)
             # Timestamps have whole seconds, and so they fall into the same ones as in the trace.
             self._origin_ns = (current_host().clock.wall_ns() // SECOND + 1) * SECOND
-            self._start_up_seconds = process_usage.user_seconds(_traced_processes())
+            self._end_start_up()
+            mirror.before_next_pod = self._end_start_up  # reading the first nodes is part of it
             self._player = Player(self._trace, mirror, self.meter)
             await self._play(self._player, mirror)
             if mirror.waiting:

@@ -39,11 +39,13 @@ class Mirror:
     Attributes:
         nodes: the names of the nodes in the trace, by their names in the API.
         waiting: the names in the trace of the pods without a node, by the player's UIDs.
+        before_next_pod: called once, when the scheduler has seen all that precedes the next pod.
     """
 
     def __init__(self, client: Client, adapter: PodAdapter, set_clocks: Callable[[], int]) -> None:
         self.nodes: dict[str, str] = {}
         self.waiting: dict[str, str] = {}
+        self.before_next_pod: Callable[[], None] | None = None
         self._client = client
         self._adapter = adapter
         self._set_clocks = set_clocks
@@ -160,6 +162,9 @@ class Mirror:
         if obj["kind"] != self._last_kind:
             self._last_kind = obj["kind"]
             await sleep(_WATCH_SECONDS)
+        if obj["kind"] == "Pod" and self.before_next_pod is not None:
+            self.before_next_pod()
+            self.before_next_pod = None
         self._set_clocks()  # the API server stamps the object, and writing takes no time in a trace
 
     async def _ensure(self, obj: Object) -> None:
