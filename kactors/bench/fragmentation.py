@@ -5,10 +5,11 @@ Gradient Descent", USENIX ATC 2023, which defines this measure for GPUs.
 """
 
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import Final, NamedTuple
 
 import numpy as np
+from numpy.typing import NDArray
 
 #: The number of pod sizes that stand for the workload, for each resource: the most frequent ones.
 SIZES_MAX: Final = 64
@@ -33,6 +34,7 @@ def fragmentation(
     sizes: Counter[tuple[int, ...]],
     resources: int,
     gpus: SharedGpus | None = None,
+    closed_nodes: Callable[[int], NDArray[np.bool_]] | None = None,
 ) -> list[float]:
     """Return for each resource the share of its free amount on nodes where a pod does not fit.
 
@@ -44,6 +46,8 @@ def fragmentation(
         free: the free amounts of each node.
         sizes: the number of pods by their requests, in the same order of resources.
         resources: the number of resources.
+        closed_nodes: if it is given, each size has one more number at its end, for which this
+            tells the nodes that such a pod may not use at all.
 
     Example:
         >>> fragmentation([[1], [3]], Counter({(2,): 1}), 1)
@@ -60,7 +64,9 @@ def fragmentation(
         typical = [(size, count) for size, count in by_frequency if size[column]][:SIZES_MAX]
         for size, _ in typical:
             if size not in unusable:
-                too_small = (room < np.array(size, np.float64)[:, None]).any(axis=0)
+                too_small = (room < np.array(size[:resources], np.float64)[:, None]).any(axis=0)
+                if closed_nodes is not None:
+                    too_small |= closed_nodes(size[resources])
                 if gpus is not None:
                     wanted, left = size[gpus.column], room[gpus.column]
                     rests = parts * (parts < min(wanted, gpus.whole))

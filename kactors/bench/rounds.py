@@ -86,7 +86,7 @@ class Rounds:
         for item in record.items():
             rounds = [run[_key(item)] for run in runs if _key(item) in run]
             is_compared = item.labels["Metric"] in {rate_metric(record.meter), CPU_PER_POD}
-            data = _with_spread(item.data, rounds, each=is_compared)
+            data = _with_spread(item.data, rounds, lists_rounds=is_compared)
             yield DataItem(data, item.unit, {**item.labels, **named})
         labels = {"Name": self._item_name, "meter": record.meter, **named}
         if limits := Counter(run.bottleneck or "None" for run in self.measured if run.busy_shares):
@@ -136,15 +136,15 @@ def _key(item: DataItem) -> tuple[tuple[str, str], ...]:
 
 
 def _with_spread(
-    data: Mapping[str, float], rounds: list[Mapping[str, float]], *, each: bool
+    data: Mapping[str, float], rounds: list[Mapping[str, float]], *, lists_rounds: bool
 ) -> dict[str, float]:
-    """Add the mean and the standard deviation of each bucket; with ``each``, all averages too."""
+    """Add the mean and the standard deviation of each bucket, and perhaps each round's value."""
     result = dict(data)
     for bucket in data:
         values = [run[bucket] for run in rounds if bucket in run]
         if len(values) > 1 and not bucket.endswith("Threshold"):
             result |= {f"{bucket}Mean": fmean(values), f"{bucket}StdDev": stdev(values)}
-            if each:
+            if lists_rounds:
                 result[bucket] = fmean(values)
                 result |= {f"{_ROUND}{number}": value for number, value in enumerate(values, 1)}
     return result

@@ -95,8 +95,8 @@ def live_targets(options: BenchOptions, workloads: Sequence[Workload]) -> list[l
             )
         targets.append(
             [
-                attrs.evolve(cluster, scheduler=each, scheduler_name=each.scheduler_name)
-                for each in schedulers
+                attrs.evolve(cluster, scheduler=program, scheduler_name=program.scheduler_name)
+                for program in schedulers
             ]
             or [cluster]
         )

@@ -69,7 +69,9 @@ def measure_workloads(options: BenchOptions) -> bool:
         all_settings = [[settings]] * len(chosen)
         _name_gates(chosen, options)
     for workload, contenders in zip(chosen, all_settings, strict=True):
-        for result in (Rounds(workload, scheduler=_scheduler_of(each)) for each in contenders):
+        for result in (
+            Rounds(workload, scheduler=_scheduler_of(settings)) for settings in contenders
+        ):
             options.require_rounds(result.title, len(result.before(earlier, options.meter)))
 
     def keep(session: _BenchResults) -> None:
@@ -78,7 +80,9 @@ def measure_workloads(options: BenchOptions) -> bool:
             write_text(draw_report(session.results, earlier, session.problems), options.report)
         if options.json_file is not None:
             groups = by_workload(session.results)
-            items = (item for group in groups for each in group for item in each.items(group[0]))
+            items = (
+                item for group in groups for rounds in group for item in rounds.items(group[0])
+            )
             write_json(as_data_items(items), options.json_file)
 
     session = _run(chosen, all_settings, options, keep=None if options.takes_stdout else keep)
@@ -216,7 +220,9 @@ def _run(
     session, rounds = _BenchResults(), options.rounds
     try:
         for workload, contenders in zip(chosen, all_settings, strict=True):
-            results = [Rounds(workload, scheduler=_scheduler_of(each)) for each in contenders]
+            results = [
+                Rounds(workload, scheduler=_scheduler_of(settings)) for settings in contenders
+            ]
             label, turns = f"scheduling pods of {workload.title}", _turns(len(results), rounds)
             with options.display.counting(label, workload.pods * len(turns)) as reach:
                 for done, index in enumerate(turns):

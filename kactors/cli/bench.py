@@ -215,8 +215,8 @@ def bench() -> None:
     "schedulers",
     multiple=True,
     metavar="[NAME=]COMMAND",
-    help="Measure this executable, such as kube-scheduler: on a trace in virtual time, where the "
-    "option is repeatable, and otherwise live.",
+    help="Measure this executable, such as kube-scheduler: on a trace in virtual time, and "
+    "otherwise live. Repeat it to compare several.",
 )
 @click.option(
     "--scheduler-name",
@@ -271,7 +271,8 @@ def bench() -> None:
     type=click.IntRange(1, 20),
     default=1,
     show_default=True,
-    help="Number of runs of each workload; use 4 to tell differences from noise.",
+    help="Number of runs of each workload; use 4 to tell differences from noise, and 6 or more to "
+    "compare executables.",
 )
 @click.option(
     "--baseline",

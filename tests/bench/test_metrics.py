@@ -51,7 +51,7 @@ def test_damaged_metrics_give_histograms_or_an_error():
         except BenchError:
             refused += 1
         else:
-            assert all(each.milliseconds() and each.count > 0 for each in histograms.values())
+            assert all(found.milliseconds() and found.count > 0 for found in histograms.values())
     assert 0 < refused < 500
 
 

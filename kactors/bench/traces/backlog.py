@@ -5,6 +5,7 @@ take time in proportion to the ends times the waiting pods. Nearly all of these 
 backlog leaves out those that must fail, and returns the other pods in the order of the queue.
 """
 
+from collections import Counter
 from collections.abc import Hashable, Sequence
 from typing import Any, Final
 
@@ -17,6 +18,7 @@ from kactors.scheduler.framework.framework import Framework
 from kactors.scheduler.node_info import NodeInfo
 from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.queue.nominator import QueuedPod
+from kactors.scheduler.resources import Resources
 
 #: Filters that give another answer for a node only after it has changed or lost a pod.
 _LOCAL_FILTERS: Final = frozenset(
@@ -35,14 +37,17 @@ class _Line:
     """Waiting pods for which the filters give the same answers.
 
     Attributes:
-        example: one of the pods.
+        least: what each of the pods requests at least.
+        minimum: the number of pods that must fit together.
         entries: in the order of the queue, the pods that return together, with the time of their
             arrival: a single pod, or the waiting members of a gang.
         first: the first key of `entries`.
     """
 
     key: Hashable
-    example: PodInfo
+    priority: int
+    least: Resources
+    minimum: int
     first: _Place
     entries: "SortedDict[_Place, tuple[Sequence[PodInfo], int]]" = attrs.field(factory=SortedDict)
 
@@ -69,13 +74,17 @@ class Backlog:
         """Take a pod, or a gang's pods, out of the queue if only more room on a node can help."""
         pods = sorted((entry.pod for entry in queued), key=lambda pod: pod.uid)
         gangs = self._core.frameworks[pods[0].needs.scheduler_name].gangs
-        key = _line_key(pods, 0 if gangs is None else gangs.minimum(pods[0]))
+        minimum = 0 if gangs is None else gangs.minimum(pods[0])
+        key = _line_key(pods, minimum)
         reasons = frozenset[str]().union(*(entry.rejected_by for entry in queued))
         if not self._usable or key is None or not reasons - {"GangScheduling"} <= _LOCAL_FILTERS:
             return
         first = QueuedPod(pods[0], added_ns=arrived_ns, timestamp_ns=arrived_ns)
         place = (self._sort.sort_key(first), pods[0].uid)
-        line = self._lines.get(key) or self._lines.setdefault(key, _Line(key, pods[0], place))
+        if key not in self._lines:
+            priority = max(pod.priority for pod in pods)
+            self._lines[key] = _Line(key, priority, _least(pods), min(minimum, len(pods)), place)
+        line = self._lines[key]
         line.entries[place] = (pods, arrived_ns)
         line.first = min(line.first, place)
         self._hopeful.pop(key, None)
@@ -103,19 +112,23 @@ class Backlog:
             nodes = [node for name in self._freed if (node := snapshot.get(name)) is not None]
             rooms: dict[int, list[_Room]] = {}
             for key, line in list(self._hopeful.items()):
-                pod = line.example
-                priority = pod.priority
-                if priority not in rooms:
-                    rooms[priority] = [_room(node, priority) for node in nodes]
-                if not _fits_any(pod, rooms[priority]):
+                if line.priority not in rooms:
+                    rooms[line.priority] = [_room(node, line.priority) for node in nodes]
+                if not _have_room(rooms[line.priority], line.least, 1):
                     del self._hopeful[key]
-        if not self._hopeful:
-            self._freed = {}
-            return ""
-        line = min(self._hopeful.values(), key=lambda line: line.first)
-        uid = line.first[1]
-        self._release(line, line.first)
-        return uid
+        all_rooms: dict[int, list[_Room]] = {}
+        for line in sorted(self._hopeful.values(), key=lambda line: line.first):
+            # Counting the room of all nodes is far cheaper than an attempt for each pod of a gang.
+            if line.minimum > 1 and line.priority not in all_rooms:
+                nodes = self._core.cache.snapshot().nodes
+                all_rooms[line.priority] = [_room(node, line.priority) for node in nodes]
+            if line.minimum <= 1 or _have_room(all_rooms[line.priority], line.least, line.minimum):
+                uid = line.first[1]
+                self._release(line, line.first)
+                return uid
+            del self._hopeful[line.key]
+        self._freed = {}
+        return ""
 
     def _release(self, line: _Line, place: _Place) -> None:
         pods, arrived_ns = line.entries.pop(place)
@@ -141,11 +154,10 @@ def _is_predictable(framework: Framework, fit_args: dict[str, Any]) -> bool:
 
 def _line_key(pods: Sequence[PodInfo], minimum: int) -> Hashable | None:
     """Return what pods have in common that fail together; None if other nodes matter to them."""
-    pod = pods[0]
-    needs = pod.needs
-    if needs.has_affinity or needs.spread or any(other.needs is not needs for other in pods):
+    kinds = Counter(pod.needs for pod in pods)
+    if any(needs.has_affinity or needs.spread for needs in kinds):
         return None
-    return needs, tuple(pod.labels.items()), len(pods), minimum
+    return tuple(kinds.items()), tuple(pods[0].labels.items()), minimum
 
 
 def _room(node: NodeInfo, priority: int) -> _Room:
@@ -163,14 +175,27 @@ def _room(node: NodeInfo, priority: int) -> _Room:
     return max(cpu, 0), max(memory, 0), slots, others
 
 
-def _fits_any(pod: PodInfo, rooms: Sequence[_Room]) -> bool:
-    requests = pod.needs.requests
-    for cpu, memory, slots, others in rooms:
-        if (
-            requests.cpu_milli <= cpu
-            and requests.memory_bytes <= memory
-            and slots > 0
-            and all(amount <= others.get(name, 0) for name, amount in requests.scalars.items())
-        ):
+def _least(pods: Sequence[PodInfo]) -> Resources:
+    """Return the smallest request of each resource."""
+    sizes = [needs.requests for needs in dict.fromkeys(pod.needs for pod in pods)]
+    scalars = {name: min(size.get(name) for size in sizes) for name in sizes[0].scalars}
+    return Resources(
+        cpu_milli=min(size.cpu_milli for size in sizes),
+        memory_bytes=min(size.memory_bytes for size in sizes),
+        scalars={name: amount for name, amount in scalars.items() if amount},
+    )
+
+
+def _have_room(rooms: Sequence[_Room], requests: Resources, count: int) -> bool:
+    """Return whether some nodes have room for a number of equal pods."""
+    for cpu, memory, pods, others in rooms:
+        slots = pods
+        if requests.cpu_milli:
+            slots = min(slots, cpu // requests.cpu_milli)
+        if requests.memory_bytes:
+            slots = min(slots, memory // requests.memory_bytes)
+        for name, amount in requests.scalars.items():
+            slots = min(slots, others.get(name, 0) // amount)
+        if (count := count - max(slots, 0)) <= 0:
             return True
     return False

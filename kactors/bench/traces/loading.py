@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from itertools import chain
+from itertools import chain, islice
 from pathlib import Path
 from tempfile import TemporaryFile
 from typing import Final
@@ -35,6 +35,7 @@ from kactors.scheduler.requirements import requirements_of
 from kactors.scheduler.resources import is_extended
 
 _TURN: Final = 1024
+_CUT_GANGS_SHOWN: Final = 5
 
 
 def read_events(
@@ -187,9 +188,30 @@ def load_trace(
             span_ns=int((census.last_ns - census.first_ns) / speedup * share),
             resources=census.resources(),
             has_gangs=census.has_gangs,
-            notes=(*chain.from_iterable(notes), *census.notes()),
+            notes=(*chain.from_iterable(notes), *_notes_on_first(spool, census, count)),
             formats=tuple(zip(map(str, files), (note.format for note in notes), strict=True)),
         )
+
+
+def _notes_on_first(events: Iterable[Event], whole: Census, pods: int) -> list[str]:
+    """Return the warnings about the pods that are replayed, which may be only the first ones."""
+    if pods == whole.pods:
+        return whole.notes()
+    first = Census(offered=whole.offered, most_offered=whole.most_offered)
+    missing: dict[tuple[str, str], int] = {}
+    for arrival in islice((event for event in events if isinstance(event, PodArrival)), pods):
+        first.count(arrival)
+        if size := arrival.gang_size:
+            gang = gang_of(arrival.pod)
+            missing[gang] = missing.get(gang, whole.gangs[gang] if size == WHOLE_GANG else size) - 1
+    return (
+        first.notes()
+        + [
+            f"--pods leaves out {count:,} of the pods of the gang {name}: choose another number"
+            for (_, name), count in missing.items()
+            if count > 0
+        ][:_CUT_GANGS_SHOWN]
+    )
 
 
 def _with_divided_jobs(

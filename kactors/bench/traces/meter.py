@@ -2,15 +2,22 @@
 
 from collections import Counter
 from collections.abc import Callable, Sequence
+from functools import cache
 from typing import Any, Final, NamedTuple
 
 import attrs
+import numpy as np
+from numpy.typing import NDArray
 
+from kactors.api.placement import RequiredNodeAffinity, find_untolerated
 from kactors.bench.clock import cpu_ns
 from kactors.bench.fragmentation import SharedGpus, fragmentation
 from kactors.bench.traces.events import SECOND, Trace
 from kactors.bench.traces.gpu_sharing import GPU_MILLI, WHOLE
 from kactors.bench.traces.summaries import Curves, Sketch
+from kactors.scheduler.node_info import NodeFacts
+from kactors.scheduler.plugins.node_unschedulable import TAINT as CORDON
+from kactors.scheduler.requirements import Requirements
 from kactors.scheduler.resources import Resources
 
 #: The amounts of the trace's resources, in their order.
@@ -63,12 +70,30 @@ class _Priority:
 
 @attrs.define
 class _Node:
-    """A node; ``shared_gpus`` has the free thousandths of each GPU that has shares on it."""
+    """A node.
 
+    Attributes:
+        shared_gpus: the free thousandths of each GPU that has shares on it.
+        closed: whether it is closed to pods, by the number of their selectors and tolerations.
+    """
+
+    facts: NodeFacts
     capacity: Size
     free: list[int]
     pods: int = 0
     shared_gpus: dict[int, int] = attrs.field(factory=dict)
+    closed: dict[int, bool] = attrs.field(factory=dict)
+
+    def is_closed(self, number: int, needs: Requirements) -> bool:
+        """Return whether labels, taints or a cordon keep a pod away."""
+        if number not in self.closed:
+            facts = self.facts
+            taints = (*facts.taints, CORDON) if facts.unschedulable else facts.taints
+            self.closed[number] = (
+                not needs.required_nodes.matches(facts.labels, facts.name)
+                or find_untolerated(taints, needs.tolerations) is not None
+            )
+        return self.closed[number]
 
 
 class Meter:
@@ -111,7 +136,10 @@ class Meter:
         self._waits = Sketch()
         self._priorities: dict[int, _Priority] = {}
         self._nodes: dict[str, _Node] = {}
-        self._sizes: Counter[Size] = Counter()
+        # The number of pods by their size, followed by the number of their constraints.
+        self._sizes: Counter[tuple[int, ...]] = Counter()
+        self._numbers: dict[tuple[RequiredNodeAffinity, str], int] = {}
+        self._constraints: dict[int, Requirements] = {}
         # The counts, then the requested amount of each resource, then its capacity.
         self._levels = [0] * (len(_COUNTS) + 2 * len(trace.resources))
         self._curves = Curves(
@@ -138,27 +166,37 @@ class Meter:
         if len(self.problems) < _PROBLEMS_MAX:
             self.problems.append(f"at {self._now_ns / SECOND:,.0f} s: {text}")
 
-    def node_changed(self, name: str, capacity: Size | None) -> None:
+    def node_changed(self, name: str, facts: NodeFacts | None) -> None:
         """Record a new or changed node, or the removal of an empty one."""
         self._curves.advance(self._now_ns)
-        nothing = (0,) * len(self._resources)
-        node = self._nodes.setdefault(name, _Node(nothing, [*nothing]))
-        for column, (old, new) in enumerate(zip(node.capacity, capacity or nothing, strict=True)):
+        capacity = nothing = (0,) * len(self._resources)
+        if facts is not None:
+            capacity = self.size_of(facts.allocatable)
+            self._nodes.setdefault(name, _Node(facts, nothing, [*nothing]))
+        node = self._nodes[name]
+        for column, (old, new) in enumerate(zip(node.capacity, capacity, strict=True)):
             node.free[column] += new - old
             self._levels[len(_COUNTS) + len(nothing) + column] += new - old
-        if capacity is None:
+        if facts is None:
             del self._nodes[name]
         else:
-            node.capacity = capacity
+            node.facts, node.capacity, node.closed = facts, capacity, {}
 
-    def pod_arrived(self, size: Size) -> None:
+    def pod_arrived(self, size: Size, needs: Requirements) -> None:
         """Record a new pod."""
         self._curves.advance(self._now_ns)
         self.arrived += 1
         self._levels[_PENDING] += 1
-        self._sizes[size] += 1
+        key = (needs.required_nodes, repr(needs.tolerations))
+        number = self._numbers.setdefault(key, self.arrived)
+        self._constraints.setdefault(number, needs)
+        self._sizes[*size, number] += 1
         if len(self._sizes) > _SIZES_MAX:
             self._sizes = Counter(dict(self._sizes.most_common(_SIZES_MAX // 2)))
+            self._constraints = {kind[-1]: self._constraints[kind[-1]] for kind in self._sizes}
+            self._numbers = {
+                key: at for key, at in self._numbers.items() if at in self._constraints
+            }
 
     def pod_started(self, name: str, size: Size, node_name: str, gpu: int | None = None) -> None:
         """Record that a pod got a node, and perhaps a share of a GPU; check that it has room."""
@@ -227,7 +265,13 @@ class Meter:
         if self._gpu_column is not None:
             parts = [node.shared_gpus.values() for node in self._nodes.values()]
             gpus = SharedGpus(self._gpu_column, WHOLE, parts)
-        shares = fragmentation(free, self._sizes, len(self._resources), gpus)
+
+        @cache
+        def closed_nodes(number: int) -> NDArray[np.bool_]:
+            needs = self._constraints[number]
+            return np.array([node.is_closed(number, needs) for node in self._nodes.values()], bool)
+
+        shares = fragmentation(free, self._sizes, len(self._resources), gpus, closed_nodes)
         self.overhead_ns += cpu_ns() - began_ns
         return shares
 

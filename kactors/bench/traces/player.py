@@ -185,7 +185,7 @@ class Player:
         obj = arrival.pod
         needs = requirements_of(obj["spec"], obj["metadata"]["namespace"])
         pod = _Pod(arrival, obj, self._meter.size_of(needs.requests), needs.priority, self.now_ns)
-        self._meter.pod_arrived(pod.size)
+        self._meter.pod_arrived(pod.size, needs)
         if arrival.gang_size:
             key = gang_of(obj)
             if key not in self._gangs:
@@ -281,7 +281,7 @@ class Player:
             node = replaced(node, change.action == "cordon", "spec", "unschedulable")
         self._nodes[name] = node
         self._on_node.setdefault(name, {})
-        self._meter.node_changed(name, self._meter.size_of(NodeFacts.of(node).allocatable))
+        self._meter.node_changed(name, NodeFacts.of(node))
         self._cluster.put(node)
 
 

@@ -22,6 +22,8 @@ _AMOUNTS: Final = (*_TRES, *_CPUS, *_NODES, *_GRES, "reqmem")
 #: The columns in which a value that is cut off would be misread.
 _WHOLE: Final = ("jobid", "jobidraw", "submit", "start", "end", "elapsed", "elapsedraw", *_AMOUNTS)
 _AMOUNT: Final = re.compile(r"(\d{1,18}(?:\.\d{1,9})?)([KMGTP]?)([cn?]?)")
+#: Records of old releases have this bit in ReqMem for "each CPU", and newer ones print it as is.
+_PER_CPU_FLAG: Final = 2**31 * KIB**2
 _NO_TIME: Final = frozenset({"", "none", "unknown"})
 
 
@@ -109,6 +111,8 @@ def _totals(row: Row) -> Row:
     cpus, nodes = count("cpu", _CPUS), Decimal(round(count("node", _NODES)))
     text = allocated.get("mem") or requested.get("mem") or row.get("reqmem") or "0"
     memory, per = _amount(text, "M")
+    if per == "n" and _PER_CPU_FLAG <= memory < 2 * _PER_CPU_FLAG:
+        memory, per = memory - _PER_CPU_FLAG, "c"
     gpus = _gpus(allocated) or _gpus(requested) or _gres(row.get("allocgres", ""))
     each_node = _gres(row.get("reqgres", "")) if not gpus else 0
     if not nodes and (each_node or (memory and per == "n")):

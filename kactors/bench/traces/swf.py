@@ -60,8 +60,8 @@ class SwfConverter(Converter):
         cores = ceil(processors / count)
         memory = ceil(cells.bounded(self._most_memory * cells.KIB * cores, "requested_memory"))
         self.notes.add(
-            f"the header gives the nodes: {count:,} with {cores:,} processors each, and with enough "
-            "memory for every job"
+            f"the header gives the nodes: {count:,} with {cores:,} processors each, and with "
+            "enough memory for every job"
         )
         for number in range(count):
             capacity = (("cpu", 1000 * cores), ("memory", memory), ("pods", max(cores, 110)))

@@ -148,9 +148,11 @@ class Table:
             elif texts[0].lower() in _TOTALS:
                 notes.add("a row of totals was ignored", self.line)
             elif any(texts[len(names) :]):
+                remedy = "put values that contain the delimiter in quotation marks"
+                if self.layout.family == "sacct":  # which cannot quote
+                    remedy = "run sacct without free texts such as JobName and Constraints"
                 raise ValueError(
-                    f"this row has {len(texts)} cells, but the header has {len(names)}: put "
-                    "values that contain the delimiter in quotation marks"
+                    f"this row has {len(texts)} cells, but the header has {len(names)}: {remedy}"
                 )
             else:
                 if any(names[len(texts) :]):

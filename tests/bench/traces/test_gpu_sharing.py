@@ -26,6 +26,7 @@ from kactors.bench.fragmentation import SharedGpus, fragmentation
 from kactors.bench.traces.events import GPU, NodeChange, PodArrival, gang_of
 from kactors.bench.traces.meter import Meter
 from kactors.cluster import ReservePlugin
+from kactors.scheduler.node_info import NodeFacts
 from tests.bench.traces.helpers import written
 
 pytestmark = pytest.mark.usefixtures("young_garbage_only")
@@ -178,7 +179,7 @@ def test_the_meter_objects_to_an_overfull_gpu_and_to_a_whole_one_made_of_rests(t
         "one": [(600, 0), (600, 0)],
         "two": [(400, 0), (400, 1), (1000, None)],
     }.items():
-        meter.node_changed(node, (0, 0, 2000))
+        meter.node_changed(node, NodeFacts.of(make_node(node, ((GPU_MILLI, 2000),))))
         for wanted, gpu in pods:
             meter.pod_started(str(wanted), (0, 0, wanted), node, gpu)
 

@@ -11,6 +11,7 @@ from kactors.bench.fragmentation import fragmentation
 from kactors.bench.settings import Settings
 from kactors.bench.traces.events import SECOND, PodArrival, TraceError, initial_nodes, make_node
 from kactors.bench.traces.generator import generate
+from kactors.bench.traces.loading import load_trace
 from kactors.bench.traces.meter import Meter
 from kactors.bench.traces.player import Player
 from kactors.bench.traces.policies import Policy
@@ -26,7 +27,7 @@ from kactors.scheduler.framework.plugin import (
     Status,
     Wait,
 )
-from tests.bench.traces.helpers import GIB, NODE, facts, replayed
+from tests.bench.traces.helpers import GIB, NODE, facts, read, replayed, written
 
 NODES = [
     make_node(f"n{number}", (("cpu", 8000), ("memory", 64 * GIB), ("nvidia.com/gpu", 4)))
@@ -296,3 +297,51 @@ def test_free_gpus_on_a_node_without_cpu_are_fragmented():
     free = [[0, 3], [4, 1]]
 
     assert fragmentation(free, Counter({(1, 1): 1, (1, 0): 3}), 2) == [0, 0.75]
+
+
+@pytest.mark.parametrize(
+    ("selector", "change", "share"),
+    [("", "", 0), ("T4", "", 0.5), ("", "cordon,0,,,v,\n", 0.5), ("T4|V100", "", 0)],
+)
+def test_free_gpus_on_a_node_that_a_pod_may_not_use_are_fragmented(
+    tmp_path, selector, change, share
+):
+    text = (
+        "event,arrival,duration,gpu,name,gpu_model\nadd-node,0,,8,t,T4\nadd-node,0,,8,v,V100\n"
+        f"{change}pod,0,1,1,p,{selector}\n"
+    )
+
+    result = replayed(tmp_path, text, nodes=())
+
+    assert result["final_fragmentation"]["nvidia.com/gpu"] == share
+
+
+@pytest.mark.parametrize(("cores", "tries"), [(16, 2), (15, 6)])
+def test_a_gang_is_tried_again_only_when_its_smallest_pod_fits_often_enough(tmp_path, cores, tries):
+    nodes = [make_node(f"n{number}", (("cpu", 2000),)) for number in range(8)]
+    rows = "".join(f"0,{10 + number},2,1\n" for number in range(8)) + f"1,1,{cores},8\n"
+    file = written(tmp_path, f"arrival,duration,cores,workers\n{rows}")
+
+    with load_trace([file], nodes=nodes, columns=["cpu=cores:per-job", "workers=workers"]) as trace:
+        replay = Policy("default").replay(trace)
+        replay.run()
+
+    assert replay.meter.result()["waiting_s"]["max"] == 16
+    assert replay.meter.attempts.count == 8 + tries * 8
+
+
+def test_the_warnings_are_about_the_first_pods_if_only_these_are_replayed(tmp_path):
+    text = "name,arrival,duration,cpu,replicas,gang_size\njob,0,1,1,3,3\nhuge,1,1,99,1,\n"
+
+    cut, whole = (read(tmp_path, text, pods=pods)[1] for pods in (2, 3))
+
+    assert "leaves out 1 of the pods of the gang job" in cut
+    assert not whole
+
+
+def test_the_old_flag_for_memory_per_cpu_is_no_amount(tmp_path):
+    text = "JobID|Submit|Elapsed|NCPUS|ReqMem\n1|2020-01-01T00:00:00|00:01:00|4|2147484672Mn\n"
+
+    (pod,), _ = read(tmp_path, text)
+
+    assert pod[4:6] == (4, 4)
