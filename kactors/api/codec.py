@@ -6,9 +6,9 @@ revision, and the decoder combines the two.
 
 Decoded objects are shared within a process: the same bytes at the same revision give the same
 object as long as it is in use, so it must not be changed. Equal specs and equal statuses of
-different objects are shared as well, because the pods of one workload hardly differ in them. In the
-paranoid mode each caller gets its own copy; if a run then ends differently, some code has changed a
-shared object.
+different objects are shared as well, because the pods of one workload hardly differ in them, except
+in a version that was handed over. In the paranoid mode each caller gets its own copy; if a run then
+ends differently, some code has changed a shared object.
 """
 
 import re

@@ -2,10 +2,12 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from itertools import groupby
+from math import inf
 from statistics import fmean, stdev
 from typing import Final, NamedTuple
 
 from kactors.bench.comparison import PAIRS_ENOUGH, Ratio
+from kactors.bench.histogram import Histogram
 from kactors.bench.record import (
     ALGORITHM_LATENCY,
     ATTEMPT_LATENCY,
@@ -19,6 +21,7 @@ from kactors.bench.record import (
 from kactors.bench.rounds import Earlier, Rounds
 from kactors.bench.thresholds import ALGORITHM, threshold_of
 
+_OVER: Final = "beyond its buckets"
 _TIME_UNITS: Final = ((1.0, " s"), (1e-3, " ms"), (1e-6, " µs"))
 #: The difference in CPU time that `PAIRS_ENOUGH` rounds are meant to show.
 _NOTABLE: Final = 1.2
@@ -103,7 +106,7 @@ def _figures(record: Record) -> Iterator[Figure]:
 def _live_figures(record: Record, pods: int) -> Iterator[Figure]:
     yield Figure("pods per second", record.rate)
     yield Figure("  until the last Event", record.rate_with_events)
-    yield Figure("creation to binding, p99", record.waits.quantile(0.99), duration)
+    yield _p99("creation to binding", record.waits)
     for part, seconds in record.cpu_times.items():
         yield Figure(f"CPU per pod: {_PARTS[part]}", seconds / pods, duration)
     if (usage := record.scheduler) is None:
@@ -114,7 +117,13 @@ def _live_figures(record: Record, pods: int) -> Iterator[Figure]:
         histogram = usage.histograms[series]
         yield Figure(f"{name}, mean", histogram.total / histogram.count, duration)
         if series in {ATTEMPT_LATENCY, ALGORITHM_LATENCY}:
-            yield Figure(f"{name}, p99", histogram.quantile(0.99), duration)
+            yield _p99(name, histogram)
+
+
+def _p99(name: str, histogram: Histogram) -> Figure:
+    """Return the 99th percentile, which is infinite if it lies above the last bucket."""
+    value = inf if histogram.exceeds_buckets(0.99) else histogram.quantile(0.99)
+    return Figure(f"{name}, p99", value, lambda all_s: _OVER if inf in all_s else duration(all_s))
 
 
 def by_workload(results: Sequence[Rounds]) -> list[list[Rounds]]:

@@ -49,7 +49,7 @@ def measure_workloads(options: BenchOptions) -> bool:
         BenchError: the options or their files are invalid.
     """
     from kactors.bench.data_items import as_data_items
-    from kactors.bench.record import LIVE
+    from kactors.bench.record import CPU_PER_POD, LIVE
     from kactors.bench.rounds import Rounds, read_earlier
     from kactors.bench.settings import Settings
     from kactors.bench_command.report import draw_report
@@ -73,6 +73,11 @@ def measure_workloads(options: BenchOptions) -> bool:
             Rounds(workload, scheduler=_scheduler_of(settings)) for settings in contenders
         ):
             options.require_rounds(result.title, len(result.before(earlier, options.meter)))
+            if earlier and result.scheduler and not result.before(earlier, CPU_PER_POD):
+                options.display.say(
+                    f"warning: the baseline lacks the own CPU time of {result.title}, so only the "
+                    "rate is compared, which mostly measures the control plane: record it again"
+                )
 
     def keep(session: _BenchResults) -> None:
         """Write the results so far, replacing earlier files."""

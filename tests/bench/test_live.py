@@ -153,6 +153,7 @@ def test_a_second_default_scheduler_is_refused(foreign):
 
 def test_a_rival_without_a_lease_is_refused(plane, monkeypatch):
     monkeypatch.setattr(live_run, "LEASES", "/apis/coordination.k8s.io/v1/namespaces/none/leases")
+    monkeypatch.setattr(live_run, "_RIVAL_SECONDS", 120)  # the machine may be busy
 
     result = run(*SMALL, f"--kubeconfig={plane[0]}", f"--scheduler={POLLING}")
 

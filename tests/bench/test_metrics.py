@@ -1,12 +1,16 @@
 """The histograms of an executable's ``/metrics``, and the port at which it serves them."""
 
+import math
+
 import numpy as np
 import pytest
 
 from kactors.bench.errors import BenchError
 from kactors.bench.external import ExternalScheduler
+from kactors.bench.histogram import Histogram
 from kactors.bench.live.metrics import histograms_between, parse_metrics
 from kactors.bench.record import Series
+from kactors.bench_command.workload_figures import _p99
 
 KUBE_FLAGS = frozenset({"secure-port", "bind-address", "authorization-always-allow-paths"})
 VOLCANO_FLAGS = frozenset({"listen-address", "enable-metrics"})
@@ -81,3 +85,12 @@ def test_a_quantile_above_the_last_bucket_is_known_to_be_only_a_bound():
     (histogram,) = histograms_between(({}, {}), reading).values()
 
     assert (histogram.exceeds_buckets(0.5), histogram.exceeds_buckets(0.99)) == (False, True)
+
+
+def test_a_percentile_above_the_last_bucket_is_not_shown_as_its_bound():
+    slow, quick = (
+        _p99("attempt", Histogram.of_buckets({2.0: count, math.inf: 10}, 9.0)) for count in (0, 10)
+    )
+
+    assert slow.show([quick.value, slow.value]) == "beyond its buckets"
+    assert quick.show([quick.value]) == "1.98 s"

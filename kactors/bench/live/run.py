@@ -3,7 +3,7 @@
 import asyncio
 import secrets  # noqa: TID251 - live-only module
 from collections.abc import Awaitable, Callable, Iterable, Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final, TypeVar
@@ -47,6 +47,7 @@ _IDLE_SHARE: Final = 0.2
 _IDLE_POLLS: Final = 20
 #: A scheduler of the cluster gets this long to take a pod; Volcano looks once a second.
 _RIVAL_SECONDS: Final = 2.5
+_METRICS_SECONDS: Final = 20.0
 #: Linux reports CPU time in steps of 10 ms, which are 5% of this.
 _COARSE_SECONDS: Final = 0.2
 
@@ -296,9 +297,19 @@ class _LiveRun(Steps):
             if self._cpu_seconds() - before < 5 * _POLL_SECONDS * _IDLE_SHARE:
                 break
         self._events_before = await self._count_events()
+        await self._await_metrics()
         self._metrics_before = await self._read_metrics()
         self._scheduler_began = process_usage.cpu_seconds(self._scheduler_pids)
         self._meter_began_ns = cpu_ns()
+
+    async def _await_metrics(self) -> None:
+        """Wait until the executable listens; a rival may have bound the first pod before that."""
+        with move_on_after(_METRICS_SECONDS):
+            while self._metrics_port is not None and self._target.kubeconfig is not None:
+                with suppress(BenchError):
+                    await read_metrics(self._metrics_port)
+                    return
+                await sleep(_POLL_SECONDS)
 
     async def _read_metrics(self) -> Reading | None:
         """Return the executable's histograms; warn if there are none."""
