@@ -6,7 +6,7 @@ import re
 import shlex
 import shutil
 import subprocess
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final, NamedTuple
@@ -145,12 +145,14 @@ def read_scheduler(
     scheduler_name: str | None = None,
     config: Path | None = None,
     manifests: Sequence[Object] = (),
+    say: Callable[[str], None] = lambda _warning: None,
 ) -> ExternalScheduler:
     """Parse ``[NAME=]COMMAND``, and ask the executable for its flags.
 
     Args:
         scheduler_name: by default the name in its configuration or on its command line.
         config: a KubeSchedulerConfiguration, for a command without ``--config``.
+        say: takes the warning that ``config`` is not used.
 
     Raises:
         BenchError: there is no such executable, or the command chooses a cluster itself.
@@ -181,6 +183,8 @@ def read_scheduler(
     own_file = _value_of(words, "config")
     document = None
     if own_file is not None:
+        if config is not None:
+            say(f"warning: {name} uses {own_file} instead of {config}; they are not merged")
         document = _read_config(Path(own_file))
         words = words if document is None else _without(words, "config")
     elif config is not None:

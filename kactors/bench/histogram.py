@@ -14,6 +14,8 @@ from typing import Final, Self
 PERCENTILES: Final = (50, 90, 95, 99)
 #: Upstream's smallest bucket for an attempt is a millisecond, in which twenty of ours have room.
 _BOUNDS: Final = tuple(1e-6 * 2**power for power in range(30))
+#: Buckets that are 1% wide, from a microsecond to more than an hour.
+FINE_BOUNDS: Final = tuple(1e-6 * 1.01**power for power in range(2250))
 
 
 class Histogram:

@@ -9,7 +9,7 @@ import attrs
 from kactors.api.objects import Object
 from kactors.bench.config import Workload
 from kactors.bench.data_items import DataItem
-from kactors.bench.histogram import Histogram
+from kactors.bench.histogram import FINE_BOUNDS, Histogram
 from kactors.bench.plugin_times import PluginTimes
 from kactors.bench.thresholds import PER_CPU_SECOND, threshold_of
 from kactors.bench.throughput import Throughput
@@ -107,7 +107,7 @@ class Record:
     throughput: Throughput | None = None
     cpu_seconds: float = 0.0
     attempts: dict[str, Histogram] = attrs.field(factory=lambda: defaultdict(Histogram))
-    waits: Histogram = attrs.field(factory=Histogram)
+    waits: Histogram = attrs.field(factory=lambda: Histogram(FINE_BOUNDS))
     nodes: list[Object] = attrs.field(factory=list)
     pods: list[Object] = attrs.field(factory=list)
     evicted: list[Object] = attrs.field(factory=list)

@@ -36,6 +36,7 @@ def external_schedulers(
             scheduler_name=options.scheduler_name,
             config=options.scheduler_config or config,
             manifests=_manifests(options),
+            say=options.display.say,
         )
         for text in options.schedulers
     ]

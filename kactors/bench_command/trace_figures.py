@@ -34,6 +34,11 @@ class Figure(NamedTuple):
 _Figures = Iterator[tuple[Figure, float | None]]
 
 
+def _statistic(summary: Result, name: str) -> float | None:
+    """Return a statistic of some times; None if there are no times."""
+    return summary[name] if summary["count"] else None
+
+
 def _of_inflation(result: Result) -> _Figures:
     for name, label in (("arrived", "arrived"), ("running", "placed"), ("pending", "not placed")):
         yield Figure("workload", f"pods {label}"), result["pods"][name]
@@ -54,11 +59,11 @@ def _of_workload(result: Result, *, brief: bool) -> _Figures:
     yield Figure(workload, "pods never scheduled"), result["never_scheduled"]
     yield Figure(workload, "preemptions"), result["preemptions"]
     yield Figure(workload, "evictions by removed nodes"), result["displaced"]
-    yield Figure(workload, "makespan", "s"), result["makespan_s"]
+    yield Figure(workload, "makespan", "s"), result["makespan_s"] if pods["finished"] else None
     yield Figure(workload, "pods finished per hour"), result["finished_per_hour"]
     yield Figure(workload, "nodes in use, mean"), result["nodes_used"]
     for statistic in _STATISTICS:
-        yield Figure("waiting time", statistic, "s"), result["waiting_s"][statistic]
+        yield Figure("waiting time", statistic, "s"), _statistic(result["waiting_s"], statistic)
     groups = result["priorities"]
     if brief:
         groups = groups[:_PRIORITIES_SHOWN] if len(groups) > 1 else ()
@@ -68,7 +73,7 @@ def _of_workload(result: Result, *, brief: bool) -> _Figures:
         yield Figure(section, "pods never scheduled"), group["never_scheduled"]
         yield Figure(section, "preemptions"), group["preemptions"]
         for statistic in ("mean", "p50", "p99") if brief else _STATISTICS:
-            yield Figure(section, f"waiting time, {statistic}", "s"), waits[statistic]
+            yield Figure(section, f"waiting time, {statistic}", "s"), _statistic(waits, statistic)
     for section in ("utilization", "fragmentation"):
         for resource, share in result[section].items():
             yield Figure(section, resource, "share"), share
@@ -87,7 +92,7 @@ def _of_policy(result: Result, *, brief: bool) -> _Figures:
     attempts = result["attempt_s"]
     yield Figure("scheduler", "attempts"), attempts["count"] or None
     for statistic in ("p50", "p99") if brief else _STATISTICS:
-        latency = attempts[statistic] if attempts["count"] else None
+        latency = _statistic(attempts, statistic)
         yield Figure("scheduler", f"latency of an attempt, {statistic}", "s"), latency
     yield Figure("scheduler", "memory", "bytes"), result["memory_bytes"]
 

@@ -37,6 +37,9 @@ def compare_on_trace(options: BenchOptions) -> bool:
 
     has_ours = options.policies or options.plugins or not options.schedulers
     policies = read_policies(options.policies, options.settings(), options.ties) if has_ours else []
+    for policy in policies:
+        for note in policy.notes:
+            options.display.say(f"warning: policy {policy.name}: {note}")
     contenders = _with_executables(policies, options)
     baseline, rounds = options.baseline, options.rounds
     until_ns, inflation = _until_ns(options.until), _inflation(options.inflate)
@@ -103,7 +106,10 @@ def _with_executables(policies: Sequence[Policy], options: BenchOptions) -> list
                 f"1.{scheduler.minor}"
             )
     # An executable tries all waiting pods after each change, so the policies do the same.
-    contenders: list[Contender] = [attrs.evolve(policy, backlog=False) for policy in policies]
+    contenders: list[Contender] = [
+        attrs.evolve(policy, backlog=False, scheduler_name=options.scheduler_name)
+        for policy in policies
+    ]
     contenders += [ExternalContender(other, options.minor) for other in schedulers]
     names = [contender.name for contender in contenders]
     if twice := next((name for name in names if names.count(name) > 1), None):

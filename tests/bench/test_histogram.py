@@ -1,8 +1,10 @@
 """Histograms."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kactors.bench import Record, workload_of
 from kactors.bench.histogram import Histogram
 
 # Above the first bucket, which begins at 0.
@@ -42,3 +44,11 @@ def test_a_quantile_is_in_the_bucket_of_the_real_one(durations: list[float], par
     rank = part * len(durations)
     real = sorted(durations)[max(-int(-rank // 1), 1) - 1]
     assert real / 2.001 <= histogram.quantile(part) <= real * 2.001
+
+
+def test_the_waits_of_a_record_have_percentiles_within_one_percent() -> None:
+    waits = Record(workload_of("basic", 1, 1), "live").waits
+    for step in range(1, 101):
+        waits.observe(step / 20)
+
+    assert waits.quantile(0.99) == pytest.approx(4.95, rel=0.01)

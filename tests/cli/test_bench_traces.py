@@ -7,9 +7,12 @@ from pathlib import Path
 from statistics import fmean, stdev
 
 import pytest
+import yaml
 
-from kactors.bench import GPU_MILLI
+from kactors.bench import GPU_MILLI, Policy, Settings, load_trace
 from kactors.bench.traces.player import Player
+from kactors.scheduler.config import SchedulerConfig
+from tests.bench.traces.helpers import NODE
 from tests.cli.test_bench import run
 
 pytestmark = pytest.mark.usefixtures("young_garbage_only")
@@ -245,3 +248,34 @@ def test_an_inflated_workload_is_compared_with_a_baseline_of_other_seeds():
 
     assert "nvidia.com/gpu allocated at the end, in percent: 100.0 before" in other_seed.stdout
     assert "another --share-gpus or --inflate" in other_demand.stderr
+
+
+PROFILES = """
+apiVersion: kubescheduler.config.k8s.io/v1
+kind: KubeSchedulerConfiguration
+profiles: [{schedulerName: default-scheduler}, {schedulerName: packer}]
+"""
+
+
+def test_a_configuration_that_is_replaced_is_a_warning():
+    Path("a.yaml").write_text(PROFILES)
+
+    result = run(*ON_NODES, "--scheduler-config=a.yaml", "--policy=default", "--policy=a.yaml")
+
+    assert result.stderr.count("they are not merged") == 1
+    assert "policy a.yaml: a.yaml replaces" in result.stderr
+
+
+def test_a_policy_has_only_the_profile_of_the_scheduler_name():
+    config = SchedulerConfig.from_object(yaml.safe_load(PROFILES))
+    policy = Policy("two", Settings(config=config), scheduler_name="packer")
+
+    with load_trace([Path("t.csv")], nodes=[NODE], priorities={"low": 0}) as trace:
+        assert list(policy.scheduler(trace).frameworks) == ["packer"]
+
+
+def test_times_that_nothing_has_taken_are_not_shown_as_zero():
+    result = run("--trace=t.csv", "--nodes=1", "--node-size=cpu=100m", "--priority=low=0")
+
+    assert "makespan - " in " ".join(result.stdout.split())
+    assert "waiting time mean - " in " ".join(result.stdout.split())

@@ -34,6 +34,8 @@ class Policy:
             waiting pods get their nodes; see `Backlog`.
         ties: which of several best nodes is chosen: a ``random`` one, as by kube-scheduler, or the
             ``first`` that was looked at; None for the rule of the configuration.
+        scheduler_name: the profile that schedules the pods, if the configuration has it.
+        notes: warnings about parts that are not used.
     """
 
     name: str
@@ -41,6 +43,8 @@ class Policy:
     packs: bool = False
     backlog: bool = True
     ties: str | None = None
+    scheduler_name: str | None = None
+    notes: tuple[str, ...] = ()
 
     def replay(self, trace: Trace, seed: int = 0, progress: Progress = silent) -> Replay:
         """Prepare a replay of a trace."""
@@ -56,9 +60,10 @@ class Policy:
         if config.extenders:
             raise BenchError(f"policy {self.name}: a replay cannot call extenders: remove them")
         settings = self._settings_for(trace)
+        named = [it for it in config.profiles if it.scheduler_name == self.scheduler_name]
         profiles = tuple(
             self._packing(settings.with_plugins(profile, gangs=trace.has_gangs), trace)
-            for profile in config.profiles
+            for profile in named or config.profiles
         )
         try:
             config = attrs.evolve(
@@ -127,13 +132,15 @@ def _read_policy(text: str, base: Settings, ties: str | None) -> Policy:
     name, equals, parts = text.partition("=")
     if not equals or Path(text).is_file():
         name = parts = text
-    settings, packs = base, False
+    settings, packs, notes = base, False, []
     for part in [parts] if Path(parts).is_file() else parts.split("+"):
         if part in {DEFAULT, BIN_PACKING}:
             packs |= part == BIN_PACKING
         elif part in _TIES:
             ties = _TIES[part]
         elif Path(part).is_file():
+            if settings.config is not None:
+                notes.append(f"{part} replaces the configuration before it; they are not merged")
             settings = attrs.evolve(settings, config=read_scheduler_config(Path(part)))
         elif ":" in part:
             settings = attrs.evolve(settings, plugins=(*settings.plugins, load_plugin(part)))
@@ -143,4 +150,4 @@ def _read_policy(text: str, base: Settings, ties: str | None) -> Policy:
                 f"{', '.join(_TIES)}, the path of an existing KubeSchedulerConfiguration, or a "
                 "plugin as module:Class"
             )
-    return Policy(name or parts, settings, packs, ties=ties)
+    return Policy(name or parts, settings, packs, ties=ties, notes=tuple(notes))

@@ -144,6 +144,10 @@ class Rows:
                     f"a row without {self._headers.get(field, field)} was ignored", line
                 )
                 return ()
+        for field, name, _ in self._sources:
+            is_marked = row.get(name, "").lower() not in _EMPTY  # as missing, by a value such as -1
+            if is_marked and field not in self._row and field in self._resources:
+                self._notes.add(f"{row[name]} in column {name} counts as no {field}", line)
         event = normal_name(self._row["event"]) if "event" in self._row else ""
         if event in _ACTIONS or (self._layout.nodes and not event):
             return self._nodes(_ACTIONS.get(event, "put"))

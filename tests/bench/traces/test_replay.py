@@ -345,3 +345,11 @@ def test_the_old_flag_for_memory_per_cpu_is_no_amount(tmp_path):
     (pod,), _ = read(tmp_path, text)
 
     assert pod[4:6] == (4, 4)
+
+
+def test_an_amount_that_is_marked_as_missing_is_a_warning(tmp_path):
+    _, notes = read(
+        tmp_path, "M1,1,j_1,1,Terminated,10,20,100,-1\nM2,1,j_1,1,Terminated,9,20,100,1\n"
+    )
+
+    assert notes.endswith("-1 in column plan_mem counts as no memory (line 1)")
