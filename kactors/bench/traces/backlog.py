@@ -25,6 +25,8 @@ _LOCAL_FILTERS: Final = frozenset(
     {"NodeAffinity", "NodePorts", "NodeResourcesFit", "NodeUnschedulable", "TaintToleration"}
 ) | {GpuShare.name}
 _KNOWN_POST_FILTERS: Final = frozenset({"DefaultPreemption", "DynamicResources"})
+#: Counting the room of so many nodes costs about as much as an attempt for one pod.
+_NODES_PER_ATTEMPT: Final = 50
 
 #: The place of a pod in the queue: the key of the QueueSort plugin, and the UID.
 _Place = tuple[tuple[Any, ...], str]
@@ -81,10 +83,12 @@ class Backlog:
             return
         first = QueuedPod(pods[0], added_ns=arrived_ns, timestamp_ns=arrived_ns)
         place = (self._sort.sort_key(first), pods[0].uid)
-        if key not in self._lines:
-            priority = max(pod.priority for pod in pods)
-            self._lines[key] = _Line(key, priority, _least(pods), min(minimum, len(pods)), place)
-        line = self._lines[key]
+        priority = max(pod.priority for pod in pods)
+        line = _Line(key, priority, _least(pods), min(minimum, len(pods)), place)
+        # Unequal pods may fit in another order, so only a lack of room proves that they must fail.
+        if any(pod.needs is not pods[0].needs for pod in pods) and self._may_fit(line, {}):
+            return
+        line = self._lines.setdefault(key, line)
         line.entries[place] = (pods, arrived_ns)
         line.first = min(line.first, place)
         self._hopeful.pop(key, None)
@@ -118,17 +122,22 @@ class Backlog:
                     del self._hopeful[key]
         all_rooms: dict[int, list[_Room]] = {}
         for line in sorted(self._hopeful.values(), key=lambda line: line.first):
-            # Counting the room of all nodes is far cheaper than an attempt for each pod of a gang.
-            if line.minimum > 1 and line.priority not in all_rooms:
-                nodes = self._core.cache.snapshot().nodes
-                all_rooms[line.priority] = [_room(node, line.priority) for node in nodes]
-            if line.minimum <= 1 or _have_room(all_rooms[line.priority], line.least, line.minimum):
+            if self._may_fit(line, all_rooms):
                 uid = line.first[1]
                 self._release(line, line.first)
                 return uid
             del self._hopeful[line.key]
         self._freed = {}
         return ""
+
+    def _may_fit(self, line: _Line, rooms: dict[int, list[_Room]]) -> bool:
+        """Return False if the whole cluster lacks room for a gang; ``rooms`` is a cache."""
+        nodes = self._core.cache.snapshot().nodes
+        if line.minimum <= 1 or len(nodes) > _NODES_PER_ATTEMPT * line.minimum:
+            return True
+        if line.priority not in rooms:
+            rooms[line.priority] = [_room(node, line.priority) for node in nodes]
+        return _have_room(rooms[line.priority], line.least, line.minimum)
 
     def _release(self, line: _Line, place: _Place) -> None:
         pods, arrived_ns = line.entries.pop(place)

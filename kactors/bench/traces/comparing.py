@@ -296,11 +296,9 @@ def read_baseline(file: Path, trace: Trace, inflation: Inflation | None = None) 
     """
     try:
         earlier = json.loads(file.read_bytes())
-        pods = (earlier["trace"].get("inflation") and earlier["trace"]["overview"]) or earlier[
-            "trace"
-        ]
-        size = (int(pods["pods"]), int(earlier["trace"]["nodes"]))
         mode = (earlier["trace"].get("shares_gpus", False), earlier["trace"].get("inflation"))
+        counts = earlier["trace"]["overview"] if mode[1] else earlier["trace"]
+        size = (int(counts["pods"]), int(earlier["trace"]["nodes"]))
         baseline = {
             policy["name"]: [
                 {

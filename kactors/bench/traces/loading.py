@@ -198,20 +198,19 @@ def _notes_on_first(events: Iterable[Event], whole: Census, pods: int) -> list[s
     if pods == whole.pods:
         return whole.notes()
     first = Census(offered=whole.offered, most_offered=whole.most_offered)
-    missing: dict[tuple[str, str], int] = {}
-    for arrival in islice((event for event in events if isinstance(event, PodArrival)), pods):
+    arrivals = (event for event in events if isinstance(event, PodArrival))
+    gangs = set()
+    for arrival in islice(arrivals, pods):
         first.count(arrival)
-        if size := arrival.gang_size:
-            gang = gang_of(arrival.pod)
-            missing[gang] = missing.get(gang, whole.gangs[gang] if size == WHOLE_GANG else size) - 1
-    return (
-        first.notes()
-        + [
-            f"--pods leaves out {count:,} of the pods of the gang {name}: choose another number"
-            for (_, name), count in missing.items()
-            if count > 0
-        ][:_CUT_GANGS_SHOWN]
-    )
+        if arrival.gang_size:
+            gangs.add(gang_of(arrival.pod))
+    later = (gang_of(arrival.pod) for arrival in (arrivals if gangs else ()) if arrival.gang_size)
+    return first.notes() + [
+        f"--pods leaves out {count:,} of the pods of the gang {name}: choose another number"
+        for (_, name), count in Counter(filter(gangs.__contains__, later)).most_common(
+            _CUT_GANGS_SHOWN
+        )
+    ]
 
 
 def _with_divided_jobs(

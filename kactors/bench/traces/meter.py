@@ -193,6 +193,8 @@ class Meter:
         self._sizes[*size, number] += 1
         if len(self._sizes) > _SIZES_MAX:
             self._sizes = Counter(dict(self._sizes.most_common(_SIZES_MAX // 2)))
+            for node in self._nodes.values():
+                node.closed.clear()
             self._constraints = {kind[-1]: self._constraints[kind[-1]] for kind in self._sizes}
             self._numbers = {
                 key: at for key, at in self._numbers.items() if at in self._constraints

@@ -331,7 +331,7 @@ def test_a_gang_is_tried_again_only_when_its_smallest_pod_fits_often_enough(tmp_
 
 
 def test_the_warnings_are_about_the_first_pods_if_only_these_are_replayed(tmp_path):
-    text = "name,arrival,duration,cpu,replicas,gang_size\njob,0,1,1,3,3\nhuge,1,1,99,1,\n"
+    text = "name,arrival,duration,cpu,replicas,gang_size\njob,0,1,1,3,2\nhuge,1,1,99,1,\n"
 
     cut, whole = (read(tmp_path, text, pods=pods)[1] for pods in (2, 3))
 
@@ -353,3 +353,15 @@ def test_an_amount_that_is_marked_as_missing_is_a_warning(tmp_path):
     )
 
     assert notes.endswith("-1 in column plan_mem counts as no memory (line 1)")
+
+
+def test_a_gang_of_unequal_pods_is_tried_until_they_come_in_an_order_that_fits(tmp_path):
+    nodes = [make_node(f"n{cores}", (("cpu", 1000 * cores),)) for cores in (6, 4)]
+    text = "name,arrival,duration,cpu,gang\na,0,75,5,\nb,4,56,2,\ng0,10,54,4,g\ng1,10,54,6,g\n"
+
+    held, queued = (
+        replayed(tmp_path, text, nodes=nodes, policy=Policy("default", backlog=backlog))
+        for backlog in (True, False)
+    )
+
+    assert held["pods"]["finished"] == queued["pods"]["finished"] == 4
