@@ -154,7 +154,7 @@ def bench() -> None:
 @click.option(
     "--ties",
     type=click.Choice(("random", "first")),
-    help="Which of several equally good nodes the policies choose.  [default: random, as "
+    help="Rule by which policies choose among equally good nodes.  [default: random, as "
     "kube-scheduler does]",
 )
 @click.option(
