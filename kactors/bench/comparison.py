@@ -104,7 +104,7 @@ class Change:
 
 @attrs.frozen
 class Ratio:
-    """How many times as large a figure is in a second set of rounds as in a first one.
+    """The ratio of a figure in two sets of paired rounds, with its confidence interval.
 
     The estimate is the geometric mean of the ratios of the rounds, and the interval is Student's
     t-interval for their logarithms. A busy machine multiplies times rather than adding to them,

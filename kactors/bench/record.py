@@ -63,7 +63,7 @@ class Baseline:
 
 @attrs.frozen
 class SchedulerUsage:
-    """What a scheduler executable has used for the measured pods, apart from the control plane.
+    """The resource usage and the latencies of a scheduler executable, for the measured pods.
 
     Attributes:
         memory_bytes: its largest resident memory since its start; None on macOS.

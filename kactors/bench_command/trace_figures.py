@@ -9,7 +9,7 @@ from statistics import fmean, stdev
 from typing import Final, NamedTuple
 
 from kactors.bench.traces.cells import is_in_bytes
-from kactors.bench.traces.comparing import EXECUTABLE_COST, Comparison, Outcome, Result
+from kactors.bench.traces.comparing import EXECUTABLE_COST, Comparison, Result
 from kactors.bench.traces.events import SECOND
 from kactors.bench.traces.meter import PodRecord
 from kactors.bench.traces.summaries import PERCENTILES
@@ -97,16 +97,11 @@ def _of_policy(result: Result, *, brief: bool) -> _Figures:
     yield Figure("scheduler", "memory", "bytes"), result["memory_bytes"]
 
 
-def shown_results(outcome: Outcome) -> list[Result]:
-    """Return the complete rounds, or the interrupted one if there is no other."""
-    return [result for result in outcome.results if result["complete"]] or outcome.results
-
-
 def figure_table(comparison: Comparison, *, brief: bool) -> dict[Figure, list[list[float]]]:
     """Return each figure with the values of the rounds, for each policy."""
     table: dict[Figure, list[list[float]]] = {}
     for column, outcome in enumerate(comparison.outcomes):
-        for result in shown_results(outcome):
+        for result in outcome.results:
             for figure, value in chain(
                 _of_inflation(result)
                 if comparison.inflation

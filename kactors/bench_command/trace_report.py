@@ -14,7 +14,6 @@ from kactors.bench_command.trace_figures import (
     figure_table,
     figure_text,
     remarks,
-    shown_results,
     workload_text,
 )
 from kactors.scenario.report.markup import WIDTH, heading, key, path, plot, row, tag, text_at
@@ -99,7 +98,7 @@ def _plots(comparison: Comparison) -> Iterator[str]:
     series = [
         (index, result["series"])
         for index, outcome in enumerate(comparison.outcomes)
-        for result in shown_results(outcome)
+        for result in outcome.results
     ]
 
     def lines(*keys: str) -> list[_Line]:

@@ -90,7 +90,7 @@ class Outcome:
         """Return ``mean``, ``stdev``, ``min`` and ``max`` of each figure of `rounds`."""
         rounds = self.rounds
         names = dict.fromkeys(name for values in rounds for name in values)
-        return {name: spread([it[name] for it in rounds if name in it]) for name in names}
+        return {name: _spread([it[name] for it in rounds if name in it]) for name in names}
 
     def changes(self, baseline: Baseline, *, inflated: bool = False) -> list[Change]:
         """Compare with the policy of the same name, or with the only one of the baseline."""
@@ -116,7 +116,7 @@ class Outcome:
         ]
 
 
-def spread(values: Sequence[float]) -> dict[str, float | None]:
+def _spread(values: Sequence[float]) -> dict[str, float | None]:
     """Return the mean, the sample's standard deviation (None for one value) and the extremes."""
     deviation = stdev(values) if len(values) > 1 else None
     return {"mean": fmean(values), "stdev": deviation, "min": min(values), "max": max(values)}

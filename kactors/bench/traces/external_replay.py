@@ -27,7 +27,7 @@ from kactors.bench.errors import BenchError, first_problem
 from kactors.bench.external import ExternalScheduler, takes_no_pods
 from kactors.bench.progress import Progress, silent
 from kactors.bench.traces.events import SECOND, Trace
-from kactors.bench.traces.meter import Meter
+from kactors.bench.traces.meter import STILL_WAITING, Meter
 from kactors.bench.traces.mirror import POD_PREFIX, Mirror
 from kactors.bench.traces.player import Player
 from kactors.client.indexer import Lister
@@ -121,9 +121,10 @@ class ExternalReplay:
             finally:
                 family = process_usage.with_descendants([os.getpid()])
                 self.meter.cpu_seconds = process_usage.cpu_seconds(family) - began
-                self.meter.memory_bytes = process_usage.peak_memory(_traced_processes())
+                traced = _traced_processes()
+                self.meter.memory_bytes = process_usage.peak_memory(traced)
                 if self._player is not None:
-                    used = process_usage.user_seconds(_traced_processes()) - self._start_up_seconds
+                    used = process_usage.user_seconds(traced) - self._start_up_seconds
                     self.meter.scheduler_cpu_seconds = max(used, 0.0)  # it may have exited
                     self._finish(self._player)
             self.meter.notes += world.simulation.limits_met
@@ -173,7 +174,7 @@ class ExternalReplay:
                 uid, name = next(iter(mirror.waiting.items()))
                 condition = get_condition(_stored(pods.lister, uid), "PodScheduled") or {}
                 self.meter.notes.append(
-                    f"pods that still wait at the end: {len(mirror.waiting):,}; the first is "
+                    f"{STILL_WAITING}: {len(mirror.waiting):,}; the first is "
                     f"{name}: {condition.get('message') or 'the scheduler gives no reason'}"
                 )
             nursery.cancel_scope.cancel()

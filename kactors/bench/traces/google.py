@@ -6,6 +6,7 @@ sorted in a temporary file.
 Source: github.com/google/cluster-data, the schema of 2011 and clusterdata_trace_format_v3.proto.
 """
 
+from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
 from operator import itemgetter
@@ -32,7 +33,7 @@ _NEXT: Final = {
 _Event = tuple[int, str, list[str]]
 
 
-class _Histories(Converter):
+class _Histories(Converter, ABC):
     """Sorts events by their subject and their time."""
 
     SPANS_FILES = True
@@ -71,9 +72,9 @@ class _Histories(Converter):
                 key, [(time, kind, cells) for _, time, kind, cells in records]
             )
 
+    @abstractmethod
     def of_history(self, key: str, events: Sequence[_Event]) -> Iterator[Row]:
         """Yield the rows for all events of one subject."""
-        raise NotImplementedError
 
     def given(self, values: Sequence[str]) -> Row:
         """Return the values that an event has."""

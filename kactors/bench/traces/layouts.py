@@ -49,7 +49,7 @@ FIELDS: Final = (*_NAMES, "workers", "gpu_share")
 
 @attrs.frozen
 class Column:
-    """Where the values of a field are, and what they mean.
+    """The mapping of one field to columns, with their unit and scope.
 
     Attributes:
         names: the columns, of which the first one with a value counts.

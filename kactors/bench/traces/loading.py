@@ -38,15 +38,13 @@ _TURN: Final = 1024
 _CUT_GANGS_SHOWN: Final = 5
 
 
-def read_events(
-    file: Path, notes: Notes, priorities: Mapping[str, int], formats: Formats | None = None
-) -> Iterator[Event]:
+def read_events(file: Path, notes: Notes, priorities: Mapping[str, int]) -> Iterator[Event]:
     """Yield the events of a file, in any order.
 
     Raises:
         TraceError: the file cannot be read, or is invalid.
     """
-    with Reading(formats or Formats(), priorities) as reading:
+    with Reading(Formats(), priorities) as reading:
         yield from reading.events(file, notes)
         yield from reading.rest()
 

@@ -35,7 +35,7 @@ _PROBLEMS_MAX: Final = 10
 
 
 class PodRecord(NamedTuple):
-    """What became of one pod. Times are virtual seconds, and None for what has not happened.
+    """The record of one pod. Times are virtual seconds, and None for what has not happened.
 
     Attributes:
         fate: ``finished``, ``withdrawn`` while it waited, or ``running`` or ``pending`` at the end.

@@ -16,7 +16,7 @@ _SPANS: Final = (("days", 86400), ("hours", 3600), ("minutes", 60))
 
 @attrs.frozen(kw_only=True)
 class Overview:
-    """What a trace asks of its nodes. Amounts are in cores, bytes and pieces.
+    """The totals and the offered load of a trace. Amounts are in cores, bytes and pieces.
 
     Attributes:
         formats: each file, with the format in which it was read.

@@ -46,12 +46,12 @@ class Table:
             remaining -= not _COMMENT.match(text)
             if not remaining or len(self.head) == _HEAD_LINES:
                 break
-        found = self._find_layout(file, formats)
-        if found is None:
+        table_start = self._find_layout(file, formats)
+        if table_start is None:
             raise TraceError(
                 ". ".join([f"{file}:1: {unknown_table(self.head)}", *formats.unused()])
             )
-        self._start, self._delimiter, (self.names, self.layout) = found
+        self._start, self._delimiter, (self.names, self.layout) = table_start
         self.line = self._start + 1
         self._has_semicolon_comments = self.layout.family == "swf"
         for line, above in enumerate(self.head[: self._start], 1):
@@ -102,7 +102,7 @@ class Table:
         return self._has_semicolon_comments and text.lstrip().startswith(";")
 
     def _cells(self) -> Iterator[list[str]]:
-        lines = chain(self.head[self._start :], self._rest)
+        lines: Iterable[str] = chain(self.head[self._start :], self._rest)
         below = "".join(self.head[self._start + 1 : self._start + 2])
         if self._header and _RULE.fullmatch(below):
             starts = [dashes.start() for dashes in re.finditer("-+", below)]
@@ -114,7 +114,7 @@ class Table:
         if self._delimiter == " " or self._has_semicolon_comments:
             lines = (
                 "" if self._is_remark(text) else _spaced(text, self._delimiter) for text in lines
-            )  # type: ignore[assignment]
+            )
         # sacct does not quote, so a quotation mark in the name of a job is an ordinary character.
         is_raw = (
             self.layout.family == "sacct"

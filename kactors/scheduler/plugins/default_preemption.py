@@ -97,11 +97,11 @@ class DefaultPreemption(PreEnqueuePlugin, PostFilterPlugin):
         objection = self._objection(pod, statuses)
         if objection:
             return Status(Code.UNSCHEDULABLE, (f"preemption: {objection}",), self.name)
-        found = self._search(state, pod, statuses)
-        if isinstance(found, list) and (own := self._awaited(state, pod, statuses)):
+        candidates = self._search(state, pod, statuses)
+        if isinstance(candidates, list) and (own := self._awaited(state, pod, statuses)):
             # It wins ties. Each new nomination retries the waiting pods, so they would never rest.
-            return [own, *(other for other in found if other.node != own.node)]
-        return found
+            return [own, *(other for other in candidates if other.node != own.node)]
+        return candidates
 
     def _awaited(self, state: CycleState, pod: PodInfo, statuses: NodeStatuses) -> Candidate | None:
         """Return the pod's nominated node, if all its victims there are terminating already."""

@@ -141,13 +141,13 @@ class Rejections:
             else:
                 for row in unknown.tolist():
                     self._try_node(room, nodes[row])
-            found = head[(self._helps[head] if len(unknown) else helps).view(bool)]
-            if len(found) >= wanted or size == len(rows):
+            candidates = head[(self._helps[head] if len(unknown) else helps).view(bool)]
+            if len(candidates) >= wanted or size == len(rows):
                 break
             size *= 2
-        if not len(found):
+        if not len(candidates):
             return None
-        node = nodes[found[self._harm.take(found[:wanted]).argmin()]]
+        node = nodes[candidates[self._harm.take(candidates[:wanted]).argmin()]]
         victims = room.select_victims(node, ())
         assert isinstance(victims, Victims), f"the plain form finds no victims on {node.name}"
         return Candidate(node.name, victims)
