@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import closing
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from contextlib import closing, contextmanager
 from itertools import count
 from math import inf
 from pathlib import Path
@@ -17,6 +17,7 @@ from kactors.plain_text import listed
 from kactors.safe_output import warns_unwritten
 from kactors.search.dask_workers import SchedulerLost, Workers
 from kactors.search.display import Display
+from kactors.search.limits import GRACE_S, Limits, TimeUp
 from kactors.search.workers import JobResult, run_series
 
 if TYPE_CHECKING:
@@ -30,6 +31,8 @@ T = TypeVar("T")
 _GROUPS_EACH: Final = 4
 #: The messages for a run whose worker has died, the first and the second time.
 _DEATHS: Final = ("and is run once more", "again: this run is missing")
+#: A run that a limit ends may be endless if it has taken this many times as long as any other.
+_OVERDUE: Final = 5
 
 
 @attrs.frozen
@@ -48,19 +51,37 @@ class Group:
     numbers: tuple[int, ...]
     unit: str = "seed"
 
+    def run_name(self, number: int) -> str:
+        """Return the name of one run in messages."""
+        return f"{self.name} ({self.unit} {number})"
+
+
+@attrs.frozen
+class Job:
+    """Work for a copy of this process, which continues from this one's state.
+
+    Attributes:
+        name: names the run in messages.
+        finish: takes the result of ``run``, or the `Death` of the copy.
+    """
+
+    name: str
+    run: Callable[[], Any]
+    finish: Callable[[Any], Any]
+
 
 @attrs.define(kw_only=True)
-class Runner:
+class Runner(Limits):
     """The limits and the workers of a search, and how it has ended.
 
     Attributes:
         resume: the file with finished runs; None if none is kept.
         strict: whether warnings make the search inconclusive.
         wanted: the number of runs that the user has asked for; None if only the time is limited.
-        until: when no further run is waited for, by the clock of `monotonic`.
         interrupted, out_of_time: why it has ended early, if it has.
         shrinking_cut_short: whether Ctrl-C or the time limit has ended the shrinking of a schedule.
         lost: the runs whose workers have died.
+        cut_off: sentences about the runs that a limit has ended, and that may be endless.
         skipped: sentences about other work that the time limit has prevented.
     """
 
@@ -68,13 +89,15 @@ class Runner:
     resume: Path | None = None
     strict: bool = False
     wanted: int | None = None
-    until: float = inf
     display: Display = attrs.field(factory=Display)
     interrupted: bool = False
     out_of_time: bool = False
     shrinking_cut_short: bool = False
     lost: list[tuple[Group, int]] = attrs.field(factory=list)
+    cut_off: list[str] = attrs.field(factory=list)
     skipped: list[str] = attrs.field(factory=list)
+    _under_way: dict[str, float] = attrs.field(factory=dict, init=False)
+    _longest_s: float = attrs.field(default=0.0, init=False)
     _began: float = attrs.field(factory=monotonic, init=False)
 
     @property
@@ -85,11 +108,54 @@ class Runner:
     @property
     def complete(self) -> bool:
         """False if it was interrupted, or runs are missing."""
-        return not self.interrupted and not self.lost
+        return not (self.interrupted or self.lost or self.cut_off)
 
-    def is_late(self) -> bool:
-        """Return whether the time limit has passed."""
-        return monotonic() > self.until
+    @contextmanager
+    def searching(self, grace_s: float = GRACE_S) -> Iterator[None]:
+        """Return a context that a limit or Ctrl-C ends without an exception; see `enforced`."""
+        try:
+            with self.enforced(grace_s):
+                yield
+        except TimeUp:
+            self.out_of_time = True
+        except KeyboardInterrupt:
+            self.interrupted = True
+            self.display.say_interrupted()
+        finally:
+            for name, began in self._under_way.items() if self.out_of_time else ():
+                if (wall_s := monotonic() - began) > max(_OVERDUE * self._longest_s, GRACE_S):
+                    self.cut_off.append(f"the time limit cut off {name} after {wall_s:.0f} s")
+            self._under_way.clear()
+
+    def begin(self, name: str) -> None:
+        """Note that a run begins, so that it can be named if a limit cuts it off."""
+        self._under_way[name] = monotonic()
+
+    def end(self, name: str) -> None:
+        """Note that a run has ended."""
+        now = monotonic()
+        self._longest_s = max(self._longest_s, now - self._under_way.pop(name, now))
+
+    def run_in_copies(self, jobs: Iterable[Job], processes: int) -> Generator[tuple[Job, Any]]:
+        """Run jobs concurrently; yield each with the result of its ``finish``.
+
+        A job is taken only when a process is free. Closing the iterator kills those that run.
+        """
+        from kactors.forks.forked_process import in_copies
+
+        begun: dict[int, Job] = {}
+
+        def functions() -> Iterator[Callable[[], Any]]:
+            for number, job in enumerate(jobs):
+                begun[number] = job
+                self.begin(job.name)
+                yield job.run
+
+        with closing(in_copies(functions(), processes)) as results:
+            for number, result in results:
+                job = begun.pop(number)
+                self.end(job.name)
+                yield job, job.finish(result)
 
     def group_size(self, runs: int, most: int) -> int:
         """Return the number of runs for each process, so that no core idles long at the end.
@@ -138,25 +204,23 @@ class Runner:
         journal = self._open_journal(kind, options)
         if journal is not None:
             journal.runs = {key: run for key, run in journal.runs.items() if not is_outdated(run)}
-        runs = _Runs(groups, add, at_once, journal, results, self.display)
+        runs = _Runs(groups, add, at_once, journal, results, self)
         total = total if self.until == inf else None
         try:
             for then in _DEATHS:
                 with (
+                    self.searching(),
                     self.display.progress(activity, total) as advance,
                     closing(run_series(function, runs.series(), self.jobs, preload)) as outcomes,
                 ):
                     for done in outcomes:
                         advance(runs.take(done, then), None)
-                        self.out_of_time = monotonic() > self.until
+                        self.out_of_time = self.is_late()
                         if runs.ended or self.out_of_time:
                             return
                 total = len(runs.lost)
-                if not total:
+                if not total or self.interrupted or self.out_of_time:
                     return
-        except KeyboardInterrupt:
-            self.interrupted = True
-            self.display.say_interrupted()
         except SchedulerLost as problem:
             self.interrupted = True
             self.display.say(f"Error: {problem}. With --resume, a later hunt continues.")
@@ -178,24 +242,25 @@ class Runner:
         Args:
             warnings: further parts that were not tested.
         """
-        missing = list(self.skipped)
-        if self.out_of_time and not campaign.failures and campaign.runs < (self.wanted or 0):
-            missing.append(
-                f"the time limit ended the search after {campaign.runs:,} of {self.wanted:,} runs"
-            )
+        missing = [*self.skipped, *self.cut_off]
+        missing += () if campaign.failures else self.unfinished(campaign.runs)
         if self.lost:
-            runs = listed(
-                (f"{group.name} ({group.unit} {number})" for group, number in self.lost), 3
-            )
+            runs = listed((group.run_name(number) for group, number in self.lost), 3)
             missing.append(f"these runs are missing, because their process died: {runs}")
         return judge(
             campaign.coverage,
             violated=bool(campaign.failures),
             interrupted=self.interrupted,
-            lost=len(self.lost),
+            lost=len(self.lost) + len(self.cut_off),
             warnings=(*missing, *warnings),
             strict=self.strict,
         )
+
+    def unfinished(self, runs: int) -> tuple[str, ...]:
+        """Return a sentence if the time limit has left fewer runs than were wanted."""
+        if self.out_of_time and runs < (self.wanted or 0):
+            return (f"the time limit ended the search after {runs:,} of {self.wanted:,} runs",)
+        return ()
 
 
 class _Runs(Generic[T]):
@@ -213,7 +278,7 @@ class _Runs(Generic[T]):
         at_once: Callable[[Group, T], object],
         journal: Journal[T] | None,
         results: int,
-        display: Display,
+        runner: Runner,
     ) -> None:
         self.ended = False
         self.lost: list[tuple[Group, int]] = []
@@ -222,7 +287,7 @@ class _Runs(Generic[T]):
         self._at_once = at_once
         self._journal = journal
         self._results = results
-        self._display = display
+        self._runner = runner
         self._begun: dict[int, tuple[int, Group, int]] = {}
         self._early: dict[int, T | None] = {}
         self._places = 0
@@ -255,6 +320,7 @@ class _Runs(Generic[T]):
                     self._early[self._places] = known
                 self._places += 1
             if left:
+                self._runner.begin(group.run_name(left[0]))
                 yield (*group.arguments, tuple(left)), self._results * len(left)
 
     def take(self, done: JobResult[T], then: str) -> int:
@@ -274,9 +340,12 @@ class _Runs(Generic[T]):
         elif is_last:
             self.lost.append((group, number))
             worker = f"the worker on {group.name}, {group.unit} {number},"
-            self._display.say(f"{worker} {done.death}, {then}")
+            self._runner.display.say(f"{worker} {done.death}, {then}")
         if is_last:
             del self._begun[run]
+            self._runner.end(group.run_name(number))
+            if (following := self._begun.get(run + 1)) and following[1] is group:
+                self._runner.begin(group.run_name(following[2]))
             self._early[index] = done.result
             self._add_ready()
         return known + is_last

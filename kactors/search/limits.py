@@ -1,0 +1,89 @@
+"""The limits of a search on real time and CPU time, which also hold within a run."""
+
+import os
+import signal
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import Context
+from math import inf
+from threading import current_thread, main_thread  # noqa: TID251 - only it receives signals
+from time import monotonic  # noqa: TID251 - how long a search takes, which no run sees
+from typing import Final
+
+import attrs
+
+from kactors import platforms
+
+#: The time after a limit in which the work that is under way can still finish.
+GRACE_S: Final = 3.0
+#: The time between two looks at the limits.
+_LOOK_S: Final = 0.5
+#: Code under test may catch `TimeUp`. It is raised again after this, which suffices to clean up.
+_AGAIN_S: Final = 5.0
+
+
+class TimeUp(KeyboardInterrupt):
+    """A limit has ended the work. Like Ctrl-C, it passes through simulations and ends workers."""
+
+
+def family_cpu_s() -> float:
+    """Return the CPU time of this process and of all that it has started."""
+    # Processes that still run are not among the finished children.
+    states, family = platforms.all_processes(), [os.getpid()]
+    for member in family:
+        family += (pid for pid, state in states.items() if state.parent == member)
+    running = sum(states[pid].cpu_seconds + states[pid].children_seconds for pid in family[1:])
+    return sum(os.times()[:4]) + running
+
+
+@attrs.define(kw_only=True)
+class Limits:
+    """The time that a search may take.
+
+    Attributes:
+        until: when no further run begins, by the clock of `monotonic`.
+        until_cpu_s: the same, by `family_cpu_s`.
+    """
+
+    until: float = inf
+    until_cpu_s: float = inf
+
+    @property
+    def left_s(self) -> float:
+        """The real time or the CPU time that is left, whichever is less."""
+        cpu_left_s = self.until_cpu_s - family_cpu_s() if self.until_cpu_s < inf else inf
+        return min(self.until - monotonic(), cpu_left_s)
+
+    def is_late(self) -> bool:
+        """Return whether a limit has passed."""
+        return self.left_s < 0
+
+    @contextmanager
+    def enforced(self, grace_s: float = GRACE_S) -> Iterator[None]:
+        """Interrupt the code in the context if it goes on after a limit; only in a main thread.
+
+        Args:
+            grace_s: the time that it gets after the limit, or after its start if that is later.
+
+        Raises:
+            TimeUp: raised at the present position of the code.
+        """
+        if min(self.until, self.until_cpu_s) == inf or current_thread() is not main_thread():
+            yield
+            return
+        overdrawn_s = min(self.left_s, 0) - grace_s
+
+        def look() -> None:
+            is_over = self.left_s < overdrawn_s
+            signal.setitimer(signal.ITIMER_REAL, _AGAIN_S if is_over else _LOOK_S)
+            if is_over:
+                raise TimeUp
+
+        # In the context of a simulated program, the clock and the files would be simulated ones.
+        handler = signal.signal(signal.SIGALRM, lambda *_: Context().run(look))
+        timer = signal.setitimer(signal.ITIMER_REAL, _LOOK_S)
+        try:
+            yield
+        finally:
+            signal.setitimer(signal.ITIMER_REAL, *timer)
+            signal.signal(signal.SIGALRM, handler)

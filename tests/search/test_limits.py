@@ -1,0 +1,42 @@
+"""A limit of a search also holds within a run."""
+
+import signal
+from functools import partial
+from time import monotonic  # noqa: TID251 - the limits are real time
+
+import pytest
+
+from kactors.search.campaign import Campaign
+from kactors.search.limits import Limits, TimeUp, family_cpu_s
+from kactors.search.runner import Job, Runner
+
+
+def spin():
+    while True:
+        pass
+
+
+@pytest.mark.parametrize(("name", "clock"), [("until", monotonic), ("until_cpu_s", family_cpu_s)])
+def test_either_limit_interrupts_an_endless_loop_and_leaves_the_earlier_handler(name, clock):
+    before = signal.getsignal(signal.SIGALRM)
+    with pytest.raises(TimeUp), Limits(**{name: clock()}).enforced(grace_s=0):
+        spin()
+    assert signal.getsignal(signal.SIGALRM) is before
+
+
+def test_the_cpu_time_of_a_copy_counts_and_its_run_is_named(monkeypatch):
+    monkeypatch.setattr("kactors.search.runner.GRACE_S", 0)
+    runner = Runner(until_cpu_s=family_cpu_s() + 0.2)
+    with runner.searching(grace_s=0):
+        list(runner.run_in_copies([Job("the loop", spin, print)], 1))
+
+    assert (runner.out_of_time, runner.interrupted, runner.complete) == (True, False, False)
+    judgement = runner.judge(Campaign())
+    assert judgement.verdict == "inconclusive"
+    assert judgement.warnings[0].startswith("the time limit cut off the loop after ")
+
+
+def test_each_job_is_finished_with_its_own_result():
+    jobs = [Job(str(number), partial(pow, number, 2), str) for number in range(4)]
+    results = {job.name: result for job, result in Runner().run_in_copies(jobs, 2)}
+    assert results == {"0": "0", "1": "1", "2": "4", "3": "9"}
