@@ -1,14 +1,22 @@
 """Measures of work that do not depend on the speed of the machine."""
 
+import ctypes
+import signal
 import sys
 import time  # noqa: TID251 - the unit is measured in processor time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import Context
+from functools import partial
 from typing import Any
 
 _UNIT_STEPS = 1_000_000
 _LOOP_SECONDS = 0.03
+
+#: Sends the signal of the kernel's watchdog, as if a quarter of its limit had passed. A short limit
+#: would not do, because a program begins with a collection of the garbage of earlier tests. It
+#: calls C, because Python's functions are simulated in programs.
+tick_of_the_watchdog = partial(ctypes.CDLL(None)["raise"], signal.SIGVTALRM)
 
 
 def lines_executed(function: Callable[[], object]) -> int:

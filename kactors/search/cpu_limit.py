@@ -3,7 +3,7 @@
 import signal
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Any, Final
+from typing import Final
 
 from kactors.errors import KactorsError
 from kactors.search.user_code import located
@@ -34,17 +34,17 @@ def interrupted_after(
         seconds: the time until the error.
         timer: ``ITIMER_PROF`` for CPU time, ``ITIMER_REAL`` for real time.
     """
+    from kactors.runtime.sim.watchdog import Interrupter  # --help must not load the runtime
 
-    def raise_error(_number: int, _frame: Any) -> None:
-        raise error
-
-    before = signal.signal(_SIGNALS[timer], raise_error)
+    interrupter = Interrupter()
+    before = signal.signal(_SIGNALS[timer], lambda _, frame: interrupter.interrupt(error(), frame))
     signal.setitimer(timer, seconds, _AGAIN_S)
     try:
         yield
     finally:
         signal.setitimer(timer, 0)
         signal.signal(_SIGNALS[timer], before)
+        interrupter.close()
 
 
 @contextmanager

@@ -12,6 +12,7 @@ from kactors.errors import KactorsError
 
 #: In the default text of an object; it differs from run to run.
 ADDRESS: Final = re.compile(r" at 0x[0-9a-fA-F]+(?=>)")
+_INTERRUPTING: Final = ("/search/cpu_limit.py", "/search/limits.py", "/sim/watchdog.py")
 _STANDARD_LIBRARY: Final = f"{Path(traceback.__file__).parent}/"
 
 
@@ -74,7 +75,7 @@ def location_of(problem: BaseException) -> str:
     for frame, line in traceback.walk_tb(problem.__traceback__):
         file = frame.f_code.co_filename
         # An interrupt of an endless loop has the frames of its handler on top.
-        if not file.endswith("cpu_limit.py") and not is_standard(file):
+        if not file.endswith(_INTERRUPTING) and not is_standard(file):
             other = f"{Path(file).name}:{line}"
             own = other if is_users(frame) else own
     return own or other or "unknown"

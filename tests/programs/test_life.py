@@ -15,6 +15,7 @@ from kactors.faults.injector import Injector
 from kactors.faults.worlds import SimTarget
 from kactors.programs import Program
 from kactors.runtime.sim import NeverAwaitsError
+from tests.work import tick_of_the_watchdog
 
 
 def ended(program: Program) -> tuple[int, type[BaseException] | None]:
@@ -238,13 +239,13 @@ def test_an_endless_loop_ends_the_run_and_is_named() -> None:
     async def main() -> None:
         async def spin() -> None:
             while True:
-                pass
+                tick_of_the_watchdog()
 
         await asyncio.create_task(spin())
 
-    with World(seed=1, step_seconds_max=0.1) as world:
+    with World(seed=1, step_seconds_max=90.5) as world:
         world.add_host("a").run_program(main)
-        with pytest.raises(NeverAwaitsError, match="test_life"):
+        with pytest.raises(NeverAwaitsError, match=r"for 90\.5 s .*test_life"):
             world.run_for(1.0)
 
 

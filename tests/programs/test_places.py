@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import operator
 import threading
 from typing import Any
 
@@ -10,6 +11,7 @@ import pytest
 from kactors.actors import Actor, World
 from kactors.runtime import Event, sleep
 from kactors.runtime.sim import DeadlockError, LivelockError, NeverAwaitsError
+from tests.work import tick_of_the_watchdog
 
 
 class OnKernel(Actor):
@@ -56,9 +58,9 @@ def test_a_livelock_names_the_line_that_spins() -> None:
 def test_an_endless_loop_is_found_in_the_users_code_not_in_a_library() -> None:
     async def spin(_: Any) -> None:
         while True:
-            json.dumps([[1]] * 100, indent=1)
+            json.dumps([tick_of_the_watchdog], indent=1, default=operator.call)
 
-    with World(step_seconds_max=0.05) as world:
+    with World() as world:
         world.add_host("a")
         with pytest.raises(NeverAwaitsError, match=r"test_places.py:\d+ in .*spin"):
             world.call("a", spin)

@@ -40,5 +40,18 @@ def test_an_interruption_that_was_lost_comes_again() -> None:
         limited(spin_twice, 0.05)
 
 
+def spin_and_catch() -> None:
+    while True:
+        try:  # noqa: SIM105 - as users write it
+            spin()
+        except:  # noqa: E722 - the point of the test
+            pass
+
+
+def test_a_loop_that_catches_everything_is_interrupted() -> None:
+    with pytest.raises(TookTooLong):
+        limited(spin_and_catch, 0.05)
+
+
 def test_code_that_ends_is_left_alone() -> None:
     limited(lambda: None, 5)

@@ -51,6 +51,6 @@ class NeverAwaitsError(SimulationError):
 
     def __init__(self, task: str, cpu_seconds: float, where: str) -> None:
         super().__init__(
-            f"{task} has run for {cpu_seconds:.0f} s of processor time without awaiting, last seen "
+            f"{task} has run for {cpu_seconds:g} s of processor time without awaiting, last seen "
             f"at {where}\nLet it await something, or raise `step_seconds_max`"
         )

@@ -8,12 +8,13 @@ others.
 from __future__ import annotations
 
 import signal
+import sys
 from collections.abc import Generator
 from contextlib import contextmanager
 from types import FrameType
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, NoReturn
 
-from kactors.runtime.frames import calling, place
+from kactors.runtime.frames import calling, is_users, place
 from kactors.runtime.sim.errors import NeverAwaitsError
 
 if TYPE_CHECKING:
@@ -24,6 +25,42 @@ class StepTooLong(BaseException):
     """Raised in a task step that takes too long; ``except Exception`` does not catch it."""
 
 
+class Interrupter:
+    """Raises errors from a signal handler, so that even a loop around a bare ``except`` ends.
+
+    Attributes:
+        raised: the first of these errors.
+    """
+
+    raised: BaseException | None = None
+    _trace_before: Any = None
+
+    def interrupt(self, error: BaseException, frame: FrameType | None) -> NoReturn:
+        """Raise an error; if an earlier one was caught, also within the user's ``except`` clause.
+
+        Args:
+            frame: the frame that the signal has interrupted.
+        """
+
+        def raise_again(_frame: FrameType, event: str, _argument: object) -> Any:
+            if event == "line":
+                raise error  # which also makes Python stop tracing
+            return raise_again
+
+        if self.raised is None:
+            self.raised, self._trace_before = error, sys.gettrace()
+        else:
+            for caller in filter(is_users, calling(frame)):
+                caller.f_trace = raise_again
+                sys.settrace(lambda *_: None)
+        raise error
+
+    def close(self) -> None:
+        """Let the code that follows run undisturbed."""
+        if self.raised is not None:
+            sys.settrace(self._trace_before)
+
+
 @contextmanager
 def watchdog(kernel: Kernel, step_seconds_max: float) -> Generator[None]:
     """Raise `NeverAwaitsError` in a task step that takes longer than ``step_seconds_max``.
@@ -32,6 +69,7 @@ def watchdog(kernel: Kernel, step_seconds_max: float) -> Generator[None]:
     """
     interval = step_seconds_max / 4
     report: NeverAwaitsError | None = None
+    interrupter = Interrupter()
     seen = (-1, 0)  # the work done when last looked at, and how often it was found so
 
     def look(_signal: int, frame: FrameType | None) -> None:
@@ -44,7 +82,7 @@ def watchdog(kernel: Kernel, step_seconds_max: float) -> Generator[None]:
         seen = (work, ticks + 1)
         if ticks >= 4:
             report = NeverAwaitsError(repr(kernel.task), step_seconds_max, place(calling(frame)))
-            raise StepTooLong
+            interrupter.interrupt(StepTooLong(), frame)
 
     try:
         before = signal.signal(signal.SIGVTALRM, look)
@@ -57,5 +95,6 @@ def watchdog(kernel: Kernel, step_seconds_max: float) -> Generator[None]:
     finally:
         signal.setitimer(signal.ITIMER_VIRTUAL, *timer)
         signal.signal(signal.SIGVTALRM, before)
+        interrupter.close()
         if report is not None:  # whatever has become of `StepTooLong`: a task may keep it
             raise report from None

@@ -3,6 +3,7 @@
 import subprocess
 import sys
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
 
 import pytest
@@ -409,6 +410,17 @@ def test_an_endless_step_is_reported_wherever_it_is(way: Any) -> None:
 
     with pytest.raises(NeverAwaitsError, match=r"test_run\.py:\d+"):
         run(way, think, step_seconds_max=0.05)
+
+
+def test_an_endless_step_is_ended_even_if_its_loop_catches_everything() -> None:
+    async def think() -> None:
+        while True:
+            with suppress(BaseException):
+                while True:
+                    pass
+
+    with pytest.raises(NeverAwaitsError, match=r"test_run\.py:\d+"):
+        run(think, step_seconds_max=0.05)
 
 
 def test_an_endless_step_is_reported_if_the_task_keeps_the_error() -> None:
