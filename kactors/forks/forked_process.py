@@ -10,12 +10,14 @@ import select
 import signal
 import traceback
 from collections.abc import Callable, Generator, Iterable
+from functools import partial
 from multiprocessing.connection import Connection, wait
 from typing import Any, Generic, TypeVar
 
 import attrs
 
 from kactors import platforms
+from kactors.forks.stack_probe import OnUnfinished, StackProbe
 
 T = TypeVar("T")
 
@@ -35,6 +37,7 @@ class Copy(Generic[T]):
 
     Attributes:
         pipe: becomes readable when the result is available or the process has died.
+        pid: the ID of the process.
     """
 
     def __init__(self, function: Callable[[], T]) -> None:
@@ -55,6 +58,7 @@ class Copy(Generic[T]):
         self._process = context.Process(target=work)
         with child_end, silent:
             self._process.start()
+        self.pid = self._process.pid
 
     def result(self) -> T | Death:
         """Wait for the function's result, and return it.
@@ -152,19 +156,21 @@ def death_of(status: int | None) -> str:
 
 
 def in_copies(
-    functions: Iterable[Callable[[], T]], processes: int
+    functions: Iterable[Callable[[], T]],
+    processes: int,
+    on_unfinished: OnUnfinished = lambda _number, _place: None,
 ) -> Generator[tuple[int, T | Death]]:
     """Call several functions in forks of this process; yield each index with its result.
 
     Results are yielded as soon as they are available. Closing the generator kills the running
-    processes.
+    processes, after a call of ``on_unfinished`` for each.
     """
-    waiting = enumerate(functions)
+    waiting, probe = enumerate(functions), StackProbe()
     running: dict[Any, tuple[int, Copy[T]]] = {}
     try:
         while True:
             while len(running) < processes and (following := next(waiting, None)) is not None:
-                copy = Copy(following[1])
+                copy = Copy[T](partial(probe.call, following[1]))
                 running[copy.pipe] = (following[0], copy)
             if not running:
                 return
@@ -172,5 +178,10 @@ def in_copies(
                 number, copy = running.pop(pipe)
                 yield number, copy.result()
     finally:
-        for _, copy in running.values():
-            copy.kill()
+        try:
+            for number, copy in running.values():
+                on_unfinished(number, partial(probe.place, copy.pid))
+        finally:
+            for _, copy in running.values():
+                copy.kill()
+            probe.close()

@@ -20,6 +20,7 @@ from kactors.search.dask_workers import DaskWorkers, Workers
 
 if TYPE_CHECKING:
     from kactors.forks.forked_process import Death
+    from kactors.forks.stack_probe import OnUnfinished, StackProbe
 
 T = TypeVar("T")
 
@@ -56,6 +57,7 @@ def run_series(
     series: Iterable[tuple[tuple[Any, ...], int]],
     processes: Workers,
     preload: Sequence[str] = (),
+    on_unfinished: OnUnfinished = lambda _number, _place: None,
 ) -> Generator[JobResult[T], None, None]:
     """Run series of jobs, each series in a process of its own; yield each result when it is known.
 
@@ -68,6 +70,7 @@ def run_series(
         series: the arguments and the number of jobs of each series.
         processes: the maximum number of processes, or other workers to use.
         preload: the modules to import in all workers; only the first call has an effect.
+        on_unfinished: called for each job that runs on this machine when the caller stops asking.
 
     Raises:
         Exception: the exception of ``function``, with a note of its traceback.
@@ -75,9 +78,11 @@ def run_series(
     if isinstance(processes, DaskWorkers):
         yield from _run_on_remote_workers(function, series, processes, preload)
         return
+    from kactors.forks.stack_probe import StackProbe
+
     context = multiprocessing.get_context("forkserver")
     context.set_forkserver_preload(list(preload))
-    waiting = iter(series)
+    waiting, probe = iter(series), StackProbe()
     running: dict[Connection, _Worker] = {}
     begun = 0
     try:
@@ -87,7 +92,7 @@ def run_series(
                 parent_end, child_end = context.Pipe(duplex=False)
                 silent, held = context.Pipe(duplex=False)
                 process = context.Process(
-                    target=_work, args=(child_end, silent, function, arguments)
+                    target=_work, args=(child_end, silent, probe, function, arguments)
                 )
                 with child_end, silent:
                     process.start()
@@ -103,8 +108,14 @@ def run_series(
                     del running[pipe]
                     _kill_worker(pipe, worker)
     finally:
-        for pipe, worker in running.items():
-            _kill_worker(pipe, worker)
+        try:
+            for worker in running.values():
+                for number in worker.numbers[:1]:
+                    on_unfinished(number, partial(probe.place, worker.process.pid))
+        finally:
+            for pipe, worker in running.items():
+                _kill_worker(pipe, worker)
+            probe.close()
 
 
 def _run_on_remote_workers(
@@ -122,7 +133,11 @@ def _run_on_remote_workers(
 
 
 def _work(
-    pipe: Connection, silent: Connection, function: Callable[..., Any], arguments: tuple[Any, ...]
+    pipe: Connection,
+    silent: Connection,
+    probe: StackProbe,
+    function: Callable[..., Any],
+    arguments: tuple[Any, ...],
 ) -> None:
     """Execute one series; runs in the worker."""
     from kactors.forks.forked_process import end_with_parent, leave_signals_to_parent, send
@@ -130,6 +145,7 @@ def _work(
     os.setpgrp()  # with the copies that it makes of itself, so that they end with it
     end_with_parent(silent.fileno(), group=True)
     leave_signals_to_parent()
+    probe.install()
     register_after_fork(pipe, Connection.close)  # or copies would hide this process's death
     send(pipe, partial(function, *arguments))
 
