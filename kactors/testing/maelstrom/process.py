@@ -21,7 +21,8 @@ from kactors.programs.native.installation import Installation
 from kactors.programs.native.keeper import check_available
 from kactors.programs.native.machine_disk import HOME, machine_folder
 from kactors.runtime import sleep
-from kactors.testing.maelstrom.messages import CannotStart
+from kactors.runtime.clock import NANOSECONDS
+from kactors.testing.maelstrom.messages import CannotStart, NodeFailed
 
 if TYPE_CHECKING:
     from kactors.runtime.sim import SimHost
@@ -29,6 +30,9 @@ if TYPE_CHECKING:
 _CHUNK_BYTES: Final = 1 << 16
 _POLL_S: Final = 0.002
 _LAST_LINES: Final = 3
+#: The limits of a node's output in one virtual second, and in bytes also of one line.
+_BYTES_MAX: Final = 64 << 20
+_LINES_MAX: Final = 100_000
 
 
 def why_no_tracer() -> str:
@@ -59,7 +63,8 @@ class NodeProcess(ABC):
         self._host = host
         self._command = tuple(command)
         self._folder = folder
-        self._partial_line = b""
+        self._partial_line = bytearray()
+        self._second = self._bytes = self._lines = 0
         try:
             folder.mkdir(parents=True, exist_ok=True)
             self._log_file = self.log.open("ab", buffering=0)
@@ -74,7 +79,7 @@ class NodeProcess(ABC):
         Raises:
             CannotStart: the program does not exist, or is not executable.
         """
-        self._partial_line = b""
+        self._partial_line.clear()
         try:
             self._start()
         except OSError as problem:
@@ -108,12 +113,27 @@ class NodeProcess(ABC):
         return "\n".join(lines[-_LAST_LINES:])
 
     def _take_output(self, data: bytes, is_error: bool) -> None:
+        self._count_output(len(data), 0 if is_error else data.count(b"\n"))
         if is_error:
             self._log_file.write(data)
             return
-        *lines, self._partial_line = (self._partial_line + data).split(b"\n")
-        for line in lines:
-            self.on_line(line.decode(errors="replace"))
+        self._partial_line += data
+        if b"\n" in data:
+            *lines, self._partial_line = self._partial_line.split(b"\n")
+            for line in lines:
+                self.on_line(line.decode(errors="replace"))
+
+    def _count_output(self, size: int, lines: int) -> None:
+        """Fail a node that prints without end, before its output fills the memory."""
+        if (second := self._host.kernel.now_ns // NANOSECONDS) != self._second:
+            self._second, self._bytes, self._lines = second, len(self._partial_line), 0
+        self._bytes += size
+        self._lines += lines
+        if self._bytes > _BYTES_MAX or self._lines > _LINES_MAX:
+            raise NodeFailed(
+                f"{self.name} has printed more than {_BYTES_MAX >> 20} MiB or {_LINES_MAX:,} "
+                "messages in one second: is there an endless loop?"
+            )
 
 
 class TracedProcess(NodeProcess):
@@ -133,6 +153,7 @@ class TracedProcess(NodeProcess):
         life = next(self._lives)
         options = ContainerOptions(on_output=self._take_output, takes_input=True)
         process = ContainerProcess(host, host.network.stack, self.name, self._root, options)
+        process.turn_bytes_max = _BYTES_MAX
         settings = [
             *self._root.settings(self.name, self._launch),
             *process.container_settings(),
