@@ -234,6 +234,23 @@ def write_json(value: Any, file: IO[str] | None) -> None:
     write_text(json.dumps(value, indent=2) + "\n", file)
 
 
+def write_baseline(
+    value: Any, file: IO[str] | None, baseline: Path | None, *, lack: str, has_failed: bool
+) -> None:
+    """Write a result as JSON. If it replaces its own baseline, it has to be complete.
+
+    Args:
+        lack: why the result is incomplete; empty if it is not.
+    """
+    renews = file and baseline and Path(file.name).exists() and baseline.samefile(file.name)
+    if baseline and renews and lack:
+        warn_unwritten(baseline, f"{lack}, so the earlier result is kept")
+        return
+    write_json(value, file)
+    if renews and has_failed:
+        say(f"Note: this result has replaced {baseline}, so the next check will accept it.")
+
+
 def is_stdout(file: IO[str] | None) -> bool:
     """Return whether an option's file is standard output, which must contain nothing else."""
     return file is not None and file.name == "<stdout>"

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from functools import partial
 from math import inf
+from pathlib import Path
 from typing import Any, Final
 
 import click
@@ -11,11 +11,10 @@ import click
 from kactors.cli.detail import detail_option
 from kactors.cli.options import DURATION, kubernetes_option
 from kactors.cli.output import echo
-from kactors.cli.progress import say_interrupted
 from kactors.cli.scenarios import ScenarioFile, broken_files_end, images_option
 from kactors.cli.searching import Search, search_options
 from kactors.cli.shared_options import RenamedOption, spelling_of
-from kactors.safe_output import write_json, write_text
+from kactors.safe_output import write_baseline, write_text
 from kactors.search.dask_workers import Workers
 from kactors.search_options import FAULT, MAX_TIME
 
@@ -76,9 +75,35 @@ _FOR_SAMPLES: Final = ("deployment", "cert_manager", "upgrade_from", "workload",
     metavar="DURATION",
     help="Stop after this CPU time of all processes, however busy the machine is.",
 )
+@click.option(
+    "--baseline",
+    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    help="Fail only on findings that this earlier result of --json does not have.",
+)
+@click.option(
+    "--accept",
+    metavar="[NAME:]CAUSE",
+    multiple=True,
+    help="Accept the findings of a workload with a kind of fault, such as db-create:crash, or "
+    "those of all workloads. Can be repeated.",
+)
+@click.option(
+    "--accept-warning",
+    metavar="TEXT",
+    multiple=True,
+    help="Accept the warnings that contain TEXT, even with --strict. Can be repeated.",
+)
 @click.pass_context
 def perturb(
-    context: click.Context, /, search: Search, max_cpu_time: float | None, **subject: Any
+    context: click.Context,
+    /,
+    search: Search,
+    *,
+    max_cpu_time: float | None,
+    baseline: Path | None,
+    accept: tuple[str, ...],
+    accept_warning: tuple[str, ...],
+    **subject: Any,
 ) -> None:
     """Test a controller with stale caches, missed events and crashes.
 
@@ -106,29 +131,32 @@ def perturb(
       kactors perturb lifecycle --controller garbage-collector-controller
       kactors perturb my_scenario.py --program "kopf run -A operator.py"
       kactors perturb --samples deploy/ --deployment deploy/operator.yaml --program ./manager
+      kactors perturb --samples deploy/ --program ./manager --max-time 10m --baseline known.json
 
     Exit status:
-      0  all runs ended like the first, and nothing was violated
+      0  all runs ended like the first, or the findings are known or accepted
       1  a run failed
       2  usage error, an unknown scenario or controller, or a failure without faults
-      3  inconclusive: no plan was run, a run is missing, or the campaign was interrupted
+      3  inconclusive: nothing was tested, a run is missing, or the campaign was interrupted
     """
     _check_usage(context, search.jobs, subject)
     _check_programs(context, subject)
     from kactors.faults.names import choose_faults
     from kactors.operators import PATTERNS
+    from kactors.operators.acceptance import Acceptance
     from kactors.operators.command import Target, UnknownWorkload, run_campaign
     from kactors.operators.report import as_html, as_json, as_junit, as_text
 
+    if search.max_time == 0 and spelling_of("max_time") == "--budget":
+        search.runner.until = inf  # in its earlier spelling, a limit of 0 has always meant none
     with broken_files_end(context):
+        acceptance = Acceptance.parse(baseline, accept, accept_warning)
         try:
             saved = run_campaign(
                 Target(**subject),
                 search.files,
-                partial(echo, err=True),
+                search.runner,
                 seed=search.seed,
-                budget_s=_budget_s(search.max_time),
-                resume=search.resume,
                 patterns=choose_faults(search.faults, PATTERNS, "perturb") or PATTERNS,
                 processes=search.jobs,
                 cpu_budget_s=max_cpu_time or inf,
@@ -136,12 +164,14 @@ def perturb(
             )
         except UnknownWorkload as problem:
             raise click.UsageError(str(problem)) from None
-    result = saved.result
-    if not result.complete:
-        say_interrupted()
+    result = acceptance.applied_to(saved.result, saved.left_out)
     judgement = result.judgement(saved.left_out, strict=search.strict)
-    write_json(
-        as_json(saved.scenario, search.seed, result, saved.files, judgement), search.json_file
+    write_baseline(
+        as_json(saved.scenario, search.seed, result, saved.files, judgement),
+        search.json_file,
+        baseline,
+        lack="" if result.is_exhaustive and result.runs else "not all plans were run",
+        has_failed=judgement.verdict == "violated",
     )
     if search.report is not None:
         write_text(as_html(result, saved.files, judgement), search.report)
@@ -151,12 +181,6 @@ def perturb(
         for line in as_text(result, saved.files, judgement, saved.stand_ins):
             echo(line)
     context.exit(judgement.exit_status)
-
-
-def _budget_s(max_time: float | None) -> float:
-    # In its earlier spelling, a limit of 0 has always meant none.
-    is_unlimited = max_time is None or (not max_time and spelling_of("max_time") == "--budget")
-    return inf if is_unlimited else max_time or 0.0
 
 
 def _check_usage(context: click.Context, jobs: Workers, subject: dict[str, Any]) -> None:

@@ -108,6 +108,8 @@ class CustomProgram:
         upgrade_at_s: the scenario time at which ``program`` replaces ``earlier``.
         root: the folder of an unpacked image, whose files the host has instead of the machine's.
         directory: the working directory in that image.
+        must_pause: whether it is a violation if the program computes, prints or repeats a call
+            without end. That is true of an operator, but not of a load generator.
     """
 
     program: str | Callable[[], Any]
@@ -119,6 +121,7 @@ class CustomProgram:
     upgrade_at_s: float = attrs.field(default=0.0, kw_only=True)
     root: str = attrs.field(default="", kw_only=True)
     directory: str = attrs.field(default="", kw_only=True)
+    must_pause: bool = attrs.field(default=False, kw_only=True)
 
     @name.default
     def _default_name(self) -> str:
@@ -137,7 +140,7 @@ class CustomProgram:
         program = self.program
         shown = repr(program) if isinstance(program, str) else program.__qualname__
         options = [f"name={self.name!r}", f"restart_after={self.restart_after!r}"]
-        optional = ("pod", "aliases", "earlier", "upgrade_at_s", "root", "directory")
+        optional = ("pod", "aliases", "earlier", "upgrade_at_s", "root", "directory", "must_pause")
         options += [f"{name}={value!r}" for name in optional if (value := getattr(self, name))]
         return f"CustomProgram({shown}, {', '.join(options)})"
 

@@ -45,6 +45,7 @@ class _Cache:
 
     Attributes:
         pattern: the resources whose caches stand still.
+        spared: the incarnation of the host that does not read it; None for none.
         listed: the resources that the client has listed from it.
         watches: the client's watches of them, which wait until the cache catches up.
     """
@@ -52,6 +53,7 @@ class _Cache:
     host: str
     pattern: str
     revision: int
+    spared: int | None
     listed: set[str] = attrs.Factory(set)
     watches: list[Envelope] = attrs.Factory(list)
 
@@ -73,7 +75,11 @@ class OldCaches:
             return
         if not self._caches:
             self._world.network.on_deliver.append(self._intercept_request)
-        self._caches[owner] = _Cache(fault.host, fault.resource, revision)
+        spared = self._incarnation(fault.host) if fault.after_restart else None
+        self._caches[owner] = _Cache(fault.host, fault.resource, revision, spared)
+
+    def _incarnation(self, host: str) -> int:
+        return self._world.hosts[host].machine.incarnation
 
     def end_fault(self, owner: str) -> None:
         """End a fault, so that lists are up to date again."""
@@ -98,6 +104,8 @@ class OldCaches:
         host = client_host(self._world, envelope, request)
         for owner, cache in self._caches.items():
             if cache.host != host or not matches(cache.pattern, request.resource):
+                continue
+            if cache.spared is not None and cache.spared == self._incarnation(host):
                 continue
             if isinstance(request, ApiWatch):
                 if request.resource in cache.listed:

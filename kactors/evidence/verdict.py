@@ -4,7 +4,7 @@ A result has two halves: what was found, and what was tested. `Coverage` is the 
 `judge` combines both, so that no command can say "held" about something that it never tested.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final, Literal
 
 import attrs
@@ -126,6 +126,16 @@ class Judgement:
         }
 
 
+def accepted_warnings(warnings: Iterable[str], texts: Sequence[str]) -> tuple[list[str], list[str]]:
+    """Return the warnings that ``--accept-warning`` accepts, and one about each unused text."""
+    # A terminal wraps a warning, so a copied one has other white space.
+    parts = [" ".join(text.split()) for text in texts]
+    plain = {warning: " ".join(warning.split()) for warning in warnings}
+    accepted = [warning for warning in plain if any(part in plain[warning] for part in parts)]
+    unused = (part for part in parts if not any(part in text for text in plain.values()))
+    return accepted, [f"--accept-warning {part!r} matches no warning" for part in unused]
+
+
 def judge(
     coverage: Coverage | Mapping[str, Coverage],
     *,
@@ -134,6 +144,7 @@ def judge(
     lost: int = 0,
     warnings: Sequence[str] = (),
     strict: bool = False,
+    accepted: Sequence[str] = (),
 ) -> Judgement:
     """Decide the verdict of a command.
 
@@ -147,6 +158,7 @@ def judge(
         lost: the number of runs whose process died, so that their result is unknown.
         warnings: further warnings, about the command as a whole.
         strict: whether any warning makes the command inconclusive.
+        accepted: the warnings to leave out.
     """
     parts = {"": coverage} if isinstance(coverage, Coverage) else coverage
     reasons = {name: part.nothing_tested for name, part in sorted(parts.items())}
@@ -156,7 +168,7 @@ def judge(
         if reason and prefix and not parts[name].ended_early:
             texts.append(f"{prefix}nothing was tested, because {reason}")
         texts += [prefix + warning for warning in parts[name].warnings]
-    shown = tuple(dict.fromkeys(texts))
+    shown = tuple(text for text in dict.fromkeys(texts) if text not in accepted)
     if violated:
         return Judgement("violated", warnings=shown)
     reason = ""

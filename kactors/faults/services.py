@@ -159,10 +159,13 @@ class StaleCaches(ServiceFault):
     Attributes:
         host: the host of the client.
         resource: a pattern for the plural names of the kinds; Kubernetes has a cache for each.
+        after_restart: whether only a later life of the host reads it. Otherwise a client that
+            lists again and again sees the old state at once.
     """
 
     host: str = attrs.field(validator=check_host, metadata=HOST)
     resource: str = attrs.field(default="*", validator=check_text)
+    after_restart: bool = attrs.field(default=False, kw_only=True)
 
 
 @kind_of_fault

@@ -4,24 +4,25 @@ from collections import deque
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import closing
 from math import inf
-from time import monotonic  # noqa: TID251 - the budget is real time, which no run sees
 from typing import Any, Final
 
 import attrs
 
 from kactors.evidence.verdict import Coverage
-from kactors.forks.forked_process import Death, in_copies
+from kactors.forks.forked_process import Death
 from kactors.operators.diagnosis import stand_in_source
 from kactors.operators.fault_campaign import FaultCampaign, comparable
 from kactors.operators.findings import Found, Perturbation, Tried
-from kactors.operators.ledger import Checkpoint, Job, Ledger
+from kactors.operators.ledger import Checkpoint, Ledger
 from kactors.operators.plans import PATTERNS, Perturbed
 from kactors.operators.spec_campaign import PATTERN, SpecCampaign
 from kactors.operators.stage import Stages
 from kactors.operators.workloads import Workload
+from kactors.programs.errors import ProgramError
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.scenario import Scenario
+from kactors.search.runner import Job, Runner
 
 __all__ = ["Workload", "perturb"]
 
@@ -29,6 +30,7 @@ _IDLE: Final = (
     "{} wrote nothing, so nothing of it was tested; it may be waiting for something, such as an "
     "answer from a simulated container"
 )
+_UNCHANGED: Final = "the change of no workload has had an effect"
 #: The cost of a copy, in virtual seconds. Time is shared by these and not by the clock, so that a
 #: campaign in one process always takes the same order.
 _COPY_S: Final = 100
@@ -51,6 +53,7 @@ def perturb(
     on_total: Callable[[int], None] = lambda _: None,
     checkpoint: Checkpoint | None = None,
     runs_max: int | None = None,
+    runner: Runner | None = None,
 ) -> Perturbation:
     """Test one controller with stale caches, missed events and crashes, the likeliest first.
 
@@ -63,42 +66,36 @@ def perturb(
             known so far, its plan and its outcome.
         until: returns True to end the campaign after a run.
         budget_s, cpu_budget_s: the real seconds, and the CPU seconds of all processes, after which
-            no further run begins.
+            no further run begins. One that is still under way three seconds later is ended.
         on_found: called with the first finding of each kind, before it is made smaller.
         on_note: called with a sentence before and after each workload's run without faults.
         on_tried: called after each change of a spec, with its number.
         on_total: called once with the number of plans, when all workloads have run without faults.
-            Plans for two replicas come on top.
+            Plans for two replicas, and for options that experiments find, come on top.
         checkpoint: has the results of an earlier invocation, and gets the new ones.
         runs_max: no run begins after this many plans; a run may try several changes of a spec.
+        runner: that of a command, with its limits and its display.
 
     Raises:
         UnknownComponent: the component is unknown.
         InvalidScenario: the scenario fails even without faults; of several workloads, all do.
     """
-    deadline = monotonic() + budget_s
+    runner = runner or Runner()
+    runner.limit(budget_s, cpu_budget_s)
     originals = [Workload(scenario)] if isinstance(scenario, Scenario) else scenario
     workloads = deque(attrs.evolve(one, scenario=comparable(one.scenario)) for one in originals)
     callbacks = (progress or (lambda *_: None), until, on_found, on_note, on_tried)
-    ledger = Ledger(*callbacks, checkpoint or Checkpoint(), deadline, cpu_budget_s)
+    ledger = Ledger(*callbacks, checkpoint or Checkpoint(), runner)
     with Stages(name, seed) as stages:
-        stages.of(workloads[0].scenario)
-        specs = SpecCampaign(stages, ledger)
-        on_prepared = specs.add if PATTERN in patterns else lambda *_, **_options: False
-        faults = FaultCampaign(stages, ledger, workloads, patterns, processes, on_prepared)
+        specs = SpecCampaign(stages, ledger, patterns, workloads.extend)
+        faults = FaultCampaign(stages, ledger, workloads, patterns, processes, specs.add)
         campaign = _Campaign(faults, specs, on_total, faults.jobs(), runs_max=runs_max or inf)
-        complete = True
-        try:
+        with runner.searching():
+            stages.of(workloads[0].scenario)
             campaign.run()
-        except KeyboardInterrupt:
-            complete = False
-        if (
-            complete
-            and ledger.skipped
-            and not (faults.prepared or specs.samples or ledger.findings)
-        ):
-            raise InvalidScenario(ledger.skipped[0])
-        return campaign.result(complete=complete)
+            if ledger.skipped and not (faults.prepared or specs.samples or ledger.findings):
+                raise InvalidScenario(ledger.skipped[0])
+        return campaign.result()
 
 
 @attrs.define
@@ -108,48 +105,38 @@ class _Campaign:
     faults: FaultCampaign
     specs: SpecCampaign
     on_total: Callable[[int], None] | None
-    _fault_jobs: Iterator[Job | float]
+    _fault_jobs: Iterator[Job | float | None]
     _spent_s: list[float] = attrs.Factory(lambda: [0.0, 0.0])
     runs_max: float = inf
     _running: int = 0
-
-    def _has_time(self) -> bool:
-        return self.faults.ledger.left_s > 0
 
     def run(self) -> None:
         """Run jobs until there are none, or no time is left; then make the findings smaller."""
         # A round also ends when clusters have to be closed, or when results bring further jobs.
         while self._run_round():
             self.faults.stages.trim()
-        self.faults.shrink(self._has_time)
+        self.faults.shrink()
 
     def _run_round(self) -> bool:
         """Run jobs concurrently; return whether there may be more."""
         ledger, stages = self.faults.ledger, self.faults.stages
-        begun: list[tuple[int, Job]] = []
-
-        def functions() -> Iterator[Callable[[], Any]]:
-            while not stages.is_crowded and (following := self._next_job()):
-                self._running += 1
-                begun.append(following)
-                yield following[1].run_or_fail
-
-        with closing(in_copies(functions(), self.faults.processes)) as results:
-            for number, result in results:
-                part, job = begun[number]
-                self._running -= 1
-                self._spent_s[part] += job.finish(result)
+        jobs = iter(lambda: None if stages.is_crowded else self._next_job(), None)
+        has_run = False
+        with closing(ledger.runner.run_in_copies(jobs, self.faults.processes)) as finished:
+            for _ in finished:
+                has_run = True
                 if ledger.is_stopped:
                     return False
-        return bool(begun) or stages.is_crowded
+        return has_run or stages.is_crowded
 
-    def _next_job(self) -> tuple[int, Job] | None:
-        """Return the next job with the number of its part; None if there is none now."""
-        sources = (lambda: next(self._fault_jobs, None), self.specs.next_job)
-        while self._has_time() or not (self.faults.prepared or self.specs.samples):
+    def _next_job(self) -> Job | None:
+        """Return the next job; None if there is none now."""
+        ledger = self.faults.ledger
+        sources = (lambda: next(self._fault_jobs), self.specs.next_job)
+        while not (ledger.runner.is_late() and (self.faults.prepared or self.specs.samples)):
             if confirmation := self.specs.next_confirmation():
-                return 1, confirmation
-            if len(self.faults.ledger.tried) + self._running >= self.runs_max:
+                return self._counted(1, confirmation)
+            if len(ledger.tried) + self._running >= self.runs_max:
                 return None
             for part in sorted((0, 1), key=self._spent_s.__getitem__):
                 if (job := sources[part]()) is not None:
@@ -157,17 +144,33 @@ class _Campaign:
             else:
                 return None
             if self.on_total and not self.faults.waiting:
-                self.on_total(self.faults.ledger.planned.total())
+                self.on_total(ledger.planned.total())
                 self.on_total = None
             if isinstance(job, Job):
                 self._spent_s[part] += _COPY_S
-                return part, job
+                return self._counted(part, job)
             self._spent_s[part] += job
             if self.faults.stages.is_crowded:
                 return None
         return None
 
-    def result(self, *, complete: bool) -> Perturbation:
+    def _counted(self, part: int, job: Job) -> Job:
+        """Return a job whose virtual time, which its ``finish`` returns, counts for a part."""
+
+        def run() -> Any:
+            try:
+                return job.run()
+            except (InvalidScenario, ProgramError) as problem:  # the other jobs can still be done
+                return Death(f"has failed: {problem}")
+
+        def finish(result: Any) -> None:
+            self._running -= 1
+            self._spent_s[part] += job.finish(result)
+
+        self._running += 1
+        return Job(job.name, run, finish)
+
+    def result(self) -> Perturbation:
         """Return the result so far."""
         faults, ledger = self.faults, self.faults.ledger
         unreached = tuple(workload.scenario.name for workload in faults.waiting)
@@ -176,8 +179,8 @@ class _Campaign:
             faults.stages.name,
             {pattern: ledger.planned[pattern] for pattern in faults.patterns},
             tuple(sorted(ledger.findings, key=lambda finding: (-finding.count, finding.kind))),
-            tuple(ledger.lost),
-            complete,
+            (*ledger.lost, *ledger.runner.cut_off),
+            not ledger.runner.interrupted,
             ledger.planned.total() - len(ledger.tried),
             tuple(dict.fromkeys(prepared.workload.scenario.name for prepared in faults.prepared)),
             (*ledger.skipped, *[no_time] * bool(unreached)),
@@ -197,13 +200,15 @@ class _Campaign:
             key: text for key, text in coverage.untested.items() if not key.startswith("fault ")
         }
         name, idle = faults.stages.name, coverage.idle
-        untested |= {
-            title: f"{title} was not tested: {name} wrote nothing in it" for title in faults.idle
-        }
+        untested |= {title: f"{title} was not tested: {why}" for title, why in faults.idle.items()}
         perturbed = [prepared for prepared in faults.prepared if prepared.workload.since_s < inf]
         has_changed = ledger.planned[PATTERN] and coverage.runs
-        if faults.idle and len(faults.idle) == len(perturbed) and not has_changed:
-            idle = _IDLE.format(name)
+        if self.specs.samples and not faults.prepared:
+            idle = "no sample comes up even without faults, so no fault was run"
+        elif faults.idle and len(faults.idle) == len(perturbed) and not has_changed:
+            idle = _IDLE.format(name) if not faults.writes else _UNCHANGED
+        elif ledger.skipped and not (ledger.planned.total() or faults.waiting):
+            idle = "no plan was run, because no workload could be tested"
         elif not (ledger.planned.total() or faults.waiting):
             idle = f"no plan was run, because {name} did nothing at which the patterns could aim"
         limits = (*faults.limits, *coverage.limits)

@@ -7,7 +7,6 @@ from contextlib import nullcontext
 from hashlib import sha256
 from math import inf
 from pathlib import Path
-from time import monotonic  # noqa: TID251 - how long the command takes, which no run sees
 from typing import Any, Final, Protocol
 
 import attrs
@@ -29,6 +28,7 @@ from kactors.scenario.replay import replay_source
 from kactors.scenario.report import draw
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.scenario import Scenario
+from kactors.search.runner import Runner
 
 _STAND_INS: Final = "stand_ins_template.py"
 _NAMED_MAX: Final = 30
@@ -91,43 +91,43 @@ class SavedCampaign:
 def run_campaign(
     target: Target,
     folder: ReplayFolder,
-    say: Callable[[str], None],
+    runner: Runner,
     *,
     seed: int = 0,
-    budget_s: float = inf,
-    resume: Path | None = None,
+    cpu_budget_s: float = inf,
     **options: Any,
 ) -> SavedCampaign:
     """Run a campaign, and save each finding as soon as it is made.
 
     Args:
-        say: called with each line of progress.
-        resume: the file in which finished runs are recorded.
+        runner: has the limit on real time, the display, and the file of ``--resume``.
         options: further arguments of `perturb`.
 
     Raises:
         UnknownWorkload: ``target.workload`` matches nothing.
         ScenarioError: the target cannot be tested; see `perturb`.
     """
-    deadline = monotonic() + budget_s
-    samples = _samples_of(target) if target.samples else None
+    runner.limit(cpu_s=cpu_budget_s)
+    say, resume = runner.display.say, runner.resume
     tested: Scenario | Sequence[Workload]
-    if samples is not None:
-        tested, files = samples.workloads(), samples.loaded
-        name = samples.installation.program().name
-        for note in samples.installation.notes:
-            say(f"note: {note}")
-    else:
-        tested, name, files = _scenario_of(target)
+    with runner.enforced():  # helm runs here, and an operator that creates its CRDs
+        samples = _samples_of(target) if target.samples else None
+        if samples is not None:
+            tested, files = samples.workloads(), samples.loaded
+            name = samples.installation.program().name
+            for note in samples.installation.notes:
+                say(f"note: {note}")
+        else:
+            tested, name, files = _scenario_of(target)
     first = next(iter(files.values()))
-    saver, progress = _Saver(files, folder, say), _Progress(first.scenario.name, deadline, say)
+    saver, progress = _Saver(files, folder, say), _Progress(first.scenario.name, runner)
     with nullcontext() if samples else located(first.path, first.source):
         result = perturb(
             tested,
             name,
             seed=seed,
             progress=progress.after_plan,
-            budget_s=deadline - monotonic(),
+            runner=runner,
             on_found=saver.save_at_once,
             on_note=say,
             on_tried=progress.after_change,
@@ -136,7 +136,12 @@ def run_campaign(
             **options,
         )
     names = samples.names if samples else []
-    if target.workload and not any(text in name for text in target.workload for name in names):
+    is_listed = not (runner.out_of_time or runner.interrupted)
+    if (
+        is_listed
+        and target.workload
+        and not any(text in name for text in target.workload for name in names)
+    ):
         more = ", ..." * (len(names) > _NAMED_MAX)
         raise UnknownWorkload(f"--workload matches none of {', '.join(names[:_NAMED_MAX])}{more}")
     return SavedCampaign(
@@ -171,6 +176,14 @@ def _scenario_of(target: Target) -> tuple[Scenario, str, dict[str, LoadedScenari
     if target.program is not None:
         tested = attrs.evolve(tested, programs=(*tested.programs, target.program))
         name = tested.programs[-1].name
+    # A replay file has to spell out a changed program, which it cannot do for every function.
+    programs = tuple(
+        attrs.evolve(one, must_pause=True)
+        if one.name == name and isinstance(one.program, str)
+        else one
+        for one in tested.programs
+    )
+    tested = attrs.evolve(tested, programs=programs)
     if target.kubernetes:
         topology = attrs.evolve(tested.topology, kubernetes=target.kubernetes)
         tested = attrs.evolve(tested, topology=topology)
@@ -202,9 +215,7 @@ class _Progress:
     """
 
     first: str
-    deadline: float
-    say: Callable[[str], None]
-    began: float = attrs.Factory(monotonic)
+    runner: Runner
     total: int = 0
 
     def set_total(self, total: int) -> None:
@@ -213,20 +224,19 @@ class _Progress:
 
     def _position(self, done: int) -> str:
         """Return the number of a plan, the total, and the time left, as far as they are known."""
-        now = monotonic()
-        left_s = self.deadline - now
+        left_s = self.runner.left_s
         if done <= self.total:
-            left_s = min((now - self.began) / done * (self.total - done), left_s)
+            left_s = min(self.runner.wall_s / done * (self.total - done), left_s)
         left = f"{left_s:.0f} s" if left_s < 120 else f"{left_s / 60:.0f} min"
         count = f"{done} of {self.total}" if done <= self.total else str(done)
         return f"{count} ({left} left)" if 0 < left_s < inf else count
 
     def after_change(self, number: int, tried: Tried) -> None:
         """Announce a change of a spec."""
-        self.say(f"{self._position(number)}: {tried.workload}: {tried.text}")
+        self.runner.display.say(f"{self._position(number)}: {tried.workload}: {tried.text}")
 
     def after_plan(
-        self, number: int, _known: int, perturbed: Perturbed, result: Outcome | Death
+        self, number: int, known: int, perturbed: Perturbed, result: Outcome | Death
     ) -> None:
         """Announce a run with faults."""
         if isinstance(result, Death):
@@ -236,7 +246,8 @@ class _Progress:
             if not (result.signature or result.coverage.faults_started):
                 verdict = "its fault never started"
             workload = "" if name == self.first else f"{name}: "
-        self.say(f"{self._position(number)}: {workload}{perturbed.text}: {verdict}")
+        self.total = self.total and known
+        self.runner.display.say(f"{self._position(number)}: {workload}{perturbed.text}: {verdict}")
 
 
 @attrs.define

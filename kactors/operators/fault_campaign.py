@@ -4,7 +4,7 @@ from collections import deque
 from collections.abc import Callable, Collection, Iterator
 from functools import partial
 from math import inf
-from typing import Final
+from typing import Final, NamedTuple
 
 import attrs
 
@@ -20,8 +20,8 @@ from kactors.operators.diagnosis import (
     may_still_come,
     waits_at_end,
 )
-from kactors.operators.findings import Found, Tried, evidence_of
-from kactors.operators.ledger import Job, Ledger
+from kactors.operators.findings import Found, Sighting, Tried, evidence_of
+from kactors.operators.ledger import Ledger
 from kactors.operators.moments import Rank
 from kactors.operators.observation import Observed
 from kactors.operators.plans import Perturbed, Planner
@@ -31,8 +31,9 @@ from kactors.operators.workloads import Workload
 from kactors.scenario.oracles.end_state import References, SameEnd
 from kactors.scenario.runner.end_state import EndState
 from kactors.scenario.scenario import Scenario
-from kactors.scenario.script.etcd_steps import AnyStep
+from kactors.scenario.script.steps import Patch
 from kactors.search.delta_debugging import ddmin
+from kactors.search.runner import Job
 
 _WITHOUT_FAULTS: Final = Perturbed("none", "without faults", FaultPlan())
 _CANNOT_START: Final = " ends at every start"
@@ -48,6 +49,25 @@ class Prepared:
     ends: list[EndState | None]
     plans: list[Perturbed] = attrs.Factory(list)
 
+    @property
+    def effects(self) -> set[tuple[str, str, str]]:
+        """What happens to which kinds of objects; for the component's writes, to which objects."""
+        events = (e for e in self.trial.observed.events if e.at_s >= self.workload.since_s)
+        return {
+            (event.effect, event.resource, event.family if event.write else "")
+            for event in events
+            if event.write or event.effect != "changed"
+        }
+
+
+class _Planned(NamedTuple):
+    """A plan with its place among those of its rank and workload, and the workload's number."""
+
+    place: int
+    number: int
+    prepared: Prepared
+    plan: Perturbed
+
 
 @attrs.define
 class FaultCampaign:
@@ -57,7 +77,8 @@ class FaultCampaign:
         waiting: the workloads that have not run without faults yet.
         on_prepared: `SpecCampaign.add`, which gets each workload with its run without faults.
         limits: the limits that the runs without faults have met.
-        idle: the workloads in which the user's controller or program wrote nothing.
+        idle: the workloads whose steps have had no effect, each with a sentence about that.
+        writes: the number of the component's writes in all workloads.
     """
 
     stages: Stages
@@ -68,44 +89,63 @@ class FaultCampaign:
     on_prepared: Callable[..., bool]
     prepared: list[Prepared] = attrs.Factory(list)
     limits: list[str] = attrs.Factory(list)
-    idle: list[str] = attrs.Factory(list)
+    idle: dict[str, str] = attrs.Factory(dict)
+    writes: int = 0
     _origins: list[tuple[Found, Prepared]] = attrs.Factory(list)
 
-    def jobs(self) -> Iterator[Job | float]:
+    def jobs(self) -> Iterator[Job | float | None]:
         """Yield all plans by rank; a workload runs without faults when its first plan is due.
 
-        A number stands for work that is already done, in virtual seconds.
+        A number stands for work that is already done, in virtual seconds. None means that there is
+        nothing to do until another workload waits.
         """
-        while self.waiting:
-            prepared = self._prepare(self.waiting.popleft())
-            yield prepared.trial.outcome.timeline.phases["end"] if prepared else 0.0
-            for plan in prepared.plans if prepared else ():
-                if prepared and not plan.rank:
-                    yield self._job(prepared, plan)
-        for rank in tuple(Rank)[1:]:
-            # Each workload's next plan comes before any workload's next but one.
-            ranked = [
-                (position, number, prepared, plan)
-                for number, prepared in enumerate(self.prepared)
-                for position, plan in enumerate(p for p in prepared.plans if p.rank == rank)
-            ]
-            starts = [
-                (p.workload.scenario.setup, p.workload.scenario.workload) for p in self.prepared
-            ]
-            if len({starts.index(start) for start in starts}) > self.stages.size:
-                ranked.sort(key=lambda entry: entry[1])  # changing clusters would cost too much
-            else:
-                ranked.sort(key=lambda entry: entry[:2])
-            yield from (self._job(prepared, plan) for _, _, prepared, plan in ranked)
-        for single in tuple(self.prepared) if "leaders" in self.patterns else ():
-            if double := _with_second_replica(single, self.stages.name):
-                prepared = self._prepare(double, replicas=True)
+        later: list[_Planned] = []
+        singles: deque[Prepared] = deque()
+        while True:
+            if self.waiting:
+                prepared = self._prepare_next()
+                yield prepared.trial.outcome.timeline.phases["end"] if prepared else 0.0
+                if prepared:
+                    yield from (self._job(prepared, p) for p in prepared.plans if not p.rank)
+                    later = self._in_order([*later, *self._later_plans(prepared)])
+                    singles.append(prepared)
+            elif later:
+                planned = later.pop()
+                yield self._job(planned.prepared, planned.plan)
+            elif singles and "leaders" in self.patterns:
+                double = _with_second_replica(singles.popleft(), self.stages.name)
+                prepared = self._prepare(double, replicas=True) if double else None
                 yield 0.0
-                yield from (
-                    (self._job(prepared, plan) for plan in prepared.plans) if prepared else ()
-                )
+                yield from (self._job(prepared, p) for p in prepared.plans) if prepared else ()
+            else:
+                yield None
+
+    def _later_plans(self, prepared: Prepared) -> Iterator[_Planned]:
+        for rank in tuple(Rank)[1:]:
+            for place, plan in enumerate(p for p in prepared.plans if p.rank == rank):
+                yield _Planned(place, self.prepared.index(prepared), prepared, plan)
+
+    def _in_order(self, plans: list[_Planned]) -> list[_Planned]:
+        """Return plans with the next one last."""
+        starts = [(p.workload.scenario.setup, p.workload.scenario.workload) for p in self.prepared]
+        # Each workload's next plan comes before any workload's next but one, unless changing
+        # clusters would cost too much.
+        takes_turns = len({starts.index(start) for start in starts}) <= self.stages.size
+        return sorted(
+            plans,
+            key=lambda one: (one.plan.rank, one.place * takes_turns, one.number, one.place),
+            reverse=True,
+        )
 
     # -- runs without faults ---------------------------------------------------------------------
+
+    def _prepare_next(self) -> Prepared | None:
+        workload = self.waiting.popleft()
+        try:
+            return self._prepare(workload)
+        except KeyboardInterrupt:  # also a limit, so that it is named as not reached
+            self.waiting.appendleft(workload)
+            raise
 
     def _prepare(self, workload: Workload, *, replicas: bool = False) -> Prepared | None:
         """Run a workload without faults, and derive its plans; return None if it fails."""
@@ -117,12 +157,15 @@ class FaultCampaign:
         if trial.outcome.violations:
             self._note_failure(prepared, _WITHOUT_FAULTS, _explained(trial))
             return None
-        if workload.since_s < inf and (step := _unanswered_step(scenario, observed)):
+        if workload.since_s < inf and (missing := _held_up_work(workload, observed)):
             self._warn(scenario.name, trial)
             ledger.skip(
-                f"{scenario.name} was not tested: {name} writes nothing after the step at "
-                f"{step.at_s:g} s, probably because it waits for a simulated container"
+                f"{scenario.name} was not tested: {name} {missing}, probably because it waits for "
+                "a simulated container"
             )
+            return None
+        if workload.is_variant and prepared.effects in (one.effects for one in self.prepared):
+            ledger.on_note(f"{scenario.name}: {name} does nothing new in it")
             return None
         component = component_of(scenario, name)
         earlier = [plan for other in self.prepared for plan in other.plans if not plan.rank]
@@ -136,8 +179,9 @@ class FaultCampaign:
             ledger.on_note(f"{scenario.name}: {writes} writes, {len(prepared.plans)} plans")
         self._warn(scenario.name, trial)
         self.limits += trial.outcome.coverage.limits
-        if workload.since_s < inf and not writes and component.sort != "built-in":
-            self.idle.append(scenario.name)  # kube-proxy, for one, rightly never writes
+        self.writes += writes
+        if workload.since_s < inf and component.sort != "built-in":  # kube-proxy never writes
+            self._note_if_idle(prepared, writes)
         if observed.streams_lists and not (observed.reads_caches or self.prepared):
             ledger.on_note(f"note: {name} {_NO_OLD_CACHES}")
         self.prepared.append(prepared)
@@ -146,6 +190,20 @@ class FaultCampaign:
             self.waiting.extendleft(reversed(list(workload.further(observed))))
         self.on_prepared(workload, observed)
         return prepared
+
+    def _note_if_idle(self, prepared: Prepared, writes: int) -> None:
+        scenario, name = prepared.workload.scenario, self.stages.name
+        patched = {step.name for step in scenario.script if isinstance(step, Patch)}
+        is_derived = scenario.setup and all(isinstance(step, Patch) for step in scenario.script)
+        others = (
+            event
+            for _, event in prepared.trial.observed.writes
+            if not (event.is_custom and event.family in patched)
+        )
+        if not writes:
+            self.idle[scenario.name] = f"{name} wrote nothing in it"
+        elif is_derived and not any(event.at_s >= prepared.workload.since_s for event in others):
+            self.idle[scenario.name] = f"{name} changed nothing in it but the resource itself"
 
     def _warn(self, workload_name: str, trial: Trial) -> None:
         """Say once what is wrong in a run without faults; no comparison with it can show that."""
@@ -169,7 +227,9 @@ class FaultCampaign:
         ledger.on_note(f"{name}: running without faults")
         # Operators nearly always need the varied runs, and each concurrent run would make its own.
         run = partial(run_reference, self.stages, processes=1 if self.prepared else self.processes)
+        ledger.runner.begin(title := f"{name} without faults")
         reference = best_reference(workload, run, ledger.warn)
+        ledger.runner.end(title)
         trial, problem = reference.trial, reference.problem
         if trial and not problem:
             if replicas and len({write.host for write, _ in trial.observed.writes}) > 1:
@@ -232,7 +292,8 @@ class FaultCampaign:
             if finding.shares_setting(scenario, perturbed.pattern)
         )
         shortcuts = Shortcuts(prepared.trial.waypoints, perturbed.chaos_s, known)
-        return Job(partial(self._run_trial, prepared, perturbed, shortcuts), finish)
+        run = partial(self._run_trial, prepared, perturbed, shortcuts)
+        return Job(f"{scenario.name} ({perturbed.text})", run, finish)
 
     def _unless_held_up(self, prepared: Prepared, perturbed: Perturbed, trial: Trial) -> Trial:
         """Return a run without its violation, if that is only work that may still come."""
@@ -268,14 +329,17 @@ class FaultCampaign:
     def _note_failure(self, prepared: Prepared, perturbed: Perturbed, trial: Trial) -> None:
         findings = self.ledger.findings
         evidence = evidence_of(perturbed, trial, prepared.trial.observed)
-        finding = Found(perturbed, trial.outcome, 1, evidence, self.ledger.spent_cpu_s)
+        name, signature = prepared.workload.scenario.name, f"{trial.outcome.signature}:"
+        seen = {Sighting.of(name, perturbed.pattern, signature, evidence.subject, evidence.field)}
+        cpu_s = self.ledger.spent_cpu_s
+        finding = Found(perturbed, trial.outcome, 1, evidence, cpu_s, sightings=frozenset(seen))
         index = next((n for n, other in enumerate(findings) if other.is_same_bug(finding)), None)
         if index is None:
             findings.append(finding)
             self._origins.append((finding, prepared))
             self.ledger.on_found(finding)
             return
-        first, name = findings[index], prepared.workload.scenario.name
+        first = findings[index]
         is_here = first.outcome.scenario.name == name
         # The example is the simplest of its workload, whichever run has ended first.
         plans = [_WITHOUT_FAULTS, *prepared.plans]
@@ -288,30 +352,27 @@ class FaultCampaign:
             ),
         )
         also = first.also if is_here else tuple(dict.fromkeys((*first.also, name)))
-        findings[index] = attrs.evolve(example, count=first.count + 1, cpu_s=first.cpu_s, also=also)
+        findings[index] = attrs.evolve(
+            example,
+            count=first.count + 1,
+            cpu_s=first.cpu_s,
+            also=also,
+            sightings=first.sightings | seen,
+        )
 
-    def shrink(self, has_time: Callable[[], bool]) -> None:
+    def shrink(self) -> None:
         """Leave out the faults that findings do not need."""
         for index, finding in enumerate(self.ledger.findings):
             origins = (origin for first, origin in self._origins if first.is_same_bug(finding))
-            if len(finding.perturbed.plan) > 1 and has_time():
+            if len(finding.perturbed.plan) > 1 and not self.ledger.runner.is_late():
                 prepared = next(origins)
                 self.stages.of(prepared.workload.scenario)
-                ddmin(
-                    finding.perturbed.plan.faults,
-                    partial(self._fails_with, index, prepared, has_time),
-                )
+                ddmin(finding.perturbed.plan.faults, partial(self._fails_with, index, prepared))
                 self.stages.trim()
 
-    def _fails_with(
-        self,
-        index: int,
-        prepared: Prepared,
-        has_time: Callable[[], bool],
-        faults: tuple[Fault, ...],
-    ) -> bool:
+    def _fails_with(self, index: int, prepared: Prepared, faults: tuple[Fault, ...]) -> bool:
         finding = self.ledger.findings[index]
-        if not (faults and has_time()):
+        if not faults or self.ledger.runner.is_late():
             return False
         perturbed = attrs.evolve(finding.perturbed, plan=FaultPlan(faults))
         trial = in_copy(partial(self._run_trial, prepared, perturbed))
@@ -324,15 +385,22 @@ class FaultCampaign:
         return smaller.kind == finding.kind
 
 
-def _unanswered_step(scenario: Scenario, observed: Observed) -> AnyStep | None:
-    """Return a last step that an operator ignores while it waits for simulated containers.
+def _held_up_work(workload: Workload, observed: Observed) -> str:
+    """Return what an operator leaves undone while it waits for simulated containers, if anything.
 
     Such a run is no standard for others: one with a fault may get further, and would differ.
     """
-    last = max(scenario.script, key=lambda step: step.at_s, default=None)
-    times = [write.at_s for write, _ in observed.writes]
-    is_stuck = last and waits_at_end(observed) and times and max(times) < last.at_s
-    return last if is_stuck else None
+    last_s = max((step.at_s for step in workload.scenario.script), default=-inf)
+    if not (waits_at_end(observed) and observed.writes):
+        return ""
+    if all(write.at_s < last_s for write, _ in observed.writes):
+        return f"writes nothing after the step at {last_s:g} s"
+    # Another operator may run the pods, so other custom resources count, too.
+    has_arrived = any(
+        event.resource in workload.affects or (event.is_custom and "spec" in str(event.fields))
+        for _, event in observed.writes
+    )
+    return "does not pass the change on to its pods" * bool(workload.affects and not has_arrived)
 
 
 def _explained(trial: Trial) -> Trial:

@@ -4,7 +4,7 @@ import json
 import re
 from collections.abc import Sequence
 from fnmatch import fnmatchcase
-from typing import Final
+from typing import Final, NamedTuple
 
 import attrs
 
@@ -45,6 +45,23 @@ class Evidence:
     damage: frozenset[tuple[str, str]] = frozenset()
 
 
+class Sighting(NamedTuple):
+    """A place where a finding has shown, by which another campaign can recognize it.
+
+    Attributes:
+        damage: the violation with its object and field, without numbers.
+    """
+
+    workload: str
+    pattern: str
+    damage: str
+
+    @classmethod
+    def of(cls, workload: str, pattern: str, *damage: str) -> "Sighting":
+        """Return a sighting from the parts of its damage."""
+        return cls(workload, pattern, re.sub(r"\d+", "0", " ".join(filter(None, damage))))
+
+
 @attrs.frozen
 class Found:
     """A violation, with the plans that cause it.
@@ -55,6 +72,8 @@ class Found:
         count: the number of equal findings.
         cpu_s: the CPU time until the first of them had failed.
         also: the other workloads that show it, or the other changes of the spec with their effects.
+        sightings: those of all its runs.
+        is_known, is_accepted: whether the baseline has it, and whether ``--accept`` names it.
     """
 
     perturbed: Perturbed
@@ -63,6 +82,14 @@ class Found:
     evidence: Evidence = Evidence()
     cpu_s: float = 0.0
     also: tuple[str, ...] = ()
+    sightings: frozenset[Sighting] = frozenset()
+    is_known: bool = False
+    is_accepted: bool = False
+
+    @property
+    def fails(self) -> bool:
+        """True if it makes the verdict ``violated``."""
+        return not (self.is_known or self.is_accepted)
 
     @property
     def kind(self) -> tuple[str, str, str]:
@@ -126,6 +153,7 @@ class Perturbation:
         tried: the workload, the text and the result of each plan that was run.
         stand_ins: Python source for stand-ins that would answer the operator's calls; may be empty.
         cpu_s: the CPU time of all processes.
+        accepted_warnings: the warnings that the verdict leaves out.
     """
 
     component: str
@@ -142,6 +170,12 @@ class Perturbation:
     tried: tuple[Tried, ...] = ()
     stand_ins: str = ""
     cpu_s: float = 0.0
+    accepted_warnings: tuple[str, ...] = ()
+
+    @property
+    def is_exhaustive(self) -> bool:
+        """True if every plan of every workload was run."""
+        return self.complete and not (self.untried or self.unreached or self.lost)
 
     @property
     def runs(self) -> int:
@@ -158,11 +192,12 @@ class Perturbation:
         untried = [f"only {self.runs} of {total} plans were run"] if self.untried else []
         return judge(
             self.coverage,
-            violated=bool(self.found),
+            violated=any(finding.fails for finding in self.found),
             interrupted=not self.complete,
             lost=len(self.lost),
             warnings=(*untried, *self.lost, *self.skipped, *left_out, *self.warnings),
             strict=strict,
+            accepted=self.accepted_warnings,
         )
 
 

@@ -228,7 +228,9 @@ class Installation:
     def program(self, earlier: str = "", upgrade_at_s: float = 0.0) -> CustomProgram:
         """Return the program; for the arguments see `CustomProgram`."""
         if self._pod is None:
-            return CustomProgram(self._command, earlier=earlier, upgrade_at_s=upgrade_at_s)
+            return CustomProgram(
+                self._command, earlier=earlier, upgrade_at_s=upgrade_at_s, must_pause=True
+            )
         words = arguments_of(self._pod["spec"]["containers"][0], skips_shell=not self._root)
         arguments = "".join(f" {shlex.quote(word)}" for word in words)
         return CustomProgram(
@@ -239,6 +241,7 @@ class Installation:
             upgrade_at_s=upgrade_at_s,
             root=self._root,
             directory=self._directory,
+            must_pause=True,
         )
 
     def definition_of(self, obj: Object) -> Object | None:

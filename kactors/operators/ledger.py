@@ -1,58 +1,26 @@
 """The results of a campaign so far, and the file from which ``--resume`` continues it."""
 
 import json
-import os
 from collections import Counter
 from collections.abc import Callable, Sequence
-from math import inf
 from pathlib import Path
-from time import monotonic  # noqa: TID251 - the budget is real time, which no run sees
 from typing import Any, Final
 
 import attrs
 
-from kactors import platforms
 from kactors.evidence.verdict import Coverage
 from kactors.forks.forked_process import Death
 from kactors.node.runtime.access import SimulatedCall
 from kactors.operators.diagnosis import calls_text
 from kactors.operators.findings import Found, Tried
 from kactors.operators.plans import Perturbed
-from kactors.programs.errors import ProgramError
 from kactors.safe_output import append_line
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.runner.outcome import Outcome
+from kactors.search.limits import family_cpu_s
+from kactors.search.runner import Runner
 
 _FORMAT: Final = "kactors perturb 1"
-
-
-def cpu_s() -> float:
-    """Return the CPU time of this process and of all that it has started."""
-    # The programs of the clusters that are kept open are not among the finished children.
-    states, family = platforms.all_processes(), [os.getpid()]
-    for member in family:
-        family += (pid for pid, state in states.items() if state.parent == member)
-    running = sum(states[pid].cpu_seconds + states[pid].children_seconds for pid in family[1:])
-    return sum(os.times()[:4]) + running
-
-
-@attrs.frozen
-class Job:
-    """Work for a copy of the process.
-
-    Attributes:
-        finish: takes its result, or the `Death` of the copy; returns the virtual seconds spent.
-    """
-
-    run: Callable[[], Any]
-    finish: Callable[[Any], float]
-
-    def run_or_fail(self) -> Any:
-        """Run the job. If it cannot be done, the campaign loses this job and not all others."""
-        try:
-            return self.run()
-        except (InvalidScenario, ProgramError) as problem:
-            return Death(f"has failed: {problem}")
 
 
 class Checkpoint:
@@ -110,7 +78,7 @@ class Ledger:
     """Collects what a campaign has planned, tried and found; for the callbacks see `perturb`.
 
     Attributes:
-        deadline, cpu_budget_s: the real time and the CPU time after which no run may begin.
+        runner: has the limits, and knows how the campaign has ended.
         planned: the number of plans by pattern.
         skipped, lost, warnings: as in `Perturbation`.
         calls: the calls that simulated containers could not answer.
@@ -124,9 +92,8 @@ class Ledger:
     on_note: Callable[[str], None]
     on_tried: Callable[[int, Tried], None]
     checkpoint: Checkpoint
-    deadline: float = inf
-    cpu_budget_s: float = inf
-    began_cpu_s: float = attrs.Factory(cpu_s)
+    runner: Runner
+    began_cpu_s: float = attrs.Factory(family_cpu_s)
     planned: Counter[str] = attrs.Factory(Counter)
     tried: list[Tried] = attrs.Factory(list)
     findings: list[Found] = attrs.Factory(list)
@@ -140,13 +107,7 @@ class Ledger:
     @property
     def spent_cpu_s(self) -> float:
         """The CPU time of the campaign so far."""
-        return cpu_s() - self.began_cpu_s
-
-    @property
-    def left_s(self) -> float:
-        """The real time or the CPU time that is left, whichever is less."""
-        cpu_left_s = self.cpu_budget_s - self.spent_cpu_s if self.cpu_budget_s < inf else inf
-        return min(self.deadline - monotonic(), cpu_left_s)
+        return family_cpu_s() - self.began_cpu_s
 
     def cover(self, coverage: Coverage) -> None:
         """Add what a run has tested."""

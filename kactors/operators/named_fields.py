@@ -46,6 +46,14 @@ class FieldChange:
     path: FieldPath
     values: tuple[Any, ...]
 
+    @property
+    def affects(self) -> tuple[str, ...]:
+        """The resources at which such a change aims; empty if it may be any."""
+        pods = ("pods", "statefulsets", "deployments", "daemonsets", "jobs")
+        if self.name == "larger":
+            return ("persistentvolumeclaims", *pods)
+        return () if self.name in {"changed", "off-and-on", "on-off-and-on"} else pods
+
 
 def changes_of(resource: Object) -> list[FieldChange]:
     """Return the changes that users make to a resource, judging by the names of its fields."""

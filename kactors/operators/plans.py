@@ -307,7 +307,8 @@ class Planner:
             if event.write is None and 0 <= event.at_s - step_s <= _STEP_S and event.is_custom
         )
         for resource in (*wishes, "*"):
-            stale = StaleCaches(self.component.host, resource, start=start, end=end)
+            host = self.component.host
+            stale = StaleCaches(host, resource, start=start, end=end, after_restart=True)
             caches = "caches" if resource == "*" else f"a cache of {resource}"
             text = f"restarts at {restart_s} s, and reads {caches} from {when}"
             rank = ranks[resource == "*"]

@@ -16,6 +16,7 @@ from kactors.operators.provisions import progress_of
 from kactors.operators.stage import Stages, Trial
 from kactors.operators.workloads import Workload
 from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.oracles.busy_loops import BUSY_LOOP
 from kactors.scenario.oracles.end_state import VARIANTS
 from kactors.scenario.runner.end_state import EndState
 from kactors.search.signatures import is_covered_by
@@ -117,7 +118,7 @@ def _objection(workload: Workload, trial: Trial, component: str) -> str:
     # A sample that was accepted before may be denied when it is created again.
     denied = "liveness: step Apply" if 0 < workload.since_s < inf else ""
     has_panicked = is_covered_by(outcome.signature, "program: panics")
-    if outcome.signature not in {"", denied} and not has_panicked:
+    if outcome.signature not in {"", denied, BUSY_LOOP} and not has_panicked:
         text = f"{name} does not hold even without faults: {outcome.violations[0].text}"
         return text + causes(observed)
     if workload.needs_writes and not (observed.writes or outcome.violations):

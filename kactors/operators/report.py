@@ -36,6 +36,7 @@ def as_json(
         "seed": seed,
         "controller": result.component,
         **(judgement or result.judgement()).as_json(),
+        "accepted_warnings": list(result.accepted_warnings),
         "runs": result.runs,
         "plans": sum(result.plans.values()),
         "patterns": result.plans,
@@ -43,7 +44,7 @@ def as_json(
         "workloads": list(result.workloads),
         "skipped": list(result.skipped),
         "lost": list(result.lost),
-        "complete": result.complete and not (result.untried or result.unreached or result.lost),
+        "complete": result.is_exhaustive,
         "cpu_s": round(result.cpu_s, 1),
         "tried": dict(Counter(tried.pattern for tried in result.tried)),
         "stand_ins": result.stand_ins or None,
@@ -69,6 +70,9 @@ def _finding_json(finding: Found, file: Path | None) -> dict[str, Any]:
         "object": evidence.subject,
         "runs": finding.count,
         "also": list(finding.also),
+        "sightings": [sighting._asdict() for sighting in sorted(finding.sightings)],
+        "known": finding.is_known,
+        "accepted": finding.is_accepted,
         "faults": len(outcome.scenario.plan),
         "cpu_s": round(finding.cpu_s, 1),
         "file": None if file is None else str(file),
@@ -100,8 +104,7 @@ def _headline(result: Perturbation) -> str:
     runs = f"{result.runs} of {planned}" if result.untried else planned
     scope = f" in {len(result.workloads)} workloads" if len(result.workloads) > 1 else ""
     sorts = "faults or changes" if result.plans.get("spec") else "faults"
-    counts = counts or "it has written nothing"
-    return f"{result.component}: {runs} runs with {sorts}{scope} ({counts})"
+    return f"{result.component}: {runs} runs with {sorts}{scope}" + f" ({counts})" * bool(counts)
 
 
 def as_text(
@@ -113,11 +116,15 @@ def as_text(
     """Yield the lines of the report; ``stand_ins`` is the file with the stand-ins to fill in."""
     yield _headline(result)
     same_end = ": all ended in the same state as the run without faults"
+    same_end = ": all findings are known or accepted" if result.found else same_end
     yield f"  {judgement.headline}{same_end if judgement.verdict == 'held' else ''}"
     yield from judgement.warning_lines()
+    yield from (f"  accepted: {warning}" for warning in result.accepted_warnings)
     for finding, file in zip(result.found, files, strict=True):
         yield f"\n  {_title(finding)}"
-        for line in (finding.outcome.violations[0].text, *_details(finding, file)):
+        *details, command = _details(finding, file)
+        lines = (*details, _how_to_accept(finding)) if finding.fails else details[:1]
+        for line in (finding.outcome.violations[0].text, *lines, command):
             yield f"    {line}"
     if result.stand_ins:
         copy = f"a copy of {stand_ins}" if stand_ins else "this file"
@@ -129,7 +136,15 @@ def as_text(
 def _title(finding: Found) -> str:
     faults = len(finding.outcome.scenario.plan)
     runs = f"{finding.count} run{'s' * (finding.count != 1)}"
-    return f"{finding.outcome.signature}: {runs}, {faults} fault{'s' * (faults != 1)} needed"
+    standing = " (accepted)" if finding.is_accepted else " (known from the baseline)"
+    title = f"{finding.outcome.signature}: {runs}, {faults} fault{'s' * (faults != 1)} needed"
+    return title if finding.fails else title + standing
+
+
+def _how_to_accept(finding: Found) -> str:
+    name = finding.outcome.scenario.name
+    own = min(finding.sightings, key=lambda one: (not name.startswith(one.workload), one))
+    return f"To accept it: {shell_command('--accept', f'{own.workload}:{own.pattern}')}"
 
 
 def _details(finding: Found, file: Path | None) -> Iterator[str]:
@@ -220,8 +235,8 @@ def as_junit(result: Perturbation, files: Sequence[Path | None], judgement: Judg
     findings = [
         Case(
             finding.perturbed.text,
-            "failure",
-            finding.outcome.signature,
+            "failure" if finding.fails else "skipped",
+            finding.outcome.signature if finding.fails else _title(finding),
             "\n".join((finding.outcome.violations[0].text, *_details(finding, file))),
             classname=finding.outcome.scenario.name,
         )

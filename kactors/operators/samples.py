@@ -215,10 +215,8 @@ class Samples:
 
         def further(seen: Observed) -> list[Workload]:
             """Return the workloads that follow the creation."""
-            created = (event for _, event in seen.writes if event.effect == "created")
-            known = frozenset((event.resource, event.family) for event in created)
             wanted = filter(self._is_wanted, self._follow_up_workloads(sample, seen))
-            return [attrs.evolve(later, known=known) for later in wanted]
+            return [attrs.evolve(later, known=_created_in(seen)) for later in wanted]
 
         since_s = 0.0 if self._is_wanted(workload) else inf  # the others need its run in any case
         return Workload(
@@ -252,7 +250,9 @@ class Samples:
         schema = spec_schema(installation.definition_of(sample), stored["apiVersion"])
         companions = installation.with_named(sample)[:-1]
         resource = installation.resource_of(sample)
-        return Subject(sample, stored, companions, schema, resource, scenario, is_wanted)
+        return Subject(
+            sample, stored, companions, schema, resource, scenario, is_wanted, _created_in(seen)
+        )
 
     def _is_wanted(self, workload: Workload) -> bool:
         return not self.wanted or any(text in workload.scenario.name for text in self.wanted)
@@ -293,7 +293,7 @@ class Samples:
             words = [str(key) for key in change.path[1:] if key not in _FILLERS]
             name = f"{'.'.join(words)}-{change.name}"
             workload = self._workload(sample, name, f"gets other values of {field}", steps, gap_s)
-            yield attrs.evolve(workload, undoes=change.name in _UNDOING)
+            yield attrs.evolve(workload, undoes=change.name in _UNDOING, affects=change.affects)
 
     def _may_use_cert_manager(self) -> bool:
         """Return whether the operator has rights for cert-manager, which is not installed."""
@@ -376,6 +376,11 @@ class Samples:
         knobs = _KNOBS | ({_SKIPS_WEBHOOKS: True} if self.provisions.skips_webhooks else {})
         settings = f"knobs={knobs}{release}, detail={self.detail!r}"
         return f"masters=1, pools=({', '.join(pools)},), dns_replicas=1, {settings}"
+
+
+def _created_in(seen: Observed) -> frozenset[tuple[str, str]]:
+    created = (event for _, event in seen.writes if event.effect == "created")
+    return frozenset((event.resource, event.family) for event in created)
 
 
 def _gap_s(seen: Observed) -> int:

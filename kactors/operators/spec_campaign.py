@@ -1,6 +1,6 @@
 """The part of a campaign that changes the specs of samples, and confirms what it suspects."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import pairwise
 from math import ceil, inf
@@ -17,10 +17,11 @@ from kactors.forks.forked_process import Death, in_copy
 from kactors.node.runtime.access import SimulatedCall
 from kactors.operators.component import component_of
 from kactors.operators.diagnosis import is_held_up, unfinished_state
-from kactors.operators.findings import Found, Tried, evidence_of
-from kactors.operators.ledger import Job, Ledger
+from kactors.operators.findings import Found, Sighting, Tried, evidence_of
+from kactors.operators.ledger import Ledger
 from kactors.operators.logs import PANIC, readable, shape_of
 from kactors.operators.observation import Observed
+from kactors.operators.option_workloads import OptionWorkloads
 from kactors.operators.plans import Perturbed
 from kactors.operators.snapshots import Has, Snapshot
 from kactors.operators.spec_changes import SpecChange, spec_changes
@@ -38,6 +39,7 @@ from kactors.scenario.runner.run_environment import SHARED
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.script.steps import Apply
 from kactors.scenario.why.objects import thing
+from kactors.search.runner import Job
 
 PATTERN: Final = "spec"
 #: The time that an operator gets in the run that confirms a suspicion, besides that for its pods.
@@ -73,6 +75,8 @@ class _Sample:
 
     Attributes:
         settles: whether its pods become ready.
+        options: derives workloads with faults; None if the sample gets none.
+        unjudged: the changes that are only made to find such workloads.
         is_watched: whether its first copy has returned; None until that has begun.
     """
 
@@ -83,6 +87,8 @@ class _Sample:
     full: Scenario
     delay: float
     settles: bool
+    options: OptionWorkloads | None
+    unjudged: set[SpecChange]
     is_watched: bool | None = None
 
 
@@ -96,10 +102,16 @@ class _Batch:
 
 @attrs.define
 class SpecCampaign:
-    """Hands out the experiments of all samples, the most promising first."""
+    """Hands out the experiments of all samples, the most promising first.
+
+    Attributes:
+        on_workloads: gets the workloads with faults that follow from an experiment.
+    """
 
     stages: Stages
     ledger: Ledger
+    patterns: Collection[str]
+    on_workloads: Callable[[Iterable[Workload]], None]
     samples: list[_Sample] = attrs.Factory(list)
     #: The index of the finding for each rule and key; None while it is being confirmed.
     _confirmed: dict[tuple[str, str], int | None] = attrs.Factory(dict)
@@ -109,13 +121,10 @@ class SpecCampaign:
         if (subject := workload.subject(observed)) is None:
             return False
         sample = subject.sample
-        changes = [
-            change
-            for change in spec_changes(
-                subject.schema, subject.stored.get("spec") or {}, sample.get("spec") or {}
-            )
-            if subject.is_wanted(change.name)
-        ]
+        stored, written = (obj.get("spec") or {} for obj in (subject.stored, sample))
+        possible = spec_changes(subject.schema, stored, written)
+        is_wanted = subject.is_wanted if PATTERN in self.patterns else lambda _: False
+        changes = [change for change in possible if is_wanted(change.name)]
         full = subject.scenario("", (), creates=False)
         first_write_s = min((write.at_s for write, _ in observed.writes), default=0.0)
         reaction_s = ceil(first_write_s - min(step.at_s for step in workload.scenario.script))
@@ -147,14 +156,19 @@ class SpecCampaign:
         gone = {event.title for event in observed.events if event.effect == "deleted"}
         checks.plan(
             changes,
-            [title for title in owned if title not in gone and subject.is_wanted("deleted")],
+            [title for title in owned if title not in gone and is_wanted("deleted")],
         )
         self.ledger.planned[PATTERN] += len(checks.queue)
+        options, unjudged = None, []
+        if settles and set(self.patterns) != {PATTERN}:
+            options = OptionWorkloads(subject, steps, full.setup_s)
+            unjudged = [one for one in possible if one not in changes and options.is_candidate(one)]
+            checks.queue += (Probe("there and back", (one,), one.priority) for one in unjudged)
         if checks.queue:
             self.ledger.on_note(f"{name_of(sample)}: {len(checks.queue)} changes of its spec")
             delay = _LATER_SAMPLE * len(self.samples)
-            scenarios = (workload.scenario, full)
-            self.samples.append(_Sample(subject, checks, observed, *scenarios, delay, settles))
+            context = (workload.scenario, full, delay, settles, options, set(unjudged))
+            self.samples.append(_Sample(subject, checks, observed, *context))
         return bool(checks.queue)
 
     def next_confirmation(self) -> Job | None:
@@ -232,7 +246,12 @@ class SpecCampaign:
                 self._learn(sample, probe, [Reaction.from_json(fields) for fields in reactions])
             else:
                 sample.checks.queue.append(probe)
+        self._note_if_done(sample)
         return 0.0
+
+    def _note_if_done(self, sample: _Sample) -> None:
+        if sample.options and not sample.checks.queue:
+            self.on_workloads(sample.options.last())
 
     def _batch(self, sample: _Sample, probes: Sequence[Probe], stage: Stage) -> Job:
         checks, ledger = sample.checks, self.ledger
@@ -255,16 +274,24 @@ class SpecCampaign:
                 )
                 self._learn(sample, probe, reactions)
             checks.queue += probes[len(batch.reactions) :]
+            self._note_if_done(sample)
             seconds = sum(one.seconds for reactions in batch.reactions for one in reactions)
             return seconds + IDLE_S * bool(batch.watched)
 
         experiments = [checks.steps.experiment(probe) for probe in probes]
         # Half of the remaining time, so that its suspicions can still be confirmed.
-        deadline = monotonic() + ledger.left_s / 2
+        deadline = monotonic() + ledger.runner.left_s / 2
         run = partial(_run_experiments, stage, checks.baseline, experiments, deadline)
-        return Job(partial(run, watches=not sample.is_watched), finish)
+        name = f"the changes of the spec of {name_of(sample.subject.sample)}"
+        name += f", which began with {probes[0].name}," if probes else ""
+        return Job(name, partial(run, watches=not sample.is_watched), finish)
 
     def _learn(self, sample: _Sample, probe: Probe, reactions: Sequence[Reaction]) -> None:
+        if sample.options:
+            self.on_workloads(sample.options.after(probe, reactions))
+        if sample.unjudged.intersection(probe.changes):
+            sample.checks.baseline = sample.checks.baseline.after(reactions[0])
+            return
         sample.checks.learn(probe, reactions)
         if probe.is_planned:
             first, workload = reactions[0], f"{name_of(sample.subject.sample)}-{PATTERN}"
@@ -293,7 +320,12 @@ class SpecCampaign:
             known = (first.outcome.violations[0].text, *also)
             if suspicion.rule == "crashes" or not any(suspicion.text in line for line in known):
                 also = (*also, f"{suspicion.description}: {suspicion.text}")[:_ALSO_MAX]
-            self.ledger.findings[index] = attrs.evolve(first, count=first.count + 1, also=also)
+            self.ledger.findings[index] = attrs.evolve(
+                first,
+                count=first.count + 1,
+                also=also,
+                sightings=first.sightings | _sightings(sample, suspicion),
+            )
         return None
 
     def _confirmation(self, sample: _Sample, suspicion: Suspicion) -> Job:
@@ -323,7 +355,8 @@ class SpecCampaign:
                 self._note_finding(sample, suspicion, trial)
             return trial.outcome.timeline.phases["end"]
 
-        return Job(partial(self._stage(sample, creates=creates).run, scenario), finish)
+        run = partial(self._stage(sample, creates=creates).run, scenario)
+        return Job(scenario.name, run, finish)
 
     def _goals(self, suspicion: Suspicion, after_s: int, within_s: int) -> list[Goal]:
         """Return the goals that a correct operator meets."""
@@ -357,7 +390,8 @@ class SpecCampaign:
         signature = f"{PATTERN}: {_HEADLINES[suspicion.rule]}"
         violation = attrs.evolve(violation, signature=signature, text=text)
         outcome = attrs.evolve(trial.outcome, violations=(violation,))
-        finding = Found(perturbed, outcome, 1, evidence, self.ledger.spent_cpu_s)
+        cpu_s, sightings = self.ledger.spent_cpu_s, _sightings(sample, suspicion)
+        finding = Found(perturbed, outcome, 1, evidence, cpu_s, sightings=sightings)
         self._confirmed[suspicion.cause] = len(self.ledger.findings)
         self.ledger.findings.append(finding)
         self.ledger.on_found(finding)
@@ -367,6 +401,11 @@ class SpecCampaign:
         """Yield a sentence for each kind of change that could not be judged."""
         for sample in self.samples:
             name, checks = name_of(sample.subject.sample), sample.checks
+            if left := [one.name for one in checks.queue if sample.unjudged & set(one.changes)]:
+                yield (
+                    f"{name}: no time was left to see whether these changes need workloads with "
+                    f"faults: {listed(left, _NAMED_MAX)}"
+                )
             if fields := [edit.field for edit in checks.effects.without_effect()]:
                 names = listed(fields, _NAMED_MAX)
                 yield f"{name}: these fields had no effect on any object: {names}"
@@ -379,6 +418,16 @@ class SpecCampaign:
                 ]
                 if changes:
                     yield f"{name}: {reason}: {listed(changes, _NAMED_MAX)}"
+
+
+def _sightings(sample: _Sample, suspicion: Suspicion) -> frozenset[Sighting]:
+    """Return each wrong field of a suspicion; without any, the place of the crash or the change."""
+    probe, (rule, key) = suspicion.probe, suspicion.cause
+    change = "deleted" if probe.victim else probe.change.name
+    fields = [f"{wrong.fact.title} {wrong.fact.path}" for wrong in suspicion.wrongs]
+    places = fields or [key if rule == "crashes" else change]
+    workload = f"{name_of(sample.subject.sample)}-{change}"
+    return frozenset(Sighting.of(workload, PATTERN, f"{rule}:", place) for place in places)
 
 
 def _run_experiments(

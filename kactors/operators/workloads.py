@@ -32,6 +32,7 @@ class Subject:
         schema: the schema of its spec.
         resource: the name of its resource, as steps take it.
         is_wanted: returns whether a workload with a name is to be tested.
+        created: the resources and names of the objects that its creation brings.
     """
 
     sample: Object
@@ -41,6 +42,7 @@ class Subject:
     resource: str
     scenario: ScenarioMaker
     is_wanted: Callable[[str], bool]
+    created: frozenset[tuple[str, str]] = frozenset()
 
 
 @attrs.frozen
@@ -68,6 +70,8 @@ class Workload:
         undoes: whether a component that misses a step and the next one has nothing new to do.
         subject: derives the sample for the pattern ``spec`` from the run without faults.
         remedies: derives remedies from that run, if there was one, and the reason for its failure.
+        is_variant: whether it is only tested if the component does something new in it.
+        affects: the resources of which its steps should create or change one; empty for any.
     """
 
     scenario: Scenario
@@ -78,3 +82,5 @@ class Workload:
     undoes: bool = False
     subject: Callable[[Observed], Subject | None] = lambda _: None
     remedies: Callable[[Observed | None, str], Iterable[Remedy]] = lambda *_: ()
+    is_variant: bool = False
+    affects: tuple[str, ...] = ()

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from _thread import _local
+from collections.abc import Callable
+from contextvars import Context
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -26,3 +28,12 @@ class _Current(_local):
 
 
 current = _Current()
+
+
+def outside_of_programs(function: Callable[[], object]) -> None:
+    """Call a function with the real clock and files, from a handler that interrupts any code."""
+    thread, current.thread = current.thread, None
+    try:
+        Context().run(function)
+    finally:
+        current.thread = thread

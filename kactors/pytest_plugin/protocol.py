@@ -31,6 +31,7 @@ from kactors.pytest_plugin.runs import capture_separately, prepare_for_copies, r
 from kactors.pytest_plugin.saved_files import saved_files
 from kactors.pytest_plugin.search_settings import SearchSettings
 from kactors.pytest_plugin.verdicts import mark_reports
+from kactors.search.runner import Runner
 
 _SEEDS: Final = 20
 #: The number of seeds if only the time is limited.
@@ -169,15 +170,16 @@ class _MarkedTest:
         self._progress = progress
         self._interim = interim
         self._settings = settings = SearchSettings.of(item.config)
-        until = inf if settings.max_time_s is None else perf_counter() + settings.max_time_s
+        runner, is_limited = Runner(), settings.max_time_s is not None
+        runner.limit(inf if settings.max_time_s is None else settings.max_time_s)
         self._search = SeedSearch(
             self._run_in_copy,
+            runner,
             partial(reserved_cores, settings.jobs),
             progress,
             self._on_news,
             faults=settings.faults if options.storm is not None else (),
-            is_late=lambda: perf_counter() > until,
-            open_ended=until < inf and not settings.runs and not isinstance(options.seeds, tuple),
+            open_ended=is_limited and not settings.runs and not isinstance(options.seeds, tuple),
         )
 
     def prepare(self) -> None:

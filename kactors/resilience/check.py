@@ -8,6 +8,7 @@ import attrs
 from kactors.api.objects import Object, field
 from kactors.api.releases import DEFAULT_RELEASE, minor_of
 from kactors.cluster.topology import FAST
+from kactors.evidence.verdict import accepted_warnings
 from kactors.plain_text import listed
 from kactors.resilience.assumptions import Assumptions
 from kactors.resilience.events import ALL_EVENTS
@@ -183,12 +184,8 @@ class Check:
         warnings = dict.fromkeys(
             (*self.ignored, *intake.warnings, *self._untested(trial, findings), *unused)
         )
-        # A terminal wraps a warning, so a copied one has other white space.
-        parts = [" ".join(text.split()) for text in self.accept_warning]
-        accepted = [warning for warning in warnings if any(part in warning for part in parts)]
-        for part in parts:
-            if trial.is_complete and not any(part in warning for warning in accepted):
-                warnings[f"--accept-warning {part!r} matches no warning"] = None
+        accepted, unmatched = accepted_warnings(warnings, self.accept_warning)
+        warnings |= dict.fromkeys(unmatched if trial.is_complete else ())
         return Result(
             name=self.name,
             seed=self.seed,

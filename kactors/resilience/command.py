@@ -25,10 +25,9 @@ from kactors.safe_output import (
     NewFile,
     note_private,
     replace_files,
-    say,
     warn_unwritten,
     warns_unwritten,
-    write_json,
+    write_baseline,
     write_text,
 )
 from kactors.scenario.manifest_files import Source, chart_at, parse_source, read_source
@@ -155,16 +154,14 @@ def write_files(result: Result, options: Mapping[str, Any]) -> None:
         file: IO[str] | None = options[name]
         if file is not None:
             write_text(writer(result), file)
-    json_file, baseline = options["json_file"], options["baseline"]
-    renews = json_file and baseline and _is_same(baseline, Path(json_file.name))
-    if renews and result.interrupted:
-        warn_unwritten(baseline, _INCOMPLETE)
-    elif renews and not (result.trial.runs and result.trial.is_complete):
-        warn_unwritten(baseline, "not all events were run, so the earlier result is kept")
-    else:
-        write_json(result.as_json(), json_file)
-        if renews and result.judgement.verdict == "violated":
-            say(f"Note: this result has replaced {baseline}, so the next check will accept it.")
+    lack = "" if result.trial.runs and result.trial.is_complete else "not all events were run"
+    write_baseline(
+        result.as_json(),
+        options["json_file"],
+        options["baseline"],
+        lack="the check was interrupted" if result.interrupted else lack,
+        has_failed=result.judgement.verdict == "violated",
+    )
     if (folder := options["patches"]) and not result.given:
         warn_unwritten(folder, "the chart does not install")
     elif folder:
@@ -175,10 +172,6 @@ def write_files(result: Result, options: Mapping[str, Any]) -> None:
             _write_manifests(result, path, event_files(result.trial, path))
         else:
             warn_unwritten(path, "no event was run")
-
-
-def _is_same(path: Path, other: Path) -> bool:
-    return other.exists() and path.exists() and path.samefile(other)
 
 
 def _write_manifests(result: Result, option: Path, files: Mapping[Path, str]) -> None:

@@ -4,7 +4,6 @@ import os
 import signal
 from collections.abc import Iterator
 from contextlib import contextmanager
-from contextvars import Context
 from math import inf
 from threading import current_thread, main_thread  # noqa: TID251 - only it receives signals
 from time import monotonic  # noqa: TID251 - how long a search takes, which no run sees
@@ -54,6 +53,11 @@ class Limits:
         cpu_left_s = self.until_cpu_s - family_cpu_s() if self.until_cpu_s < inf else inf
         return min(self.until - monotonic(), cpu_left_s)
 
+    def limit(self, wall_s: float = inf, cpu_s: float = inf) -> None:
+        """Allow at most this real time and this CPU time from now on."""
+        self.until = min(self.until, monotonic() + wall_s)
+        self.until_cpu_s = min(self.until_cpu_s, family_cpu_s() + cpu_s)
+
     def is_late(self) -> bool:
         """Return whether a limit has passed."""
         return self.left_s < 0
@@ -79,8 +83,9 @@ class Limits:
             if is_over:
                 raise TimeUp
 
-        # In the context of a simulated program, the clock and the files would be simulated ones.
-        handler = signal.signal(signal.SIGALRM, lambda *_: Context().run(look))
+        from kactors.programs.current import outside_of_programs
+
+        handler = signal.signal(signal.SIGALRM, lambda *_: outside_of_programs(look))
         timer = signal.setitimer(signal.ITIMER_REAL, _LOOK_S)
         try:
             yield

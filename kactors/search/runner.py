@@ -136,8 +136,8 @@ class Runner(Limits):
         now = monotonic()
         self._longest_s = max(self._longest_s, now - self._under_way.pop(name, now))
 
-    def run_in_copies(self, jobs: Iterable[Job], processes: int) -> Generator[tuple[Job, Any]]:
-        """Run jobs concurrently; yield each with the result of its ``finish``.
+    def run_in_copies(self, jobs: Iterable[Job], processes: int) -> Generator[Job]:
+        """Run jobs concurrently; yield each when it is finished.
 
         A job is taken only when a process is free. Closing the iterator kills those that run.
         """
@@ -155,7 +155,8 @@ class Runner(Limits):
             for number, result in results:
                 job = begun.pop(number)
                 self.end(job.name)
-                yield job, job.finish(result)
+                job.finish(result)
+                yield job
 
     def group_size(self, runs: int, most: int) -> int:
         """Return the number of runs for each process, so that no core idles long at the end.

@@ -10,10 +10,10 @@ import pytest
 
 from kactors.cluster.clients import RIVAL_ANNOTATION
 from kactors.node.runtime.access import SimulatedCall
-from kactors.operators import perturb
+from kactors.operators import Workload, perturb
 from kactors.operators.component import Component
 from kactors.operators.diagnosis import awaits_replacement, lasting_error, may_still_come
-from kactors.operators.fault_campaign import _unanswered_step
+from kactors.operators.fault_campaign import _held_up_work
 from kactors.operators.observation import Effect, ObjectEvent, Observed, Written
 from kactors.operators.plans import Perturbed, Planner
 from kactors.operators.samples import Samples
@@ -144,9 +144,9 @@ def test_a_workload_whose_last_step_waits_for_a_database_is_no_standard() -> Non
     seen = Observed((early,), (), (), 0, reads_caches=True, log=())
     waiting = attrs.evolve(seen, calls=(SimulatedCall("db", 6379, ""),))
 
-    assert _unanswered_step(STEPS, waiting) == STEPS.script[-1]
-    assert _unanswered_step(STEPS, seen) is None
-    assert _unanswered_step(STEPS, attrs.evolve(waiting, events=(early, late))) is None
+    assert _held_up_work(Workload(STEPS), waiting).startswith("writes nothing after the step")
+    assert not _held_up_work(Workload(STEPS), seen)
+    assert not _held_up_work(Workload(STEPS), attrs.evolve(waiting, events=(early, late)))
 
 
 @pytest.mark.parametrize(

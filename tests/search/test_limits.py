@@ -37,6 +37,7 @@ def test_the_cpu_time_of_a_copy_counts_and_its_run_is_named(monkeypatch):
 
 
 def test_each_job_is_finished_with_its_own_result():
-    jobs = [Job(str(number), partial(pow, number, 2), str) for number in range(4)]
-    results = {job.name: result for job, result in Runner().run_in_copies(jobs, 2)}
-    assert results == {"0": "0", "1": "1", "2": "4", "3": "9"}
+    results = {}
+    jobs = [Job(str(n), partial(pow, n, 2), partial(results.__setitem__, n)) for n in range(4)]
+    assert len(list(Runner().run_in_copies(jobs, 2))) == 4
+    assert results == {0: 0, 1: 1, 2: 4, 3: 9}

@@ -16,18 +16,22 @@ import attrs
 
 from kactors.errors import KactorsError
 from kactors.evidence.verdict import Coverage
-from kactors.forks.forked_process import Copy, Death, in_copies, in_copy
+from kactors.forks.forked_process import Copy, Death, in_copy
 from kactors.operators.scripted import prepared
 from kactors.operators.scripted.records import Run
 from kactors.operators.scripted.schedule import Aim, Replay
 from kactors.search import Subject, items_of, shrink
+from kactors.search.limits import GRACE_S
+from kactors.search.runner import Job, Runner
 
 _SHRINKING_RUNS_MAX: Final = 60
 #: Lives of programs in one run that find their modules imported.
 _STOCKED: Final = 3
+#: After the time limit, a run may go on for this many times as long as that without faults took.
+_SLOWER: Final = 5
 
 
-class Runner(Protocol):
+class TestRun(Protocol):
     """Runs a user's test once. This uses up the cluster, so it is called in a copy."""
 
     def __call__(self, replay: Replay, *, aim: Aim, with_report: bool = False) -> Run:
@@ -55,23 +59,24 @@ class SeedSearch:
     """All runs of one test.
 
     Attributes:
+        runner: has the time limit; the first seed is begun in any case.
         cores: reserves the cores for concurrent runs, and gives their number.
         say: called with the progress, in the process that makes it.
         on_news: called in this process with the progress, and with each failure that is smaller
             than the one before. These are what is known if the search is interrupted.
         faults: the names of the only kinds of faults to inject; empty for all.
-        is_late: returns True once the time is over; the first seed is run in any case.
         open_ended: only the time is meant to end the search, so no seed is missed.
     """
 
+    test: TestRun
     runner: Runner
     cores: Callable[[], AbstractContextManager[int]]
     say: Callable[[str], None]
     on_news: Callable[[Run | str], None]
     aim: Aim = attrs.Factory(Aim)
     faults: tuple[str, ...] = ()
-    is_late: Callable[[], bool] = lambda: False
     open_ended: bool = False
+    _grace_s: float = GRACE_S
 
     def run(self, replay: Replay, *, with_report: bool = False) -> Run:
         """Make one run in a copy of this process.
@@ -79,13 +84,15 @@ class SeedSearch:
         Raises:
             KactorsError: the copy has died.
         """
-        run = partial(self.runner, replay, aim=self.aim, with_report=with_report)
+        run = partial(self.test, replay, aim=self.aim, with_report=with_report)
         return _alive(in_copy(run), replay)
 
     def run_without_faults(self, seed: int = 0) -> Run:
         """Run without random faults, to learn at which events faults can be aimed."""
         self.say("a run without faults")
+        began_s = self.runner.wall_s
         run = self.run(Replay(seed, ()))
+        self._grace_s += _SLOWER * (self.runner.wall_s - began_s)
         self.aim = run.facts.aim
         return run
 
@@ -100,7 +107,7 @@ class SeedSearch:
         """
         prepared.preload(faultless.modules)
         incoming, outgoing = Pipe(duplex=False)
-        copy = Copy(partial(self._search, seeds, faultless.private, outgoing))
+        copy = Copy(partial(self._search, seeds, faultless, outgoing))
         outgoing.close()
         try:
             while copy.pipe not in wait([incoming, copy.pipe]) or incoming.poll():
@@ -120,22 +127,19 @@ class SeedSearch:
             raise KactorsError(f"the process that runs the seeds {result.why}")
         return result
 
-    def _search(
-        self, seeds: Sequence[int], private: tuple[str, ...], news: Connection
-    ) -> SearchResult:
-        """See `search`; ``private`` are the modules that each program imports for itself."""
+    def _search(self, seeds: Sequence[int], faultless: Run, news: Connection) -> SearchResult:
         if "kactors.programs.patches" in sys.modules:
             from kactors.programs import patches
             from kactors.programs.module_space import stock
 
             patches.install()
-            stock(private, min(_STOCKED, len(seeds)))
+            stock(faultless.private, min(_STOCKED, len(seeds)))
 
         def say(text: str) -> None:
             news.send(text)
             self.say(text)
 
-        failure = self._first_failure(seeds, say)
+        failure = self._first_failure(seeds, faultless, say)
         if not failure.signature:
             return SearchResult(failure)
         news.send(failure)
@@ -143,33 +147,45 @@ class SeedSearch:
         say(f"seed {failure.replay.seed} fails; its report is written")
         return SearchResult(smallest, self.run(smallest.replay, with_report=True), tries)
 
-    def _first_failure(self, seeds: Sequence[int], say: Callable[[str], None]) -> Run:
+    def _first_failure(
+        self, seeds: Sequence[int], faultless: Run, say: Callable[[str], None]
+    ) -> Run:
         """Return the first run in the order of the seeds that fails or is skipped, or the last."""
-        runs: dict[int, Run] = {}
-        total = "" if self.open_ended else f" of {len(seeds)}"
+        runner, runs = self.runner, dict[int, Run]()
+        runner.wanted = None if self.open_ended else len(seeds)
         final: list[int] = []  # the numbers of the runs after which no further one is needed
 
-        def functions() -> Iterator[Callable[[], Run]]:
-            for number, seed in enumerate(seeds):
-                if final or (number and self.is_late()):
-                    return
-                yield partial(self.runner, Replay(seed, only=self.faults), aim=self.aim)
+        def finish(number: int, result: Run | Death) -> None:
+            run = runs[number] = _alive(result, Replay(seeds[number]))
+            say(f"{len(runs)}{f' of {runner.wanted}' if runner.wanted else ''} seeds")
+            final.extend([number] * bool(run.signature or run.ended))
 
-        with self.cores() as processes, closing(in_copies(functions(), processes)) as results:
-            for number, result in results:
-                run = runs[number] = _alive(result, Replay(seeds[number]))
-                say(f"{len(runs)}{total} seeds")
-                final += [number] * bool(run.signature or run.ended)
+        def jobs() -> Iterator[Job]:
+            for number, seed in enumerate(seeds):
+                runner.out_of_time = runner.is_late()
+                if final or (number and runner.out_of_time):
+                    return
+                run = partial(self.test, Replay(seed, only=self.faults), aim=self.aim)
+                yield Job(f"seed {seed}", run, partial(finish, number))
+
+        with (
+            self.cores() as processes,
+            runner.searching(self._grace_s),
+            closing(runner.run_in_copies(jobs(), processes)) as finished,
+        ):
+            for _ in finished:
                 if final and runs.keys() >= set(range(min(final))):  # else an earlier may fail
                     break
-        run = runs[min(final, default=max(runs))]
+        run = runs[min(final, default=max(runs))] if runs else faultless
         if run.signature:
             return run
-        coverage = reduce(Coverage.combined, (runs[n].facts.coverage for n in sorted(runs)))
-        if not final and len(runs) < len(seeds) and not self.open_ended:
-            limit = f"the time limit ended the search after {len(runs)} of {len(seeds)} runs"
-            coverage = attrs.evolve(coverage, limits=(*coverage.limits, limit))
-        if self.faults and not coverage.faults_started:
+        coverages = [runs[number].facts.coverage for number in sorted(runs)] or [Coverage(runs=0)]
+        coverage = reduce(Coverage.combined, coverages)
+        limits = (*coverage.limits, *(() if final else runner.unfinished(len(runs))))
+        coverage = attrs.evolve(coverage, limits=limits)
+        if runner.cut_off:
+            coverage = attrs.evolve(coverage, idle=runner.cut_off[0])
+        elif self.faults and not coverage.faults_started:
             coverage = attrs.evolve(coverage, idle="none of the selected faults has started")
         return attrs.evolve(run, facts=attrs.evolve(run.facts, coverage=coverage))
 
@@ -189,9 +205,10 @@ class SeedSearch:
                 news.send(run)
             return run
 
-        whole = again(failed.schedule)
-        if whole.signature == failed.signature:
-            shrink(_ShrunkTest(again), whole, runs=_SHRINKING_RUNS_MAX, is_late=self.is_late)
+        with self.runner.searching(self._grace_s):
+            if (whole := again(failed.schedule)).signature == failed.signature:
+                subject, is_late = _ShrunkTest(again), self.runner.is_late
+                shrink(subject, whole, runs=_SHRINKING_RUNS_MAX, is_late=is_late)
         return best, tries
 
 

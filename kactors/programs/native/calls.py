@@ -25,6 +25,7 @@ _BLOCKS: Final = 2
 _SPINS: Final = 3
 COMPUTES: Final = 0
 COMPUTES_FOR_EVER: Final = 1
+NEVER_RESTS: Final = 4
 
 
 @cache

@@ -37,9 +37,14 @@ class DeadlockError(SimulationError):
 
 
 class LivelockError(SimulationError):
-    """Tasks wake each other endlessly while virtual time does not advance."""
+    """Tasks wake each other endlessly while virtual time does not advance.
+
+    Attributes:
+        task, predicate: the last task, and the rest of a sentence about it.
+    """
 
     def __init__(self, at_ns: int, steps: int, task: str) -> None:
+        self.task, self.predicate = task, f"has taken {steps} steps without letting any time pass"
         super().__init__(
             f"{steps} steps were taken at {at_ns / 1e9:.9f} s and time does not move; the last was "
             f"of {task}\nLet its loop sleep, or raise `steps_at_one_instant_max`"
@@ -47,9 +52,11 @@ class LivelockError(SimulationError):
 
 
 class NeverAwaitsError(SimulationError):
-    """A task runs for too long without awaiting anything."""
+    """A task runs for too long without awaiting anything; see `LivelockError` for attributes."""
 
     def __init__(self, task: str, cpu_seconds: float, where: str) -> None:
+        self.task = task
+        self.predicate = f"has computed for {cpu_seconds:g} CPU seconds, last seen at {where}"
         super().__init__(
             f"{task} has run for {cpu_seconds:g} s of processor time without awaiting, last seen "
             f"at {where}\nLet it await something, or raise `step_seconds_max`"

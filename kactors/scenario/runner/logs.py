@@ -137,10 +137,14 @@ class Logs:
     Args:
         now_ns: returns the true time.
         redactor: knows the values that reports and the terminal must not show.
+
+    Attributes:
+        on_lines: called with the host of a program, and the lines that it has just printed.
     """
 
     def __init__(self, now_ns: Callable[[], int], redactor: Redactor | None = None) -> None:
         self.redactor = redactor or Redactor()
+        self.on_lines: list[Callable[[str, list[str]], None]] = []
         self._now_ns = now_ns
         self._sources: dict[tuple[str, str, str], SourceLog] = {}
         self._searches: dict[object, LogSearch] = {}
@@ -334,4 +338,6 @@ class _ProgramOutput(io.RawIOBase):
             elif rest:
                 self._unfinished[host] = rest
             self._logs.add(("", host, ""), lines)
+            for listener in self._logs.on_lines:
+                listener(host, lines)
         return len(data)

@@ -93,6 +93,11 @@ class Programs:
         """The number of times that the programs have ended by themselves."""
         return sum(len(member.program.exits) for member in self._members if member.program)
 
+    def process_of(self, name: str) -> Any:
+        """Return the latest process of a program; None if it has not started."""
+        programs = (member.program for member in self._members if member.custom.name == name)
+        return getattr(next(programs), "process", None)
+
     def look(self, scenario_s: float | None) -> None:
         """Start and upgrade programs, and update their files; called once in each second.
 
@@ -161,6 +166,8 @@ class Programs:
         member.program = self._cluster.run_program(
             command, name=custom.name, restart_after=custom.restart_after, **options
         )
+        if isinstance(command, str) and not is_python(command):
+            member.program.must_pause = custom.must_pause
 
     def _require_pod(self, custom: CustomProgram) -> Object:
         namespace, _, name = custom.pod.rpartition("/")

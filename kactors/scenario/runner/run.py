@@ -220,7 +220,7 @@ def without_faults(
         with prepare(faultless, seed + SHARED * variant, options) as environment:
             environment.come_up()
             resume(environment, faultless, environment.seed)
-        (recorder,) = environment.oracles
+        recorder = environment.oracles[-1]
         assert isinstance(recorder, EndRecorder), recorder
         return recorder.state if failed_steps(environment) == list(failed) else None
 

@@ -14,7 +14,7 @@ change.
 """
 
 from collections.abc import Callable, Generator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, nullcontext
 from time import perf_counter  # noqa: TID251 - how long a run takes, which nothing in it sees
 from typing import Any, Final, Self
 
@@ -41,6 +41,7 @@ from kactors.scenario.load.log import LoadLog
 from kactors.scenario.load.usage import UsageSampler, sample_load
 from kactors.scenario.noisy_client import NoisyClient
 from kactors.scenario.oracle import Finding, Oracle, Scene
+from kactors.scenario.oracles.busy_loops import BusyLoops
 from kactors.scenario.runner.component_failures import ProcessRestarter, bug_of
 from kactors.scenario.runner.convergence import Awaited, core_of, unready, unsettled
 from kactors.scenario.runner.ground_truth import GroundTruth
@@ -104,6 +105,7 @@ class RunEnvironment:
         redactor: masks the data of Secrets and the values of variables in text for reports.
         images: which images were given, and which of them pods have used.
         known: the names of all objects so far.
+        busy_loops: the oracle for the programs that must pause; None if there are none.
         logs: the lines that containers and programs have printed.
         histories: the histories of each function of `Clients`, by its name.
         connections: the failed connections of programs.
@@ -159,6 +161,7 @@ class RunEnvironment:
         truth.on_change.append(self.known.add)
         self.images = RunImages(scenario, cluster, self.known)
         self.logs = Logs(lambda: self.scene.now_ns, self.redactor)
+        self.busy_loops: BusyLoops | None = None
         self.histories: dict[str, list[History]] = {}
         self.connections = FailedConnections(self.world.network.tcp, self.records)
         self.admin = Administrator(cluster, self.clock, self.timeline.steps.append, self.redactor)
@@ -203,6 +206,10 @@ class RunEnvironment:
             on_error.pop_all()
         environment._restarter = ProcessRestarter(cluster.world)
         environment.logs.follow(cluster, environment.truth)
+        if hosts := [program.name for program in scenario.programs if program.must_pause]:
+            loops = BusyLoops(environment.scene, hosts, environment.programs, environment.logs)
+            environment.busy_loops = loops
+            environment.oracles.insert(0, loops)
         cluster.blueprint.on_unstored_event.append(environment.records.record_event)
         return environment
 
@@ -390,7 +397,8 @@ class RunEnvironment:
 
     def run_for(self, seconds: float) -> None:
         """Run the cluster and record what its programs print, without checking anything."""
-        with self.logs.capturing():
+        guard = self.busy_loops.guarding() if self.busy_loops else nullcontext()
+        with guard, self.logs.capturing():
             self.world.run_for(seconds)
 
     def look(self, healed: Sequence[str] | None = None) -> View:

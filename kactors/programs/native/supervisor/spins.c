@@ -17,13 +17,14 @@
 #define LONGEST_PAUSE (SECOND / 10)
 #define LONG_READ (1 << 20) /* bytes */
 
-enum trouble { COMPUTES, COMPUTES_FOR_EVER, BLOCKS, SPINS }; /* see `as_trouble` in calls.py */
+enum trouble { COMPUTES, COMPUTES_FOR_EVER, BLOCKS, SPINS, NEVER_RESTS }; /* see `as_trouble` in calls.py */
 
 static int64_t limit = 120 * SECOND; /* of real processor time without a system call */
 static bool interrupts; /* computing was interrupted, so that the run does not repeat anyway */
 static pid_t overtaken; /* a thread whose halt comes after another signal */
 static pid_t probed; /* the thread that was halted to be looked at */
 static int64_t cpu_before; /* the real processor time at the last tick */
+static struct { int process; int64_t cpu, looked_s; } busy = {.process = -1}; /* as first seen after the last rest */
 
 void set_patience(int64_t ns) { limit = ns; }
 
@@ -112,6 +113,27 @@ static void tell_computing(const struct thread *t, enum trouble trouble, int64_t
   tell_now(COMPUTING, t->number, trouble, about, sizeof about);
 }
 
+/* Notes that all threads wait; one that was only suspended in its computation does not. */
+void note_rest(void) {
+  for (int i = 0; i < thread_count; i++)
+    if (threads[i].state == PARKED && threads[i].wait == FOR_TURN) return;
+  busy.process = -1;
+}
+
+/* Reports a process that computes for long without a rest. Go's runtime makes system calls meanwhile, so
+ * the time between two of these says nothing. */
+void watch_busy(struct thread *t) {
+  struct timespec now;
+  clock_gettime(CLOCK_MONOTONIC_COARSE, &now);
+  if (now.tv_sec == busy.looked_s) return;
+  busy.looked_s = now.tv_sec;
+  int64_t cpu = real_cpu_time(t);
+  if (busy.process == t->process && cpu - busy.cpu <= limit / 4) return;
+  if (busy.process == t->process) tell_computing(t, NEVER_RESTS, limit / 4);
+  busy.process = t->process;
+  busy.cpu = cpu;
+}
+
 /* Returns whether a thread is about to read so much that it may be taken for computing. A halt would end
  * a read of /dev/zero early, at a place that depends on real time. */
 bool reads_much(const struct thread *t) {
@@ -128,6 +150,7 @@ static bool is_in_call(const struct thread *t) {
 /* A thread has run for some ticks without a stop. */
 void watch_computing(struct thread *t, int ticks) {
   int64_t cpu = real_cpu_time(t), before = t->spin.real_ns;
+  watch_busy(t);
   if (ticks > 2) t->spin.real_ns += cpu - cpu_before;
   if (!t->spin.probe_at) t->spin.probe_at = t->spin.real_ns + (interrupts || t->spin.loop ? SLICE : FIRST_PROBE);
   cpu_before = cpu;

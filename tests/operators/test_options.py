@@ -1,0 +1,171 @@
+"""Faults meet the options that matter, ``held`` needs a test, and findings can be accepted."""
+
+import json
+import shutil
+from pathlib import Path
+
+import attrs
+import pytest
+
+from kactors.operators.acceptance import Acceptance
+from kactors.operators.findings import Found, Perturbation, Sighting
+from kactors.scenario.errors import InvalidScenario
+from tests.operators.test_operators import kactors
+
+
+@pytest.fixture
+def perturb(tmp_path, monkeypatch):
+    """Return a function that tests `option_operator` with a spec, and returns the JSON."""
+    monkeypatch.chdir(tmp_path)
+    shutil.copy(Path(__file__).with_name("option_operator.py"), "gizmo.py")
+
+    def run(arguments, spec, options):
+        types = {bool: "boolean", int: "integer"}
+        fields = {name: {"type": types[type(value)]} for name, value in spec.items()}
+        status = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
+        properties = {"spec": {"type": "object", "properties": fields}, "status": status}
+        schema = {"openAPIV3Schema": {"type": "object", "properties": properties}}
+        definition = {
+            "apiVersion": "apiextensions.k8s.io/v1",
+            "kind": "CustomResourceDefinition",
+            "metadata": {"name": "gizmos.example.test"},
+            "spec": {
+                "group": "example.test",
+                "scope": "Namespaced",
+                "names": {"kind": "Gizmo", "plural": "gizmos"},
+                "versions": [{"name": "v1", "served": True, "storage": True, "schema": schema}],
+            },
+        }
+        sample = {"apiVersion": "example.test/v1", "kind": "Gizmo", "metadata": {"name": "g"}}
+        documents = (definition, {**sample, "spec": spec})
+        Path("gizmo.yaml").write_text("\n---\n".join(map(json.dumps, documents)))
+        words = ("--samples=gizmo.yaml", f"--program=python gizmo.py {arguments}", "-j1")
+        done = kactors("perturb", *words, "--json=out.json", *options.split())
+        return done, json.loads(Path("out.json").read_text())
+
+    return run
+
+
+@pytest.mark.slow
+def test_a_port_that_switches_an_object_gets_faults_and_the_baseline_accepts_the_finding(perturb):
+    options = "--fault stale --workload off-and-on --runs 1"
+    done, result = perturb("port", {"uiPort": 8080}, options)
+
+    assert (done.exit_code, result["workloads"]) == (1, ["g-create", "g-uiPort-off-and-on"])
+    assert "Service g was deleted and recreated" in result["failures"][0]["text"]
+    assert "To accept it: --accept g-uiPort-off-and-on:stale" in done.stdout
+
+    earlier = Path("out.json").read_text()
+    done, _ = perturb("port", {"uiPort": 8080}, f"{options} --baseline out.json --junit out.xml")
+    assert done.exit_code == 0
+    assert "(known from the baseline)" in done.stdout
+    assert "<failure" not in Path("out.xml").read_text()
+    assert "not all plans were run, so the earlier result is kept" in done.stderr
+    assert Path("out.json").read_text() == earlier
+
+
+@pytest.mark.slow
+def test_an_operator_that_asks_again_before_it_deletes_is_not_accused(perturb):
+    options = "--fault stale --workload off-and-on --runs 1"
+    _, result = perturb("port careful", {"uiPort": 8080}, options)
+    assert (result["verdict"], result["tried"]) == ("held", {"stale": 1})
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("switch", "workload"), [("wipeData", "g-wipeData-recreate"), ("tidy", "g-switches-recreate")]
+)
+def test_a_resource_is_also_recreated_with_the_options_that_change_its_deletion(
+    perturb, switch, workload
+):
+    spec = {"keepLogs": False, "tidy": False, "wipeData": False}
+    _, result = perturb(f"deletion {switch}", spec, "--fault slow --workload recreate")
+    assert result["workloads"] == ["g-create", "g-recreate", workload]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("mode", "reason"),
+    [
+        ("members", "does not pass the change on to its pods"),
+        ("status", "changed nothing in it but the resource itself"),
+    ],
+)
+def test_a_workload_whose_change_never_happens_is_not_tested(perturb, mode, reason):
+    done, result = perturb(mode, {"replicas": 2}, "--fault unseen --workload down-and-up")
+
+    assert (done.exit_code, result["verdict"]) == (3, "inconclusive")
+    assert f"g-replicas-down-and-up was not tested: gizmo {reason}" in "".join(result["warnings"])
+
+
+@pytest.mark.slow
+def test_a_campaign_whose_only_sample_fails_without_faults_is_inconclusive(perturb):
+    _, result = perturb("members pending", {"replicas": 2}, "--workload replicas-set")
+    assert result["tried"] == {"spec": 1}
+    assert result["inconclusive"].startswith("no sample comes up even without faults")
+
+
+LOST = Sighting("db-create", "crash", "end state: Secret tls")
+
+
+def result_with(*sightings, warnings=()):
+    finding = Found(None, None, 1, sightings=frozenset(sightings))
+    return Perturbation("db", {"crash": 1}, (finding,) * bool(sightings), warnings=warnings)
+
+
+def verdict(acceptance, result, **options):
+    return acceptance.applied_to(result, ()).judgement(**options).verdict
+
+
+@pytest.mark.parametrize(
+    ("now", "expected"),
+    [
+        ([LOST], "held"),
+        ([LOST._replace(workload="db-larger")], "held"),
+        ([LOST._replace(pattern="conflict")], "held"),
+        ([LOST._replace(workload="db-larger", pattern="stale")], "violated"),
+        ([LOST, LOST._replace(damage="end state: Secret users")], "violated"),
+    ],
+)
+def test_a_finding_is_known_only_if_the_baseline_has_all_its_damage(now, expected):
+    assert verdict(Acceptance(known=frozenset([LOST])), result_with(*now)) == expected
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("crash", "held"),
+        ("db-create:crash", "held"),
+        ("db:crash", "violated"),
+        ("spec", "violated"),
+    ],
+)
+def test_accept_names_a_kind_of_fault_and_perhaps_a_whole_workload(text, expected):
+    assert verdict(Acceptance.parse(None, [text], []), result_with(LOST)) == expected
+
+
+def test_strict_mode_allows_accepted_warnings_but_no_outdated_acceptance():
+    result = result_with(warnings=("it calls\n  port 80",))
+    assert verdict(Acceptance(), result, strict=True) == "inconclusive"
+    assert verdict(Acceptance(warnings=["calls port"]), result, strict=True) == "held"
+
+    outdated = Acceptance.parse(None, ["crash"], ["calls port", "port 81"])
+    assert outdated.applied_to(result, ()).judgement().warnings == (
+        "--accept-warning 'port 81' matches no warning",
+        "--accept crash matches no finding",
+    )
+    assert verdict(outdated, attrs.evolve(result, unreached=("db-larger",)), strict=True) == "held"
+
+
+@pytest.mark.parametrize(
+    "text", ["", "[]", '{"failures": []}', '{"patterns": {}, "failures": [{"sightings": [1]}]}']
+)
+def test_another_file_is_refused_as_a_baseline(tmp_path, text):
+    (tmp_path / "other.json").write_text(text)
+    with pytest.raises(InvalidScenario, match="is not a result of `kactors perturb --json"):
+        Acceptance.parse(tmp_path / "other.json", [], [])
+
+
+def test_an_unknown_cause_is_refused():
+    with pytest.raises(InvalidScenario, match="there is no cause 'crashes'; give one of crash, "):
+        Acceptance.parse(None, ["db:crashes"], [])
