@@ -57,7 +57,7 @@ def scale(gizmo, owned):
     """Note the size, and wait for the database before any other pod is touched."""
     call("PATCH", f"{CORE}/configmaps/g", {"data": {"size": str(gizmo["spec"]["replicas"])}})
     container = {"name": "db", "image": "db:1", "ports": [{"containerPort": 7000}]}
-    selector = {"nodeSelector": {"no": "such"}} if "pending" in sys.argv else {}
+    selector = {"schedulerName": "absent"} if "pending" in sys.argv else {}
     pod = ensure("pods", owned, spec={"containers": [container], **selector})
     if pod and pod["status"].get("phase") == "Running":
         with socket.create_connection((pod["status"]["podIP"], 7000)) as database:
