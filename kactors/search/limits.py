@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from math import inf
 from threading import current_thread, main_thread  # noqa: TID251 - only it receives signals
 from time import monotonic  # noqa: TID251 - how long a search takes, which no run sees
+from types import FrameType
 from typing import Final
 
 import attrs
@@ -70,25 +71,33 @@ class Limits:
             grace_s: the time that it gets after the limit, or after its start if that is later.
 
         Raises:
-            TimeUp: raised at the present position of the code.
+            TimeUp: raised at the present position of the code, and again at the end if the code has
+                caught it, because its result is then not to be trusted.
         """
         if min(self.until, self.until_cpu_s) == inf or current_thread() is not main_thread():
             yield
             return
-        overdrawn_s = min(self.left_s, 0) - grace_s
+        # Only now, because --help must not load the runtime.
+        from kactors.programs.current import outside_of_programs
+        from kactors.runtime.sim.watchdog import Interrupter
 
-        def look() -> None:
+        overdrawn_s, interrupter = min(self.left_s, 0) - grace_s, Interrupter()
+
+        def look(frame: FrameType | None) -> None:
             is_over = self.left_s < overdrawn_s
             signal.setitimer(signal.ITIMER_REAL, _AGAIN_S if is_over else _LOOK_S)
             if is_over:
-                raise TimeUp
+                interrupter.interrupt(TimeUp(), frame)
 
-        from kactors.programs.current import outside_of_programs
-
-        handler = signal.signal(signal.SIGALRM, lambda *_: outside_of_programs(look))
+        handler = signal.signal(
+            signal.SIGALRM, lambda _, frame: outside_of_programs(lambda: look(frame))
+        )
         timer = signal.setitimer(signal.ITIMER_REAL, _LOOK_S)
         try:
             yield
         finally:
             signal.setitimer(signal.ITIMER_REAL, *timer)
             signal.signal(signal.SIGALRM, handler)
+            interrupter.close()
+            if interrupter.raised is not None:
+                raise interrupter.raised from None

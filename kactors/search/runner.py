@@ -97,6 +97,7 @@ class Runner(Limits):
     cut_off: list[str] = attrs.field(factory=list)
     skipped: list[str] = attrs.field(factory=list)
     _under_way: dict[str, float] = attrs.field(factory=dict, init=False)
+    _lines: dict[str, str] = attrs.field(factory=dict, init=False)
     _longest_s: float = attrs.field(default=0.0, init=False)
     _began: float = attrs.field(factory=monotonic, init=False)
 
@@ -122,10 +123,32 @@ class Runner(Limits):
             self.interrupted = True
             self.display.say_interrupted()
         finally:
-            for name, began in self._under_way.items() if self.out_of_time else ():
-                if (wall_s := monotonic() - began) > max(_OVERDUE * self._longest_s, GRACE_S):
-                    self.cut_off.append(f"the time limit cut off {name} after {wall_s:.0f} s")
+            if self.out_of_time:
+                self._note_cut_off()
             self._under_way.clear()
+
+    def _note_cut_off(self) -> None:
+        """Name the runs that a limit has ended; only those that may be endless are warnings."""
+        usual = []
+        for name in self._under_way:
+            if wall_s := self._overdue_s(name):
+                line = self._lines.get(name)
+                place = f" (in {line})" if line else ""
+                self.cut_off.append(f"the time limit cut off {name} after {wall_s:.0f} s{place}")
+            else:
+                usual.append(name)
+        if usual:
+            self.display.say(f"Not counted, because the time limit came first: {listed(usual, 3)}")
+
+    def _overdue_s(self, name: str) -> float:
+        """Return for how long a run has been under way, or 0 if that is not unusual."""
+        wall_s = monotonic() - self._under_way.get(name, inf)
+        return wall_s if wall_s > max(_OVERDUE * self._longest_s, GRACE_S) else 0
+
+    def _locate(self, name: str, place: Callable[[], str]) -> None:
+        """Note the user's line in a run that may be endless, before its process is killed."""
+        if self._overdue_s(name) and self.is_late():
+            self._lines[name] = place()
 
     def begin(self, name: str) -> None:
         """Note that a run begins, so that it can be named if a limit cuts it off."""
@@ -151,7 +174,10 @@ class Runner(Limits):
                 self.begin(job.name)
                 yield job.run
 
-        with closing(in_copies(functions(), processes)) as results:
+        def locate(number: int, place: Callable[[], str]) -> None:
+            self._locate(begun[number].name, place)
+
+        with closing(in_copies(functions(), processes, locate)) as results:
             for number, result in results:
                 job = begun.pop(number)
                 self.end(job.name)
@@ -207,12 +233,18 @@ class Runner(Limits):
             journal.runs = {key: run for key, run in journal.runs.items() if not is_outdated(run)}
         runs = _Runs(groups, add, at_once, journal, results, self)
         total = total if self.until == inf else None
+
+        def locate(job: int, place: Callable[[], str]) -> None:
+            self._locate(runs.name_of(job), place)
+
         try:
             for then in _DEATHS:
                 with (
                     self.searching(),
                     self.display.progress(activity, total) as advance,
-                    closing(run_series(function, runs.series(), self.jobs, preload)) as outcomes,
+                    closing(
+                        run_series(function, runs.series(), self.jobs, preload, locate)
+                    ) as outcomes,
                 ):
                     for done in outcomes:
                         advance(runs.take(done, then), None)
@@ -323,6 +355,11 @@ class _Runs(Generic[T]):
             if left:
                 self._runner.begin(group.run_name(left[0]))
                 yield (*group.arguments, tuple(left)), self._results * len(left)
+
+    def name_of(self, job: int) -> str:
+        """Return the name of the run to which a job of `series` belongs; empty if it has ended."""
+        begun = self._begun.get(job // self._results)
+        return begun[1].run_name(begun[2]) if begun else ""
 
     def take(self, done: JobResult[T], then: str) -> int:
         """Handle a result or the death of a worker.
