@@ -143,8 +143,22 @@ def _both_wait(observed: Observed, faultless: Observed) -> bool:
 
 
 def waits_at_end(observed: Observed) -> bool:
-    """Return whether an operator has called a simulated container, or says that it is not done."""
-    return bool(observed.calls) or any(map(unfinished_state, observed.custom))
+    """Return whether an operator has called a simulated container, or is not done with its pods."""
+    is_unfinished = observed.has_pods and any(map(unfinished_state, observed.custom))
+    return bool(observed.calls) or is_unfinished
+
+
+def possible_wait(observed: Observed) -> str:
+    """Return why an operator may not have come to some work, as a predicate of a sentence."""
+    if observed.has_pods or observed.calls:
+        return "may wait for its database"
+    if observed.delegates:
+        return "may wait for another operator to serve the resources that it has created"
+    if state := next(filter(None, map(unfinished_state, observed.custom)), ""):
+        return f"is not done with its resource, which has {state}"
+    if lasting_errors(observed) and not observed.failed_calls:
+        return "repeats an error even without any change"
+    return "may be held up by calls that fail"
 
 
 def unfinished_state(resource: Object) -> str:

@@ -9,6 +9,7 @@ from contextlib import contextmanager, redirect_stderr, redirect_stdout, suppres
 from itertools import takewhile
 from math import inf
 from typing import Any, Final, Literal
+from zlib import crc32
 
 import attrs
 
@@ -25,6 +26,7 @@ from kactors.faults.when import matches_address
 from kactors.node.runtime.access import SimulatedCall
 from kactors.operators.component import Component
 from kactors.operators.failed_calls import FailedCalls
+from kactors.scenario.manifest_files import leaves_of
 from kactors.scenario.runner.end_state import LEADER_RECORD
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.runner.run_environment import RunEnvironment
@@ -86,6 +88,7 @@ class ObjectEvent:
         fields: the changed fields, such as ``spec.replicas``.
         write: the component's write that has caused it, if any.
         details: for such a write, the whole paths of the changed fields; of new ones after a ``+``.
+        layout: if such a write has created the object, a checksum of the paths of its fields.
     """
 
     at_s: float
@@ -96,6 +99,7 @@ class ObjectEvent:
     fields: tuple[str, ...]
     write: Written | None
     details: tuple[str, ...] = ()
+    layout: int = 0
 
     @property
     def is_custom(self) -> bool:
@@ -127,6 +131,7 @@ class Observed:
         unready: the pods that are neither ready nor finished at the end.
         configuration: the titles of the Secrets and ConfigMaps at the end.
         redactor: masks the lines of the log that a report shows; diagnoses need the original ones.
+        has_pods: whether a pod of the scenario or the component has not finished at the end.
     """
 
     events: tuple[ObjectEvent, ...]
@@ -142,11 +147,17 @@ class Observed:
     unready: tuple[Object, ...] = ()
     configuration: frozenset[str] = frozenset()
     redactor: Redactor = attrs.field(factory=Redactor, eq=False, repr=False)
+    has_pods: bool = True
 
     @property
     def writes(self) -> list[tuple[Written, ObjectEvent]]:
         """The component's writes, each with its effect."""
         return [(event.write, event) for event in self.events if event.write is not None]
+
+    @property
+    def delegates(self) -> bool:
+        """True if the component has created custom resources, which another operator may serve."""
+        return any(event.is_custom and event.effect == "created" for _, event in self.writes)
 
     @property
     def quiet_s(self) -> float:
@@ -188,6 +199,7 @@ class Observation:
         self._counts: Counter[tuple[str, str]] = Counter()
         self._unanswered: deque[Written] = deque()
         self._events: list[ObjectEvent] = []
+        self._own_change: Change | None = None
         self._lease_s = 0.0
         self._reads_caches = self._streams_lists = False
         self._log = _Log(environment)
@@ -270,11 +282,17 @@ class Observation:
                 write = attrs.evolve(write, name="" if prefix else change.name)
             title, family = of_change(change), prefix or change.name
             details = _details_of("", change.before, change.after) if write and fields else ()
+            layout = _layout_of(obj) if write and effect == "created" else 0
             self._events.append(
                 ObjectEvent(
-                    at_s, change.resource, title, family, effect, fields, write, (*details,)
+                    at_s, change.resource, title, family, effect, fields, write, (*details,), layout
                 )
             )
+            self._own_change = change if write else None
+
+    def has_caused(self, change: Change) -> bool:
+        """Return whether the change that has just been stored is a write of the component."""
+        return change is self._own_change
 
     def _cause_of(self, change: Change, fields: tuple[str, ...], at_s: float) -> Written | None:
         """Return the component's latest request that fits a change; others have had no effect."""
@@ -335,7 +353,8 @@ class Observation:
             for key in self._asked_for
             if key[0] in truth.names() and key[0] not in _UNIMPORTANT and not truth.get(*key)
         )
-        redactor = self._environment.redactor
+        redactor, programs = self._environment.redactor, self._environment.scenario.programs
+        own_pods = {one.pod if "/" in one.pod else f"default/{one.pod}" for one in programs}
         calls = (
             call._replace(request=redactor.mask(call.request))
             for call in (self._simulated_calls() if self._hosts else ())
@@ -362,6 +381,11 @@ class Observation:
                 for key in truth.objects(name)
             ),
             redactor,
+            any(
+                field(pod, "status", "phase") not in {"Succeeded", "Failed"}
+                for (namespace, name), pod in truth.objects("pods").items()
+                if namespace != "kube-system" and f"{namespace}/{name}" not in own_pods
+            ),
         )
 
 
@@ -384,6 +408,12 @@ def _fields_of(change: Change) -> tuple[str, ...]:
         elif old != new:
             fields.append(part)
     return tuple(sorted(fields))
+
+
+def _layout_of(obj: Object) -> int:
+    """Return a checksum of the paths in an object, without its metadata."""
+    paths = (str(path) for path, _ in leaves_of(obj) if path[0] != "metadata")
+    return crc32("".join(sorted(paths)).encode())
 
 
 def _details_of(path: str, old: Any, new: Any) -> Iterator[str]:

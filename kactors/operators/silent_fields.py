@@ -37,6 +37,7 @@ class Effects:
         spec: the sample's spec.
         patched: for the edits that had an effect on the running resource, the facts that show it.
         created: the edits that had an effect when the resource was created with them.
+        fleeting: the edits whose only effect has passed again, or is on a status or the operator.
         unanswered: the edits that had no effect on the running resource, and were not declined.
         ineffective: the edits that had no effect on a creation either.
     """
@@ -44,12 +45,13 @@ class Effects:
     spec: Object
     patched: dict[Edit, list[Fact]] = attrs.Factory(dict)
     created: list[Edit] = attrs.Factory(list)
+    fleeting: set[Edit] = attrs.Factory(set)
     unanswered: list[Edit] = attrs.Factory(list)
     ineffective: list[Edit] = attrs.Factory(list)
 
     def without_effect(self) -> list[Edit]:
         """Return the edits that have changed nothing, neither in a creation nor later."""
-        effective = {edit.path for edit in (*self.patched, *self.created)}
+        effective = {edit.path for edit in (*self.patched, *self.created, *self.fleeting)}
         return [
             edit
             for edit in self.ineffective
@@ -83,7 +85,7 @@ class Effects:
     def ignored_switches(self) -> Iterator[tuple[Edit, Edit, str]]:
         """Yield each switch that creates nothing, with a twin, and the kind that this creates."""
         for edit in self.unanswered:
-            if edit.may_stay or not _switches_on(edit):
+            if edit.may_stay or edit in self.fleeting or not _switches_on(edit):
                 continue
             for twin, facts in self.patched.items():
                 kinds = sorted({fact.kind for fact in facts if fact.path == EXISTS} & ACTIVE_KINDS)

@@ -17,7 +17,7 @@ from kactors.operators.placeholders import LABEL
 from kactors.scenario.assertions.predicates import Predicate
 from kactors.scenario.runner.convergence import unsettled
 from kactors.scenario.runner.end_state import LEADER_RECORD, stable_status, true_conditions
-from kactors.scenario.runner.ground_truth import GroundTruth
+from kactors.scenario.runner.ground_truth import Change, GroundTruth
 from kactors.scenario.runner.view import View
 from kactors.scenario.why.objects import thing
 
@@ -104,6 +104,19 @@ class Snapshots:
         if self._latest[0] != self._truth.writes:
             self._latest = (self._truth.writes, frozenset(self._all_facts()))
         return self._latest[1]
+
+    def changed_by(self, change: Change) -> Snapshot:
+        """Return the facts that a single change has added or removed."""
+        if change.resource in _DERIVED:
+            return frozenset()
+        key = (change.namespace, change.name)
+        before, after = (
+            frozenset(self._of(change.resource, key, obj) if obj else ())
+            for obj in (change.before, change.after)
+        )
+        if change.resource == "pods" and not (before or after):  # a pod of a workload
+            return frozenset((Fact(thing("pods", *key), EXISTS, ""),))
+        return before ^ after
 
     def _all_facts(self) -> Iterator[Fact]:
         for plural in self._truth.names():

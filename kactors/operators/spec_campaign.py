@@ -16,7 +16,7 @@ from kactors.faults.when import At
 from kactors.forks.forked_process import Death, in_copy
 from kactors.node.runtime.access import SimulatedCall
 from kactors.operators.component import component_of
-from kactors.operators.diagnosis import is_held_up, unfinished_state
+from kactors.operators.diagnosis import is_held_up, possible_wait, unfinished_state
 from kactors.operators.findings import Found, Sighting, Tried, evidence_of
 from kactors.operators.ledger import Ledger
 from kactors.operators.logs import PANIC, readable, shape_of
@@ -26,15 +26,18 @@ from kactors.operators.plans import Perturbed
 from kactors.operators.snapshots import Has, Snapshot
 from kactors.operators.spec_changes import SpecChange, spec_changes
 from kactors.operators.spec_checks import SpecChecks
+from kactors.operators.spec_order import DELAYS
 from kactors.operators.spec_probes import Probe, Steps, Suspicion
 from kactors.operators.spec_runs import IDLE_S, Baseline, Experiment, Experimenter, Reaction
 from kactors.operators.stage import Stage, Stages, Trial
+from kactors.operators.twin_samples import Twins
 from kactors.operators.workloads import Subject, Workload
 from kactors.plain_text import listed
 from kactors.scenario.assertions.container_predicates import Logged
 from kactors.scenario.assertions.goals import Always, Eventually, Goal
 from kactors.scenario.assertions.predicates import Not
 from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.oracles.busy_loops import BUSY_LOOP
 from kactors.scenario.runner.run_environment import SHARED
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.script.steps import Apply
@@ -47,12 +50,11 @@ _CONFIRM_S: Final = 100
 #: The time that the cluster and the operator get to start, if the sample's pods never get ready.
 _UNSETTLED_S: Final = 60
 _QUIET_S: Final = (4, 30)
-#: The changes of a later sample wait this much longer; see `SpecChange.priority`.
-_LATER_SAMPLE: Final = 0.8
 _NAMED_MAX: Final = 8
 _ALSO_MAX: Final = 40
 _HEADLINES: Final = {
     "crashes": "the operator crashes",
+    "busy loop": "the operator enters a busy loop",
     "stays": "a value stays after it was removed",
     "not applied": "a change is not applied",
     "no effect": "a field has no effect",
@@ -78,6 +80,7 @@ class _Sample:
         options: derives workloads with faults; None if the sample gets none.
         unjudged: the changes that are only made to find such workloads.
         is_watched: whether its first copy has returned; None until that has begun.
+        refused: the changes that the API server or a webhook has refused.
     """
 
     subject: Subject
@@ -90,14 +93,20 @@ class _Sample:
     options: OptionWorkloads | None
     unjudged: set[SpecChange]
     is_watched: bool | None = None
+    refused: list[str] = attrs.Factory(list)
 
 
 @attrs.frozen
 class _Batch:
-    """The results of one copy; the first one of a sample also has what it does without a change."""
+    """The results of one copy; the first one of a sample also has what it does without a change.
+
+    Attributes:
+        loop: the busy loop that the operator has entered without any change.
+    """
 
     reactions: list[list[Reaction]]
     watched: tuple[Baseline, Snapshot, Sequence[SimulatedCall]] | None = None
+    loop: str = ""
 
 
 @attrs.define
@@ -113,6 +122,7 @@ class SpecCampaign:
     patterns: Collection[str]
     on_workloads: Callable[[Iterable[Workload]], None]
     samples: list[_Sample] = attrs.Factory(list)
+    _twins: Twins = attrs.Factory(Twins)
     #: The index of the finding for each rule and key; None while it is being confirmed.
     _confirmed: dict[tuple[str, str], int | None] = attrs.Factory(dict)
 
@@ -142,22 +152,29 @@ class SpecCampaign:
             sample, subject.stored, subject.companions, subject.resource, ceil(full.setup_s)
         )
         state = unfinished_state(subject.stored)
-        if state and settles:
+        if state and settles and not observed.has_pods:
+            self.ledger.warn(f"{baseline.title} keeps {state}, so the operator may not be done")
+        elif state and settles:
             self.ledger.warn(
                 f"{baseline.title} still has {state} when its pods are ready, so the operator "
                 "probably waits for something that simulated containers do not do"
             )
         checks = SpecChecks(baseline, steps, asks=is_held_up(observed) or not settles)
+        checks.may_wait = observed.has_pods or observed.delegates
         owned = [
             event.title
             for event in observed.events
             if event.effect == "created" and (event.write or event.resource == "pods")
         ]
         gone = {event.title for event in observed.events if event.effect == "deleted"}
-        checks.plan(
-            changes,
-            [title for title in owned if title not in gone and is_wanted("deleted")],
-        )
+        victims = [title for title in owned if title not in gone and is_wanted("deleted")]
+        new, victims = self._twins.without_repetitions(subject.stored, observed, changes, victims)
+        if repeated := len(changes) - len(new):
+            self.ledger.on_note(
+                f"{name_of(sample)}: {repeated} changes are only made to an earlier sample, "
+                "for which the operator creates the same objects"
+            )
+        checks.plan(changes := new, victims)
         self.ledger.planned[PATTERN] += len(checks.queue)
         options, unjudged = None, []
         if settles and set(self.patterns) != {PATTERN}:
@@ -166,7 +183,7 @@ class SpecCampaign:
             checks.queue += (Probe("there and back", (one,), one.priority) for one in unjudged)
         if checks.queue:
             self.ledger.on_note(f"{name_of(sample)}: {len(checks.queue)} changes of its spec")
-            delay = _LATER_SAMPLE * len(self.samples)
+            delay = DELAYS["each later sample"] * len(self.samples)
             context = (workload.scenario, full, delay, settles, options, set(unjudged))
             self.samples.append(_Sample(subject, checks, observed, *context))
         return bool(checks.queue)
@@ -268,6 +285,10 @@ class SpecCampaign:
                 ledger.note_calls(checks.baseline.title, self.stages.name, calls)
                 checks.asks |= bool(calls)
                 sample.is_watched = True
+            if batch.loop:
+                unchanged = Probe("there and back", (), 0)
+                checks.suspicions.append(Suspicion("busy loop", "", unchanged, (), batch.loop))
+                return self._give_up(sample, "the operator enters a busy loop without any change")
             for probe, reactions in zip(probes, batch.reactions, strict=False):
                 ledger.checkpoint.save(
                     self._key(sample, probe), [one.as_json() for one in reactions]
@@ -292,14 +313,23 @@ class SpecCampaign:
         if sample.unjudged.intersection(probe.changes):
             sample.checks.baseline = sample.checks.baseline.after(reactions[0])
             return
+        ledger, first = self.ledger, reactions[0]
+        planned = sum(one.is_planned for one in sample.checks.queue)
         sample.checks.learn(probe, reactions)
-        if probe.is_planned:
-            first, workload = reactions[0], f"{name_of(sample.subject.sample)}-{PATTERN}"
-            tried = Tried(workload, PATTERN, f"{probe} ({first.summary})")
-            self.ledger.tried.append(tried)
-            self.ledger.on_tried(len(self.ledger.tried), tried)
-            if first.changed or first.crash:
-                self.ledger.cover(Coverage())
+        ledger.planned[PATTERN] += sum(one.is_planned for one in sample.checks.queue) - planned
+        if not probe.creates and (first.effects or first.is_fatal) and not first.is_refused:
+            ledger.cover(Coverage())
+        if not probe.is_planned:
+            return
+        workload = f"{name_of(sample.subject.sample)}-{PATTERN}"
+        if first.is_refused:
+            ledger.planned[PATTERN] -= 1
+            ledger.on_note(f"{workload}: {probe.victim or probe.change} (refused)")
+            if not probe.change.edits[1:]:  # else its edits are tried one by one
+                sample.refused.append(probe.name)
+        else:
+            ledger.tried.append(tried := Tried(workload, PATTERN, f"{probe} ({first.summary})"))
+            ledger.on_tried(len(ledger.tried), tried)
 
     # -- confirmations ---------------------------------------------------------------------------
 
@@ -335,12 +365,11 @@ class SpecCampaign:
             delayed = (attrs.evolve(step, at_s=step.at_s + creation_s) for step in steps)
             creation = (step for step in sample.empty.script if isinstance(step, Apply))
             steps, creates = (*creation, *delayed), True
-        last_s = max(step.at_s for step in steps)
+        last_s = max((step.at_s for step in steps), default=0)
         # Until the operator has created the first pods, nothing is unsettled.
         after_s = ceil(last_s) + (creation_s if suspicion.rule == "never up" else 5)
         goals = self._goals(suspicion, after_s, _CONFIRM_S + 2 * creation_s)
-        name = "deleted" if probe.victim else probe.change.name
-        scenario = sample.subject.scenario(name, steps, goals, creates=creates)
+        scenario = sample.subject.scenario(probe.workload, steps, goals, creates=creates)
         plan = FaultPlan()
         if suspicion.rule == "not recreated":  # many operators do not watch all that they own
             plan = FaultPlan((component_of(scenario, self.stages.name).restarted(At(last_s + 1)),))
@@ -360,6 +389,10 @@ class SpecCampaign:
 
     def _goals(self, suspicion: Suspicion, after_s: int, within_s: int) -> list[Goal]:
         """Return the goals that a correct operator meets."""
+        if suspicion.rule == "busy loop":  # an oracle reports it, so the run only has to last
+            return [
+                Eventually("the cluster settles", suspicion.expected, after=after_s + _CONFIRM_S)
+            ]
         if suspicion.rule == "crashes":
             no_panic = Not(Logged(self.stages.name, PANIC.pattern))
             # The second goal keeps the run going until a crash loop has shown itself.
@@ -373,11 +406,15 @@ class SpecCampaign:
 
     def _note_finding(self, sample: _Sample, suspicion: Suspicion, trial: Trial) -> None:
         violation = trial.outcome.violations[0]
-        if (violation.by == "program") > (suspicion.rule == "crashes"):
-            return  # its experiment has shown no crash, so this run is another matter
+        if violation.signature == BUSY_LOOP:  # also if it has begun too late for the experiment
+            suspicion = attrs.evolve(suspicion, rule="busy loop", text=violation.text, wrongs=())
+        elif suspicion.rule == "busy loop" or (violation.by == "program") > (
+            suspicion.rule == "crashes"
+        ):
+            return  # its experiment has shown something else, so this run is another matter
         perturbed = Perturbed(PATTERN, suspicion.description, trial.outcome.scenario.plan)
         perturbed = attrs.evolve(
-            perturbed, at_s=max(step.at_s for step in trial.outcome.scenario.script)
+            perturbed, at_s=max((step.at_s for step in trial.outcome.scenario.script), default=0)
         )
         about = suspicion.wrongs[0].fact.title if suspicion.wrongs else ""
         evidence = attrs.evolve(evidence_of(perturbed, trial, sample.observed, about), usual=())
@@ -397,6 +434,13 @@ class SpecCampaign:
         self.ledger.on_found(finding)
         self.ledger.is_stopped |= self.ledger.until(outcome)
 
+    def why_untested(self) -> str:
+        """Return why the changes have tested nothing, given that none has had an effect."""
+        if any(tried.pattern == PATTERN for tried in self.ledger.tried):
+            return "no change of the spec has had an effect"
+        is_refused = any(one.refused for one in self.samples) and not self.ledger.planned[PATTERN]
+        return "every change of the spec was refused" * is_refused
+
     def warnings(self) -> Iterator[str]:
         """Yield a sentence for each kind of change that could not be judged."""
         for sample in self.samples:
@@ -406,12 +450,16 @@ class SpecCampaign:
                     f"{name}: no time was left to see whether these changes need workloads with "
                     f"faults: {listed(left, _NAMED_MAX)}"
                 )
+            if sample.refused:
+                names = listed(list(dict.fromkeys(sample.refused)), _NAMED_MAX)
+                yield f"{name}: these changes were refused, and do not count as runs: {names}"
             if fields := [edit.field for edit in checks.effects.without_effect()]:
                 names = listed(fields, _NAMED_MAX)
                 yield f"{name}: these fields had no effect on any object: {names}"
+            wait = possible_wait(sample.observed)
             for has_control, reason in (
                 (True, "no time was left to confirm what these changes suggest"),
-                (False, "these changes were not judged, as the operator may wait for its database"),
+                (False, f"these changes were not judged, as the operator {wait}"),
             ):
                 changes = [
                     one.probe.name for one in checks.suspicions if one.has_control() == has_control
@@ -423,7 +471,7 @@ class SpecCampaign:
 def _sightings(sample: _Sample, suspicion: Suspicion) -> frozenset[Sighting]:
     """Return each wrong field of a suspicion; without any, the place of the crash or the change."""
     probe, (rule, key) = suspicion.probe, suspicion.cause
-    change = "deleted" if probe.victim else probe.change.name
+    change = probe.workload
     fields = [f"{wrong.fact.title} {wrong.fact.path}" for wrong in suspicion.wrongs]
     places = fields or [key if rule == "crashes" else change]
     workload = f"{name_of(sample.subject.sample)}-{change}"
@@ -440,4 +488,6 @@ def _run_experiments(
 ) -> _Batch:
     experimenter = Experimenter(stage, baseline)
     watched = (*experimenter.watch(), stage.observation.result().calls) if watches else None
+    if experimenter.loop:
+        return _Batch([], watched, experimenter.loop)
     return _Batch(experimenter.run(experiments, deadline), watched)

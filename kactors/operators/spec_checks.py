@@ -16,13 +16,17 @@ import attrs
 from kactors.operators.silent_fields import Effects
 from kactors.operators.snapshots import EXISTS, Fact, Mentioned, MoreThan, Snapshot
 from kactors.operators.spec_changes import Edit, SpecChange
-from kactors.operators.spec_probes import Probe, Steps, Suspicion
+from kactors.operators.spec_order import DELAYS, URGENT, next_batch
+from kactors.operators.spec_probes import Mode, Probe, Steps, Suspicion
 from kactors.operators.spec_rules import (
     ACTIVE_KINDS,
     Rule,
     Wrong,
     arrived,
     by_area,
+    controls,
+    has_control,
+    is_effect,
     left_over,
     lost_readiness,
     markers_of,
@@ -33,13 +37,6 @@ from kactors.operators.spec_rules import (
 from kactors.operators.spec_runs import Baseline, Reaction
 from kactors.scenario.assertions.predicates import Predicate
 
-#: The experiments that share one copy of the cluster, and how far apart their priorities may be.
-_BATCH: Final = 40
-_BATCH_RANGE: Final = 1.0
-#: The changes that share one creation.
-_SHARED_MAX: Final = 8
-#: The priority of experiments that lead to a finding.
-_AT_ONCE: Final = -1
 #: Operators create these at once, but change them only when their database agrees.
 _WORKLOAD_KINDS: Final = ("DaemonSet", "Deployment", "StatefulSet", "pod")
 
@@ -52,6 +49,7 @@ class SpecChecks:
         base: the facts after its creation.
         usual: its creation with another seed; None until that is needed.
         asks: whether the operator calls something that cannot answer here, even without a change.
+        may_wait: whether it has pods or other resources, for which it may wait without any sign.
         effects: what each edit has done.
         suspicions: those that have not been confirmed or dropped yet.
     """
@@ -61,6 +59,7 @@ class SpecChecks:
     base: Snapshot = frozenset()
     usual: Reaction | None = None
     asks: bool = False
+    may_wait: bool = True
     queue: list[Probe] = attrs.Factory(list)
     suspicions: list[Suspicion] = attrs.Factory(list)
     effects: Effects = attrs.Factory(
@@ -81,36 +80,23 @@ class SpecChecks:
         for kind, title in {title.partition(" ")[0]: title for title in reversed(owned)}.items():
             if kind in {*ACTIVE_KINDS, "pod"}:
                 self._victims.add(title)
-                self.queue.append(Probe("deleted", (), 1.5, title, is_planned=True))
+                self.queue.append(Probe("deleted", (), DELAYS["deletion"], title, is_planned=True))
 
     def take(self) -> list[Probe]:
         """Remove and return the next experiments that can share a copy of the cluster."""
         self.queue.sort(key=lambda probe: probe.priority)
-        first = self.queue[0]
-        if first.creates:
-            probes = [first]
-            for probe in self.queue[1:]:
-                if len(probes) < _SHARED_MAX and all(self._may_share(probe, one) for one in probes):
-                    probes.append(probe)
-        else:
-            near = (one for one in self.queue if one.priority <= first.priority + _BATCH_RANGE)
-            probes = [probe for probe in near if not probe.creates][:_BATCH]
+        probes = next_batch(self.queue, self._forward)
         self.queue = [probe for probe in self.queue if probe not in probes]
-        if first.creates and probes[1:]:
+        if probes[0].creates and probes[1:]:
             changes = tuple(probe.change for probe in probes)
-            return [Probe("created", changes, first.priority)]
+            return [Probe("created", changes, probes[0].priority)]
         return probes
 
-    def _may_share(self, one: Probe, other: Probe) -> bool:
-        """Return whether two changes can be tried in one creation, which costs a whole copy."""
-        if not all(
-            probe.mode == "created" and len(probe.changes) == 1 and not probe.is_part
-            for probe in (one, other)
-        ):
-            return False
-        # Changes without any effect stay among themselves, to see whether they have one here.
-        has_effect = {bool(self._forward[probe.change].changed) for probe in (one, other)}
-        return len(has_effect) == 1 and not one.change.overlaps(other.change)
+    def _follow(
+        self, cause: Probe, mode: Mode, change: SpecChange, reason: str, *, is_part: bool = False
+    ) -> None:
+        """Queue an experiment that follows from another; ``reason`` is a key of `DELAYS`."""
+        self.queue.append(Probe(mode, (change,), cause.priority + DELAYS[reason], is_part=is_part))
 
     # -- conclusions -----------------------------------------------------------------------------
 
@@ -118,13 +104,12 @@ class SpecChecks:
         """Draw the conclusions from an experiment: suspicions, and further experiments."""
         first, last = reactions[0], reactions[-1]
         if first.has_failed and probe.mode == "there and back" and len(probe.change.edits) > 1:
-            self._split(probe)
+            # A refused change does not count as a run, so its edits do.
+            self._split(probe, are_planned=probe.is_planned and first.is_refused)
         elif probe.changes[1:]:
             self._learn_shared_creation(probe, first)
-        elif last.crash:
-            text = f"The operator crashes ({last.crash})"
-            # Several lines of one function usually lack the same check.
-            self._suspect("crashes", re.sub(r":\d+ ", " ", last.crash), probe, reactions, text)
+        elif last.is_fatal:
+            self._learn_failure(probe, reactions)
         elif first.refused:
             return
         elif probe.mode == "there and back":
@@ -143,33 +128,48 @@ class SpecChecks:
             self._learn_hurried_change(probe, first)
         self._suspect_ignored_fields()
 
-    def _split(self, probe: Probe) -> None:
+    def _learn_failure(self, probe: Probe, reactions: Sequence[Reaction]) -> None:
+        last = reactions[-1]
+        self.effects.fleeting.update(probe.change.edits)
+        if last.loop:
+            # Different fields that lead to the same calls are probably one bug.
+            key = re.sub(r"[\d.]+", "", last.loop)
+            self._suspect("busy loop", key, probe, reactions, last.loop)
+        else:
+            text = f"The operator crashes ({last.crash})"
+            # Several lines of one function usually lack the same check.
+            self._suspect("crashes", re.sub(r":\d+ ", " ", last.crash), probe, reactions, text)
+
+    def _split(self, probe: Probe, *, are_planned: bool = False) -> None:
         """Queue the edits of a change one by one, because one may have spoiled the others."""
-        parts = (SpecChange((edit,), probe.priority + 0.3) for edit in probe.change.edits)
-        self.queue += (Probe("there and back", (part,), part.priority) for part in parts)
+        priority = probe.priority + DELAYS["edit of a failed change"]
+        parts = (SpecChange((edit,), priority) for edit in probe.change.edits)
+        self.queue += (
+            Probe("there and back", (part,), priority, is_planned=are_planned) for part in parts
+        )
 
     def _learn_change(self, probe: Probe, reactions: Sequence[Reaction]) -> None:
         change, forward = probe.change, reactions[0]
         self.baseline = self.baseline.after(forward)
         self._forward[change] = forward
-        self._updated |= _controls(change, forward.changed) - {self.baseline.title}
+        self._updated |= controls(change, forward.changed) - {self.baseline.title}
         effects = {edit: self._effects_of(edit, forward) for edit in change.edits}
         self.effects.patched |= {edit: facts for edit, facts in effects.items() if facts}
         silent = [edit for edit, facts in effects.items() if not facts]
+        self.effects.fleeting.update(edit for edit in silent if is_effect(edit, forward.effects))
         sort = change.edits[0].sort
         if sort == "bad":
             # An operator that is held up may only read the field when it creates the pods.
             is_read = forward.changed or (self.asks and not change.edits[0].is_guess)
             if is_read and self.baseline.settles:
-                self._corrections += 1  # most operators treat all bad values alike
-                self.queue.append(
-                    Probe("corrected", (change,), probe.priority + self._corrections - 0.5)
-                )
+                self._corrections += 1
+                priority = probe.priority + self._corrections * DELAYS["each correction"]
+                priority += DELAYS["head start of corrections"]
+                self.queue.append(Probe("corrected", (change,), priority))
             return
-        # A guessed field without effect probably does not exist, so its other values can wait.
         absent = {edit.path for edit in silent if edit.is_guess}
         self.queue = [
-            attrs.evolve(one, priority=one.priority + 3)
+            attrs.evolve(one, priority=one.priority + DELAYS["other value of a guessed field"])
             if one.changes and one.change.edits[0].path in absent
             else one
             for one in self.queue
@@ -177,7 +177,7 @@ class SpecChecks:
         names_objects = not change.provides and any(edit.references for edit in change.edits)
         if names_objects and any(reaction.has_failed for reaction in reactions):
             provided = attrs.evolve(change, provides=True)
-            self.queue.append(Probe("there and back", (provided,), probe.priority + 0.5))
+            self._follow(probe, "there and back", provided, "with placeholders")
         if forward.has_failed:
             return
         self.effects.unanswered += silent
@@ -189,17 +189,18 @@ class SpecChecks:
         if silent or not probe.is_part:
             is_ignored = sort != "text" and not all(edit.is_guess for edit in silent)
             is_promising = sort in {"switched", "removed"} or is_ignored
-            delay = 0 if probe.is_part else 0.8 if is_promising else 1.4
-            self.queue.append(Probe("created", (change,), probe.priority + delay))
+            reason = "promising creation" if is_promising else "other creation"
+            reason = "creation with one edit" if probe.is_part else reason
+            self._follow(probe, "created", change, reason)
         # The change has only shown how the objects of its part are created, not how they change.
         new_kinds = {fact.kind for fact in forward.added if fact.path == EXISTS}
         is_inside = any(edit.parents or edit.switches for edit in change.edits)
         if is_inside and new_kinds & ACTIVE_KINDS and not probe.is_part:
-            self.queue.append(Probe("in new part", (change,), probe.priority + 0.5))
+            self._follow(probe, "in new part", change, "in new part")
         # Operators that compare only some fields update all others together with one of these.
         parts = [SpecChange((edit,)) for edit in change.edits if edit not in silent]
         for part in parts if len(parts) > 1 else ():
-            self.queue.append(Probe("there and back", (part,), probe.priority + 1.3, is_part=True))
+            self._follow(probe, "there and back", part, "edit of an applied change", is_part=True)
 
     def _effects_of(self, edit: Edit, reaction: Reaction) -> list[Fact]:
         if edit.sort == "known":
@@ -262,7 +263,7 @@ class SpecChecks:
         asked = self.asks or forward.asked or back.asked
         undone = {fact.part for fact in forward.changed - back.changed}
         if forward.moved_pods:
-            self._restored |= _controls(probe.change, forward.changed - back.changed)
+            self._restored |= controls(probe.change, forward.changed - back.changed)
         wrongs = left_over(probe.change, forward, back, asked=asked)
         if forward.waiting and back.waiting:
             kept = [wrong for wrong in wrongs if wrong.fact.part not in undone]
@@ -284,7 +285,7 @@ class SpecChecks:
                 "stays", probe, reactions, wrongs, self._restored if needs_control else None
             )
             if forward.moved_pods and not (wrongs or forward.waiting or probe.is_part):
-                self.queue.append(Probe("at once", probe.changes, probe.priority + 2.5))
+                self._follow(probe, "at once", probe.change, "taken back at once")
 
     def _learn_shared_creation(self, probe: Probe, direct: Reaction) -> None:
         assert self.usual is not None, "it is made before the first creation"
@@ -298,8 +299,11 @@ class SpecChecks:
         # It would be a waste to narrow down differences for which the operator cannot be blamed.
         facts = [wrong.fact for wrong in wrongs]
         is_judged = facts and (not asked or any(map(self._may_get_control, facts)))
-        priority = max(probe.priority, 0) + (1 if direct.has_failed else 3)
-        priority = _AT_ONCE if direct.crash or (is_judged and not direct.has_failed) else priority
+        reason = (
+            "half of a failed creation" if direct.has_failed else "half of an unjudged creation"
+        )
+        priority = max(probe.priority, 0) + DELAYS[reason]
+        priority = URGENT if direct.is_fatal or (is_judged and not direct.has_failed) else priority
         middle = len(probe.changes) // 2
         parts = [probe.changes[:middle], probe.changes[middle:]]
         if traced := [change for change in probe.changes if arrived(markers_of(change), facts)]:
@@ -308,12 +312,12 @@ class SpecChecks:
         self.queue += (Probe("created", part, priority, is_part=True) for part in parts)
 
     def _has_updated_anything(self) -> bool:
-        """Return whether the operator follows changes at all; if not, it is stuck unnoticed."""
-        return bool(self._updated)
+        """Return whether the operator follows changes at all; if not, it may be stuck unnoticed."""
+        return bool(self._updated) or not self.may_wait
 
     def _may_get_control(self, fact: Fact) -> bool:
         is_deletable = fact.kind in ACTIVE_KINDS and fact.kind not in _WORKLOAD_KINDS
-        return is_deletable or _has_control("not applied", fact, self._updated)
+        return is_deletable or has_control("not applied", fact, self._updated)
 
     def _note_creation(self, change: SpecChange, direct: Reaction, priority: float) -> None:
         """Note which edits have had an effect on a creation that has shown nothing wrong."""
@@ -325,18 +329,23 @@ class SpecChecks:
                 continue
             if is_known and arrived(edit.markers, direct.added):
                 self.effects.created.append(edit)
+            elif is_known and arrived(edit.markers, direct.passing):
+                self.effects.fleeting.add(edit)
             elif is_known or self._is_as_usual(direct):
                 self.effects.ineffective.append(edit)
         if forward.changed:
-            self.queue.append(
-                Probe("during creation", (change,), max(priority, change.priority) + 2)
-            )
+            priority = max(priority, change.priority) + DELAYS["during creation"]
+            self.queue.append(Probe("during creation", (change,), priority))
 
     def _is_as_usual(self, direct: Reaction) -> bool:
         """Return whether a creation has made the usual objects, apart from random values."""
         assert self.usual is not None, "it is made before the first creation"
         varying = {fact[:2] for fact in self.usual.added - self.base}
-        return all(fact[:2] in varying for fact in direct.added ^ self.usual.added)
+        lasting = {fact.title for fact in self.base}
+        passing = (
+            fact for fact in direct.passing ^ self.usual.passing if fact.title not in lasting
+        )
+        return all(fact[:2] in varying for fact in (*passing, *direct.added ^ self.usual.added))
 
     def _learn_creation(self, probe: Probe, direct: Reaction) -> None:
         assert self.usual is not None, "it is made before the first creation"
@@ -421,35 +430,14 @@ class SpecChecks:
             # An operator removes a StatefulSet only after its database has given up the data.
             holds_data = any(one.fact.kind == "StatefulSet" and not one.is_wanted for one in group)
             is_removal = fact.path == EXISTS and holds_data and self.asks
-            has_control: Callable[[], bool]
-            has_control = partial(_has_control, rule, fact, set() if is_removal else control)
+            is_judged: Callable[[], bool]
+            is_judged = partial(has_control, rule, fact, set() if is_removal else control)
             if rule == "not applied" and control is None:
-                has_control = self._has_updated_anything
-            is_open = rule == "not applied" and not has_control() and self._may_get_control(fact)
+                is_judged = self._has_updated_anything
+            is_open = rule == "not applied" and not is_judged() and self._may_get_control(fact)
             if is_open and fact.title not in self._victims:
                 self._victims.add(fact.title)
-                self.queue.append(Probe("deleted", (), _AT_ONCE, fact.title))
+                self.queue.append(Probe("deleted", (), URGENT, fact.title))
             steps, text = self.steps.script(own, reactions), "; ".join(map(str, group))
             key = "" if rule == "not recreated" else group[0].area
-            self.suspicions.append(
-                Suspicion(rule, key, own, steps, text, tuple(group), has_control)
-            )
-
-
-def _controls(change: SpecChange, facts: Snapshot) -> set[str]:
-    """Return the objects for which a change shows that the operator does not hold them back.
-
-    For a pod template it takes an ordinary change: an operator that waits for its database may
-    still make an exception, for example to mount certificates before the database needs them.
-    """
-    is_ordinary = change.edits[0].sort in {"bad", "changed", "known"}
-    return {fact.part for fact in facts if is_ordinary or not fact.is_of_pods}
-
-
-def _has_control(rule: Rule, fact: Fact, changed: set[str] | None) -> bool:
-    """Return whether the operator has done work like that which a wrong fact lacks."""
-    if changed is None or fact.part in changed:
-        return True
-    if fact.kind == "PersistentVolumeClaim":  # nothing else changes one
-        return any(part.endswith(" template") for part in changed)
-    return fact.path == EXISTS and rule != "not recreated" and bool(changed)
+            self.suspicions.append(Suspicion(rule, key, own, steps, text, tuple(group), is_judged))

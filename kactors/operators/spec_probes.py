@@ -71,7 +71,14 @@ class Probe:
     @property
     def name(self) -> str:
         """A short name for messages."""
-        return self.victim or self.change.name
+        return self.victim or self.workload
+
+    @property
+    def workload(self) -> str:
+        """The part of a workload's name that follows the sample's."""
+        if self.changes:
+            return self.change.name
+        return "deleted" if self.victim else "unchanged"
 
     def __str__(self) -> str:
         return _MEANINGS[self.mode].format(self.victim or self.change)
@@ -108,6 +115,8 @@ class Suspicion:
     @property
     def description(self) -> str:
         """The steps in words; an experiment may have gone wrong before its change is taken back."""
+        if not self.steps:
+            return "nothing is changed"
         patches = sum(isinstance(step, Patch) for step in self.steps)
         is_half = self.probe.mode == "there and back" and patches == 1
         return str(self.probe.change if is_half else self.probe)

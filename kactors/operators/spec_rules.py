@@ -17,12 +17,13 @@ import attrs
 
 from kactors.operators.diagnosis import UNFINISHED
 from kactors.operators.snapshots import EXISTS, Fact, Snapshot
-from kactors.operators.spec_changes import SpecChange
+from kactors.operators.spec_changes import Edit, SpecChange
 from kactors.operators.spec_runs import Reaction
 
 Rule = Literal[
-    "crashes", "stays", "not applied", "no effect", "no recovery", "not recreated", "never up"
-]
+    "crashes", "busy loop", "stays", "not applied", "no effect", "no recovery", "not recreated",
+    "never up",
+]  # fmt: skip
 
 #: Objects that go on doing something if they are left behind. Secrets, ConfigMaps and PVCs are
 #: often kept on purpose.
@@ -226,3 +227,27 @@ def by_area(wrongs: Iterable[Wrong]) -> Iterator[list[Wrong]]:
 def arrived(markers: Sequence[str], facts: Iterable[Fact]) -> bool:
     """Return whether one of some markers is in the facts."""
     return any(fact.mentions(marker) for fact in facts for marker in markers)
+
+
+def is_effect(edit: Edit, facts: Snapshot) -> bool:
+    """Return whether some facts are an effect of an edit."""
+    return arrived(edit.markers, facts) if edit.sort == "known" else bool(facts)
+
+
+def controls(change: SpecChange, facts: Snapshot) -> set[str]:
+    """Return the objects for which a change shows that the operator does not hold them back.
+
+    For a pod template it takes an ordinary change: an operator that waits for its database may
+    still make an exception, for example to mount certificates before the database needs them.
+    """
+    is_ordinary = change.edits[0].sort in {"bad", "changed", "known"}
+    return {fact.part for fact in facts if is_ordinary or not fact.is_of_pods}
+
+
+def has_control(rule: Rule, fact: Fact, changed: set[str] | None) -> bool:
+    """Return whether the operator has done work like that which a wrong fact lacks."""
+    if changed is None or fact.part in changed:
+        return True
+    if fact.kind == "PersistentVolumeClaim":  # nothing else changes one
+        return any(part.endswith(" template") for part in changed)
+    return fact.path == EXISTS and rule != "not recreated" and bool(changed)

@@ -20,6 +20,7 @@ from kactors.api.objects import Object, field
 from kactors.operators.logs import PANIC, is_error, panic_place, readable, shape_of
 from kactors.operators.snapshots import EXISTS, Fact, Snapshot, Snapshots, unready_pods
 from kactors.operators.stage import Stage
+from kactors.scenario.oracles.busy_loops import BUSY_LOOP
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.script.steps import Step
 
@@ -37,6 +38,8 @@ _SILENCE_S: Final = 25
 _DELAYS_MIN: Final = 3
 #: The rolling updates that have to show that an operator does not wait for them.
 _ROLLS_MIN: Final = 2
+#: The fields of a `Reaction` that have facts.
+_SNAPSHOTS: Final = ("added", "removed", "passing")
 #: Words with which an operator declines a change on purpose.
 _DECLINES: Final = re.compile(
     r"(?i)not (supported|allowed|permitted)|unsupported|ignoring|can(no|')t|immutable|invalid"
@@ -79,6 +82,7 @@ class Reaction:
         seconds: the time until the cluster was quiet.
         refused: the error with which the API server or a webhook has refused a step.
         crash: the place or the text of the operator's crash.
+        loop: the description of the busy loop that the operator has entered.
         waiting: what has not settled, such as a pod that is pending.
         objection: the log line, Event or status with which the operator has declined the change.
         asked: whether the operator has called something that cannot answer here.
@@ -89,6 +93,8 @@ class Reaction:
             start of pods; 0 if there was none.
         written_s: the time of the last such change.
         was_brief: whether the step has ended while its rolling update was still under way.
+        passing: the facts that the operator's writes have added or removed only for a while, such
+            as those of a Job that has ended.
     """
 
     added: Snapshot = attrs.field(converter=_as_snapshot)
@@ -105,6 +111,8 @@ class Reaction:
     delay_s: int = 0
     written_s: int = 0
     was_brief: bool = False
+    loop: str = ""
+    passing: Snapshot = attrs.field(default=frozenset(), converter=_as_snapshot)
 
     @property
     def changed(self) -> Snapshot:
@@ -114,7 +122,22 @@ class Reaction:
     @property
     def has_failed(self) -> bool:
         """True if the step was refused or declined, or if the operator or its pods have failed."""
-        return bool(self.refused or self.crash or self.waiting or self.objection)
+        return bool(self.refused or self.is_fatal or self.waiting or self.objection)
+
+    @property
+    def is_fatal(self) -> bool:
+        """True if the operator has crashed, or is in a busy loop."""
+        return bool(self.crash or self.loop)
+
+    @property
+    def is_refused(self) -> bool:
+        """True if the step was refused, and not just because it has made a webhook crash."""
+        return bool(self.refused) and not self.is_fatal
+
+    @property
+    def effects(self) -> Snapshot:
+        """The facts that have changed, for good or for a while."""
+        return self.changed | self.passing
 
     @property
     def only_rolls(self) -> bool:
@@ -127,9 +150,11 @@ class Reaction:
     @property
     def summary(self) -> str:
         """The reaction in a few words."""
-        if self.refused or self.crash:
-            return "refused" if self.refused else "the operator crashes"
-        kinds = sorted({fact.kind for fact in self.changed if not fact.path.startswith("status.")})
+        if self.is_fatal:
+            return "the operator enters a busy loop" if self.loop else "the operator crashes"
+        if self.refused:
+            return "refused"
+        kinds = sorted({fact.kind for fact in self.effects if not fact.path.startswith("status.")})
         effect = f"changes {', '.join(kinds)}" if kinds else "no effect"
         return (
             effect + ", declined" * bool(self.objection) + ", does not settle" * bool(self.waiting)
@@ -138,12 +163,12 @@ class Reaction:
     def as_json(self) -> dict[str, Any]:
         """Return the form in which a campaign is saved for ``--resume``."""
         fields = attrs.asdict(self, recurse=False)
-        return {**fields, "added": sorted(self.added), "removed": sorted(self.removed)}
+        return fields | {name: sorted(fields[name]) for name in _SNAPSHOTS}
 
     @classmethod
     def from_json(cls, fields: dict[str, Any]) -> "Reaction":
         """Return a reaction from the result of `as_json`."""
-        facts = {name: [Fact(*fact) for fact in fields[name]] for name in ("added", "removed")}
+        facts = {name: [Fact(*fact) for fact in fields.get(name, ())] for name in _SNAPSHOTS}
         return cls(**{**fields, **facts})
 
 
@@ -157,6 +182,7 @@ class Baseline:
         start_s: the longest time in which nothing changes while a pod starts.
         log_shapes: the lines that it prints and the Events that it records anyway; see `shape_of`.
         drifting: the objects and paths whose values change by themselves.
+        rewritten: those that the operator writes anyway, even if only for a moment.
         status: the resource's status after its creation.
         settles: whether the sample's pods become ready. If not, they are ignored: the operator
             may replace them again and again.
@@ -174,6 +200,7 @@ class Baseline:
     settles: bool = True
     delays: tuple[int, ...] = ()
     late_rolls: tuple[bool, ...] = ()
+    rewritten: frozenset[tuple[str, str]] = frozenset()
 
     def patience_s(self, *, has_reacted: bool) -> int:
         """Return the time without changes after which a step is over.
@@ -219,10 +246,13 @@ class Experimenter:
         self._pod_changes = self._pod_moves = self._pod_starts = 0
         self._resource: Object = {}
         self._warning = ""
+        self._written: set[Fact] = set()  # in the present step
         environment.truth.on_change.append(self._on_change)
 
     def _on_change(self, change: Change) -> None:
         sample, after = self._baseline.sample, change.after or {}
+        if self._stage.observation.has_caused(change):
+            self._written |= self._snapshots.changed_by(change)
         if change.resource == "pods":
             self._pod_changes += self._baseline.settles
             self._pod_moves += change.before is None or change.after is None
@@ -237,6 +267,12 @@ class Experimenter:
             name_of(sample),
         ):
             self._resource = after
+
+    @property
+    def loop(self) -> str:
+        """The description of the busy loop that the operator is in; empty if there is none."""
+        violations = self._environment.violations
+        return next((one.text for one in violations if one.signature == BUSY_LOOP), "")
 
     def snapshot(self) -> Snapshot:
         """Return the present facts, without those that change by themselves."""
@@ -253,11 +289,14 @@ class Experimenter:
             for _ in range(IDLE_S):
                 view = environment.second()
                 drifting.update(fact[:2] for fact in self._snapshots.take() ^ base)
+                if self.loop:
+                    break
         texts = [text for _, text in readable(self._stage.observation.lines_since(-inf))]
         texts += (str(event.get("message")) for event in view.truth.objects("events").values())
         self._baseline = attrs.evolve(
             baseline,
             drifting=frozenset(drifting),
+            rewritten=frozenset((*drifting, *(fact[:2] for fact in self._written))),
             log_shapes=baseline.log_shapes | set(map(shape_of, texts)),
         )
         return self._baseline, self.snapshot()
@@ -274,7 +313,7 @@ class Experimenter:
             for experiment in experiments:
                 results.append(reactions := self._run_one(experiment))
                 last = reactions[-1]
-                is_spoiled = last.crash or last.waiting or (last.refused and reactions[1:])
+                is_spoiled = last.is_fatal or last.waiting or (last.refused and reactions[1:])
                 is_late = self._environment.clock.now_s > until_s or monotonic() > deadline
                 if is_spoiled or is_late or not all(map(_is_inert, last.changed)):
                     break
@@ -288,7 +327,7 @@ class Experimenter:
             reactions.append(reaction)
             if experiment.returns and len(reactions) == 1 and not is_last:
                 self._baseline = self._baseline.after(reaction)
-            if reaction.crash or reaction.refused:
+            if reaction.is_fatal or reaction.refused:
                 break
         return reactions
 
@@ -299,6 +338,7 @@ class Experimenter:
         began_s, calls = environment.clock.now_s, observation.calls_made()
         moves, starts = self._pod_moves, self._pod_starts
         done, exits, self._warning = len(environment.timeline.steps), environment.programs.ends, ""
+        self._written.clear()
         environment.admin.start([attrs.evolve(step, may_fail=True) for step in steps])
         reaction = self._wait(before, experiment, is_last=is_last)
         log = observation.lines_since(began_s)
@@ -312,6 +352,12 @@ class Experimenter:
             reaction,
             refused=next(problems, ""),
             crash=crash,
+            loop=self.loop,
+            passing=frozenset(
+                fact
+                for fact in self._written - reaction.changed
+                if fact[:2] not in self._baseline.rewritten and fact.title != self._baseline.title
+            ),
             objection=self._objection(log, only_explicit=asked and has_new_template),
             asked=asked,
             moved_pods=self._pod_moves > moves or has_new_template,
@@ -344,6 +390,8 @@ class Experimenter:
             elif news or self._pod_changes != pod_changes:
                 changed_s = seconds
             pod_changes = self._pod_changes
+            if environment.busy_loops and environment.busy_loops.waits():
+                changed_s = written_s = seconds
             quiet_s = baseline.patience_s(has_reacted=bool(delay_s) or is_idle)
             if may_be_brief and seconds - written_s >= quiet_s:
                 reaction = Reaction(facts - before, before - facts, seconds, delay_s=delay_s)
