@@ -26,7 +26,7 @@ from kactors.programs.blocked import watch
 from kactors.programs.current import current
 from kactors.runtime import Waiter, sleep, waiter
 from kactors.runtime.frames import awaiting, calling, is_from_below_python, raising_module
-from kactors.runtime.sim.watchdog import StepTooLong
+from kactors.runtime.sim.watchdog import Interrupter
 
 if TYPE_CHECKING:
     from kactors.programs.process import Process
@@ -132,6 +132,8 @@ class ProgramThread:
         try:
             while not self._has_ended():
                 seconds = self._switch()
+                if Interrupter.pending is not None:  # a thread or a future may have kept it
+                    raise Interrupter.pending
                 if self._has_ended():
                     break
                 if self._deaf and not seconds:
@@ -147,9 +149,7 @@ class ProgramThread:
             self._waiter = None
             if not self._has_ended():
                 self.process.kill()
-        if isinstance(self.error, StepTooLong) or (
-            _is_ctrl_c(self.error) and signal.SIGINT not in self.process.received
-        ):
+        if _is_ctrl_c(self.error) and signal.SIGINT not in self.process.received:
             raise self.error  # it is the run that shall end, not the program
 
     def _has_ended(self) -> bool:

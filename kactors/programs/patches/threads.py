@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 from greenlet import GreenletExit
 
 from kactors.programs.patches.replacing import Replacement, replacements_in
+from kactors.runtime.sim.watchdog import Interrupter
 
 if TYPE_CHECKING:
     from kactors.programs.thread import ProgramThread
@@ -34,7 +35,9 @@ def _start_thread(thread: "ProgramThread", new: Any) -> None:
             raise
         except SystemExit:
             pass
-        except BaseException as error:  # noqa: BLE001 - reported as Python does
+        except BaseException as error:  # reported as Python does
+            if error is Interrupter.pending:
+                raise
             process.failed(error)
             arguments = threading.ExceptHookArgs([*sys.exc_info(), new])
             threading.excepthook(arguments)

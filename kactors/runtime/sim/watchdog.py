@@ -12,7 +12,7 @@ import sys
 from collections.abc import Generator
 from contextlib import contextmanager
 from types import FrameType
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import TYPE_CHECKING, Any, ClassVar, NoReturn
 
 from kactors.runtime.frames import calling, is_users, place
 from kactors.runtime.sim.errors import NeverAwaitsError
@@ -30,9 +30,11 @@ class Interrupter:
 
     Attributes:
         raised: the first of these errors.
+        pending: the latest error of any open instance, if it has to end the whole simulation.
     """
 
     raised: BaseException | None = None
+    pending: ClassVar[BaseException | None] = None
     _trace_before: Any = None
 
     def interrupt(self, error: BaseException, frame: FrameType | None) -> NoReturn:
@@ -47,6 +49,8 @@ class Interrupter:
                 raise error  # which also makes Python stop tracing
             return raise_again
 
+        if isinstance(error, KeyboardInterrupt | StepTooLong):
+            Interrupter.pending = error
         if self.raised is None:
             self.raised, self._trace_before = error, sys.gettrace()
         else:
@@ -58,6 +62,7 @@ class Interrupter:
     def close(self) -> None:
         """Let the code that follows run undisturbed."""
         if self.raised is not None:
+            Interrupter.pending = None
             sys.settrace(self._trace_before)
 
 
