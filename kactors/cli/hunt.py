@@ -124,7 +124,8 @@ def _hunt_in_file(paths: Sequence[Path], search: Search, *, shrink: bool, keep_g
     if len(paths) > 1:
         raise click.UsageError("a Subject is searched by itself: give only its file")
     try:
-        source = PythonSource.in_file(str(paths[0]), search.faults)
+        with search.runner.enforced():
+            source = PythonSource.in_file(str(paths[0]), search.faults)
     except CannotLoad as problem:
         raise click.UsageError(str(problem)) from None
     runs = search.runs_wanted and (search.runs if is_given("runs") else SUBJECT_RUNS)

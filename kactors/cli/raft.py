@@ -28,6 +28,7 @@ from kactors.search_options import MAX_TIME, RUNS
 if TYPE_CHECKING:
     from kactors.raft.trace import TraceEvent
     from kactors.search.subject_hunt import FailedSchedule
+    from kactors.testing.raft.protocol import Implementation
     from kactors.testing.raft.subject import Scope
 
 CommandT = TypeVar("CommandT", bound=Callable[..., Any])
@@ -48,21 +49,25 @@ def fix_hash_seed(implementation: str) -> None:
         os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], environment)  # noqa: S606 - this very command
 
 
-def _importable(context: click.Context, parameter: click.Parameter, value: str) -> str:
-    """Return the name of an implementation, if there is one."""
+def _with_fixed_hashes(_context: click.Context, _parameter: click.Parameter, value: str) -> str:
+    fix_hash_seed(value)  # before the timer of a limit is set, which would kill the new program
+    return value
+
+
+def _load(value: str) -> Implementation:
+    """Return the implementation of ``--implementation``, if there is one."""
     from kactors.testing.raft.load import NoImplementation, load_implementation
 
-    fix_hash_seed(value)
     import_from()
     if value and ":" not in value and sys.stderr.isatty():
         echo(f"Running {value} without faults, to find its state and its timeout ...", err=True)
     try:
         tested = load_implementation(value)
     except NoImplementation as problem:
-        raise click.BadParameter(str(problem), context, parameter) from None
+        raise click.BadParameter(str(problem), param_hint="'--implementation'") from None
     if hasattr(tested, "summary"):
         echo(tested.summary, err=True)
-    return value
+    return tested
 
 
 def _sizes(
@@ -98,7 +103,7 @@ def _known(
 
 implementation_option: Final = click.option(
     "--implementation",
-    callback=_importable,
+    callback=_with_fixed_hashes,
     default="",
     metavar="MODULE[:NAME]",
     help="Raft implementation to test: a module with the functions start and submit, or a class "
@@ -197,13 +202,17 @@ def hunt_command(
       3  inconclusive: nothing was tested, runs are missing, or the hunt was interrupted
     """
     from kactors.search.campaign import cpu_s
+    from kactors.search.overruns import in_time
     from kactors.search.subject_hunt import UNLIMITED, SubjectHunt, failures_text
     from kactors.testing.raft import hunt_report
     from kactors.testing.raft.adapter_check import BrokenImplementation
     from kactors.testing.raft.source import RaftSource
 
     runner, runs = search.runner, search.runs_wanted
-    scope = _scope(implementation, members, only, search.faults, specification, known, aimed=True)
+    with runner.enforced():
+        scope = _scope(
+            implementation, members, only, search.faults, specification, known, aimed=True
+        )
     # Earlier releases had no --replays, and their users look for the diagram where it was.
     pages = search.replays if is_given("replays") and not is_given("pages") else pages
     source = RaftSource(implementation, scope, pages)
@@ -214,8 +223,13 @@ def hunt_command(
         raise click.UsageError(str(problem)) from None
     checks_s = cpu_s() - began_s
 
+    def document(failed: FailedSchedule) -> str:
+        with in_time(runner, "the explanation of the failure"):
+            return source.document(failed, search.seed)
+        return f"{failed.outcome.violation}" + f"\nAgain: {failed.command}" * bool(failed.command)
+
     def announce(failed: FailedSchedule) -> None:
-        source.document(failed, search.seed)
+        document(failed)
         saved = f" Saved in {failed.file}" if failed.file else ""
         runner.display.say(f"{failed.outcome.violation.text}{saved}")
 
@@ -224,7 +238,7 @@ def hunt_command(
         keep_going=keep_going, on_found=announce,
     ).run(runs, failed_check)  # fmt: skip
     campaign.sums["cpu_s"] = campaign.sums.get("cpu_s", 0.0) + checks_s
-    explanation = "" if failed is None else source.document(failed, search.seed)
+    explanation = "" if failed is None else document(failed)
     body, judgement = hunt_report.conclude(source, campaign, runner, runs or UNLIMITED, explanation)
     if failed is None:
         text = hunt_report.as_text(body, explanation, judgement)
@@ -249,10 +263,9 @@ def _scope(
 ) -> Scope:
     """Return the restrictions that the options give."""
     from kactors.testing.raft.fault_choice import kinds_named
-    from kactors.testing.raft.load import load_implementation
     from kactors.testing.raft.subject import Scope
 
-    kinds = kinds_named(faults, load_implementation(implementation))
+    kinds = kinds_named(faults, _load(implementation))
     return Scope(members, only == "safety", specification, aimed, kinds, known)
 
 

@@ -122,7 +122,7 @@ def run(
     standard input). These go through rollouts, drains, and the loss of a node, a zone and the
     control plane. The result is a table of outages, and a verified fix for each of their causes.
 
-    Ctrl-C ends the command with the results so far.
+    Ctrl-C, or --max-time for manifests, ends the command with the results so far.
 
     Examples:
       kactors run ./chart --values production.yaml --report report.html

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from math import inf
 from pathlib import Path
+from time import monotonic  # noqa: TID251 - how long a command takes, which no run sees
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
+import attrs
 import click
 
 from kactors import platforms
@@ -15,9 +18,11 @@ from kactors.cli.options import kubernetes_option
 from kactors.cli.output import OutputPath, echo
 from kactors.cli.progress import StatusLine
 from kactors.cli.scenarios import BROKEN, ScenarioFile
-from kactors.cli.shared_options import shared_option
+from kactors.cli.shared_options import max_time_option, shared_option
 from kactors.errors import KactorsError
-from kactors.safe_output import is_stdout
+from kactors.evidence.verdict import Coverage, judge
+from kactors.safe_output import is_stdout, write_json
+from kactors.search.limits import Limits, TimeUp
 from kactors.search_options import JOBS
 
 if TYPE_CHECKING:
@@ -135,6 +140,7 @@ _OPTIONS: Final[dict[str, Callable[[Any], Any]]] = {
     "jobs": shared_option(
         JOBS, "-j", default=platforms.usable_cores, default_text="one for each core"
     ),
+    "max_time": max_time_option(),
     "baseline": click.option(
         "--baseline",
         type=_FILE,
@@ -214,19 +220,28 @@ def _refuse_other_options(context: click.Context, *, release: bool) -> None:
 
 def _run_release(context: click.Context, path: Path) -> int:
     """Check a release with the options of the command; return the exit status."""
+    max_time = context.params["max_time"]
+    limits = Limits(until=inf if max_time is None else monotonic() + max_time)
     with loading_modules():
         from kactors.resilience.command import BadOptions, check_release, write_files
         from kactors.resilience.text import finding_lines, table_lines
+        from kactors.search.overruns import cut_off_text, killed_if_stuck
 
     options, headlines = context.params, []
     is_quiet = any(is_stdout(options[name]) for name in ("json_file", "markdown", "sarif"))
+    result: Result | None = None
     try:
-        with interrupts() as interrupted, StatusLine() as line:
+        with (
+            killed_if_stuck(limits),
+            interrupts() as interrupted,
+            StatusLine() as line,
+            limits.enforced(),
+        ):
 
             def look(progress: str) -> bool:
-                """Display the progress; return whether the command was interrupted."""
+                """Display the progress; return whether the check has to end."""
                 line.show(progress)
-                return interrupted()
+                return interrupted() or limits.is_late()
 
             def show_table(early: Result) -> None:
                 """Print what is known before the search for fixes."""
@@ -236,11 +251,26 @@ def _run_release(context: click.Context, path: Path) -> int:
                     echo("\n".join(table_lines(early)))
 
             result = check_release(path, options, look, show_table)
+    except TimeUp as problem:
+        if result is None:
+            activity = "the rendering or the installation of the release"
+            judgement = judge(
+                Coverage(runs=0), violated=False, warnings=[cut_off_text(activity, problem)]
+            )
+            write_json(judgement.as_json(), None if options["baseline"] else options["json_file"])
+            echo(
+                "\n".join((f"{path}: {judgement.headline}", *judgement.warning_lines())),
+                err=is_quiet,
+            )
+            return judgement.exit_status
     except BadOptions as problem:
         raise click.UsageError(str(problem)) from None
     except KactorsError as problem:
         echo(f"Error: {problem}", err=True)
         return BROKEN
+    assert result is not None, "every other end has returned"
+    if result.interrupted and limits.is_late():
+        result = attrs.evolve(result, warnings=("the time limit ended the check", *result.warnings))
     write_files(result, options)
     if not is_quiet:
         echo("\n".join(finding_lines(result)))

@@ -8,7 +8,7 @@ from functools import wraps
 from math import inf
 from pathlib import Path
 from time import monotonic  # noqa: TID251 - how long a command takes, which no run sees
-from typing import IO, TYPE_CHECKING, Any, Final, TypeVar
+from typing import IO, TYPE_CHECKING, Any, Final, NoReturn, TypeVar
 
 import attrs
 import click
@@ -31,6 +31,8 @@ from kactors.safe_output import is_stdout, printable, write_json, write_text
 from kactors.search.cpu_limit import EndlessLoop
 from kactors.search.dask_workers import DaskWorkers, EngineError, Workers
 from kactors.search.failure_files import FailureFiles
+from kactors.search.limits import TimeUp
+from kactors.search.overruns import cut_off_text, killed_if_stuck
 from kactors.search.runner import Runner
 from kactors.search_options import JOBS, RESUME, RUNS, SEED, SearchOption
 
@@ -106,6 +108,16 @@ class Search:
         if text and self.prints_text:
             echo(text)
 
+    def end_without_runs(self, problem: TimeUp) -> NoReturn:
+        """End a command whose time was up before it had a result, such as during an import."""
+        from kactors.search.campaign import Campaign
+
+        campaign = Campaign(complete=False)
+        judgement = self.runner.judge(campaign, [cut_off_text("the command", problem)])
+        text = "\n".join((judgement.headline, *judgement.warning_lines()))
+        self.write(campaign, {}, text, judgement)
+        raise click.exceptions.Exit(judgement.exit_status)
+
 
 def _parse_engine(context: click.Context, parameter: click.Parameter, value: str | None) -> None:
     if value is None:
@@ -170,8 +182,11 @@ def search_options(
         def call(*arguments: Any, **values: Any) -> Any:
             names = [field.name for field in attrs.fields(Search) if field.name in values]
             search = Search(**{name: values.pop(name) for name in names})
-            with search_errors():
-                return command(*arguments, search=search, **values)
+            with search_errors(), killed_if_stuck(search.runner):
+                try:
+                    return command(*arguments, search=search, **values)
+                except TimeUp as problem:
+                    search.end_without_runs(problem)
 
         decorated: Any = call
         for option in reversed(options):

@@ -134,16 +134,19 @@ def _hunt(
     hunt: SubjectHunt, runs: int | None, *, needs_outcome: bool
 ) -> tuple[Campaign, StoreOutcome | None]:
     """Return the runs, and the outcome of the failure, or else that of schedule 0 if needed."""
+    from kactors.search.overruns import in_time
     from kactors.testing.stores.run import StoreSubject, check_store
 
     subject = hunt.subject
     assert isinstance(subject, StoreSubject), "its source is a store"
-    with progress("running the store without faults"):
+    with hunt.runner.enforced(), progress("running the store without faults"):
         check_store(subject.store)
     campaign, failed = hunt.run(runs)
-    if failed is None:
-        return campaign, subject.run(subject.draw(hunt.seed, 0)) if needs_outcome else None
-    return campaign, failed.outcome
+    outcome = None if failed is None else failed.outcome
+    if outcome is None and needs_outcome:
+        with in_time(hunt.runner, "the run for --history"):
+            outcome = subject.run(subject.draw(hunt.seed, 0))
+    return campaign, outcome
 
 
 def _run_one(

@@ -38,6 +38,7 @@ def hunt_subject(
     """
     import attrs
 
+    from kactors.search.overruns import in_time
     from kactors.search.subject_hunt import (
         SubjectHunt,
         failures_text,
@@ -62,7 +63,9 @@ def hunt_subject(
             failure.run = attrs.evolve(
                 failure.run, command=failure.again or command_of(failure.run.seed)
             )
-        text = source.explain(failed.schedule, failed.outcome).text
+        text = str(failed.outcome.violation)
+        with in_time(runner, "the explanation of the failure"):
+            text = source.explain(failed.schedule, failed.outcome).text
         text += f"\nAgain: {command}" * bool(command) + failures_text(campaign)
     judgement = runner.judge(campaign, untested_faults(campaign))
     body = campaign.as_json(runner.wall_s)

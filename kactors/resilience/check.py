@@ -28,6 +28,8 @@ from kactors.resilience.trial import Progress, Trial, run_trial
 from kactors.resilience.value_search import ValueSearch
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import Origins
+from kactors.search.limits import TimeUp
+from kactors.search.overruns import cut_off_text
 from kactors.whatif.dump import Dump
 
 #: Leaders renew their Leases half as often, which is most of the work of an idle cluster.
@@ -130,13 +132,16 @@ class Check:
         limits = Limits.parse(self.max_outage, self.max_lost, intake.release)
         accepted = {text: parse_accepted(text, intake.release) for text in self.accept}
         phases = iter(["the events"])
+        cut_off: list[str] = []
 
         def run(version: Installation, kinds: Collection[str]) -> Trial:
             phase = next(phases, "verifying fixes")
-            return run_trial(
+            trial = run_trial(
                 version, kinds, seed=self.seed, processes=self.processes,
                 progress=lambda activity: progress(f"{phase}: {activity}"),
             )  # fmt: skip
+            cut_off.extend(f"{phase}: {text}" for text in trial.cut_off)
+            return trial
 
         def diagnose(trial: Trial) -> list[Finding]:
             found = findings_of(trial, limits, has_operator=intake.release.has_operator)
@@ -166,10 +171,22 @@ class Check:
             if trial.is_complete and not any(finding.is_in(scope) for finding in findings)
         ]
         result = self._result(intake, trial, findings, repair, unused)
-        on_table(attrs.evolve(result, interrupted=progress("the events: done")))
+        warnings = result.warnings
+        on_table(
+            attrs.evolve(
+                result, warnings=(*warnings, *cut_off), interrupted=progress("the events: done")
+            )
+        )
         if trial.is_complete and self.fixes:
-            repair.search()
-        return attrs.evolve(result, findings=_worst_first(findings), interrupted=progress("done"))
+            try:
+                repair.search()
+            except TimeUp as problem:
+                repair.final = None  # it may be of a release without the latest fixes
+                cut_off.append(cut_off_text("the search for fixes", problem))
+        return attrs.evolve(
+            result, findings=_worst_first(findings), warnings=(*warnings, *cut_off),
+            interrupted=progress("done"),
+        )  # fmt: skip
 
     def _result(
         self,

@@ -1,7 +1,7 @@
 """Installs a release once, and runs events in copies of that cluster."""
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -37,11 +37,12 @@ from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.script.helm import Failure, HelmFailed, never_ends
 from kactors.scenario.why.unready import not_created, reason_of
+from kactors.search.limits import TimeUp
 
 _LOG_LINES: Final = 5
 
 Progress = Callable[[str], bool]
-"""Receives the present activity; returns whether the user has interrupted the command."""
+"""Receives the present activity; returns whether Ctrl-C or the time limit has ended the command."""
 
 
 @attrs.define
@@ -55,6 +56,7 @@ class Trial:
         obstacles: the kind of each of these reasons.
         programs: the state of one pod of each workload whose containers are all real.
         warnings: a sentence for each run that was lost, and each limit that was met.
+        cut_off: a sentence for each run that was under way when the trial was ended.
         failures: each reason for which Helm has failed, with its event.
         is_complete: whether all events that were asked for were run.
     """
@@ -66,6 +68,7 @@ class Trial:
     obstacles: dict[str, Obstacle] = attrs.field(factory=dict)
     programs: dict[str, Program] = attrs.field(factory=dict)
     warnings: list[str] = attrs.field(factory=list)
+    cut_off: list[str] = attrs.field(factory=list)
     failures: list[tuple[str, Failure]] = attrs.field(factory=list)
     is_complete: bool = False
 
@@ -139,7 +142,13 @@ def run_trial(
         """Run events in copies of a cluster; return whether all have ended."""
         runs = [partial(_observe, environment, version, event) for event in events]
         results = {}
-        with closing(in_copies(runs, processes)) as finished:
+
+        def note_cut_off(number: int, place: Callable[[], str]) -> None:
+            line = place()
+            text = f"the run of {events[number].description} was cut off"
+            trial.cut_off.append(text + f" (in {line})" * bool(line))
+
+        with suppress(TimeUp), closing(in_copies(runs, processes, note_cut_off)) as finished:
             for number, result in finished:
                 results[number] = result
                 if progress(f"{len(results)} of {len(events)} events"):

@@ -3,11 +3,12 @@
 import sys
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import AbstractContextManager, nullcontext, suppress
 from typing import Any, Generic, Protocol, Self, TypeAlias, TypeVar
 
 import attrs
 
+from kactors.search.cpu_limit import EndlessLoop
 from kactors.search.delta_debugging import Search
 from kactors.search.signatures import is_covered_by
 
@@ -231,6 +232,7 @@ def shrink(
     interrupted: Callable[[], None] | None = None,
     is_late: Callable[[], bool] = lambda: False,
     further: str = "",
+    each_run: Callable[[], AbstractContextManager[object]] = nullcontext,
 ) -> tuple[ScheduleT, OutcomeT]:
     """Return the smallest schedule that fails in the same way, with its outcome.
 
@@ -241,9 +243,11 @@ def shrink(
         outcome: the outcome of the failing run.
         runs: the maximum number of schedules to try; None for no limit.
         progress: called after each try with the smallest schedule so far.
-        interrupted: called if Ctrl-C ends the search, which then returns the smallest so far.
+        interrupted: called if Ctrl-C or an endless loop ends the search, which then returns the
+            smallest so far.
         is_late: asked after each try; the search ends if it returns True.
         further: the signature of a further violation, which is kept instead of the first.
+        each_run: returns a context for each try, such as a limit of its CPU time.
     """
     wanted = subject.signature(outcome)
     assert wanted is not None, "a run that did not fail cannot be shrunk"
@@ -256,7 +260,8 @@ def shrink(
         if schedule in tried:
             return None
         tried.add(schedule)
-        outcome = subject.run(quicker(schedule))
+        with each_run():
+            outcome = subject.run(quicker(schedule))
         if progress is not None:
             progress(search.best)
         signature = subject.signature(outcome)
@@ -281,7 +286,7 @@ def shrink(
                 search.drop(*parts(search.best))
             for simpler in subject.simpler:
                 search.descend(simpler)
-    except KeyboardInterrupt:
+    except (KeyboardInterrupt, EndlessLoop):
         if interrupted is None:
             raise
         interrupted()

@@ -1,7 +1,9 @@
 """Hunts in any subject: schedules are run, and one with each failure is saved and shrunk."""
 
+import sys
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -11,8 +13,10 @@ from kactors.evidence.verdict import Judgement
 from kactors.faults.injector import started_injectors
 from kactors.safe_output import shell_command
 from kactors.search.campaign import Campaign, Failure, Run, run_of, run_schedules
-from kactors.search.cpu_limit import endless_loops_end
+from kactors.search.cpu_limit import EndlessLoop, endless_loops_end
 from kactors.search.failure_files import FailureFiles, file_name, slug_of
+from kactors.search.limits import TimeUp
+from kactors.search.overruns import in_time
 from kactors.search.replay_file import SavedFailure, SubjectSource, source_text
 from kactors.search.runner import Group, Runner
 from kactors.search.subject import Subject, shrink
@@ -69,7 +73,8 @@ class SubjectHunt:
     _saved: dict[str, FailedSchedule] = attrs.field(init=False, factory=dict)
 
     def __attrs_post_init__(self) -> None:
-        self.subject = self.source.subject()
+        with self.runner.enforced():
+            self.subject = self.source.subject()
 
     def run(
         self, runs: int | None, failed_check: tuple[int, Any] | None = None
@@ -128,7 +133,8 @@ class SubjectHunt:
     def _conclude(self, failure: Failure) -> FailedSchedule:
         """Shrink the first schedule with a failure, and save it."""
         subject, runner, number = self.subject, self.runner, failure.run.seed
-        outcome = failure.run.outcome or subject.run(subject.draw(self.seed, number))
+        with runner.enforced():  # a journal has no outcomes
+            outcome = failure.run.outcome or subject.run(subject.draw(self.seed, number))
         schedule, signature = outcome.schedule, failure.run.signature
         further = signature if signature in subject.further_violations(outcome) else ""
         is_over = runner.interrupted or runner.shrinking_cut_short
@@ -142,7 +148,8 @@ class SubjectHunt:
 
     def run_one(self, schedule: Any, number: int = 0) -> tuple[Campaign, Any]:
         """Run one schedule and save it if it fails; return it as a campaign, and its outcome."""
-        campaign, outcome = run_alone(self.subject, schedule, number)
+        with self.runner.enforced():
+            campaign, outcome = run_alone(self.subject, schedule, number)
         for failure in campaign.failures.values():
             failure.file = self._save(number, schedule, outcome).file
         return campaign, outcome
@@ -235,16 +242,23 @@ def shrink_in_time(
 
     def note_interrupt() -> None:
         runner.shrinking_cut_short = True
-        runner.display.say(f"Interrupted: {_NOT_SHRUNK}")
+        if isinstance(problem := sys.exception(), EndlessLoop):
+            runner.display.say(f"A smaller schedule was {problem}, so {_NOT_SHRUNK}")
+        elif not isinstance(problem, TimeUp):
+            runner.display.say(f"Interrupted: {_NOT_SHRUNK}")
 
-    with runner.display.progress("shrinking the schedule", runs) as advance:
+    smallest = outcome.schedule, outcome
+    with (
+        in_time(runner, "a run of the shrinking"),
+        runner.display.progress("shrinking the schedule", runs) as advance,
+    ):
 
         def note_try(best: Any) -> None:
             advance(1, f"{subject.faults(best)} faults left")
             on_try(best)
 
         smallest = shrink(
-            subject, outcome, further=further,
+            subject, outcome, further=further, each_run=partial(endless_loops_end, subject.limit_s),
             runs=runs, progress=note_try, interrupted=note_interrupt, is_late=runner.is_late,
         )  # fmt: skip
     if runner.is_late():

@@ -69,13 +69,21 @@ def located(problem: BaseException) -> str:
 
 def location_of(problem: BaseException) -> str:
     """Return the innermost file and line of the user, or else outside the standard library."""
-    from kactors.runtime.frames import is_users  # --help must not load the runtime
-
-    own = other = ""
+    other = ""
     for frame, line in traceback.walk_tb(problem.__traceback__):
         file = frame.f_code.co_filename
         # An interrupt of an endless loop has the frames of its handler on top.
         if not file.endswith(_INTERRUPTING) and not is_standard(file):
             other = f"{Path(file).name}:{line}"
-            own = other if is_users(frame) else own
-    return own or other or "unknown"
+    return users_line(problem) or other or "unknown"
+
+
+def users_line(problem: BaseException) -> str:
+    """Return the innermost file and line of the user in a traceback; empty if it has none."""
+    from kactors.runtime.frames import is_users  # --help must not load the runtime
+
+    own = ""
+    for frame, line in traceback.walk_tb(problem.__traceback__):
+        if is_users(frame) and not is_standard(file := frame.f_code.co_filename):
+            own = f"{Path(file).name}:{line}"
+    return own

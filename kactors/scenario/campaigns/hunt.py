@@ -22,6 +22,7 @@ from kactors.scenario.shipped import replay_command
 from kactors.scenario.storms.selection import storm_faults
 from kactors.search.campaign import Campaign, Run
 from kactors.search.failure_files import FailureFiles
+from kactors.search.limits import GRACE_S
 from kactors.search.runner import Group, Runner
 from kactors.search.saved_runs import Smaller
 
@@ -77,7 +78,8 @@ class ScenarioHunt:
         """
         runner, campaign, until = self.runner, self._campaign, self.runner.until
         files = find_files(paths)
-        scenarios = {path: load(path).scenario for path in files}  # a broken one is found now
+        with runner.enforced():  # a broken one is found now
+            scenarios = {path: load(path).scenario for path in files}
         names = {scenario.name: path for path, scenario in scenarios.items()}
         fast = {
             path for path in files if (self.detail or scenarios[path].topology.detail) == "fast"
@@ -166,7 +168,7 @@ class ScenarioHunt:
 
         # The workers watch the time themselves, so that each returns its smallest run so far.
         until = time() + runner.until - monotonic()
-        shrinking = attrs.evolve(runner, resume=None, until=inf, lost=[])
+        shrinking = attrs.evolve(runner, resume=None, until=runner.until + GRACE_S, lost=[])
         shrinking.make_runs(
             partial(shrink_failure, images=self.images, until=until),
             takewhile(lambda _: time() < until, groups), lambda _: None,

@@ -1,11 +1,10 @@
 """Shrinking of a scenario file, for `kactors shrink` and for the workers of `kactors hunt`."""
 
 from collections.abc import Callable, Iterator, Sequence
-from functools import partial
 from math import inf
 from pathlib import Path
-from time import time  # noqa: TID251 - a time limit is real time, which no run sees
-from typing import Any
+from time import monotonic, time  # noqa: TID251 - a time limit is real time, which no run sees
+from typing import Any, Final
 
 import attrs
 
@@ -25,7 +24,11 @@ from kactors.scenario.scenario import Scenario
 from kactors.scenario.script.steps import step_text
 from kactors.scenario.token import Token
 from kactors.search.delta_debugging import ddmin
+from kactors.search.limits import Limits
 from kactors.search.saved_runs import Smaller
+
+#: Less than a hunt allows its workers, so that the smallest run so far still arrives.
+_GRACE_S: Final = 1.0
 
 
 def shrink_file(
@@ -53,7 +56,7 @@ def shrink_file(
         on_smaller: called with each simpler failing run, beginning with the original one.
         progress: called with a text after each second of virtual time, perhaps in a copy of this
             process.
-        until: the time since 1970 after which no run begins; workers share no other clock.
+        until: the time since 1970 at which the shrinking ends; workers share no other clock.
         on_smallest: called with the outcome of the result.
         further: the signature of the violation to keep, if it is not the first of the run; by
             default the one that the replay file names.
@@ -90,7 +93,13 @@ def shrink_file(
         planted_for(loaded.source),
         Branches(options) as branches,
     ):
-        attempt = partial(_attempt, branches, further)
+
+        def attempt(scenario: Scenario, seed: int) -> Outcome:
+            # Until the failure has happened again, there is nothing to return.
+            limits = Limits(until=monotonic() + until - time() if smallest_yet else inf)
+            with limits.enforced(_GRACE_S):
+                return _attempt(branches, further, scenario, seed)
+
         scenario = loaded.scenario
         if token:
             scenario = Token.parse(token).applied_to(scenario)

@@ -1,12 +1,17 @@
 """The result of ``kactors maelstrom``, as JSON and as text."""
 
-from typing import Any
+import sys
+from pathlib import Path
+from typing import Any, Final
 
 from kactors.evidence.verdict import Judgement
 from kactors.search.campaign import Campaign
 from kactors.search.subject_hunt import verdict_text
 from kactors.testing.maelstrom.run import MaelstromOutcome
 from kactors.testing.maelstrom.settings import Settings
+
+#: How much of the end of a log is read for each line that is shown.
+_LINE_BYTES: Final = 1 << 14
 
 
 def as_json(campaign: Campaign, outcome: MaelstromOutcome | None, wall_s: float) -> dict[str, Any]:
@@ -51,11 +56,17 @@ def as_text(outcome: MaelstromOutcome, count: int, judgement: Judgement) -> str:
     return "\n".join(lines)
 
 
-def logs_of(settings: Settings) -> dict[str, str]:
-    """Return what each node of a test has written to standard error."""
+def _end_of(file: Path, size: int) -> str:
+    with file.open("rb") as log:
+        log.seek(max(0, file.stat().st_size - size))
+        return log.read().decode(errors="replace")
+
+
+def logs_of(settings: Settings, size: int = sys.maxsize) -> dict[str, str]:
+    """Return what each node of a test has written to standard error, or its last bytes."""
     files = {name: settings.folder / f"{name}.log" for name in settings.nodes}
     return {
-        name: file.read_text(encoding="utf-8", errors="replace")
+        name: _end_of(file, size)
         for name, file in files.items()
         if file.is_file()  # missing if another machine ran the test
     }
@@ -63,5 +74,6 @@ def logs_of(settings: Settings) -> dict[str, str]:
 
 def log_lines(settings: Settings, count: int = 3) -> list[str]:
     """Return the last lines of each node's standard error, below the node's name."""
-    logs = {name: text.splitlines()[-count:] for name, text in logs_of(settings).items() if text}
+    ends = logs_of(settings, count * _LINE_BYTES)
+    logs = {name: text.splitlines()[-count:] for name, text in ends.items() if text}
     return [line for name, lines in logs.items() for line in (f"--- {name}", *lines)]

@@ -116,7 +116,8 @@ class RaftSource(SubjectSource):
 
         try:
             # Programs are slower, and their world has its own limits.
-            with endless_loops_end(_CHECK_LIMIT_S * (10 if hasattr(tested, "world_class") else 1)):
+            limit_s = _CHECK_LIMIT_S * (10 if hasattr(tested, "world_class") else 1)
+            with runner.enforced(), endless_loops_end(limit_s):
                 count = len(first_checks(working_sizes(tested, self.scope.members)))
                 checks = [subject.draw(0, -1 - index) for index in range(count)]
                 with closing(in_time(list(dict.fromkeys(checks)))) as timely:
