@@ -26,10 +26,8 @@ from kactors.search.runner import Job, Runner
 
 __all__ = ["Workload", "perturb"]
 
-_IDLE: Final = (
-    "{} wrote nothing, so nothing of it was tested; it may be waiting for something, such as an "
-    "answer from a simulated container"
-)
+_IDLE: Final = "{} wrote nothing, so nothing of it was tested"
+_WAITS: Final = "; it may be waiting for something, such as an answer from a simulated container"
 _UNCHANGED: Final = "the change of no workload has had an effect"
 #: The cost of a copy, in virtual seconds. Time is shared by these and not by the clock, so that a
 #: campaign in one process always takes the same order.
@@ -206,10 +204,13 @@ class _Campaign:
         if self.specs.samples and not faults.prepared:
             idle = "no sample comes up even without faults, so no fault was run"
         elif faults.idle and len(faults.idle) == len(perturbed) and not has_changed:
-            idle = _IDLE.format(name) if not faults.writes else _UNCHANGED
+            has_pods = any(prepared.trial.observed.has_pods for prepared in perturbed)
+            idle = _IDLE.format(name) + _WAITS * has_pods if not faults.writes else _UNCHANGED
         elif ledger.skipped and not (ledger.planned.total() or faults.waiting):
             idle = "no plan was run, because no workload could be tested"
         elif not (ledger.planned.total() or faults.waiting):
             idle = f"no plan was run, because {name} did nothing at which the patterns could aim"
+        if not coverage.runs:
+            idle = self.specs.why_untested() or idle
         limits = (*faults.limits, *coverage.limits)
         return attrs.evolve(coverage, idle=idle, untested=untested, limits=limits)

@@ -82,7 +82,7 @@ def test_changes_that_are_refused_or_have_no_effect_test_nothing(perturbed):
     refused, ineffective = result["warnings"]
 
     assert (result["runs"], result["plans"]) == (1, 1)
-    assert result["verdict"] == "inconclusive"
+    assert result["inconclusive"] == "no change of the spec has had an effect"
     assert refused.endswith("were refused, and do not count as runs: zone-set")
     assert ineffective.endswith("had no effect on any object: spec.period")
 
