@@ -58,7 +58,7 @@ _LINE_WIDTH: Final = 200
 
 @attrs.define
 class Streak:
-    """The calls of one kind that a program has made since its last pause."""
+    """The requests and connections that a program has made since its last pause."""
 
     began_ns: int = 0
     latest_ns: int = 0
@@ -91,13 +91,14 @@ class Streak:
         """True if the streak has come a good part of the way to a busy loop."""
         return self._repetitions >= _REPETITIONS_MAX // 10
 
-    def summary(self, noun: str) -> str:
-        """Return the number of calls, their duration, and the most frequent ones."""
+    @property
+    def summary(self) -> str:
+        """The number of calls, their duration, and the most frequent ones."""
         seconds = (self.latest_ns - self.began_ns) / NANOSECONDS
         frequent = self._texts.most_common(_SHOWN_MAX)
         texts = [f"{text} ({count} times)" for text, count in frequent if count > 1]
         shown = ", ".join(texts) or f"such as {frequent[0][0]}"
-        return f"{self.calls} {noun} in {seconds:.2g} s without a pause: {shown}"
+        return f"{self.calls} calls in {seconds:.2g} s without a pause: {shown}"
 
 
 class BusyLoops(Oracle):
@@ -115,8 +116,8 @@ class BusyLoops(Oracle):
         super().__init__(scene)
         self._world = world = scene.cluster.world
         self._programs = programs
-        self._requests = {host: Streak() for host in hosts}
-        self._connections = {host: Streak() for host in hosts}
+        # Requests and connections share a streak, so that progress in one excuses the other.
+        self._streaks = {host: Streak() for host in hosts}
         #: The number of lines since the last pause, and the time of the last one.
         self._lines = dict.fromkeys(hosts, (0, 0))
         world.network.on_deliver.append(self._on_delivered)
@@ -124,7 +125,7 @@ class BusyLoops(Oracle):
         nodes = frozenset(scene.cluster.topology.node_names)
         world.network.scopes[self._on_delivered] = lambda *ends: nodes.isdisjoint(ends)
         world.network.tcp.on_failure.append(self._on_call_failed)
-        world.network.tcp.on_unknown_name.append(self._count_connection)
+        world.network.tcp.on_unknown_name.append(self._on_unknown_name)
         logs.on_lines.append(self._on_lines)
 
     def _accuse(self, host: str, predicate: str) -> None:
@@ -132,6 +133,7 @@ class BusyLoops(Oracle):
         if not machine.paused:
             machine.pause()
             self.object_to("busy loop", f"{host} is in a busy loop: it {predicate}")
+            _suspend_caller()
 
     def _on_delivered(self, envelope: Envelope) -> Verdict:
         if (
@@ -141,21 +143,21 @@ class BusyLoops(Oracle):
         ):
             request = wire.decode(envelope.payload)
             assert isinstance(request, ApiRequest | ApiWatch), request
-            host = client_host(self._world, envelope, request)
-            streak = self._requests.get(host)
-            if streak is not None and streak.add(self.scene.now_ns, *_identity_of(request)):
-                self._accuse(host, f"has sent {streak.summary('requests')}")
+            self._count(client_host(self._world, envelope, request), *_identity_of(request))
         return Verdict.PASS
 
     def _on_call_failed(self, endpoint: Endpoint) -> None:
         if endpoint.dialed is not None:
-            self._count_connection(endpoint.stack.name, join_endpoint(*endpoint.dialed))
+            target = join_endpoint(*endpoint.dialed)
+            self._count(endpoint.stack.name, f"a failed connection to {target}")
 
-    def _count_connection(self, host: str, target: str) -> None:
-        streak = self._connections.get(host)
-        if streak is not None and streak.add(self.scene.now_ns, target):
-            self._accuse(host, f"has made {streak.summary('failed connections')}")
-            _suspend_caller()
+    def _on_unknown_name(self, host: str, name: str) -> None:
+        self._count(host, f"a lookup of the unknown name {name}")
+
+    def _count(self, host: str, text: str, key: object = None) -> None:
+        streak = self._streaks.get(host)
+        if streak is not None and streak.add(self.scene.now_ns, text, key):
+            self._accuse(host, f"has made {streak.summary}")
 
     def _on_lines(self, host: str, lines: Sequence[str]) -> None:
         if host in self._lines and lines:
@@ -165,7 +167,6 @@ class BusyLoops(Oracle):
             if count >= _LINES_MAX:
                 last = lines[-1][:_LINE_WIDTH]
                 self._accuse(host, f"has printed {count} lines without a pause, the last: {last}")
-                _suspend_caller()
 
     def _executables(self) -> Iterator[tuple[str, Any]]:
         for host in self._lines:
@@ -191,7 +192,7 @@ class BusyLoops(Oracle):
             process.computing_ns >= NANOSECONDS for _, process in self._executables()
         ) or any(
             now_ns - streak.latest_ns <= _PAUSE_NS and streak.is_suspect
-            for streak in (*self._requests.values(), *self._connections.values())
+            for streak in self._streaks.values()
         )
 
     @contextmanager
