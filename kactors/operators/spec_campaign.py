@@ -1,4 +1,4 @@
-"""The part of a campaign that changes the specs of samples, and confirms what it suspects."""
+"""The part of a campaign that changes the specs of samples."""
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import partial
@@ -11,89 +11,34 @@ import attrs
 
 from kactors.api.meta import name_of, namespace_of
 from kactors.evidence.verdict import Coverage
-from kactors.faults.plan import FaultPlan
-from kactors.faults.when import At
 from kactors.forks.forked_process import Death, in_copy
 from kactors.node.runtime.access import SimulatedCall
-from kactors.operators.component import component_of
 from kactors.operators.diagnosis import is_held_up, possible_wait, unfinished_state
-from kactors.operators.findings import Found, Sighting, Tried, evidence_of
+from kactors.operators.findings import Tried
 from kactors.operators.ledger import Ledger
-from kactors.operators.logs import PANIC, readable, shape_of
+from kactors.operators.logs import readable, shape_of
 from kactors.operators.observation import Observed
 from kactors.operators.option_workloads import OptionWorkloads
-from kactors.operators.plans import Perturbed
-from kactors.operators.snapshots import Has, Snapshot
+from kactors.operators.snapshots import Snapshot
 from kactors.operators.spec_changes import SpecChange, spec_changes
 from kactors.operators.spec_checks import SpecChecks
+from kactors.operators.spec_confirmations import PATTERN, Confirmations
 from kactors.operators.spec_order import DELAYS
 from kactors.operators.spec_probes import Probe, Steps, Suspicion
 from kactors.operators.spec_runs import IDLE_S, Baseline, Experiment, Experimenter, Reaction
-from kactors.operators.stage import Stage, Stages, Trial
+from kactors.operators.spec_sample import Sample
+from kactors.operators.stage import Stage, Stages
 from kactors.operators.twin_samples import Twins
-from kactors.operators.workloads import Subject, Workload
+from kactors.operators.workloads import Workload
 from kactors.plain_text import listed
-from kactors.scenario.assertions.container_predicates import Logged
-from kactors.scenario.assertions.goals import Always, Eventually, Goal
-from kactors.scenario.assertions.predicates import Not
 from kactors.scenario.errors import InvalidScenario
-from kactors.scenario.oracles.busy_loops import BUSY_LOOP
-from kactors.scenario.runner.run_environment import SHARED
-from kactors.scenario.scenario import Scenario
-from kactors.scenario.script.steps import Apply
 from kactors.scenario.why.objects import thing
 from kactors.search.runner import Job
 
-PATTERN: Final = "spec"
-#: The time that an operator gets in the run that confirms a suspicion, besides that for its pods.
-_CONFIRM_S: Final = 100
-#: The time that the cluster and the operator get to start, if the sample's pods never get ready.
-_UNSETTLED_S: Final = 60
+__all__ = ["PATTERN", "SpecCampaign"]
+
 _QUIET_S: Final = (4, 30)
 _NAMED_MAX: Final = 8
-_ALSO_MAX: Final = 40
-_HEADLINES: Final = {
-    "crashes": "the operator crashes",
-    "busy loop": "the operator enters a busy loop",
-    "stays": "a value stays after it was removed",
-    "not applied": "a change is not applied",
-    "no effect": "a field has no effect",
-    "no recovery": "no recovery from a bad value",
-    "not recreated": "a deleted object is not recreated",
-    "never up": "a valid resource does not come up",
-}
-_INTRODUCTIONS: Final = {
-    "stays": "The change was taken back, but ",
-    "not applied": "The state differs from that of a resource which is created with this spec: ",
-    "never up": "A resource that is created with this spec does not come up: ",
-    "not recreated": "Even after a restart of the operator, ",
-    "no recovery": "The operator does not recover when the change is taken back: ",
-}
-
-
-@attrs.define(eq=False)
-class _Sample:
-    """A sample with its experiments; ``empty`` and ``full`` begin without it and with it.
-
-    Attributes:
-        settles: whether its pods become ready.
-        options: derives workloads with faults; None if the sample gets none.
-        unjudged: the changes that are only made to find such workloads.
-        is_watched: whether its first copy has returned; None until that has begun.
-        refused: the changes that the API server or a webhook has refused.
-    """
-
-    subject: Subject
-    checks: SpecChecks
-    observed: Observed
-    empty: Scenario
-    full: Scenario
-    delay: float
-    settles: bool
-    options: OptionWorkloads | None
-    unjudged: set[SpecChange]
-    is_watched: bool | None = None
-    refused: list[str] = attrs.Factory(list)
 
 
 @attrs.frozen
@@ -121,10 +66,11 @@ class SpecCampaign:
     ledger: Ledger
     patterns: Collection[str]
     on_workloads: Callable[[Iterable[Workload]], None]
-    samples: list[_Sample] = attrs.Factory(list)
+    samples: list[Sample] = attrs.Factory(list)
     _twins: Twins = attrs.Factory(Twins)
-    #: The index of the finding for each rule and key; None while it is being confirmed.
-    _confirmed: dict[tuple[str, str], int | None] = attrs.Factory(dict)
+    _confirmations: Confirmations = attrs.Factory(
+        lambda self: Confirmations(self.stages, self.ledger), takes_self=True
+    )
 
     def add(self, workload: Workload, observed: Observed, *, settles: bool = True) -> bool:
         """Plan the changes of the sample that a workload creates; return whether there are any."""
@@ -185,12 +131,12 @@ class SpecCampaign:
             self.ledger.on_note(f"{name_of(sample)}: {len(checks.queue)} changes of its spec")
             delay = DELAYS["each later sample"] * len(self.samples)
             context = (workload.scenario, full, delay, settles, options, set(unjudged))
-            self.samples.append(_Sample(subject, checks, observed, *context))
+            self.samples.append(Sample(subject, checks, observed, *context))
         return bool(checks.queue)
 
     def next_confirmation(self) -> Job | None:
         """Return a run that confirms a suspicion; None if there is none."""
-        return next(filter(None, map(self._next_confirmation, self.samples)), None)
+        return next(filter(None, map(self._confirmations.next_job, self.samples)), None)
 
     def next_job(self) -> Job | float | None:
         """Return the next job, or the cost of work that is done already; None if there is none."""
@@ -210,27 +156,16 @@ class SpecCampaign:
 
     # -- experiments -----------------------------------------------------------------------------
 
-    def _stage(self, sample: _Sample, *, creates: bool) -> Stage:
-        # Another seed shows which values of a creation are random.
-        if creates:
-            return self.stages.of(sample.empty, SHARED)
-        if sample.settles:
-            return self.stages.of(sample.full)
-        stage = self.stages.of(attrs.evolve(sample.full, come_up_s=_UNSETTLED_S))
-        if not stage.environment.is_up and stage.environment.begin_unsettled():
-            stage.environment.violations.clear()
-        return stage
-
-    def _give_up(self, sample: _Sample, reason: str) -> float:
+    def _give_up(self, sample: Sample, reason: str) -> float:
         name = name_of(sample.subject.sample)
         self.ledger.skip(f"the spec of {name} was not changed any further, because {reason}")
         sample.checks.queue.clear()
         return 0.0
 
-    def _first_experiments(self, sample: _Sample, probes: Sequence[Probe]) -> Job | float:
+    def _first_experiments(self, sample: Sample, probes: Sequence[Probe]) -> Job | float:
         """Return the job that watches a sample, and then begins with the experiments."""
         try:
-            stage = self._stage(sample, creates=False)
+            stage = sample.stage(self.stages, creates=False)
         except InvalidScenario as problem:
             return self._give_up(sample, str(problem))
         if not stage.environment.is_up:
@@ -241,23 +176,23 @@ class SpecCampaign:
         sample.is_watched = False
         return self._batch(sample, probes, stage)
 
-    def _create_as_usual(self, sample: _Sample) -> float:
+    def _create_as_usual(self, sample: Sample) -> float:
         checks = sample.checks
         experiment = checks.steps.experiment(Probe("created", (SpecChange(()),), 0))
-        stage = self._stage(sample, creates=True)
+        stage = sample.stage(self.stages, creates=True)
         batch = in_copy(partial(_run_experiments, stage, checks.baseline, [experiment]))
         if isinstance(batch, Death):
             return self._give_up(sample, f"the process that created it {batch.why}")
         checks.usual = batch.reactions[0][0]
         return checks.usual.seconds
 
-    def _key(self, sample: _Sample, probe: Probe) -> str:
+    def _key(self, sample: Sample, probe: Probe) -> str:
         return f"{self.samples.index(sample)} {sample.checks.steps.experiment(probe)!r}"
 
-    def _experiments(self, sample: _Sample, probes: Sequence[Probe]) -> Job | float:
+    def _experiments(self, sample: Sample, probes: Sequence[Probe]) -> Job | float:
         saved = [self.ledger.checkpoint.get(self._key(sample, probe)) for probe in probes]
         if not any(saved):
-            return self._batch(sample, probes, self._stage(sample, creates=probes[0].creates))
+            return self._batch(sample, probes, sample.stage(self.stages, creates=probes[0].creates))
         for probe, reactions in zip(probes, saved, strict=True):
             if reactions:
                 self._learn(sample, probe, [Reaction.from_json(fields) for fields in reactions])
@@ -266,11 +201,11 @@ class SpecCampaign:
         self._note_if_done(sample)
         return 0.0
 
-    def _note_if_done(self, sample: _Sample) -> None:
+    def _note_if_done(self, sample: Sample) -> None:
         if sample.options and not sample.checks.queue:
             self.on_workloads(sample.options.last())
 
-    def _batch(self, sample: _Sample, probes: Sequence[Probe], stage: Stage) -> Job:
+    def _batch(self, sample: Sample, probes: Sequence[Probe], stage: Stage) -> Job:
         checks, ledger = sample.checks, self.ledger
 
         def finish(batch: _Batch | Death) -> float:
@@ -307,7 +242,7 @@ class SpecCampaign:
         name += f", which began with {probes[0].name}," if probes else ""
         return Job(name, partial(run, watches=not sample.is_watched), finish)
 
-    def _learn(self, sample: _Sample, probe: Probe, reactions: Sequence[Reaction]) -> None:
+    def _learn(self, sample: Sample, probe: Probe, reactions: Sequence[Reaction]) -> None:
         if sample.options:
             self.on_workloads(sample.options.after(probe, reactions))
         if sample.unjudged.intersection(probe.changes):
@@ -331,108 +266,7 @@ class SpecCampaign:
             ledger.tried.append(tried := Tried(workload, PATTERN, f"{probe} ({first.summary})"))
             ledger.on_tried(len(ledger.tried), tried)
 
-    # -- confirmations ---------------------------------------------------------------------------
-
-    def _next_confirmation(self, sample: _Sample) -> Job | None:
-        suspicions = sample.checks.suspicions
-        for suspicion in tuple(suspicions):
-            key = suspicion.cause
-            index = self._confirmed.get(key)
-            if not suspicion.has_control() or (key in self._confirmed and index is None):
-                continue
-            suspicions.remove(suspicion)
-            if index is None:
-                self._confirmed[key] = None
-                return self._confirmation(sample, suspicion)
-            first = self.ledger.findings[index]
-            also = first.also
-            # One line for each difference, so that many ways to one do not crowd out the others.
-            known = (first.outcome.violations[0].text, *also)
-            if suspicion.rule == "crashes" or not any(suspicion.text in line for line in known):
-                also = (*also, f"{suspicion.description}: {suspicion.text}")[:_ALSO_MAX]
-            self.ledger.findings[index] = attrs.evolve(
-                first,
-                count=first.count + 1,
-                also=also,
-                sightings=first.sightings | _sightings(sample, suspicion),
-            )
-        return None
-
-    def _confirmation(self, sample: _Sample, suspicion: Suspicion) -> Job:
-        probe, key = suspicion.probe, suspicion.cause
-        steps, creates, creation_s = suspicion.steps, probe.creates, ceil(sample.full.setup_s)
-        if not (creates or sample.settles):  # a scenario's setup has to settle
-            delayed = (attrs.evolve(step, at_s=step.at_s + creation_s) for step in steps)
-            creation = (step for step in sample.empty.script if isinstance(step, Apply))
-            steps, creates = (*creation, *delayed), True
-        last_s = max((step.at_s for step in steps), default=0)
-        # Until the operator has created the first pods, nothing is unsettled.
-        after_s = ceil(last_s) + (creation_s if suspicion.rule == "never up" else 5)
-        goals = self._goals(suspicion, after_s, _CONFIRM_S + 2 * creation_s)
-        scenario = sample.subject.scenario(probe.workload, steps, goals, creates=creates)
-        plan = FaultPlan()
-        if suspicion.rule == "not recreated":  # many operators do not watch all that they own
-            plan = FaultPlan((component_of(scenario, self.stages.name).restarted(At(last_s + 1)),))
-        scenario = attrs.evolve(scenario, faults=plan, chaos_s=scenario.chaos_s + 2 * len(plan))
-
-        def finish(trial: Trial | Death) -> float:
-            del self._confirmed[key]
-            if isinstance(trial, Death):
-                self.ledger.lost.append(f"{probe}: its process {trial.why}")
-                return 0.0
-            if trial.outcome.violations and trial.outcome.violations[0].by in {"goal", "program"}:
-                self._note_finding(sample, suspicion, trial)
-            return trial.outcome.timeline.phases["end"]
-
-        run = partial(self._stage(sample, creates=creates).run, scenario)
-        return Job(scenario.name, run, finish)
-
-    def _goals(self, suspicion: Suspicion, after_s: int, within_s: int) -> list[Goal]:
-        """Return the goals that a correct operator meets."""
-        if suspicion.rule == "busy loop":  # an oracle reports it, so the run only has to last
-            return [
-                Eventually("the cluster settles", suspicion.expected, after=after_s + _CONFIRM_S)
-            ]
-        if suspicion.rule == "crashes":
-            no_panic = Not(Logged(self.stages.name, PANIC.pattern))
-            # The second goal keeps the run going until a crash loop has shown itself.
-            later = Eventually("no later panic", no_panic, after=after_s + _CONFIRM_S)
-            return [Always("no panic", no_panic), later]
-        predicate = suspicion.expected
-        if suspicion.wrongs:
-            wrong = suspicion.wrongs[0]
-            predicate = Has(*wrong.fact) if wrong.is_wanted else Not(Has(*wrong.fact))
-        return [Eventually("the state follows the spec", predicate, within_s, after=after_s)]
-
-    def _note_finding(self, sample: _Sample, suspicion: Suspicion, trial: Trial) -> None:
-        violation = trial.outcome.violations[0]
-        if violation.signature == BUSY_LOOP:  # also if it has begun too late for the experiment
-            suspicion = attrs.evolve(suspicion, rule="busy loop", text=violation.text, wrongs=())
-        elif suspicion.rule == "busy loop" or (violation.by == "program") > (
-            suspicion.rule == "crashes"
-        ):
-            return  # its experiment has shown something else, so this run is another matter
-        perturbed = Perturbed(PATTERN, suspicion.description, trial.outcome.scenario.plan)
-        perturbed = attrs.evolve(
-            perturbed, at_s=max((step.at_s for step in trial.outcome.scenario.script), default=0)
-        )
-        about = suspicion.wrongs[0].fact.title if suspicion.wrongs else ""
-        evidence = attrs.evolve(evidence_of(perturbed, trial, sample.observed, about), usual=())
-        text = _INTRODUCTIONS.get(suspicion.rule, "") + suspicion.text
-        if (suspicion.rule, suspicion.probe.mode) == ("not applied", "in new part"):
-            text = f"The change only has an effect if it comes with its part: {suspicion.text}"
-        if suspicion.rule == "crashes":
-            panics = (line for _, line in evidence.log if PANIC.search(line))
-            text = f"{text}: {next(panics, violation.text)[:300]}"
-        signature = f"{PATTERN}: {_HEADLINES[suspicion.rule]}"
-        violation = attrs.evolve(violation, signature=signature, text=text)
-        outcome = attrs.evolve(trial.outcome, violations=(violation,))
-        cpu_s, sightings = self.ledger.spent_cpu_s, _sightings(sample, suspicion)
-        finding = Found(perturbed, outcome, 1, evidence, cpu_s, sightings=sightings)
-        self._confirmed[suspicion.cause] = len(self.ledger.findings)
-        self.ledger.findings.append(finding)
-        self.ledger.on_found(finding)
-        self.ledger.is_stopped |= self.ledger.until(outcome)
+    # -- results ---------------------------------------------------------------------------------
 
     def why_untested(self) -> str:
         """Return why the changes have tested nothing, given that none has had an effect."""
@@ -466,16 +300,6 @@ class SpecCampaign:
                 ]
                 if changes:
                     yield f"{name}: {reason}: {listed(changes, _NAMED_MAX)}"
-
-
-def _sightings(sample: _Sample, suspicion: Suspicion) -> frozenset[Sighting]:
-    """Return each wrong field of a suspicion; without any, the place of the crash or the change."""
-    probe, (rule, key) = suspicion.probe, suspicion.cause
-    change = probe.workload
-    fields = [f"{wrong.fact.title} {wrong.fact.path}" for wrong in suspicion.wrongs]
-    places = fields or [key if rule == "crashes" else change]
-    workload = f"{name_of(sample.subject.sample)}-{change}"
-    return frozenset(Sighting.of(workload, PATTERN, f"{rule}:", place) for place in places)
 
 
 def _run_experiments(

@@ -2,8 +2,8 @@
 
 These runs only raise suspicions, so they are as short as possible: a step ends when the cluster is
 quiet, and the next experiment follows in the same copy unless the last one has left a trace that
-could affect it. That saves repeating the executable's past. `spec_campaign` confirms a suspicion
-with an ordinary scenario.
+could affect it. That saves repeating the executable's past. `spec_confirmations` confirms a
+suspicion with an ordinary scenario.
 """
 
 import json

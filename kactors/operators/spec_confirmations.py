@@ -1,0 +1,171 @@
+"""Confirms the suspicions about a sample with ordinary scenarios, and makes findings of them."""
+
+from functools import partial
+from math import ceil
+from typing import Final
+
+import attrs
+
+from kactors.api.meta import name_of
+from kactors.faults.plan import FaultPlan
+from kactors.faults.when import At
+from kactors.forks.forked_process import Death
+from kactors.operators.component import component_of
+from kactors.operators.findings import Found, Sighting, evidence_of
+from kactors.operators.ledger import Ledger
+from kactors.operators.logs import PANIC
+from kactors.operators.plans import Perturbed
+from kactors.operators.snapshots import Has
+from kactors.operators.spec_probes import Suspicion
+from kactors.operators.spec_sample import Sample
+from kactors.operators.stage import Stages, Trial
+from kactors.scenario.assertions.container_predicates import Logged
+from kactors.scenario.assertions.goals import Always, Eventually, Goal
+from kactors.scenario.assertions.predicates import Not
+from kactors.scenario.oracles.busy_loops import BUSY_LOOP
+from kactors.scenario.script.steps import Apply
+from kactors.search.runner import Job
+
+PATTERN: Final = "spec"
+#: The time that an operator gets in the run that confirms a suspicion, besides that for its pods.
+_CONFIRM_S: Final = 100
+_ALSO_MAX: Final = 40
+_HEADLINES: Final = {
+    "crashes": "the operator crashes",
+    "busy loop": "the operator enters a busy loop",
+    "stays": "a value stays after it was removed",
+    "not applied": "a change is not applied",
+    "no effect": "a field has no effect",
+    "no recovery": "no recovery from a bad value",
+    "not recreated": "a deleted object is not recreated",
+    "never up": "a valid resource does not come up",
+}
+_INTRODUCTIONS: Final = {
+    "stays": "The change was taken back, but ",
+    "not applied": "The state differs from that of a resource which is created with this spec: ",
+    "never up": "A resource that is created with this spec does not come up: ",
+    "not recreated": "Even after a restart of the operator, ",
+    "no recovery": "The operator does not recover when the change is taken back: ",
+}
+
+
+@attrs.define
+class Confirmations:
+    """Hands out one run for each probable bug, and adds similar suspicions to its finding."""
+
+    stages: Stages
+    ledger: Ledger
+    #: The index of the finding for each rule and key; None while it is being confirmed.
+    _confirmed: dict[tuple[str, str], int | None] = attrs.Factory(dict)
+
+    def next_job(self, sample: Sample) -> Job | None:
+        """Return a run for a suspicion that is not like an earlier one; None if there is none."""
+        suspicions = sample.checks.suspicions
+        for suspicion in tuple(suspicions):
+            key = suspicion.cause
+            index = self._confirmed.get(key)
+            if not suspicion.has_control() or (key in self._confirmed and index is None):
+                continue
+            suspicions.remove(suspicion)
+            if index is None:
+                self._confirmed[key] = None
+                return self._confirmation(sample, suspicion)
+            first = self.ledger.findings[index]
+            also = first.also
+            # One line for each difference, so that many ways to one do not crowd out the others.
+            known = (first.outcome.violations[0].text, *also)
+            if suspicion.rule == "crashes" or not any(suspicion.text in line for line in known):
+                also = (*also, f"{suspicion.description}: {suspicion.text}")[:_ALSO_MAX]
+            self.ledger.findings[index] = attrs.evolve(
+                first,
+                count=first.count + 1,
+                also=also,
+                sightings=first.sightings | _sightings(sample, suspicion),
+            )
+        return None
+
+    def _confirmation(self, sample: Sample, suspicion: Suspicion) -> Job:
+        probe, key = suspicion.probe, suspicion.cause
+        steps, creates, creation_s = suspicion.steps, probe.creates, ceil(sample.full.setup_s)
+        if not (creates or sample.settles):  # a scenario's setup has to settle
+            delayed = (attrs.evolve(step, at_s=step.at_s + creation_s) for step in steps)
+            creation = (step for step in sample.empty.script if isinstance(step, Apply))
+            steps, creates = (*creation, *delayed), True
+        last_s = max((step.at_s for step in steps), default=0)
+        # Until the operator has created the first pods, nothing is unsettled.
+        after_s = ceil(last_s) + (creation_s if suspicion.rule == "never up" else 5)
+        goals = self._goals(suspicion, after_s, _CONFIRM_S + 2 * creation_s)
+        scenario = sample.subject.scenario(probe.workload, steps, goals, creates=creates)
+        plan = FaultPlan()
+        if suspicion.rule == "not recreated":  # many operators do not watch all that they own
+            plan = FaultPlan((component_of(scenario, self.stages.name).restarted(At(last_s + 1)),))
+        scenario = attrs.evolve(scenario, faults=plan, chaos_s=scenario.chaos_s + 2 * len(plan))
+
+        def finish(trial: Trial | Death) -> float:
+            del self._confirmed[key]
+            if isinstance(trial, Death):
+                self.ledger.lost.append(f"{probe}: its process {trial.why}")
+                return 0.0
+            if trial.outcome.violations and trial.outcome.violations[0].by in {"goal", "program"}:
+                self._note_finding(sample, suspicion, trial)
+            return trial.outcome.timeline.phases["end"]
+
+        run = partial(sample.stage(self.stages, creates=creates).run, scenario)
+        return Job(scenario.name, run, finish)
+
+    def _goals(self, suspicion: Suspicion, after_s: int, within_s: int) -> list[Goal]:
+        """Return the goals that a correct operator meets."""
+        if suspicion.rule == "busy loop":  # an oracle reports it, so the run only has to last
+            return [
+                Eventually("the cluster settles", suspicion.expected, after=after_s + _CONFIRM_S)
+            ]
+        if suspicion.rule == "crashes":
+            no_panic = Not(Logged(self.stages.name, PANIC.pattern))
+            # The second goal keeps the run going until a crash loop has shown itself.
+            later = Eventually("no later panic", no_panic, after=after_s + _CONFIRM_S)
+            return [Always("no panic", no_panic), later]
+        predicate = suspicion.expected
+        if suspicion.wrongs:
+            wrong = suspicion.wrongs[0]
+            predicate = Has(*wrong.fact) if wrong.is_wanted else Not(Has(*wrong.fact))
+        return [Eventually("the state follows the spec", predicate, within_s, after=after_s)]
+
+    def _note_finding(self, sample: Sample, suspicion: Suspicion, trial: Trial) -> None:
+        violation = trial.outcome.violations[0]
+        if violation.signature == BUSY_LOOP:  # also if it has begun too late for the experiment
+            suspicion = attrs.evolve(suspicion, rule="busy loop", text=violation.text, wrongs=())
+        elif suspicion.rule == "busy loop" or (violation.by == "program") > (
+            suspicion.rule == "crashes"
+        ):
+            return  # its experiment has shown something else, so this run is another matter
+        perturbed = Perturbed(PATTERN, suspicion.description, trial.outcome.scenario.plan)
+        perturbed = attrs.evolve(
+            perturbed, at_s=max((step.at_s for step in trial.outcome.scenario.script), default=0)
+        )
+        about = suspicion.wrongs[0].fact.title if suspicion.wrongs else ""
+        evidence = attrs.evolve(evidence_of(perturbed, trial, sample.observed, about), usual=())
+        text = _INTRODUCTIONS.get(suspicion.rule, "") + suspicion.text
+        if (suspicion.rule, suspicion.probe.mode) == ("not applied", "in new part"):
+            text = f"The change only has an effect if it comes with its part: {suspicion.text}"
+        if suspicion.rule == "crashes":
+            panics = (line for _, line in evidence.log if PANIC.search(line))
+            text = f"{text}: {next(panics, violation.text)[:300]}"
+        signature = f"{PATTERN}: {_HEADLINES[suspicion.rule]}"
+        violation = attrs.evolve(violation, signature=signature, text=text)
+        outcome = attrs.evolve(trial.outcome, violations=(violation,))
+        cpu_s, sightings = self.ledger.spent_cpu_s, _sightings(sample, suspicion)
+        finding = Found(perturbed, outcome, 1, evidence, cpu_s, sightings=sightings)
+        self._confirmed[suspicion.cause] = len(self.ledger.findings)
+        self.ledger.findings.append(finding)
+        self.ledger.on_found(finding)
+        self.ledger.is_stopped |= self.ledger.until(outcome)
+
+
+def _sightings(sample: Sample, suspicion: Suspicion) -> frozenset[Sighting]:
+    """Return each wrong field of a suspicion; without any, the place of the crash or the change."""
+    probe, (rule, key) = suspicion.probe, suspicion.cause
+    change = probe.workload
+    fields = [f"{wrong.fact.title} {wrong.fact.path}" for wrong in suspicion.wrongs]
+    places = fields or [key if rule == "crashes" else change]
+    workload = f"{name_of(sample.subject.sample)}-{change}"
+    return frozenset(Sighting.of(workload, PATTERN, f"{rule}:", place) for place in places)
