@@ -224,9 +224,10 @@ def hunt_command(
     checks_s = cpu_s() - began_s
 
     def document(failed: FailedSchedule) -> str:
+        text = f"{failed.outcome.violation}" + f"\nAgain: {failed.command}" * bool(failed.command)
         with in_time(runner, "the explanation of the failure"):
-            return source.document(failed, search.seed)
-        return f"{failed.outcome.violation}" + f"\nAgain: {failed.command}" * bool(failed.command)
+            text = source.document(failed, search.seed)
+        return text  # noqa: RET504 - the limit may skip the assignment
 
     def announce(failed: FailedSchedule) -> None:
         document(failed)
