@@ -2,6 +2,7 @@
 
 import itertools
 import shutil
+import socket
 import time  # noqa: TID251 - programs get virtual time
 
 import pytest
@@ -94,3 +95,15 @@ def test_an_executable_that_computes_between_its_system_calls_is_reported(monkey
     (violation,) = violations("awk 'BEGIN { for (;;) { for (i = 0; i < 1e6; i++); srand() } }'")
 
     assert (violation.signature, "has computed" in violation.text) == (BUSY_LOOP, True)
+
+
+def test_connections_that_succeed_are_a_loop_too():
+    def calls_itself():
+        with socket.create_server(("127.0.0.1", 7000)) as server:
+            while True:
+                with socket.create_connection(("127.0.0.1", 7000)):
+                    server.accept()[0].close()
+
+    (violation,) = violations(calls_itself)
+
+    assert "without a pause: a connection to 127.0.0.1:7000" in violation.text

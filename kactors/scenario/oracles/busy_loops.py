@@ -116,6 +116,7 @@ class BusyLoops(Oracle):
         super().__init__(scene)
         self._world = world = scene.cluster.world
         self._programs = programs
+        self._masters = frozenset(scene.cluster.topology.master_names)
         # Requests and connections share a streak, so that progress in one excuses the other.
         self._streaks = {host: Streak() for host in hosts}
         #: The number of lines since the last pause, and the time of the last one.
@@ -125,6 +126,7 @@ class BusyLoops(Oracle):
         nodes = frozenset(scene.cluster.topology.node_names)
         world.network.scopes[self._on_delivered] = lambda *ends: nodes.isdisjoint(ends)
         world.network.tcp.on_failure.append(self._on_call_failed)
+        world.network.tcp.on_close.append(self._on_closed)
         world.network.tcp.on_unknown_name.append(self._on_unknown_name)
         logs.on_lines.append(self._on_lines)
 
@@ -150,6 +152,11 @@ class BusyLoops(Oracle):
         if endpoint.dialed is not None:
             target = join_endpoint(*endpoint.dialed)
             self._count(endpoint.stack.name, f"a failed connection to {target}")
+
+    def _on_closed(self, endpoint: Endpoint) -> None:
+        # Those to the API server are counted by their requests, which tell progress from a loop.
+        if endpoint.dialed is not None and endpoint.peer.stack.name not in self._masters:
+            self._count(endpoint.stack.name, f"a connection to {join_endpoint(*endpoint.dialed)}")
 
     def _on_unknown_name(self, host: str, name: str) -> None:
         self._count(host, f"a lookup of the unknown name {name}")

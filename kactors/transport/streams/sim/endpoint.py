@@ -170,6 +170,9 @@ class Endpoint:
             return
         if self.error is None and (not self.opened or self.retrying):
             self.stack.network.failed(self)
+        elif self.error is None:
+            for hook in self.stack.network.on_close:
+                hook(self)
         self.closed = True
         if not self.opened:
             self.abandon()
