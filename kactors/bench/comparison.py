@@ -10,12 +10,15 @@ than the Other", 1947; golang.org/x/perf/cmd/benchstat uses the same test.
 
 from bisect import bisect_left, bisect_right
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from math import comb, cos, exp, log, pi, sin, sqrt, tan
+from pathlib import Path
 from statistics import fmean, stdev
 from typing import Any, Final
 
 import attrs
+
+from kactors.bench.errors import BenchError
 
 #: The significance level for a difference.
 _BELIEVED: Final = 0.05
@@ -184,6 +187,41 @@ def _critical_t(degrees: int) -> float:
         within = (angle + sin(angle) * total) * 2 / pi if odd else sin(angle) * total
         low, high = (angle, high) if within < 1 - _BELIEVED else (low, angle)
     return sqrt(degrees) * tan(low)
+
+
+def require_same_setup(file: Path, before: Mapping[str, Any], now: Mapping[str, Any]) -> None:
+    """Refuse a baseline of another experiment; only the facts that both have are compared.
+
+    Raises:
+        BenchError: a fact differs.
+    """
+    differences = [
+        text
+        for name in now
+        if name in before
+        for text in _differences(name, before[name], now[name])
+    ]
+    if differences:
+        raise BenchError(
+            f"{file} is of another experiment: use its options, or record the baseline again. "
+            f"These differ: {'; '.join(differences)}"
+        )
+
+
+def _differences(name: str, before: object, now: object) -> Iterator[str]:
+    if isinstance(before, dict) and isinstance(now, dict):
+        for key in before | now:
+            yield from _differences(f"{name} {key}", before.get(key), now.get(key))
+    elif before != now:
+        yield f"{name}: {_fact_text(before)} before, {_fact_text(now)} now"
+
+
+def _fact_text(value: object) -> str:
+    if isinstance(value, bool):
+        return "on" if value else "off"
+    if isinstance(value, int | float):
+        return f"{value:,}".removesuffix(".0")
+    return "none" if value is None else str(value)
 
 
 def can_differ(before: int, now: int) -> bool:

@@ -5,11 +5,11 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from statistics import fmean, stdev
-from typing import Final
+from typing import Any, Final
 
 import attrs
 
-from kactors.bench.comparison import Change, RateComparison, Ratio
+from kactors.bench.comparison import Change, RateComparison, Ratio, require_same_setup
 from kactors.bench.config import Workload
 from kactors.bench.data_items import DataItem
 from kactors.bench.errors import BenchError
@@ -150,15 +150,19 @@ def _with_spread(
     return result
 
 
-def read_earlier(file: Path) -> Earlier:
+def read_earlier(file: Path, setup: Mapping[str, Any]) -> Earlier:
     """Read earlier results from a file that was written by ``--json``.
 
+    Args:
+        setup: the facts that must be the same as under the file's key ``setup``, if it has them.
+
     Raises:
-        BenchError: the file has another format, or contains no throughput.
+        BenchError: the file has another format or setup, or contains no throughput.
     """
     earlier: dict[tuple[str, str], tuple[float, ...]] = {}
     try:
-        items = json.loads(file.read_bytes())["dataItems"]
+        content = json.loads(file.read_bytes())
+        items, before = content["dataItems"], dict(content.get("setup", {}))
         has_several = len({item["labels"].get("scheduler") for item in items}) > 1
         for item in items:
             labels, data = item["labels"], item["data"]
@@ -174,4 +178,5 @@ def read_earlier(file: Path) -> Earlier:
         ) from problem
     if not earlier:
         raise BenchError(f"{file}: there is no {rate_metric('')} in it: write it with --json")
+    require_same_setup(file, before, setup)
     return earlier

@@ -32,29 +32,29 @@ def compare_on_trace(options: BenchOptions) -> bool:
     """
     from kactors.bench.traces.comparing import Comparison, earlier_rounds, read_baseline
     from kactors.bench.traces.gpu_sharing import share_gpus
-    from kactors.bench.traces.policies import read_policies
+    from kactors.bench.traces.policies import Policy, parts_without_effect, read_policies
     from kactors.bench_command.trace_figures import PodTable, as_text
 
     has_ours = options.policies or options.plugins or not options.schedulers
     policies = read_policies(options.policies, options.settings(), options.ties) if has_ours else []
-    for policy in policies:
-        for note in policy.notes:
-            options.display.say(f"warning: policy {policy.name}: {note}")
     contenders = _with_executables(policies, options)
-    baseline, rounds = options.baseline, options.rounds
+    rounds = options.rounds
     until_ns, inflation = _until_ns(options.until), _inflation(options.inflate)
     with _open_trace(options) as whole:
         trace = attrs.evolve(share_gpus(whole) if options.share_gpus else whole, until_ns=until_ns)
-        earlier = {} if baseline is None else read_baseline(baseline, trace, inflation)
         pods = PodTable(trace.resources)
         on_pod = None if options.pods_csv_file is None else pods.add
-        comparison = Comparison(trace, options.seed, earlier, inflation=inflation, on_pod=on_pod)
-        trace = comparison.trace
-        for policy in policies:
-            policy.scheduler(trace)  # a mistake in the last one should not wait for the others
+        comparison = Comparison(trace, options.seed, inflation=inflation, on_pod=on_pod)
+        trace, warnings = comparison.trace, list(_options_without_effect(whole, options))
+        if options.baseline is not None:
+            comparison.baseline = read_baseline(options.baseline, comparison, warnings.append)
         for contender in contenders:
-            options.require_rounds(contender.name, len(earlier_rounds(earlier, contender.name)))
-        for note in trace.notes:
+            if isinstance(contender, Policy):  # a mistake should not wait for the other replays
+                notes = parts_without_effect(contender, trace, comparison.overview())
+                warnings += [f"policy {contender.name}: {note}" for note in notes]
+            before = earlier_rounds(comparison.baseline, contender.name)
+            options.require_rounds(contender.name, len(before))
+        for note in dict.fromkeys((*trace.notes, *warnings)):
             options.display.say(f"warning: {note}")
         for line in str(comparison.overview()).splitlines():
             options.display.say(line)
@@ -89,6 +89,17 @@ def compare_on_trace(options: BenchOptions) -> bool:
     for line in (*(f"warning: {warning}" for warning in comparison.warnings()), *failures):
         options.display.say(line)
     return comparison.complete and not failures
+
+
+def _options_without_effect(trace: Trace, options: BenchOptions) -> Iterator[str]:
+    from kactors.bench.traces.events import ROUNDED_UP
+
+    if options.pods is not None and options.pods > trace.pods:
+        yield f"--pods has no effect, because the trace has only {trace.pods:,}"
+    if options.speedup is not None and not any(event.at_ns for event in trace.events()):
+        yield "--speedup has no effect, because all pods arrive at once"
+    if options.share_gpus and not any(ROUNDED_UP in note for note in trace.notes):
+        yield "--share-gpus shares nothing, because no pod requests a fraction of one GPU"
 
 
 def _with_executables(policies: Sequence[Policy], options: BenchOptions) -> list[Contender]:
@@ -249,6 +260,6 @@ def _priorities(texts: tuple[str, ...]) -> Mapping[str, int]:
 
     try:
         named = cells.pairs(",".join(texts))
-        return {name: cells.integer(text, -(2**31), 2**31 - 1) for name, text in named.items()}
+        return {name: cells.priority(text) for name, text in named.items()}
     except ValueError as problem:
         raise BenchError(f"--priority: {problem}") from None

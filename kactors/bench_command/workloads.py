@@ -59,7 +59,10 @@ def measure_workloads(options: BenchOptions) -> bool:
     if options.listed:
         return True
     settings = Settings() if options.meter == LIVE else options.settings()
-    earlier = {} if options.baseline is None else read_earlier(options.baseline)
+    setup = _setup(chosen, options)
+    earlier = {} if options.baseline is None else read_earlier(options.baseline, setup)
+    if earlier and options.profile:
+        options.display.say("warning: --profile slows down the run, which the comparison includes")
     if options.meter == LIVE:
         all_settings = [
             [Settings(target=target) for target in targets]
@@ -88,7 +91,7 @@ def measure_workloads(options: BenchOptions) -> bool:
             items = (
                 item for group in groups for rounds in group for item in rounds.items(group[0])
             )
-            write_json(as_data_items(items), options.json_file)
+            write_json({**as_data_items(items), "setup": setup}, options.json_file)
 
     session = _run(chosen, all_settings, options, keep=None if options.takes_stdout else keep)
     keep(session)
@@ -119,6 +122,21 @@ def _chosen_workloads(options: BenchOptions) -> list[Workload]:
         options.display.show(_listing(entries))
         return []
     return [listing.read() for listing in entries]
+
+
+def _setup(chosen: Sequence[Workload], options: BenchOptions) -> dict[str, object]:
+    """Return what a baseline must have in common with this run, beyond the names of workloads."""
+    from kactors.bench.operations import CreateNodes, CreateObjects, CreatePods
+
+    setup: dict[str, object] = {"--masters": options.masters}
+    for workload in chosen:
+        steps = workload.operations
+        setup[workload.title] = {
+            "nodes": sum(step.count for step in steps if isinstance(step, CreateNodes)),
+            "pods": sum(step.count for step in steps if isinstance(step, CreatePods)),
+            "objects": sum(len(step.objects) for step in steps if isinstance(step, CreateObjects)),
+        }
+    return setup
 
 
 def _regressions(results: Sequence[Rounds], earlier: Earlier, tolerance: float) -> Iterator[str]:

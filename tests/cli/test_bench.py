@@ -202,6 +202,20 @@ def test_workloads_are_listed_with_their_labels(tmp_path: Path) -> None:
     assert run("--config", config, "--workload", "A/small").exit_code == 0
 
 
+def test_a_baseline_of_a_workload_with_the_same_name_and_another_size_is_refused(
+    tmp_path: Path,
+) -> None:
+    old, config = tmp_path / "old.json", tmp_path / "config.yaml"
+    config.write_text(CONFIG)
+    run(f"--config={config}", f"--json={old}")
+    config.write_text(CONFIG.replace("pods: 9", "pods: 7"))
+
+    result = run(f"--config={config}", f"--baseline={old}")
+
+    assert result.exit_code == 2
+    assert "A/large pods: 9 before, 7 now" in result.stderr
+
+
 def test_rounds_are_compared_with_earlier_ones(tmp_path: Path) -> None:
     old, page = tmp_path / "old.json", tmp_path / "page.html"
     size = ("--nodes", "3", "--pods", "4")
@@ -213,6 +227,7 @@ def test_rounds_are_compared_with_earlier_ones(tmp_path: Path) -> None:
     assert result.exit_code == 0, result.output
     assert "compared" in result.stdout
     assert "time in plugins" in result.stdout
+    assert "--profile slows down the run" in result.stderr
     drawn = page.read_text()
     assert "compared with earlier rounds" in drawn
     assert "NodeResourcesFit" in drawn

@@ -240,14 +240,14 @@ def test_a_round_that_is_interrupted_counts_for_no_policy():
 
 
 def test_an_inflated_workload_is_compared_with_a_baseline_of_other_seeds():
-    workload = ("--generate=gpu=choice(1,2)", "--pods=9", "--nodes=2", "--inflate=gpu=150%")
+    workload = (*ON_NODES, "--inflate=gpu=150%")
     run(*workload, "--json=old.json")
 
     other_seed = run(*workload, "--seed=5", "--baseline=old.json")
     other_demand = run(*workload, "--inflate=gpu=140%", "--baseline=old.json")
 
     assert "nvidia.com/gpu allocated at the end, in percent: 100.0 before" in other_seed.stdout
-    assert "another --share-gpus or --inflate" in other_demand.stderr
+    assert "--inflate: gpu=150% before, gpu=140% now" in other_demand.stderr
 
 
 PROFILES = """

@@ -10,10 +10,10 @@ from typing import Any, Final, Protocol
 
 import attrs
 
-from kactors.bench.comparison import Change, Ratio
+from kactors.bench.comparison import Change, Ratio, require_same_setup
 from kactors.bench.errors import BenchError
 from kactors.bench.progress import Progress
-from kactors.bench.traces.events import Trace
+from kactors.bench.traces.events import SECOND, Trace
 from kactors.bench.traces.inflation import Inflation
 from kactors.bench.traces.meter import STILL_WAITING, Meter, PodRecord
 from kactors.bench.traces.overview import Overview, overview
@@ -36,6 +36,12 @@ COMPARED: Final = {
     "makespan_s": ("makespan", False),
     "never_scheduled": ("pods never scheduled", False),
     "preemptions": ("preemptions", False),
+}
+#: Figures that are 0 for lack of pods, each with the figure that is 0 only then.
+_NEEDS: Final = {
+    "mean_waiting_s": "waiting_s.count",
+    "p99_waiting_s": "waiting_s.count",
+    "makespan_s": "makespan_s",
 }
 #: With inflation, the figure that is compared as well, for each resource.
 _FINAL: Final = "final_utilization."
@@ -113,7 +119,13 @@ class Outcome:
             for name, (label, more_is_better) in (COMPARED | figures).items()
             if all(name in values for values in (*before, *now))
             and not (name == POLICY_RATE and self.is_executable)
+            and name not in _without_pods((*before, *now))
         ]
+
+
+def _without_pods(rounds: Sequence[Mapping[str, float]]) -> list[str]:
+    """Return the figures that no pod has contributed to in some round."""
+    return [name for name, count in _NEEDS.items() if any(it.get(count) == 0 for it in rounds)]
 
 
 def _spread(values: Sequence[float]) -> dict[str, float | None]:
@@ -238,6 +250,12 @@ class Comparison:
             for note in outcome.results[0]["notes"]:
                 if not (self.inflation and note.startswith(STILL_WAITING)):  # as is its purpose
                     yield f"{outcome.name}: {note}"
+            before = () if self.inflation else earlier_rounds(self.baseline, outcome.name)
+            for name in _without_pods((*before, *outcome.rounds)) if before else ():
+                yield (
+                    f"{outcome.name}: the {COMPARED[name][0]} is not compared, because no pod has "
+                    "one in the baseline or in this run"
+                )
 
     def changes(self, outcome: Outcome) -> list[Change]:
         """Return how a scheduler's figures differ from the baseline."""
@@ -255,18 +273,8 @@ class Comparison:
 
     def as_json(self) -> dict[str, Any]:
         """Return the results as plain data; details are those of the first round."""
-        trace = self.trace
         return {
-            "trace": {
-                "title": trace.title,
-                "pods": trace.pods,
-                "nodes": trace.nodes,
-                "resources": trace.resources,
-                "notes": trace.notes,
-                "shares_gpus": trace.shares_gpus,
-                "inflation": self.inflation and str(self.inflation),
-                "overview": self._overview and self._overview.as_json(),
-            },
+            "trace": _trace_json(self.trace, self.inflation, self._overview),
             "seed": self.seed,
             "complete": self.complete,
             "policies": [
@@ -288,17 +296,44 @@ def _tell(progress: Callable[[str, int], None], name: str, before: int, pods: in
     progress(name, before + pods)
 
 
-def read_baseline(file: Path, trace: Trace, inflation: Inflation | None = None) -> Baseline:
-    """Read the results that ``--json`` has written for the same trace, before any inflation.
+def _trace_json(
+    trace: Trace, inflation: Inflation | None, totals: Overview | None
+) -> dict[str, Any]:
+    return {
+        "title": trace.title,
+        "pods": trace.pods,
+        "nodes": trace.nodes,
+        "resources": trace.resources,
+        "notes": trace.notes,
+        "shares_gpus": trace.shares_gpus,
+        "inflation": inflation and str(inflation),
+        "until_s": trace.until_ns and trace.until_ns / SECOND,
+        "overview": totals and totals.as_json(),
+    }
+
+
+def _setup(trace: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the recorded facts that define an experiment; older files have fewer."""
+    facts = {"--share-gpus": trace.get("shares_gpus", False), "--inflate": trace.get("inflation")}
+    if "until_s" in trace:
+        facts["--until in seconds"] = trace["until_s"]
+    totals = {**(trace.get("overview") or {}), "nodes": trace["nodes"]}
+    if not trace.get("inflation"):  # with which the number depends on the seed
+        totals["pods"] = trace["pods"]
+    totals.pop("formats", None)
+    names = {"span_s": "seconds until the last arrival"}
+    return facts | {names.get(key, key.replace("_", " ")): it for key, it in totals.items()}
+
+
+def read_baseline(file: Path, comparison: Comparison, warn: Callable[[str], None]) -> Baseline:
+    """Read the results that ``--json`` has written for the same experiment.
 
     Raises:
-        BenchError: the file has another format, or is about another workload.
+        BenchError: the file has another format, or is about another workload or cluster.
     """
     try:
         earlier = json.loads(file.read_bytes())
-        mode = (earlier["trace"].get("shares_gpus", False), earlier["trace"].get("inflation"))
-        counts = earlier["trace"]["overview"] if mode[1] else earlier["trace"]
-        size = (int(counts["pods"]), int(earlier["trace"]["nodes"]))
+        before = _setup(earlier["trace"])
         baseline = {
             policy["name"]: [
                 {
@@ -314,11 +349,8 @@ def read_baseline(file: Path, trace: Trace, inflation: Inflation | None = None) 
         raise BenchError(
             f"{file} is not what `kactors bench scheduler --json` writes for a trace: {problem!r}"
         ) from problem
-    if mode != (trace.shares_gpus, inflation and str(inflation)):
-        raise BenchError(f"{file} has another --share-gpus or --inflate: record the baseline again")
-    if size != (trace.pods, trace.nodes):
-        raise BenchError(
-            f"{file} is about {size[0]:,} pods on {size[1]:,} nodes, but this trace has "
-            f"{trace.pods:,} on {trace.nodes:,}: record the baseline again"
-        )
+    now = _setup(_trace_json(comparison.trace, comparison.inflation, comparison.overview()))
+    require_same_setup(file, before, now)
+    if unknown := [name for name in now if name not in before]:
+        warn(f"{file} does not record these, so they may differ: {', '.join(unknown)}")
     return baseline

@@ -178,6 +178,11 @@ def load_trace(
             )
         count = min(census.pods, pods or census.pods)
         share = count / census.pods
+        unused = [
+            f"--priority {name} has no effect, because no row has this name as its priority"
+            for name in priorities or ()
+            if not reading.has_priority(name)
+        ]
         yield Trace(
             title=title,
             events=lambda: _adjusted(spool, census, count, speedup),
@@ -186,7 +191,7 @@ def load_trace(
             span_ns=int((census.last_ns - census.first_ns) / speedup * share),
             resources=census.resources(),
             has_gangs=census.has_gangs,
-            notes=(*chain.from_iterable(notes), *_notes_on_first(spool, census, count)),
+            notes=(*chain.from_iterable(notes), *unused, *_notes_on_first(spool, census, count)),
             formats=tuple(zip(map(str, files), (note.format for note in notes), strict=True)),
         )
 

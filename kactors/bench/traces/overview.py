@@ -27,6 +27,7 @@ class Overview:
         offered_load: the sum of request times duration, divided by the capacity over the span. A
             pod without a duration counts until the last arrival. It is None if the span or the
             capacity is 0.
+        pods_by_priority: the number of pods with each priority.
     """
 
     formats: tuple[tuple[str, str], ...]
@@ -37,6 +38,7 @@ class Overview:
     requests: dict[str, float]
     capacity: dict[str, float]
     offered_load: dict[str, float | None]
+    pods_by_priority: dict[str, int]
 
     def as_json(self) -> dict[str, Any]:
         """Return the overview as plain data."""
@@ -95,6 +97,7 @@ class _Sums:
         self.resources = resources
         self.pods = self.jobs = self.most_nodes = self.span_ns = 0
         self.requests: Counter[str] = Counter()
+        self.priorities: Counter[int] = Counter()
         self.work: Counter[str] = Counter()
         self.most: Counter[str] = Counter()
         # What pods without an end request, what nodes have, and the same weighted by the time at
@@ -123,6 +126,7 @@ class _Sums:
 
     def add_pod(self, arrival: PodArrival) -> None:
         self.pods += 1
+        self.priorities[arrival.pod["spec"].get("priority") or 0] += 1
         self.span_ns, self._at_last_arrival = arrival.at_ns, None
         if not arrival.gang_size:
             self.jobs += 1
@@ -173,4 +177,5 @@ def overview(trace: Trace) -> Overview:
         requests=amounts(sums.requests),
         capacity=amounts(sums.most),
         offered_load={name: sums.load(name) for name in trace.resources},
+        pods_by_priority={str(key): count for key, count in sorted(sums.priorities.items())},
     )

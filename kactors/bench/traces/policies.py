@@ -1,19 +1,23 @@
 """The policies that are compared on a trace: configurations and plugins of our scheduler."""
 
+import inspect
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 import attrs
 
+from kactors.api.objects import field, replaced
 from kactors.bench.config import read_scheduler_config
 from kactors.bench.errors import BenchError
 from kactors.bench.progress import Progress, silent
 from kactors.bench.settings import ReplayPlugin, Settings, load_plugin
-from kactors.bench.traces.events import PodArrival, Trace
-from kactors.bench.traces.gpu_sharing import GpuScorePlugin, GpuShare
+from kactors.bench.traces.events import GPU, PodArrival, Trace
+from kactors.bench.traces.gpu_sharing import GPU_MILLI, GpuScorePlugin, GpuShare
+from kactors.bench.traces.overview import Overview
 from kactors.bench.traces.replay import Replay
-from kactors.scheduler.config import Profile, SchedulerConfig
+from kactors.scheduler.config import PluginChoice, PointChoice, Profile, SchedulerConfig
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.errors import SchedulerError
 from kactors.scheduler.pod_info import PodInfo
@@ -22,6 +26,12 @@ DEFAULT: Final = "default"
 BIN_PACKING: Final = "bin-packing"
 #: The rules for ties, by the part of a policy that selects them.
 _TIES: Final = {"random-ties": "random", "first-ties": "first"}
+_FIT: Final = "NodeResourcesFit"
+#: The paths to the scored resources in the arguments of plugins.
+_SCORED: Final = {
+    _FIT: ("scoringStrategy", "resources"),
+    "NodeResourcesBalancedAllocation": ("resources",),
+}
 
 
 @attrs.frozen
@@ -62,7 +72,7 @@ class Policy:
         settings = self._settings_for(trace)
         named = [it for it in config.profiles if it.scheduler_name == self.scheduler_name]
         profiles = tuple(
-            self._packing(settings.with_plugins(profile, gangs=trace.has_gangs), trace)
+            self._adapted(settings.with_plugins(profile, gangs=trace.has_gangs), trace)
             for profile in named or config.profiles
         )
         try:
@@ -93,14 +103,66 @@ class Policy:
             plugins = (GpuShare, *plugins)
         return attrs.evolve(self.settings, plugins=plugins)
 
-    def _packing(self, profile: Profile, trace: Trace) -> Profile:
-        args = dict(profile.plugin_args)
+    def _adapted(self, profile: Profile, trace: Trace) -> Profile:
+        """Return a profile that packs if the policy does, and scores GPUs that are shared."""
+        args, points = dict(profile.plugin_args), dict(profile.points)
+        for name, path in _SCORED.items():
+            if trace.shares_gpus and (scored := field(args, name, *path)):
+                shared = [{**it, "name": GPU_MILLI} if it["name"] == GPU else it for it in scored]
+                args[name] = replaced(args[name], shared, *path)
         if self.packs:
             resources = [{"name": name, "weight": 1} for name in trace.resources]
             strategy = {"type": "MostAllocated", "resources": resources}
-            fit = args.get("NodeResourcesFit") or {}
-            args["NodeResourcesFit"] = {**fit, "scoringStrategy": strategy}
-        return attrs.evolve(profile, plugin_args=args)
+            args[_FIT] = {**args.get(_FIT, {}), "scoringStrategy": strategy}
+            score = points.get("score", PointChoice())
+            if all(choice.name != _FIT for choice in score.enabled):
+                points["score"] = attrs.evolve(score, enabled=(*score.enabled, PluginChoice(_FIT)))
+        return attrs.evolve(profile, plugin_args=args, points=points)
+
+
+def parts_without_effect(policy: Policy, trace: Trace, totals: Overview) -> Iterator[str]:
+    """Yield a warning for each part of a policy that cannot have an effect on a trace.
+
+    Raises:
+        BenchError: the configuration cannot be used.
+    """
+    yield from policy.notes
+    frameworks = policy.scheduler(trace).frameworks
+    profiles = {
+        it.scheduler_name: it for it in (policy.settings.config or SchedulerConfig()).profiles
+    }
+    used = frameworks.get(Profile().scheduler_name) or next(iter(frameworks.values()))
+    if len(frameworks) > 1:
+        yield f"only the profile {used.name} is used, unless a pod names another one"
+    args, scoring = (
+        dict(profiles[used.name].plugin_args),
+        {plugin.name for plugin, _ in used.plugins.score},
+    )
+    for name in dict.fromkeys((*args, *(plugin.name for plugin in policy.settings.plugins))):
+        if used.plugins.get(name) is None:
+            yield f"{name} has no effect, because it is not enabled at any extension point"
+    for name, path in _SCORED.items():
+        if used.plugins.get(name) is None or not field(args, name, path[0]):
+            continue
+        if name not in scoring:
+            yield f"{name} is disabled at score, so its argument {path[0]} has no effect"
+        elif name == _FIT and policy.packs:
+            yield f"{BIN_PACKING} replaces the scoringStrategy of the configuration"
+        else:
+            for given in (resource["name"] for resource in field(args, name, *path) or ()):
+                resource = GPU_MILLI if given == GPU and trace.shares_gpus else given
+                # Other resources are scored only for the pods that request them.
+                is_wanted = totals.requests.get(resource) or resource in {"cpu", "memory"}
+                if not (is_wanted and totals.capacity[resource]):
+                    yield f"{name} scores {given}, which no node has or no pod requests"
+    for plugin in policy.settings.plugins if trace.shares_gpus else ():
+        with suppress(OSError, TypeError):  # its source may not be available
+            source = Path(inspect.getfile(plugin)).read_text(errors="replace")
+            if GPU in source and "GPU_MILLI" not in source and GPU_MILLI not in source:
+                yield (
+                    f"the module {plugin.__module__} mentions {GPU}, which no node has with "
+                    f"--share-gpus: use {GPU_MILLI}"
+                )
 
 
 def _pods(trace: Trace) -> Iterator[PodInfo]:
@@ -133,6 +195,8 @@ def _read_policy(text: str, base: Settings, ties: str | None) -> Policy:
     if not equals or Path(text).is_file():
         name = parts = text
     settings, packs, notes = base, False, []
+    if _TIES.keys() <= {*parts.split("+")}:
+        notes.append("it has two rules for ties, of which the last one counts")
     for part in [parts] if Path(parts).is_file() else parts.split("+"):
         if part in {DEFAULT, BIN_PACKING}:
             packs |= part == BIN_PACKING

@@ -81,6 +81,10 @@ class Reading(ExitStack):
                 for row in converter.rest():
                     yield from rows.events(row, 0)
 
+    def has_priority(self, name: str) -> bool:
+        """Return whether a row so far has had a priority with this name."""
+        return any(name.lower() in rows.priority_names for *_, rows in self._converters.values())
+
     def spare_nodes(self) -> list[Object]:
         """Return the nodes of the first file that describes its machine in passing."""
         for file, converter, _ in self._converters.values():

@@ -56,6 +56,9 @@ class Rows:
         priorities: the priorities for names in the priority column, in lowercase.
         part: the number of the file in its trace, which keeps the names of gangs apart.
         decimal_comma, day_first: how the file writes numbers and dates.
+
+    Attributes:
+        priority_names: the keys of ``priorities`` that rows have had.
     """
 
     def __init__(
@@ -72,6 +75,7 @@ class Rows:
         self._layout = layout
         self._notes = notes
         self._priorities = {**layout.priorities, **priorities}
+        self.priority_names: set[str] = set()
         self._part = part
         self._serials = itertools.count(1)
         self._decimal_comma = decimal_comma
@@ -193,12 +197,18 @@ class Rows:
     def _count(self, field: str) -> int | None:
         return self._numeric(field, lambda text: cells.integer(text, 0, PODS_MAX))
 
+    def _amount(self, resource: str, text: str) -> Decimal:
+        # A cell that repeats the unit in its column's name has the column's unit, which for a name
+        # such as mem_GB may be GiB.
+        unit, suffix = self._units[resource], self._headers[resource].rpartition("_")[2].lower()
+        if unit is not None and suffix in cells.BYTE_UNITS and text.lower().endswith(suffix):
+            text = text[: -len(suffix)]
+        return cells.amount(text, resource, unit)
+
     def _exact_amounts(self) -> dict[str, Decimal]:
         amounts = {}
         for name in self._resources:
-            exact = self._numeric(
-                name, partial(cells.amount, resource=name, unit=self._units[name])
-            )
+            exact = self._numeric(name, partial(self._amount, name))
             if exact is not None:
                 amounts[name] = exact
         for name, per in self._per.items():
@@ -238,6 +248,7 @@ class Rows:
 
     def _priority(self, text: str) -> int:
         if text.lower() in self._priorities:
+            self.priority_names.add(text.lower())
             return self._priorities[text.lower()]
         if not text[0].isalpha():
             return cells.priority(text)

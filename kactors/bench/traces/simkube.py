@@ -107,6 +107,8 @@ class SimKubeTrace:
         for obj in event.get("deleted_objs") or ():
             if workload := self._workloads.pop(_owner(obj), None):
                 yield from self._scale(_owner(obj), workload, 0, now_ns)
+            else:
+                self._notes.add("the deletion of an object that is not replayed was ignored")
 
     def _applied(self, obj: Object, now_ns: int) -> Iterator[PodArrival]:
         owner, kind = _owner(obj), obj["kind"]

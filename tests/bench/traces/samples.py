@@ -8,7 +8,9 @@ import json
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
-CPU, MEMORY, GPU = "cpu", "memory", "nvidia.com/gpu"
+from kactors.bench.traces.events import GPU
+
+CPU, MEMORY = "cpu", "memory"
 #: The share of a node that a worker needs.
 SHARES = {CPU: 48 / 64, MEMORY: 64 / 256, GPU: 6 / 8}
 NODES = range(1, 4)

@@ -169,9 +169,8 @@ def test_google_machines_come_and_go_and_tasks_in_allocs_are_not_counted_twice(t
         found = [event for event in trace.events() if isinstance(event, NodeChange)]
 
     assert trace.pods == 1
-    assert [(change.at_ns / SECOND, change.action) for change in found] == [
-        *((0, "put"), (1, "put"), (2, "remove"), (4, "put"))
-    ]
+    actions = [(change.at_ns / SECOND, change.action) for change in found]
+    assert actions == [(0, "put"), (1, "put"), (2, "remove"), (4, "put")]
     assert found[0].node["status"]["capacity"]["cpu"] == "32000m"
 
 

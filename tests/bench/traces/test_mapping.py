@@ -73,6 +73,12 @@ def test_the_unit_at_the_end_of_a_mapped_name_counts(tmp_path):
     assert pods[0][2] == 1.5
 
 
+def test_a_cell_that_repeats_the_unit_in_the_name_of_its_column_has_the_columns_unit(tmp_path):
+    pods, _ = read(tmp_path, "arrival,ram_GB\n0,2 GB\n0,512Mi\n", columns=["memory=ram_GB:GiB"])
+
+    assert [pod[5] for pod in pods] == [2, 0.5]
+
+
 @pytest.mark.parametrize("by_file", [False, True])
 def test_a_mapping_of_pods_is_not_applied_to_a_list_of_nodes(tmp_path, by_file):
     options = {"columns": ["cpu=cpu:millicores"]}
@@ -110,11 +116,13 @@ def test_files_without_headers_are_told_apart_by_their_names(tmp_path):
     assert (found.requests["cpu"], found.capacity["cpu"]) == (1, 4)
 
 
-@pytest.mark.parametrize(("name", "prefix"), [("google-2011", ""), ("google-2019", "resource_")])
-def test_an_option_changes_the_unit_of_a_built_in_format(tmp_path, name, prefix):
-    column = f"cpu={prefix}request_cpus:32cores" if prefix else "cpu=cpu_request:32cores"
+@pytest.mark.parametrize(
+    ("name", "column"), [("google-2011", "cpu_request"), ("google-2019", "resource_request_cpus")]
+)
+def test_an_option_changes_the_unit_of_a_built_in_format(tmp_path, name, column):
+    columns = [f"cpu={column}:32cores"]
 
-    found = summed(tmp_path, *SAMPLES[name].files, columns=[column], trace_format=name)
+    found = summed(tmp_path, *SAMPLES[name].files, columns=columns, trace_format=name)
 
     assert (found.requests["cpu"], found.capacity["cpu"]) == (6 * 24, 3 * 64)
 

@@ -32,6 +32,7 @@ def test_the_offered_load_is_the_work_over_the_capacity_between_the_arrivals(tmp
         "pods": 4,
         "nodes": 2,
         "span_s": 100,
+        "pods_by_priority": {"0": 4},
         "requests": {"cpu": 8, "memory": 4 * GIB, "nvidia.com/gpu": 0},
         "capacity": {"cpu": 8, "memory": 32 * GIB, "nvidia.com/gpu": 2},
         "offered_load": {

@@ -153,6 +153,15 @@ def test_simkube_workloads_are_scaled_and_recorded_lifetimes_are_kept(tmp_path):
     assert "the pods of a DaemonSet cannot be derived" in notes
 
 
+def test_the_deletion_of_an_unknown_simkube_object_is_a_warning(tmp_path):
+    unknown = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "unknown"}}
+    events = [*SIMKUBE["events"], {"ts": SIMKUBE["events"][-1]["ts"], "deleted_objs": [unknown]}]
+
+    _, notes = read(tmp_path, msgpack.packb({**SIMKUBE, "events": events}))
+
+    assert "the deletion of an object that is not replayed was ignored" in notes
+
+
 def test_simkube_as_json(tmp_path):
     pods, notes = read(tmp_path, json.dumps({**SIMKUBE, "pod_lifecycles": {}}, indent=1))
 
