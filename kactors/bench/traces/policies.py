@@ -128,16 +128,12 @@ def parts_without_effect(policy: Policy, trace: Trace, totals: Overview) -> Iter
     """
     yield from policy.notes
     frameworks = policy.scheduler(trace).frameworks
-    profiles = {
-        it.scheduler_name: it for it in (policy.settings.config or SchedulerConfig()).profiles
-    }
+    config = policy.settings.config or SchedulerConfig()
     used = frameworks.get(Profile().scheduler_name) or next(iter(frameworks.values()))
     if len(frameworks) > 1:
         yield f"only the profile {used.name} is used, unless a pod names another one"
-    args, scoring = (
-        dict(profiles[used.name].plugin_args),
-        {plugin.name for plugin, _ in used.plugins.score},
-    )
+    args = next(dict(it.plugin_args) for it in config.profiles if it.scheduler_name == used.name)
+    scoring = {plugin.name for plugin, _ in used.plugins.score}
     for name in dict.fromkeys((*args, *(plugin.name for plugin in policy.settings.plugins))):
         if used.plugins.get(name) is None:
             yield f"{name} has no effect, because it is not enabled at any extension point"
