@@ -22,6 +22,7 @@ from kactors.programs.errors import ProgramError
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.scenario import Scenario
+from kactors.search.limits import BUDGET_GRACE_S
 from kactors.search.runner import Job, Runner
 
 __all__ = ["Workload", "perturb"]
@@ -64,7 +65,7 @@ def perturb(
             known so far, its plan and its outcome.
         until: returns True to end the campaign after a run.
         budget_s, cpu_budget_s: the real seconds, and the CPU seconds of all processes, after which
-            no further run begins. One that is still under way three seconds later is ended.
+            no further run begins. One that is still under way two minutes later is ended.
         on_found: called with the first finding of each kind, before it is made smaller.
         on_note: called with a sentence before and after each workload's run without faults.
         on_tried: called after each change of a spec, with its number.
@@ -78,7 +79,7 @@ def perturb(
         UnknownComponent: the component is unknown.
         InvalidScenario: the scenario fails even without faults; of several workloads, all do.
     """
-    runner = runner or Runner()
+    runner = runner or Runner(grace_s=BUDGET_GRACE_S)
     runner.limit(budget_s, cpu_budget_s)
     originals = [Workload(scenario)] if isinstance(scenario, Scenario) else scenario
     workloads = deque(attrs.evolve(one, scenario=comparable(one.scenario)) for one in originals)

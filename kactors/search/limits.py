@@ -16,6 +16,8 @@ from kactors import platforms
 
 #: The time after a limit in which the work that is under way can still finish.
 GRACE_S: Final = 3.0
+#: The same for a budget, which is only meant to keep further runs from beginning.
+BUDGET_GRACE_S: Final = 120.0
 #: The time between two looks at the limits.
 _LOOK_S: Final = 0.5
 #: Code under test may catch `TimeUp`. It is raised again after this, which suffices to clean up.
@@ -43,10 +45,12 @@ class Limits:
     Attributes:
         until: when no further run begins, by the clock of `monotonic`.
         until_cpu_s: the same, by `family_cpu_s`.
+        grace_s: the time that work gets after a limit, or after its own start if that is later.
     """
 
     until: float = inf
     until_cpu_s: float = inf
+    grace_s: float = GRACE_S
 
     @property
     def left_s(self) -> float:
@@ -64,11 +68,8 @@ class Limits:
         return self.left_s < 0
 
     @contextmanager
-    def enforced(self, grace_s: float = GRACE_S) -> Iterator[None]:
+    def enforced(self) -> Iterator[None]:
         """Interrupt the code in the context if it goes on after a limit; only in a main thread.
-
-        Args:
-            grace_s: the time that it gets after the limit, or after its start if that is later.
 
         Raises:
             TimeUp: raised at the present position of the code, and again at the end if the code has
@@ -81,7 +82,7 @@ class Limits:
         from kactors.programs.current import outside_of_programs
         from kactors.runtime.sim.watchdog import Interrupter
 
-        overdrawn_s, interrupter = min(self.left_s, 0) - grace_s, Interrupter()
+        overdrawn_s, interrupter = min(self.left_s, 0) - self.grace_s, Interrupter()
 
         def look(frame: FrameType | None) -> None:
             is_over = self.left_s < overdrawn_s

@@ -17,7 +17,7 @@ from kactors.plain_text import listed
 from kactors.safe_output import warns_unwritten
 from kactors.search.dask_workers import SchedulerLost, Workers
 from kactors.search.display import Display
-from kactors.search.limits import GRACE_S, Limits, TimeUp
+from kactors.search.limits import Limits, TimeUp
 from kactors.search.workers import JobResult, run_series
 
 if TYPE_CHECKING:
@@ -112,10 +112,10 @@ class Runner(Limits):
         return not (self.interrupted or self.lost or self.cut_off)
 
     @contextmanager
-    def searching(self, grace_s: float = GRACE_S) -> Iterator[None]:
+    def searching(self) -> Iterator[None]:
         """Return a context that a limit or Ctrl-C ends without an exception; see `enforced`."""
         try:
-            with self.enforced(grace_s):
+            with self.enforced():
                 yield
         except TimeUp:
             self.out_of_time = True
@@ -143,7 +143,7 @@ class Runner(Limits):
     def _overdue_s(self, name: str) -> float:
         """Return for how long a run has been under way, or 0 if that is not unusual."""
         wall_s = monotonic() - self._under_way.get(name, inf)
-        return wall_s if wall_s > max(_OVERDUE * self._longest_s, GRACE_S) else 0
+        return wall_s if wall_s > max(_OVERDUE * self._longest_s, self.grace_s) else 0
 
     def _locate(self, name: str, place: Callable[[], str]) -> None:
         """Note the user's line in a run that may be endless, before its process is killed."""

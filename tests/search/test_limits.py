@@ -19,15 +19,14 @@ def spin():
 @pytest.mark.parametrize(("name", "clock"), [("until", monotonic), ("until_cpu_s", family_cpu_s)])
 def test_either_limit_interrupts_an_endless_loop_and_leaves_the_earlier_handler(name, clock):
     before = signal.getsignal(signal.SIGALRM)
-    with pytest.raises(TimeUp), Limits(**{name: clock()}).enforced(grace_s=0):
+    with pytest.raises(TimeUp), Limits(**{name: clock()}, grace_s=0).enforced():
         spin()
     assert signal.getsignal(signal.SIGALRM) is before
 
 
-def test_the_cpu_time_of_a_copy_counts_and_its_run_is_named(monkeypatch):
-    monkeypatch.setattr("kactors.search.runner.GRACE_S", 0)
-    runner = Runner(until_cpu_s=family_cpu_s() + 0.2)
-    with runner.searching(grace_s=0):
+def test_the_cpu_time_of_a_copy_counts_and_its_run_is_named():
+    runner = Runner(until_cpu_s=family_cpu_s() + 0.2, grace_s=0)
+    with runner.searching():
         list(runner.run_in_copies([Job("the loop", spin, print)], 1))
 
     assert (runner.out_of_time, runner.interrupted, runner.complete) == (True, False, False)

@@ -21,7 +21,6 @@ from kactors.operators.scripted import prepared
 from kactors.operators.scripted.records import Run
 from kactors.operators.scripted.schedule import Aim, Replay
 from kactors.search import Subject, items_of, shrink
-from kactors.search.limits import GRACE_S
 from kactors.search.runner import Job, Runner
 
 _SHRINKING_RUNS_MAX: Final = 60
@@ -76,7 +75,6 @@ class SeedSearch:
     aim: Aim = attrs.Factory(Aim)
     faults: tuple[str, ...] = ()
     open_ended: bool = False
-    _grace_s: float = GRACE_S
 
     def run(self, replay: Replay, *, with_report: bool = False) -> Run:
         """Make one run in a copy of this process.
@@ -92,7 +90,7 @@ class SeedSearch:
         self.say("a run without faults")
         began_s = self.runner.wall_s
         run = self.run(Replay(seed, ()))
-        self._grace_s += _SLOWER * (self.runner.wall_s - began_s)
+        self.runner.grace_s += _SLOWER * (self.runner.wall_s - began_s)
         self.aim = run.facts.aim
         return run
 
@@ -170,7 +168,7 @@ class SeedSearch:
 
         with (
             self.cores() as processes,
-            runner.searching(self._grace_s),
+            runner.searching(),
             closing(runner.run_in_copies(jobs(), processes)) as finished,
         ):
             for _ in finished:
@@ -205,7 +203,7 @@ class SeedSearch:
                 news.send(run)
             return run
 
-        with self.runner.searching(self._grace_s):
+        with self.runner.searching():
             if (whole := again(failed.schedule)).signature == failed.signature:
                 subject, is_late = _ShrunkTest(again), self.runner.is_late
                 shrink(subject, whole, runs=_SHRINKING_RUNS_MAX, is_late=is_late)

@@ -96,8 +96,8 @@ def shrink_file(
 
         def attempt(scenario: Scenario, seed: int) -> Outcome:
             # Until the failure has happened again, there is nothing to return.
-            limits = Limits(until=monotonic() + until - time() if smallest_yet else inf)
-            with limits.enforced(_GRACE_S):
+            end = monotonic() + until - time() if smallest_yet else inf
+            with Limits(until=end, grace_s=_GRACE_S).enforced():
                 return _attempt(branches, further, scenario, seed)
 
         scenario = loaded.scenario
