@@ -221,7 +221,12 @@ def by_area(wrongs: Iterable[Wrong]) -> Iterator[list[Wrong]]:
     for wrong in wrongs:
         # Whole objects that are missing, or left behind, usually belong to one part of the spec.
         groups[EXISTS if wrong.fact.path == EXISTS else wrong.area].append(wrong)
-    yield from groups.values()
+    # So do the same labels or annotations on objects of several kinds.
+    merged: dict[object, list[Wrong]] = defaultdict(list)
+    for area, group in groups.items():
+        entries = frozenset((wrong.fact.path, wrong.is_wanted) for wrong in group)
+        merged[entries if area.endswith(" metadata") else area] += group
+    yield from merged.values()
 
 
 def arrived(markers: Sequence[str], facts: Iterable[Fact]) -> bool:

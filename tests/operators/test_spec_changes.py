@@ -321,3 +321,13 @@ def test_the_service_of_a_member_may_stay_while_the_database_has_not_released_it
     left = Reaction([Fact("StatefulSet db", "spec.replicas", "4"), UI], (), spec="{}")
 
     assert bool(checks_after(left, left, asks=asks).suspicions) != asks
+
+
+@pytest.mark.parametrize(("part", "count"), [("labels", 1), ("annotations", 2)])
+def test_the_same_label_that_stays_on_objects_of_two_kinds_is_one_suspicion(part, count):
+    left = reaction(
+        Fact("ConfigMap db", "metadata.labels.probe0001", "a"),
+        Fact("Secret db", f"metadata.{part}.probe0001", "a"),
+    )
+
+    assert len(checks_after(left, left).suspicions) == count
