@@ -235,7 +235,7 @@ def write_json(value: Any, file: IO[str] | None) -> None:
 
 
 def write_baseline(
-    value: Any, file: IO[str] | None, baseline: Path | None, *, lack: str, has_failed: bool
+    value: Any, file: IO[str] | None, baseline: Path | None, *, lack: str, has_failed: bool = False
 ) -> None:
     """Write a result as JSON. If it replaces its own baseline, it has to be complete.
 

@@ -21,7 +21,7 @@ from kactors.cli.scenarios import BROKEN, ScenarioFile
 from kactors.cli.shared_options import max_time_option, shared_option
 from kactors.errors import KactorsError
 from kactors.evidence.verdict import Coverage, judge
-from kactors.safe_output import is_stdout, write_json
+from kactors.safe_output import is_stdout, write_baseline
 from kactors.search.limits import Limits, TimeUp
 from kactors.search_options import JOBS
 
@@ -257,7 +257,8 @@ def _run_release(context: click.Context, path: Path) -> int:
             judgement = judge(
                 Coverage(runs=0), violated=False, warnings=[cut_off_text(activity, problem)]
             )
-            write_json(judgement.as_json(), None if options["baseline"] else options["json_file"])
+            files = options["json_file"], options["baseline"]
+            write_baseline(judgement.as_json(), *files, lack="no event was run")
             echo(
                 "\n".join((f"{path}: {judgement.headline}", *judgement.warning_lines())),
                 err=is_quiet,

@@ -27,7 +27,7 @@ from kactors.cli.shared_options import (
     shared_option,
 )
 from kactors.errors import KactorsError
-from kactors.safe_output import is_stdout, printable, write_json, write_text
+from kactors.safe_output import is_stdout, printable, write_baseline, write_json, write_text
 from kactors.search.cpu_limit import EndlessLoop
 from kactors.search.dask_workers import DaskWorkers, EngineError, Workers
 from kactors.search.failure_files import FailureFiles
@@ -115,7 +115,9 @@ class Search:
         campaign = Campaign(complete=False)
         judgement = self.runner.judge(campaign, [cut_off_text("the command", problem)])
         text = "\n".join((judgement.headline, *judgement.warning_lines()))
-        self.write(campaign, {}, text, judgement)
+        baseline = click.get_current_context().params.get("baseline")
+        write_baseline(judgement.as_json(), self.json_file, baseline, lack="no run was made")
+        attrs.evolve(self, json_file=None).write(campaign, {}, text * self.prints_text, judgement)
         raise click.exceptions.Exit(judgement.exit_status)
 
 

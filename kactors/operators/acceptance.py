@@ -47,24 +47,23 @@ class Acceptance:
 
     def applied_to(self, result: Perturbation, left_out: Sequence[str]) -> Perturbation:
         """Return a result in which the accepted findings and warnings are marked."""
-        found = tuple(
-            attrs.evolve(
-                finding,
-                is_known=all(map(self._knows, finding.sightings)),
-                is_accepted=any(_is_in(finding, scope) for scope in self.scopes),
-            )
-            for finding in result.found
-        )
+        found = tuple(map(self._marked, result.found))
         accepted, unused = accepted_warnings(result.judgement(left_out).warnings, self.warnings)
         unused += (
             f"--accept {':'.join(filter(None, scope))} matches no finding"
             for scope in self.scopes
-            if not any(_is_in(finding, scope) for finding in found)
+            if not any(_is_in(one, scope) for finding in found for one in finding.sightings)
         )
         warnings = (*result.warnings, *(unused if result.is_exhaustive else ()))
         return attrs.evolve(
             result, found=found, warnings=warnings, accepted_warnings=tuple(accepted)
         )
+
+    def _marked(self, finding: Found) -> Found:
+        # Runs with similar damage are merged, so a new bug may be a part of an old finding.
+        new = [one for one in finding.sightings if not self._knows(one)]
+        is_accepted = all(any(_is_in(one, scope) for scope in self.scopes) for one in new)
+        return attrs.evolve(finding, is_known=not new, is_accepted=is_accepted and bool(new))
 
     def _knows(self, sighting: Sighting) -> bool:
         # As in `Found.shares_setting`: another pattern in another workload is another bug.
@@ -75,11 +74,8 @@ class Acceptance:
         )
 
 
-def _is_in(finding: Found, scope: tuple[str, str]) -> bool:
-    return any(
-        scope in {(sighting.workload, sighting.pattern), ("", sighting.pattern)}
-        for sighting in finding.sightings
-    )
+def _is_in(sighting: Sighting, scope: tuple[str, str]) -> bool:
+    return scope in {(sighting.workload, sighting.pattern), ("", sighting.pattern)}
 
 
 def _sightings_in(file: Path) -> frozenset[Sighting]:

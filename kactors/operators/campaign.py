@@ -183,12 +183,13 @@ class _Campaign:
             ledger.planned.total() - len(ledger.tried),
             tuple(dict.fromkeys(prepared.workload.scenario.name for prepared in faults.prepared)),
             (*ledger.skipped, *[no_time] * bool(unreached)),
-            (*ledger.warnings, *self.specs.warnings()),
+            (*ledger.runner.skipped, *ledger.warnings, *self.specs.warnings()),
             unreached,
             self._coverage(),
             tuple(ledger.tried),
             stand_in_source(ledger.calls),
             ledger.spent_cpu_s,
+            has_leftovers=self.specs.has_work or bool(self._running),
         )
 
     def _coverage(self) -> Coverage:

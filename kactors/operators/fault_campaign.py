@@ -28,6 +28,7 @@ from kactors.operators.plans import Perturbed, Planner
 from kactors.operators.references import best_reference, run_reference
 from kactors.operators.stage import Shortcuts, Stages, Trial, second_replica
 from kactors.operators.workloads import Workload
+from kactors.scenario.oracles.busy_loops import BUSY_LOOP
 from kactors.scenario.oracles.end_state import References, SameEnd
 from kactors.scenario.runner.end_state import EndState
 from kactors.scenario.scenario import Scenario
@@ -156,6 +157,7 @@ class FaultCampaign:
         scenario = workload.scenario
         if trial.outcome.violations:
             self._note_failure(prepared, _WITHOUT_FAULTS, _explained(trial))
+            ledger.skip(f"{scenario.name} was not tested any further: it fails without faults")
             return None
         if workload.since_s < inf and (missing := _held_up_work(workload, observed)):
             self._warn(scenario.name, trial)
@@ -330,7 +332,9 @@ class FaultCampaign:
         findings = self.ledger.findings
         evidence = evidence_of(perturbed, trial, prepared.trial.observed)
         name, signature = prepared.workload.scenario.name, f"{trial.outcome.signature}:"
-        seen = {Sighting.of(name, perturbed.pattern, signature, evidence.subject, evidence.field)}
+        loop = trial.outcome.violations[0].text * (trial.outcome.signature == BUSY_LOOP)
+        places = evidence.damage or {(evidence.subject, evidence.field or loop)}
+        seen = {Sighting.of(name, perturbed.pattern, signature, *place) for place in places}
         cpu_s = self.ledger.spent_cpu_s
         finding = Found(perturbed, trial.outcome, 1, evidence, cpu_s, sightings=frozenset(seen))
         index = next((n for n, other in enumerate(findings) if other.is_same_bug(finding)), None)

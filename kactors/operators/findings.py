@@ -154,6 +154,7 @@ class Perturbation:
         stand_ins: Python source for stand-ins that would answer the operator's calls; may be empty.
         cpu_s: the CPU time of all processes.
         accepted_warnings: the warnings that the verdict leaves out.
+        has_leftovers: whether a limit has left experiments that are not plans, or suspicions.
     """
 
     component: str
@@ -171,11 +172,13 @@ class Perturbation:
     stand_ins: str = ""
     cpu_s: float = 0.0
     accepted_warnings: tuple[str, ...] = ()
+    has_leftovers: bool = False
 
     @property
     def is_exhaustive(self) -> bool:
         """True if every plan of every workload was run."""
-        return self.complete and not (self.untried or self.unreached or self.lost)
+        is_cut = self.untried or self.unreached or self.lost or self.has_leftovers
+        return self.complete and not is_cut
 
     @property
     def runs(self) -> int:

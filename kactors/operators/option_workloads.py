@@ -5,7 +5,7 @@ the application, which only an experiment with the spec shows.
 """
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 import attrs
@@ -44,6 +44,11 @@ class OptionWorkloads:
     gap_s: float
     _parts: set[frozenset[str]] = attrs.Factory(set)
     _switches: dict[FieldPath, SpecChange] = attrs.Factory(dict)
+    _awaited: set[SpecChange] = attrs.Factory(set)
+
+    def expect(self, changes: Iterable[SpecChange]) -> None:
+        """Note the changes that will be made."""
+        self._awaited.update(filter(_is_switch, changes))
 
     def is_candidate(self, change: SpecChange) -> bool:
         """Return whether a change is worth an experiment, because it may yield a workload."""
@@ -55,9 +60,19 @@ class OptionWorkloads:
 
     def after(self, probe: Probe, reactions: Sequence[Reaction]) -> Iterator[Workload]:
         """Yield the workloads for a change that was made and taken back."""
-        if probe.mode != "there and back" or reactions[0].has_failed or not reactions[1:]:
+        if probe.mode != "there and back":
             return
-        change, (forward, back) = probe.change, reactions
+        if reactions[1:] and not reactions[0].has_failed:
+            yield from self._of_change(probe, *reactions)
+        self._awaited.discard(probe.change)
+        if self._switches and not self._awaited:
+            # Switches may only be read at the deletion, which is too costly to try for each.
+            edits = tuple(change.edits[0] for change in self._switches.values())
+            self._switches = {}
+            yield from self._recreation(_OTHER_SWITCHES, SpecChange(edits))
+
+    def _of_change(self, probe: Probe, forward: Reaction, back: Reaction) -> Iterator[Workload]:
+        change = probe.change
         if part := _objects_in(forward.changed):
             yield from self._switching(probe, part, forward, back)
         if change.edits[0].sort in {"bad", "known", "text"}:
@@ -66,12 +81,6 @@ class OptionWorkloads:
             yield from self._recreation(_stem(change), change)
         elif _is_switch(change) and not (part or forward.moved_pods or change.provides):
             self._switches.setdefault(change.edits[0].path, change)
-
-    def last(self) -> Iterator[Workload]:
-        """Yield one recreation with all other switches, which may only be read at the deletion."""
-        changes, self._switches = self._switches.values(), {}
-        if edits := tuple(change.edits[0] for change in changes):
-            yield from self._recreation(_OTHER_SWITCHES, SpecChange(edits))
 
     def _switching(
         self, probe: Probe, part: frozenset[str], forward: Reaction, back: Reaction

@@ -142,9 +142,8 @@ def _title(finding: Found) -> str:
 
 
 def _how_to_accept(finding: Found) -> str:
-    name = finding.outcome.scenario.name
-    own = min(finding.sightings, key=lambda one: (not name.startswith(one.workload), one))
-    return f"To accept it: {shell_command('--accept', f'{own.workload}:{own.pattern}')}"
+    scopes = sorted({f"{one.workload}:{one.pattern}" for one in finding.sightings})
+    return f"To accept it: {' '.join(shell_command('--accept', scope) for scope in scopes)}"
 
 
 def _details(finding: Found, file: Path | None) -> Iterator[str]:

@@ -120,13 +120,14 @@ class SpecCampaign:
                 f"{name_of(sample)}: {repeated} changes are only made to an earlier sample, "
                 "for which the operator creates the same objects"
             )
-        checks.plan(changes := new, victims)
+        checks.plan(new, victims)
         self.ledger.planned[PATTERN] += len(checks.queue)
         options, unjudged = None, []
         if settles and set(self.patterns) != {PATTERN}:
             options = OptionWorkloads(subject, steps, full.setup_s)
             unjudged = [one for one in possible if one not in changes and options.is_candidate(one)]
             checks.queue += (Probe("there and back", (one,), one.priority) for one in unjudged)
+            options.expect((*new, *unjudged))
         if checks.queue:
             self.ledger.on_note(f"{name_of(sample)}: {len(checks.queue)} changes of its spec")
             delay = DELAYS["each later sample"] * len(self.samples)
@@ -198,12 +199,7 @@ class SpecCampaign:
                 self._learn(sample, probe, [Reaction.from_json(fields) for fields in reactions])
             else:
                 sample.checks.queue.append(probe)
-        self._note_if_done(sample)
         return 0.0
-
-    def _note_if_done(self, sample: Sample) -> None:
-        if sample.options and not sample.checks.queue:
-            self.on_workloads(sample.options.last())
 
     def _batch(self, sample: Sample, probes: Sequence[Probe], stage: Stage) -> Job:
         checks, ledger = sample.checks, self.ledger
@@ -230,7 +226,6 @@ class SpecCampaign:
                 )
                 self._learn(sample, probe, reactions)
             checks.queue += probes[len(batch.reactions) :]
-            self._note_if_done(sample)
             seconds = sum(one.seconds for reactions in batch.reactions for one in reactions)
             return seconds + IDLE_S * bool(batch.watched)
 
@@ -267,6 +262,14 @@ class SpecCampaign:
             ledger.on_tried(len(ledger.tried), tried)
 
     # -- results ---------------------------------------------------------------------------------
+
+    @property
+    def has_work(self) -> bool:
+        """True if an experiment or a confirmation waits."""
+        return any(
+            sample.checks.queue or any(one.has_control() for one in sample.checks.suspicions)
+            for sample in self.samples
+        )
 
     def why_untested(self) -> str:
         """Return why the changes have tested nothing, given that none has had an effect."""

@@ -96,9 +96,9 @@ class Runner(Limits):
     lost: list[tuple[Group, int]] = attrs.field(factory=list)
     cut_off: list[str] = attrs.field(factory=list)
     skipped: list[str] = attrs.field(factory=list)
-    _under_way: dict[str, float] = attrs.field(factory=dict, init=False)
+    _under_way: dict[str, tuple[str, float]] = attrs.field(factory=dict, init=False)
     _lines: dict[str, str] = attrs.field(factory=dict, init=False)
-    _longest_s: float = attrs.field(default=0.0, init=False)
+    _longest_s: dict[str, float] = attrs.field(factory=dict, init=False)
     _began: float = attrs.field(factory=monotonic, init=False)
 
     @property
@@ -130,11 +130,13 @@ class Runner(Limits):
     def _note_cut_off(self) -> None:
         """Name the runs that a limit has ended; only those that may be endless are warnings."""
         usual = []
-        for name in self._under_way:
+        for name, (subject, _) in self._under_way.items():
             if wall_s := self._overdue_s(name):
                 line = self._lines.get(name)
                 place = f" (in {line})" if line else ""
-                self.cut_off.append(f"the time limit cut off {name} after {wall_s:.0f} s{place}")
+                # Without an earlier run of its subject, it may just be a slow one.
+                texts = self.cut_off if subject in self._longest_s else self.skipped
+                texts.append(f"the time limit cut off {name} after {wall_s:.0f} s{place}")
             else:
                 usual.append(name)
         if usual:
@@ -142,22 +144,28 @@ class Runner(Limits):
 
     def _overdue_s(self, name: str) -> float:
         """Return for how long a run has been under way, or 0 if that is not unusual."""
-        wall_s = monotonic() - self._under_way.get(name, inf)
-        return wall_s if wall_s > max(_OVERDUE * self._longest_s, self.grace_s) else 0
+        subject, began = self._under_way.get(name, ("", inf))
+        wall_s, usual_s = monotonic() - began, self._longest_s.get(subject, 0)
+        return wall_s if wall_s > max(_OVERDUE * usual_s, self.grace_s) else 0
 
     def _locate(self, name: str, place: Callable[[], str]) -> None:
         """Note the user's line in a run that may be endless, before its process is killed."""
         if self._overdue_s(name) and self.is_late():
             self._lines[name] = place()
 
-    def begin(self, name: str) -> None:
-        """Note that a run begins, so that it can be named if a limit cuts it off."""
-        self._under_way[name] = monotonic()
+    def begin(self, name: str, subject: str = "") -> None:
+        """Note that a run begins, so that it can be named if a limit cuts it off.
+
+        Args:
+            subject: the same for runs that should take about equally long.
+        """
+        self._under_way[name] = subject, monotonic()
 
     def end(self, name: str) -> None:
         """Note that a run has ended."""
-        now = monotonic()
-        self._longest_s = max(self._longest_s, now - self._under_way.pop(name, now))
+        if name in self._under_way:
+            subject, began = self._under_way.pop(name)
+            self._longest_s[subject] = max(self._longest_s.get(subject, 0), monotonic() - began)
 
     def run_in_copies(self, jobs: Iterable[Job], processes: int) -> Generator[Job]:
         """Run jobs concurrently; yield each when it is finished.
@@ -353,7 +361,7 @@ class _Runs(Generic[T]):
                     self._early[self._places] = known
                 self._places += 1
             if left:
-                self._runner.begin(group.run_name(left[0]))
+                self._runner.begin(group.run_name(left[0]), group.name)
                 yield (*group.arguments, tuple(left)), self._results * len(left)
 
     def name_of(self, job: int) -> str:
@@ -383,7 +391,7 @@ class _Runs(Generic[T]):
             del self._begun[run]
             self._runner.end(group.run_name(number))
             if (following := self._begun.get(run + 1)) and following[1] is group:
-                self._runner.begin(group.run_name(following[2]))
+                self._runner.begin(group.run_name(following[2]), group.name)
             self._early[index] = done.result
             self._add_ready()
         return known + is_last

@@ -133,8 +133,8 @@ class SubjectHunt:
     def _conclude(self, failure: Failure) -> FailedSchedule:
         """Shrink the first schedule with a failure, and save it."""
         subject, runner, number = self.subject, self.runner, failure.run.seed
-        with runner.enforced():  # a journal has no outcomes
-            outcome = failure.run.outcome or subject.run(subject.draw(self.seed, number))
+        # A journal has no outcomes. This run has ended before, so no limit needs to cut it off.
+        outcome = failure.run.outcome or subject.run(subject.draw(self.seed, number))
         schedule, signature = outcome.schedule, failure.run.signature
         further = signature if signature in subject.further_violations(outcome) else ""
         is_over = runner.interrupted or runner.shrinking_cut_short

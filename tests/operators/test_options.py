@@ -144,6 +144,13 @@ def test_accept_names_a_kind_of_fault_and_perhaps_a_whole_workload(text, expecte
     assert verdict(Acceptance.parse(None, [text], []), result_with(LOST)) == expected
 
 
+def test_a_finding_is_accepted_only_in_all_its_new_workloads():
+    result = result_with(LOST, LOST._replace(workload="db-larger", damage="end state: Secret ca"))
+    one = Acceptance.parse(None, ["db-larger:crash"], [])
+    assert verdict(one, result) == "violated"
+    assert verdict(attrs.evolve(one, known=frozenset([LOST])), result) == "held"
+
+
 def test_strict_mode_allows_accepted_warnings_but_no_outdated_acceptance():
     result = result_with(warnings=("it calls\n  port 80",))
     assert verdict(Acceptance(), result, strict=True) == "inconclusive"

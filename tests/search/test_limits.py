@@ -29,10 +29,26 @@ def test_the_cpu_time_of_a_copy_counts_and_its_run_is_named():
     with runner.searching():
         list(runner.run_in_copies([Job("the loop", spin, print)], 1))
 
-    assert (runner.out_of_time, runner.interrupted, runner.complete) == (True, False, False)
+    assert (runner.out_of_time, runner.interrupted, runner.complete) == (True, False, True)
     judgement = runner.judge(Campaign())
     assert judgement.verdict == "inconclusive"
     assert judgement.warnings[0].startswith("the time limit cut off the loop after ")
+
+
+@pytest.mark.parametrize(("earlier", "is_complete"), [("slow", False), ("quick", True)])
+def test_a_run_is_only_suspected_of_being_endless_by_others_of_its_subject(
+    monkeypatch, earlier, is_complete
+):
+    monkeypatch.setattr("kactors.search.runner.monotonic", iter([0, 1, 1, 60]).__next__)
+    runner = Runner()
+    with runner.searching():
+        runner.begin("the first", earlier)
+        runner.end("the first")
+        runner.begin("the second", "slow")
+        raise TimeUp
+
+    assert runner.complete == is_complete
+    assert runner.cut_off + runner.skipped == ["the time limit cut off the second after 59 s"]
 
 
 def test_each_job_is_finished_with_its_own_result():

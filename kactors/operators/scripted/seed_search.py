@@ -181,8 +181,8 @@ class SeedSearch:
         coverage = reduce(Coverage.combined, coverages)
         limits = (*coverage.limits, *(() if final else runner.unfinished(len(runs))))
         coverage = attrs.evolve(coverage, limits=limits)
-        if runner.cut_off:
-            coverage = attrs.evolve(coverage, idle=runner.cut_off[0])
+        if cut_off := runner.cut_off + runner.skipped:
+            coverage = attrs.evolve(coverage, idle=cut_off[0])
         elif self.faults and not coverage.faults_started:
             coverage = attrs.evolve(coverage, idle="none of the selected faults has started")
         return attrs.evolve(run, facts=attrs.evolve(run.facts, coverage=coverage))
