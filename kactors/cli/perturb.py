@@ -6,6 +6,7 @@ from math import inf
 from pathlib import Path
 from typing import Any, Final
 
+import attrs
 import click
 
 from kactors.cli.detail import detail_option
@@ -16,7 +17,7 @@ from kactors.cli.searching import Search, search_options
 from kactors.cli.shared_options import RenamedOption, spelling_of
 from kactors.safe_output import write_baseline, write_text
 from kactors.search.dask_workers import Workers
-from kactors.search.limits import BUDGET_GRACE_S
+from kactors.search.limits import BUDGET_GRACE_S, family_cpu_s
 from kactors.search_options import FAULT, MAX_TIME
 
 _FOR_SAMPLES: Final = ("deployment", "cert_manager", "upgrade_from", "workload", "values")
@@ -140,6 +141,8 @@ def perturb(
       2  usage error, an unknown scenario or controller, or a failure without faults
       3  inconclusive: nothing was tested, a run is missing, or the campaign was interrupted
     """
+    began_cpu_s = family_cpu_s()  # the imports take seconds
+    search.runner.limit(cpu_s=max_cpu_time or inf)
     _check_usage(context, search.jobs, subject)
     _check_programs(context, subject)
     from kactors.faults.names import choose_faults
@@ -159,12 +162,12 @@ def perturb(
                 seed=search.seed,
                 patterns=choose_faults(search.faults, PATTERNS, "perturb") or PATTERNS,
                 processes=search.jobs,
-                cpu_budget_s=max_cpu_time or inf,
                 runs_max=search.runs,
             )
         except UnknownWorkload as problem:
             raise click.UsageError(str(problem)) from None
-    result = acceptance.applied_to(saved.result, saved.left_out)
+    result = attrs.evolve(saved.result, cpu_s=family_cpu_s() - began_cpu_s)
+    result = acceptance.applied_to(result, saved.left_out)
     judgement = result.judgement(saved.left_out, strict=search.strict)
     write_baseline(
         as_json(saved.scenario, search.seed, result, saved.files, judgement),

@@ -61,9 +61,10 @@ class Acceptance:
 
     def _marked(self, finding: Found) -> Found:
         # Runs with similar damage are merged, so a new bug may be a part of an old finding.
-        new = [one for one in finding.sightings if not self._knows(one)]
+        known = frozenset(filter(self._knows, finding.sightings))
+        new = finding.sightings - known
         is_accepted = all(any(_is_in(one, scope) for scope in self.scopes) for one in new)
-        return attrs.evolve(finding, is_known=not new, is_accepted=is_accepted and bool(new))
+        return attrs.evolve(finding, known=known, is_accepted=is_accepted and bool(new))
 
     def _knows(self, sighting: Sighting) -> bool:
         # As in `Found.shares_setting`: another pattern in another workload is another bug.

@@ -94,20 +94,18 @@ def run_campaign(
     runner: Runner,
     *,
     seed: int = 0,
-    cpu_budget_s: float = inf,
     **options: Any,
 ) -> SavedCampaign:
     """Run a campaign, and save each finding as soon as it is made.
 
     Args:
-        runner: has the limit on real time, the display, and the file of ``--resume``.
+        runner: has the limits, the display, and the file of ``--resume``.
         options: further arguments of `perturb`.
 
     Raises:
         UnknownWorkload: ``target.workload`` matches nothing.
         ScenarioError: the target cannot be tested; see `perturb`.
     """
-    runner.limit(cpu_s=cpu_budget_s)
     say, resume = runner.display.say, runner.resume
     tested: Scenario | Sequence[Workload]
     with runner.enforced():  # helm runs here, and an operator that creates its CRDs

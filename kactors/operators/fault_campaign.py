@@ -38,7 +38,8 @@ from kactors.search.runner import Job
 
 _WITHOUT_FAULTS: Final = Perturbed("none", "without faults", FaultPlan())
 _CANNOT_START: Final = " ends at every start"
-_NO_OLD_CACHES: Final = "streams its lists, which are never old: --kubernetes 1.33 tries old caches"
+_FRESH: Final = "never lists with resourceVersion=0, so no cache can show it an old state"
+_STREAMS: Final = "streams its lists, which are never old: --kubernetes 1.33 tries old caches"
 
 
 @attrs.define(eq=False)
@@ -184,8 +185,9 @@ class FaultCampaign:
         self.writes += writes
         if workload.since_s < inf and component.sort != "built-in":  # kube-proxy never writes
             self._note_if_idle(prepared, writes)
-        if observed.streams_lists and not (observed.reads_caches or self.prepared):
-            ledger.on_note(f"note: {name} {_NO_OLD_CACHES}")
+        wants_caches = "stale" in self.patterns and component.sort == "program"
+        if wants_caches and not (observed.reads_caches or self.prepared):
+            ledger.on_note(f"note: {name} {_STREAMS if observed.streams_lists else _FRESH}")
         self.prepared.append(prepared)
         if set(self.patterns) != {"spec"}:
             # Before the next sample, which matters less.

@@ -73,7 +73,8 @@ class Found:
         cpu_s: the CPU time until the first of them had failed.
         also: the other workloads that show it, or the other changes of the spec with their effects.
         sightings: those of all its runs.
-        is_known, is_accepted: whether the baseline has it, and whether ``--accept`` names it.
+        known: those of them that the baseline has.
+        is_accepted: whether ``--accept`` names all others.
     """
 
     perturbed: Perturbed
@@ -83,8 +84,13 @@ class Found:
     cpu_s: float = 0.0
     also: tuple[str, ...] = ()
     sightings: frozenset[Sighting] = frozenset()
-    is_known: bool = False
+    known: frozenset[Sighting] = frozenset()
     is_accepted: bool = False
+
+    @property
+    def is_known(self) -> bool:
+        """True if the baseline has all of it."""
+        return bool(self.known) and self.known == self.sightings
 
     @property
     def fails(self) -> bool:

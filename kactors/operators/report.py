@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from kactors.evidence.verdict import Judgement
-from kactors.operators.findings import Found, Perturbation, Tried
+from kactors.operators.findings import Found, Perturbation, Sighting, Tried
 from kactors.operators.logs import Line
 from kactors.safe_output import shell_command
 from kactors.scenario.report.markup import heading, tag, verdict_header
@@ -141,8 +141,12 @@ def _title(finding: Found) -> str:
     return title if finding.fails else title + standing
 
 
+def _new_parts(finding: Found) -> list[Sighting]:
+    return sorted(finding.sightings - finding.known)
+
+
 def _how_to_accept(finding: Found) -> str:
-    scopes = sorted({f"{one.workload}:{one.pattern}" for one in finding.sightings})
+    scopes = sorted({f"{one.workload}:{one.pattern}" for one in _new_parts(finding)})
     return f"To accept it: {' '.join(shell_command('--accept', scope) for scope in scopes)}"
 
 
@@ -164,6 +168,9 @@ def _details(finding: Found, file: Path | None) -> Iterator[str]:
     if finding.also:
         yield "Probably the same bug:" if is_spec else "Also in these workloads:"
         yield from (f"  {text}" for text in finding.also)
+    if finding.known and not finding.is_known:
+        yield "The baseline has this finding, but not these parts of it:"
+        yield from (f"  {one.workload}: {one.damage}" for one in _new_parts(finding))
     yield repr(outcome.scenario.plan) if file is None else _replay_command(file)
 
 

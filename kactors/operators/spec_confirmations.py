@@ -55,34 +55,37 @@ class Confirmations:
 
     stages: Stages
     ledger: Ledger
-    #: The index of the finding for each rule and key; None while it is being confirmed.
-    _confirmed: dict[tuple[str, str], int | None] = attrs.Factory(dict)
+    #: The index of the finding for each rule and key.
+    _findings: dict[tuple[str, str], int] = attrs.Factory(dict)
+    _running: set[tuple[str, str]] = attrs.Factory(set)
+    _confirmed: set[tuple[str, ...]] = attrs.Factory(set)
 
     def next_job(self, sample: Sample) -> Job | None:
         """Return a run for a suspicion that is not like an earlier one; None if there is none."""
         suspicions = sample.checks.suspicions
         for suspicion in tuple(suspicions):
-            key = suspicion.cause
-            index = self._confirmed.get(key)
-            if not suspicion.has_control() or (key in self._confirmed and index is None):
+            if not suspicion.has_control() or suspicion.cause in self._running:
                 continue
             suspicions.remove(suspicion)
-            if index is None:
-                self._confirmed[key] = None
+            # Another object gets its own run, because it can fail a comparison with a baseline.
+            if _subject_of(suspicion) not in self._confirmed:
+                self._running.add(suspicion.cause)
                 return self._confirmation(sample, suspicion)
-            first = self.ledger.findings[index]
-            also = first.also
-            # One line for each difference, so that many ways to one do not crowd out the others.
-            known = (first.outcome.violations[0].text, *also)
-            if suspicion.rule == "crashes" or not any(suspicion.text in line for line in known):
-                also = (*also, f"{suspicion.description}: {suspicion.text}")[:_ALSO_MAX]
-            self.ledger.findings[index] = attrs.evolve(
-                first,
-                count=first.count + 1,
-                also=also,
-                sightings=first.sightings | _sightings(sample, suspicion),
-            )
+            self._add_to_finding(sample, suspicion)
         return None
+
+    def _add_to_finding(self, sample: Sample, suspicion: Suspicion) -> None:
+        index = self._findings[suspicion.cause]
+        first = self.ledger.findings[index]
+        also = first.also
+        # One line for each difference, so that many ways to one do not crowd out the others.
+        known = (first.outcome.violations[0].text, *also)
+        if suspicion.rule == "crashes" or not any(suspicion.text in line for line in known):
+            also = (*also, f"{suspicion.description}: {suspicion.text}")[:_ALSO_MAX]
+        sightings = first.sightings | _sightings(sample, suspicion)
+        self.ledger.findings[index] = attrs.evolve(
+            first, count=first.count + 1, also=also, sightings=sightings
+        )
 
     def _confirmation(self, sample: Sample, suspicion: Suspicion) -> Job:
         probe, key = suspicion.probe, suspicion.cause
@@ -102,7 +105,7 @@ class Confirmations:
         scenario = attrs.evolve(scenario, faults=plan, chaos_s=scenario.chaos_s + 2 * len(plan))
 
         def finish(trial: Trial | Death) -> float:
-            del self._confirmed[key]
+            self._running.remove(key)
             if isinstance(trial, Death):
                 self.ledger.lost.append(f"{probe}: its process {trial.why}")
                 return 0.0
@@ -138,6 +141,10 @@ class Confirmations:
             suspicion.rule == "crashes"
         ):
             return  # its experiment has shown something else, so this run is another matter
+        self._confirmed.add(_subject_of(suspicion))
+        if suspicion.cause in self._findings:
+            self._add_to_finding(sample, suspicion)
+            return
         perturbed = Perturbed(PATTERN, suspicion.description, trial.outcome.scenario.plan)
         perturbed = attrs.evolve(
             perturbed, at_s=max((step.at_s for step in trial.outcome.scenario.script), default=0)
@@ -155,10 +162,17 @@ class Confirmations:
         outcome = attrs.evolve(trial.outcome, violations=(violation,))
         cpu_s, sightings = self.ledger.spent_cpu_s, _sightings(sample, suspicion)
         finding = Found(perturbed, outcome, 1, evidence, cpu_s, sightings=sightings)
-        self._confirmed[suspicion.cause] = len(self.ledger.findings)
+        self._findings[suspicion.cause] = len(self.ledger.findings)
         self.ledger.findings.append(finding)
         self.ledger.on_found(finding)
         self.ledger.is_stopped |= self.ledger.until(outcome)
+
+
+def _subject_of(suspicion: Suspicion) -> tuple[str, ...]:
+    """Return a suspicion's cause with its object; without one, with the change."""
+    if suspicion.wrongs:
+        return *suspicion.cause, suspicion.wrongs[0].fact.title
+    return *suspicion.cause, "" if suspicion.rule == "crashes" else suspicion.probe.workload
 
 
 def _sightings(sample: Sample, suspicion: Suspicion) -> frozenset[Sighting]:

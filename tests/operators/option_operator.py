@@ -53,6 +53,18 @@ def clean_up(gizmo):
     call("PATCH", f"{GIZMOS}/g", {"metadata": {"finalizers": None}})
 
 
+def create_once(owned, handled=set()):  # noqa: B006 - the memory of one life
+    """The NetworkPolicy is created again after a restart, and the Service never."""
+    if not handled:
+        handled.add("g")
+        policy = {"metadata": owned, "spec": {"podSelector": {}}}
+        call("POST", "/apis/networking.k8s.io/v1/namespaces/default/networkpolicies", policy)
+    settings = call("GET", f"{CORE}/configmaps/g")
+    if not settings["metadata"].get("labels"):
+        ensure("services", owned, spec={"ports": [{"port": 80}]})
+        call("PATCH", f"{CORE}/configmaps/g", {"metadata": {"labels": {"served": "yes"}}})
+
+
 def scale(gizmo, owned):
     """Note the size, and wait for the database before any other pod is touched."""
     call("PATCH", f"{CORE}/configmaps/g", {"data": {"size": str(gizmo["spec"]["replicas"])}})
@@ -76,6 +88,8 @@ while True:
         ensure("configmaps", owned)
         if sys.argv[1] == "status":
             call("PATCH", f"{GIZMOS}/g", {"status": {"size": gizmo["spec"]["replicas"]}})
+        elif sys.argv[1] == "once":
+            create_once(owned)
         else:
             {"port": serve, "members": scale}[sys.argv[1]](gizmo, owned)
     time.sleep(2)

@@ -105,6 +105,14 @@ def test_a_campaign_whose_only_sample_fails_without_faults_is_inconclusive(pertu
     assert result["inconclusive"].startswith("no sample comes up even without faults")
 
 
+@pytest.mark.slow
+def test_an_object_joins_a_finding_only_after_a_confirmation_of_its_own(perturb):
+    _, result = perturb("once", {}, "--fault spec --workload deleted")
+    (failure,) = result["failures"]
+    assert [one["damage"] for one in failure["sightings"]] == ["not recreated: Service g exists"]
+    assert (result["tried"], failure["also"]) == ({"spec": 2}, [])
+
+
 LOST = Sighting("db-create", "crash", "end state: Secret tls")
 
 
