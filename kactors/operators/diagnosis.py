@@ -8,7 +8,7 @@ from typing import Final
 from kactors.api.objects import Object
 from kactors.images.names import without_tag
 from kactors.node.runtime.access import SimulatedCall
-from kactors.operators.logs import is_error, readable, shape_of
+from kactors.operators.logs import failed_handlers, is_error, readable, shape_of
 from kactors.operators.observation import Observed
 from kactors.scenario.runner.end_differences import Difference
 
@@ -70,13 +70,14 @@ def causes(observed: Observed) -> str:
 def lasting_errors(observed: Observed) -> list[str]:
     """Return the errors that a program logs after its last write, if they are several.
 
+    A failed handler of kopf counts by itself, because a run may end before it is retried.
     Such a program has stopped halfway, so runs with faults never reach the rest of its work.
     """
     last_write_s = max((write.at_s for write, _ in observed.writes), default=0.0)
     errors = [
         text for at_s, text in readable(observed.log) if at_s > last_write_s and is_error(text)
     ]
-    return errors if len(errors) >= _REPEATS_MIN else []
+    return errors if len(errors) >= _REPEATS_MIN else failed_handlers(observed.log)
 
 
 def lasting_error(observed: Observed) -> str:

@@ -26,6 +26,8 @@ _LOG_PREFIX: Final = re.compile(r'\b(?:ts|time|caller|source)=(?:"[^"]*"|\S+) (?
 _LOG_FIELDS: Final = ("level", "log.level", "msg", "message", "error")
 #: Lines with the level of errors, in the formats of zap, logfmt and klog.
 _ERROR: Final = re.compile(r"^error: |\bERROR\b|level=error|^E\d{4} ")
+#: The end of a handler of kopf, with its name and its object. After a failure it waits a minute.
+_HANDLER: Final = re.compile(r"(\[\S+\] \w+ '[^']+') (succeeded|failed)")
 #: The first line of a panic of Go, also of one that controller-runtime or client-go has recovered.
 PANIC: Final = re.compile(r"^panic: |^fatal error: |Observed a panic")
 #: A call in a stack trace, which a logger may have escaped: the function and its place.
@@ -85,6 +87,12 @@ def lines_around(log: Sequence[Line], at_s: float, usual_log: Sequence[Line]) ->
 def is_error(text: str) -> bool:
     """Return whether a readable line has the level of errors."""
     return bool(_ERROR.search(text))
+
+
+def failed_handlers(log: Sequence[Line]) -> list[str]:
+    """Return the lines about handlers that have failed, and have not succeeded since."""
+    latest = {end[1]: (end[2], text) for _, text in log if (end := _HANDLER.search(text))}
+    return [text for result, text in latest.values() if result == "failed"]
 
 
 def shape_of(text: str) -> str:

@@ -11,6 +11,7 @@ import attrs
 
 from kactors.forks.forked_process import Death, in_copies
 from kactors.operators.diagnosis import causes
+from kactors.operators.logs import failed_handlers
 from kactors.operators.observation import Observed
 from kactors.operators.provisions import progress_of
 from kactors.operators.stage import Stages, Trial
@@ -121,7 +122,12 @@ def _objection(workload: Workload, trial: Trial, component: str) -> str:
     if outcome.signature not in {"", denied, BUSY_LOOP} and not has_panicked:
         text = f"{name} does not hold even without faults: {outcome.violations[0].text}"
         return text + causes(observed)
-    if workload.needs_writes and not (observed.writes or outcome.violations):
+    # kopf records the failure of a handler in the resource, which is no work.
+    has_worked = observed.writes and not (
+        failed_handlers(observed.log)
+        and all(event.is_custom and event.effect == "changed" for _, event in observed.writes)
+    )
+    if workload.needs_writes and not (has_worked or outcome.violations):
         reasons = causes(observed) or ": check the namespace that it watches"
         return f"{component} changes nothing in {name}{reasons}"
     return ""

@@ -17,7 +17,7 @@ import attrs
 
 from kactors.api.meta import is_true, name_of, namespace_of
 from kactors.api.objects import Object, field
-from kactors.operators.logs import PANIC, is_error, panic_place, readable, shape_of
+from kactors.operators.logs import PANIC, failed_handlers, is_error, panic_place, readable, shape_of
 from kactors.operators.snapshots import EXISTS, Fact, Snapshot, Snapshots, unready_pods
 from kactors.operators.stage import Stage
 from kactors.scenario.oracles.busy_loops import BUSY_LOOP
@@ -311,7 +311,10 @@ class Experimenter:
         until_s = self._environment.clock.now_s + _COPY_MAX_S
         with self._stage.observation.output_kept():
             for experiment in experiments:
+                began_s = self._environment.clock.now_s
                 results.append(reactions := self._run_one(experiment))
+                if failed_handlers(self._stage.observation.lines_since(began_s)):
+                    break  # the operator ignores the next changes until it retries
                 last = reactions[-1]
                 is_spoiled = last.is_fatal or last.waiting or (last.refused and reactions[1:])
                 is_late = self._environment.clock.now_s > until_s or monotonic() > deadline

@@ -181,6 +181,14 @@ def test_another_file_is_refused_as_a_baseline(tmp_path, text):
         Acceptance.parse(tmp_path / "other.json", [], [])
 
 
+def test_experiments_that_a_limit_has_left_are_a_warning():
+    result = attrs.evolve(result_with(), has_leftovers=True)
+    assert (result.is_exhaustive, verdict(Acceptance(), result, strict=True)) == (
+        False,
+        "inconclusive",
+    )
+
+
 def test_an_unknown_cause_is_refused():
     with pytest.raises(InvalidScenario, match="there is no cause 'crashes'; give one of crash, "):
         Acceptance.parse(None, ["db:crashes"], [])

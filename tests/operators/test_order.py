@@ -139,6 +139,15 @@ def test_a_lasting_error_is_one_line() -> None:
     assert lasting_error(seen) == "error: exec failed: sh: a sh: b"
 
 
+@pytest.mark.parametrize(("later", "lasts"), [("create", False), ("update", True)])
+def test_a_failed_handler_of_kopf_lasts_until_it_succeeds(later, lasts):
+    failure = "kopf.objects [ERROR   ] [default/db] Handler 'create' failed with an exception: 404"
+    success = f"kopf.objects [INFO    ] [default/db] Handler '{later}' succeeded."
+    events = (write(3, "changed", "databases/db"),)
+    seen = Observed(events, (), (), 0, reads_caches=True, log=((2, failure), (62, success)))
+    assert lasting_error(seen) == " ".join(failure.split()) * lasts
+
+
 def test_a_workload_whose_last_step_waits_for_a_database_is_no_standard() -> None:
     early, late = write(2, "changed", "statefulsets/db"), write(61, "changed", "statefulsets/db")
     seen = Observed((early,), (), (), 0, reads_caches=True, log=())
