@@ -23,7 +23,7 @@ from kactors.scenario.script.steps import Apply, Delete, Step
 #: The ends of the names of these workloads.
 _NAMES: Final = ("off-and-on", "on-off-and-on", "switched-on", "recreate")
 _DELETION: Final = re.compile(
-    r"(?i)delet|finaliz|retain|retention|reclaim|clean.?up|keep|preserve|purge|wipe|orphan|prune"
+    r"(?i)delete|deletion|finaliz|retain|retention|reclaim|clean.?up|keep|preserve|purge|wipe|orphan|prune"
     r"|destroy|terminationPolicy|owner"
 )
 #: A part of a name that may be a number, a hash or a marker.

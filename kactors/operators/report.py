@@ -116,6 +116,7 @@ def as_text(
     """Yield the lines of the report; ``stand_ins`` is the file with the stand-ins to fill in."""
     yield _headline(result)
     same_end = ": all ended in the same state as the run without faults"
+    same_end = "" if result.plans.get("spec") else same_end  # those are judged by other rules
     same_end = ": all findings are known or accepted" if result.found else same_end
     yield f"  {judgement.headline}{same_end if judgement.verdict == 'held' else ''}"
     yield from judgement.warning_lines()

@@ -293,6 +293,11 @@ class SpecCampaign:
             if fields := [edit.field for edit in checks.effects.without_effect()]:
                 names = listed(fields, _NAMED_MAX)
                 yield f"{name}: these fields had no effect on any object: {names}"
+            if checks.vanished:
+                yield (
+                    f"{name}: these were gone after a change was taken back, which is a bug unless "
+                    f"they only serve the creation: {listed(list(checks.vanished), _NAMED_MAX)}"
+                )
             wait = possible_wait(sample.observed)
             for has_control, reason in (
                 (True, "no time was left to confirm what these changes suggest"),

@@ -33,6 +33,7 @@ from kactors.operators.spec_rules import (
     missed,
     missed_in_part,
     not_applied,
+    vanished,
 )
 from kactors.operators.spec_runs import Baseline, Reaction
 from kactors.scenario.assertions.predicates import Predicate
@@ -50,6 +51,7 @@ class SpecChecks:
         usual: its creation with another seed; None until that is needed.
         asks: whether the operator calls something that cannot answer here, even without a change.
         may_wait: whether it has pods or other resources, for which it may wait without any sign.
+        vanished: the fields that were lost in a change, which the rules do not judge.
         effects: what each edit has done.
         suspicions: those that have not been confirmed or dropped yet.
     """
@@ -60,6 +62,7 @@ class SpecChecks:
     usual: Reaction | None = None
     asks: bool = False
     may_wait: bool = True
+    vanished: dict[str, None] = attrs.Factory(dict)
     queue: list[Probe] = attrs.Factory(list)
     suspicions: list[Suspicion] = attrs.Factory(list)
     effects: Effects = attrs.Factory(
@@ -265,6 +268,7 @@ class SpecChecks:
         if forward.moved_pods:
             self._restored |= controls(probe.change, forward.changed - back.changed)
         wrongs = left_over(probe.change, forward, back, asked=asked)
+        self.vanished |= dict.fromkeys(vanished(forward, back))
         if forward.waiting and back.waiting:
             kept = [wrong for wrong in wrongs if wrong.fact.part not in undone]
             if kept:

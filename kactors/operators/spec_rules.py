@@ -43,6 +43,8 @@ _NEEDS_DATABASE: Final = re.compile(r"spec\.replicas$|\.image$|updateStrategy|sp
 _STATES: Final = ("status.phase", "status.state")
 _HEALTHY: Final = ("status.conditions.Available", "status.conditions.Ready")
 _NAMES: Final = re.compile(r"\[[^\]]*\]|probe\d{4}")
+#: A list with all that follows it in a path. Containers have many fields, so these count singly.
+_LIST: Final = re.compile(r"(?<![cC]ontainers)\[.*|([cC]ontainers\[[^\]]*\]\.\w+).*")
 #: A creation that has made less than this share of the usual facts has stopped halfway.
 _COMPLETE: Final = 0.7
 
@@ -114,7 +116,7 @@ def _telling(wrongs: Iterable[Wrong], change: SpecChange, *, asked: bool) -> lis
         fact = wrong.fact
         is_part = fact.title in whole and fact.path != EXISTS
         if not is_part and _is_telling(wrong, markers, asked=asked):
-            field = fact.path.rpartition("[")[0] or fact.path
+            field = _LIST.sub(r"\1", fact.path)
             fields.setdefault((fact.kind, _NAMES.sub("", field)), wrong)
     return list(fields.values())
 
@@ -126,6 +128,17 @@ def left_over(change: SpecChange, forward: Reaction, back: Reaction, *, asked: b
     # A volume cannot shrink again.
     wrongs = (wrong for wrong in (*stayed, *lost) if wrong.fact.kind != _CLAIM)
     return _telling(wrongs, change, asked=asked)
+
+
+def vanished(forward: Reaction, back: Reaction) -> list[str]:
+    """Return the fields that are gone after a change was taken back, perhaps on purpose."""
+    kept = {fact[:2] for fact in back.added}
+    return sorted({
+        f"{fact.path.removeprefix('spec.template.spec.').removesuffix('.value')} of {fact.title}"
+        for fact in forward.removed & back.removed
+        if fact.kind in ACTIVE_KINDS and _MAY_REMEMBER.search(fact.path)
+        if fact[:2] not in kept and not fact.path.endswith("].name")
+    })  # fmt: skip
 
 
 def not_applied(

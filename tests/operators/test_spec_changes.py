@@ -199,6 +199,16 @@ def test_what_operators_keep_on_purpose_is_not_suspected(fact, is_suspected):
     assert bool(checks_after(reaction(fact), reaction(fact)).suspicions) == is_suspected
 
 
+def test_lost_variables_are_noted_and_each_lost_field_of_a_container_is_suspected():
+    paths = ("env[MODE].name", "env[MODE].value", "imagePullPolicy", "resources.limits.cpu")
+    lost = [Fact("Deployment db", f"spec.template.spec.containers[db].{p}", "1") for p in paths]
+    step = attrs.evolve(reaction(), removed=lost)
+    checks = checks_after(step, step)
+
+    assert list(checks.vanished) == ["containers[db].env[MODE] of Deployment db"]
+    assert [wrong.fact for wrong in checks.suspicions[0].wrongs] == lost[2:]
+
+
 def test_a_change_that_works_is_also_tried_during_the_creation_and_taken_back_at_once():
     change = SpecChange((Edit("changed", ("port",), 81),))
     port = reaction(Fact("Service db", "spec.ports[].port", "81"))
