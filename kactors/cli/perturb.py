@@ -14,10 +14,10 @@ from kactors.cli.options import DURATION, kubernetes_option
 from kactors.cli.output import echo
 from kactors.cli.scenarios import ScenarioFile, broken_files_end, images_option
 from kactors.cli.searching import Search, search_options
-from kactors.cli.shared_options import RenamedOption, spelling_of
+from kactors.cli.shared_options import RenamedOption
 from kactors.safe_output import write_baseline, write_text
 from kactors.search.dask_workers import Workers
-from kactors.search.limits import BUDGET_GRACE_S, family_cpu_s
+from kactors.search.limits import family_cpu_s
 from kactors.search_options import FAULT, MAX_TIME
 
 _FOR_SAMPLES: Final = ("deployment", "cert_manager", "upgrade_from", "workload", "values")
@@ -151,7 +151,6 @@ def perturb(
     from kactors.operators.command import Target, UnknownWorkload, run_campaign
     from kactors.operators.report import as_html, as_json, as_junit, as_text
 
-    _keep_meaning_of_budgets(search)
     with broken_files_end(context):
         acceptance = Acceptance.parse(baseline, accept, accept_warning)
         try:
@@ -184,15 +183,6 @@ def perturb(
         for line in as_text(result, saved.files, judgement, saved.stand_ins):
             echo(line)
     context.exit(judgement.exit_status)
-
-
-def _keep_meaning_of_budgets(search: Search) -> None:
-    """Let runs finish after a limit in its earlier spelling, in which 0 means none."""
-    is_budget = spelling_of("max_time") == "--budget"
-    if is_budget or spelling_of("max_cpu_time") == "--cpu-budget":
-        search.runner.grace_s = BUDGET_GRACE_S
-    if is_budget and not search.max_time:
-        search.runner.until = inf
 
 
 def _check_usage(context: click.Context, jobs: Workers, subject: dict[str, Any]) -> None:

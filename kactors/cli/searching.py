@@ -25,13 +25,14 @@ from kactors.cli.shared_options import (
     replays_option,
     report_option,
     shared_option,
+    spelling_of,
 )
 from kactors.errors import KactorsError
 from kactors.safe_output import is_stdout, printable, write_baseline, write_json, write_text
 from kactors.search.cpu_limit import EndlessLoop
 from kactors.search.dask_workers import DaskWorkers, EngineError, Workers
 from kactors.search.failure_files import FailureFiles
-from kactors.search.limits import TimeUp
+from kactors.search.limits import BUDGET_GRACE_S, TimeUp
 from kactors.search.overruns import cut_off_text, killed_if_stuck
 from kactors.search.runner import Runner
 from kactors.search_options import JOBS, RESUME, RUNS, SEED, SearchOption
@@ -121,6 +122,16 @@ class Search:
         raise click.exceptions.Exit(judgement.exit_status)
 
 
+def _keep_earlier_meaning(search: Search) -> None:
+    """Let the runs that are under way finish after a limit that has one of its earlier names."""
+    spellings = {spelling_of("max_time"), spelling_of("max_cpu_time")}
+    if spellings & {"--budget", "--time-limit", "--cpu-budget"}:
+        search.runner.grace_s = BUDGET_GRACE_S
+    is_perturb = click.get_current_context().command.name == "perturb"
+    if is_perturb and "--budget" in spellings and not search.max_time:  # there 0 has meant none
+        search.runner.until = inf
+
+
 def _parse_engine(context: click.Context, parameter: click.Parameter, value: str | None) -> None:
     if value is None:
         return
@@ -184,6 +195,7 @@ def search_options(
         def call(*arguments: Any, **values: Any) -> Any:
             names = [field.name for field in attrs.fields(Search) if field.name in values]
             search = Search(**{name: values.pop(name) for name in names})
+            _keep_earlier_meaning(search)
             with search_errors(), killed_if_stuck(search.runner):
                 try:
                     return command(*arguments, search=search, **values)

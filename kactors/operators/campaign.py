@@ -189,7 +189,7 @@ class _Campaign:
             tuple(ledger.tried),
             stand_in_source(ledger.calls),
             ledger.spent_cpu_s,
-            has_leftovers=self.specs.has_work or bool(self._running),
+            has_leftovers=(self.specs.has_work or bool(self._running)) and not ledger.is_stopped,
         )
 
     def _coverage(self) -> Coverage:

@@ -334,7 +334,8 @@ class FaultCampaign:
         findings = self.ledger.findings
         evidence = evidence_of(perturbed, trial, prepared.trial.observed)
         name, signature = prepared.workload.scenario.name, f"{trial.outcome.signature}:"
-        loop = trial.outcome.violations[0].text * (trial.outcome.signature == BUSY_LOOP)
+        calls = trial.outcome.violations[0].text.partition("without a pause: ")[2].split(", ")
+        loop = ", ".join(sorted(calls)) * (trial.outcome.signature == BUSY_LOOP)
         places = evidence.damage or {(evidence.subject, evidence.field or loop)}
         seen = {Sighting.of(name, perturbed.pattern, signature, *place) for place in places}
         cpu_s = self.ledger.spent_cpu_s

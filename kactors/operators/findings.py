@@ -199,7 +199,7 @@ class Perturbation:
         """
         total = sum(self.plans.values())
         untried = [f"only {self.runs} of {total} plans were run"] if self.untried else []
-        if self.has_leftovers and not untried:
+        if self.has_leftovers and self.complete and not untried:
             untried = ["a limit has left some of the experiments that follow from the plans"]
         return judge(
             self.coverage,

@@ -20,8 +20,8 @@ from kactors.search.user_code import users_line
 if TYPE_CHECKING:
     from kactors.forks.stack_probe import StackProbe
 
-#: The time after the limit by which `TimeUp` has been raised twice.
-_STUCK_S: Final = 10.0
+#: The time after the first `TimeUp` by which it has been raised again.
+_STUCK_S: Final = 7.0
 #: A process is killed if this many looks in a row find it at one line.
 _LOOKS: Final = 4
 _LOOK_S: Final = 0.5
@@ -58,7 +58,8 @@ def killed_if_stuck(limits: Limits) -> Iterator[None]:
     from kactors.forks.stack_probe import StackProbe
 
     with closing(StackProbe()) as probe:
-        guard = Copy(partial(_kill_if_stuck, Limits(until=limits.until), probe, os.getpid()))
+        overdue = Limits(until=limits.until + limits.grace_s)
+        guard = Copy(partial(_kill_if_stuck, overdue, probe, os.getpid()))
         probe.install()
         try:
             yield

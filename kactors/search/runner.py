@@ -33,6 +33,8 @@ _GROUPS_EACH: Final = 4
 _DEATHS: Final = ("and is run once more", "again: this run is missing")
 #: A run that a limit ends may be endless if it has taken this many times as long as any other.
 _OVERDUE: Final = 5
+#: The same in seconds for the first run of a subject, which may just be slower than the others.
+_FIRST_RUN_S: Final = 30
 
 
 @attrs.frozen
@@ -134,8 +136,8 @@ class Runner(Limits):
             if wall_s := self._overdue_s(name):
                 line = self._lines.get(name)
                 place = f" (in {line})" if line else ""
-                # Without an earlier run of its subject, it may just be a slow one.
-                texts = self.cut_off if subject in self._longest_s else self.skipped
+                is_suspect = subject in self._longest_s or wall_s > _FIRST_RUN_S
+                texts = self.cut_off if is_suspect else self.skipped
                 texts.append(f"the time limit cut off {name} after {wall_s:.0f} s{place}")
             else:
                 usual.append(name)

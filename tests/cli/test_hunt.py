@@ -229,9 +229,9 @@ def test_a_budget_of_time_ends_a_hunt(tmp_path: Path) -> None:
 
     assert done.exit_code == 2
     assert "write 90s, 10m or 1h30m" in done.output
-    done = call("hunt", tmp_path / "tiny.py", "--budget", "0.1s", "--jobs", 1, "--json", "-")
-    # A slow machine does not finish even the run that was under way at the limit.
-    assert (json.loads(done.stdout)["runs"], done.exit_code) in {(1, 0), (0, 3)}
+    done = call("hunt", tmp_path / "tiny.py", "--budget", "0.1s", "--jobs", 1)
+    assert done.exit_code == 0
+    assert "1 runs: 1 held" in done.output
 
 
 def test_continuous_integration_can_read_the_runs(tmp_path: Path) -> None:

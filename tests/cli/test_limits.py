@@ -214,7 +214,7 @@ CASES = [
     ),
     case(
         "a node that computes", f"{MAELSTROM} ./spin.sh --max-time 0.1s", "",
-        r"echo \(schedule 0\)", marks=needs_tracer,
+        r"echo \(schedule 0\)|cut off the command", marks=needs_tracer,
     ),
     case(
         "a node that prints messages", f"{MAELSTROM} ./lines.sh", "",

@@ -35,11 +35,14 @@ def test_the_cpu_time_of_a_copy_counts_and_its_run_is_named():
     assert judgement.warnings[0].startswith("the time limit cut off the loop after ")
 
 
-@pytest.mark.parametrize(("earlier", "is_complete"), [("slow", False), ("quick", True)])
-def test_a_run_is_only_suspected_of_being_endless_by_others_of_its_subject(
-    monkeypatch, earlier, is_complete
+@pytest.mark.parametrize(
+    ("earlier", "seconds", "is_complete"),
+    [("slow", 9, False), ("quick", 9, True), ("quick", 59, False)],
+)
+def test_the_first_run_of_a_subject_gets_longer_before_it_may_be_endless(
+    monkeypatch, earlier, seconds, is_complete
 ):
-    monkeypatch.setattr("kactors.search.runner.monotonic", iter([0, 1, 1, 60]).__next__)
+    monkeypatch.setattr("kactors.search.runner.monotonic", iter([0, 1, 1, 1 + seconds]).__next__)
     runner = Runner()
     with runner.searching():
         runner.begin("the first", earlier)
@@ -48,7 +51,9 @@ def test_a_run_is_only_suspected_of_being_endless_by_others_of_its_subject(
         raise TimeUp
 
     assert runner.complete == is_complete
-    assert runner.cut_off + runner.skipped == ["the time limit cut off the second after 59 s"]
+    assert runner.cut_off + runner.skipped == [
+        f"the time limit cut off the second after {seconds} s"
+    ]
 
 
 def test_each_job_is_finished_with_its_own_result():
