@@ -5,7 +5,10 @@ from __future__ import annotations
 from _thread import _local
 from collections.abc import Callable
 from contextvars import Context
+from types import FrameType
 from typing import TYPE_CHECKING
+
+from kactors.runtime.frames import calling
 
 if TYPE_CHECKING:
     from kactors.programs.thread import ProgramThread
@@ -28,6 +31,14 @@ class _Current(_local):
 
 
 current = _Current()
+
+
+def is_switching(frame: FrameType | None) -> bool:
+    """Return whether a frame enters or leaves a program, which an exception would leave half done.
+
+    The program's own frames are those of another greenlet, so they do not lead to this one.
+    """
+    return any(caller.f_code.co_qualname == "ProgramThread._switch" for caller in calling(frame))
 
 
 def outside_of_programs(function: Callable[[], object]) -> None:

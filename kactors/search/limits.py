@@ -20,6 +20,8 @@ GRACE_S: Final = 3.0
 BUDGET_GRACE_S: Final = 120.0
 #: The time between two looks at the limits.
 _LOOK_S: Final = 0.5
+#: The same, if the last one has come at a moment at which nothing may be raised.
+_SOON_S: Final = 0.01
 #: Code under test may catch `TimeUp`. It is raised again after this, which suffices to clean up.
 _AGAIN_S: Final = 5.0
 
@@ -79,13 +81,16 @@ class Limits:
             yield
             return
         # Only now, because --help must not load the runtime.
-        from kactors.programs.current import outside_of_programs
+        from kactors.programs.current import is_switching, outside_of_programs
         from kactors.runtime.sim.watchdog import Interrupter
 
         overdrawn_s, interrupter = min(self.left_s, 0) - self.grace_s, Interrupter()
 
         def look(frame: FrameType | None) -> None:
             is_over = self.left_s < overdrawn_s
+            if is_over and is_switching(frame):
+                signal.setitimer(signal.ITIMER_REAL, _SOON_S)
+                return
             signal.setitimer(signal.ITIMER_REAL, _AGAIN_S if is_over else _LOOK_S)
             if is_over:
                 interrupter.interrupt(TimeUp(), frame)

@@ -1,11 +1,15 @@
 """A limit of a search also holds within a run."""
 
 import signal
+import sys
 from functools import partial
 from time import monotonic  # noqa: TID251 - the limits are real time
 
 import pytest
 
+from kactors.actors import World
+from kactors.programs import thread
+from kactors.programs.current import is_switching
 from kactors.search.campaign import Campaign
 from kactors.search.limits import Limits, TimeUp, family_cpu_s
 from kactors.search.runner import Job, Runner
@@ -61,3 +65,17 @@ def test_each_job_is_finished_with_its_own_result():
     jobs = [Job(str(n), partial(pow, n, 2), partial(results.__setitem__, n)) for n in range(4)]
     assert len(list(Runner().run_in_copies(jobs, 2))) == 4
     assert results == {0: 0, 1: 1, 2: 4, 3: 9}
+
+
+def test_no_limit_is_raised_while_a_program_is_being_entered_or_left(monkeypatch):
+    def swap(*running):
+        seen["switch"] = is_switching(sys._getframe())
+        return original(*running)
+
+    seen, original = {}, thread.swap_running
+    monkeypatch.setattr(thread, "swap_running", swap)
+    with World(seed=1) as world:
+        world.add_host("a").run_program(lambda: seen.update(own=is_switching(sys._getframe())))
+        world.run_for(1.0)
+
+    assert seen == {"switch": True, "own": False}
