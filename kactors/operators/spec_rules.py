@@ -44,7 +44,7 @@ _STATES: Final = ("status.phase", "status.state")
 _HEALTHY: Final = ("status.conditions.Available", "status.conditions.Ready")
 _NAMES: Final = re.compile(r"\[[^\]]*\]|probe\d{4}")
 #: A list with all that follows it in a path. Containers have many fields, so these count singly.
-_LIST: Final = re.compile(r"(?<![cC]ontainers)\[.*|([cC]ontainers\[[^\]]*\]\.\w+).*")
+_LIST: Final = re.compile(r"(?i)(?<!containers)\[.*|(containers\[[^\]]*\]\.\w+).*")
 #: A creation that has made less than this share of the usual facts has stopped halfway.
 _COMPLETE: Final = 0.7
 
