@@ -3,7 +3,6 @@
 import gc
 import inspect
 import json
-import os
 import re
 from collections.abc import Generator
 from multiprocessing import forkserver
@@ -12,8 +11,10 @@ from typing import Any
 
 import pytest
 from hypothesis import HealthCheck, settings
+from hypothesis.internal.conjecture import providers
 
 from kactors.forks.forked_process import in_copy
+from tests.seeds import PROFILE
 
 WORLD_KINDS = ("sim", "trio", "asyncio")
 #: The folders whose tests get the marker ``unit``.
@@ -22,17 +23,21 @@ UNIT_FOLDERS = frozenset({
     "replication", "runtime", "scheduler", "storage", "transport", "wire",
 })  # fmt: skip
 
-# A busy machine is no failure. Examples are new each time: what one run misses the next may find.
 settings.register_profile(
     "kactors",
-    max_examples=40,
+    max_examples={"quick": 10, "default": 40, "nightly": 400}[PROFILE],
+    derandomize=PROFILE != "nightly",
+    database=None,
+    # A busy machine is no failure.
     deadline=None,
     suppress_health_check=[HealthCheck.too_slow],
     print_blob=True,
 )
-# A few examples of each property: for `tox -e quick`.
-settings.register_profile("quick", settings.get_profile("kactors"), max_examples=10)
-settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "kactors"))
+settings.load_profile("kactors")
+if PROFILE != "nightly":
+    # Hypothesis also draws the literals of all modules that are imported so far, and has no setting
+    # for that. The examples of a test would depend on the tests that ran before it.
+    providers._get_local_constants = lambda: providers._local_constants
 
 
 @pytest.hookimpl(wrapper=True)
@@ -45,6 +50,13 @@ def pytest_collection() -> Generator[None, object, object]:
         gc.freeze()
         gc.set_threshold(400_000)  # as in simulations; Python's 700 is slow with large heaps
         gc.enable()
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_cmdline_main(config: pytest.Config) -> None:
+    """Shuffle the tests in the same way every time, unless ``--randomly-seed`` asks for another."""
+    if PROFILE != "nightly" and config.getoption("randomly_seed", None) == "default":
+        config.option.randomly_seed = 1
 
 
 def pytest_configure() -> None:

@@ -1,11 +1,21 @@
-"""Tests that are repeated for many seeds, and count as one."""
+"""How often tests are repeated, and tests that count as one for many seeds."""
 
 import functools
 import inspect
+import os
 from collections.abc import Callable, Iterable
-from typing import Any
+from typing import Any, TypeVar
 
 Test = Callable[..., None]
+T = TypeVar("T")
+
+#: ``default`` gives the same answer every time, ``quick`` tries less, and ``nightly`` explores.
+PROFILE = os.environ.get("KACTORS_TEST_PROFILE", "default")
+
+
+def usually(few: T, *, nightly: T) -> T:
+    """Return `few`, or `nightly` in ``tox -e nightly``: a number of seeds, or a list of cases."""
+    return nightly if PROFILE == "nightly" else few
 
 
 def for_seeds(seeds: Iterable[int]) -> Callable[[Test], Test]:
