@@ -16,7 +16,7 @@ import socket
 import struct
 import sys
 import time  # noqa: TID251 - it measures real processes, which no run can see
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from functools import cache
 from pathlib import Path
@@ -252,6 +252,15 @@ def all_processes() -> dict[int, ProcessState]:
 
         pids = psutil.pids()
     return {pid: state for pid in pids if (state := process_state(pid))}
+
+
+def with_descendants(pids: Iterable[int]) -> dict[int, ProcessState]:
+    """Return the states of processes and of all that they have started, parents first."""
+    states = all_processes()
+    family = [pid for pid in pids if pid in states]
+    for member in family:
+        family += (pid for pid, state in states.items() if state.parent == member)
+    return {pid: states[pid] for pid in family}
 
 
 def peak_memory(pid: int) -> int | None:

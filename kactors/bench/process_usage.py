@@ -12,11 +12,7 @@ def is_running(pid: int) -> bool:
 
 def with_descendants(pids: Iterable[int]) -> set[int]:
     """Return processes with all their children, and the children of those."""
-    parents = {pid: state.parent for pid, state in platforms.all_processes().items()}
-    family = set(pids)
-    while children := {pid for pid, parent in parents.items() if parent in family} - family:
-        family |= children
-    return family
+    return set(platforms.with_descendants(pids))
 
 
 def children_of(parent: int) -> set[int]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from math import inf
 from pathlib import Path
 from typing import Any, Final
 
@@ -142,7 +141,7 @@ def perturb(
       3  inconclusive: nothing was tested, a run is missing, or the campaign was interrupted
     """
     began_cpu_s = family_cpu_s()  # the imports take seconds
-    search.runner.limit(cpu_s=max_cpu_time or inf)
+    search.runner.limit(cpu_s=max_cpu_time or None)
     _check_usage(context, search.jobs, subject)
     _check_programs(context, subject)
     from kactors.faults.names import choose_faults

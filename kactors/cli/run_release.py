@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from math import inf
 from pathlib import Path
-from time import monotonic  # noqa: TID251 - how long a command takes, which no run sees
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 import attrs
@@ -220,8 +218,8 @@ def _refuse_other_options(context: click.Context, *, release: bool) -> None:
 
 def _run_release(context: click.Context, path: Path) -> int:
     """Check a release with the options of the command; return the exit status."""
-    max_time = context.params["max_time"]
-    limits = Limits(until=inf if max_time is None else monotonic() + max_time)
+    limits = Limits()
+    limits.limit(context.params["max_time"])
     with loading_modules():
         from kactors.resilience.command import BadOptions, check_release, write_files
         from kactors.resilience.text import finding_lines, table_lines

@@ -7,7 +7,6 @@ from contextlib import contextmanager
 from functools import wraps
 from math import inf
 from pathlib import Path
-from time import monotonic  # noqa: TID251 - how long a command takes, which no run sees
 from typing import IO, TYPE_CHECKING, Any, Final, NoReturn, TypeVar
 
 import attrs
@@ -70,10 +69,10 @@ class Search:
     files: FailureFiles = attrs.field(init=False)
 
     def __attrs_post_init__(self) -> None:
-        until = inf if self.max_time is None else monotonic() + self.max_time
         self.runner = Runner(
-            jobs=self.jobs, resume=self.resume, strict=self.strict, until=until, display=Terminal()
+            jobs=self.jobs, resume=self.resume, strict=self.strict, display=Terminal()
         )
+        self.runner.limit(self.max_time)
         self.files = FailureFiles(self.replays)
 
     @property

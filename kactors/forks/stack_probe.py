@@ -54,10 +54,9 @@ class StackProbe:
         self._until = self._until or monotonic() + _ALL_S
         if pid is None or monotonic() > self._until:
             return ""
-        states, family = platforms.all_processes(), [pid]
         session = os.getsid(0)  # simulated executables have another
-        for member in family:
-            family += (p for p, s in states.items() if (s.parent, s.session) == (member, session))
+        states = platforms.with_descendants([pid])
+        family = [one for one, state in states.items() if one == pid or state.session == session]
         for member in family[::-1] * _LOOKS:
             if monotonic() > self._until:
                 break

@@ -33,11 +33,8 @@ class TimeUp(KeyboardInterrupt):
 def family_cpu_s() -> float:
     """Return the CPU time of this process and of all that it has started."""
     # Processes that still run are not among the finished children.
-    states, family = platforms.all_processes(), [os.getpid()]
-    for member in family:
-        family += (pid for pid, state in states.items() if state.parent == member)
-    running = sum(states[pid].cpu_seconds + states[pid].children_seconds for pid in family[1:])
-    return sum(os.times()[:4]) + running
+    _, *running = platforms.with_descendants([os.getpid()]).values()
+    return sum(os.times()[:4]) + sum(one.cpu_seconds + one.children_seconds for one in running)
 
 
 @attrs.define(kw_only=True)
@@ -60,10 +57,12 @@ class Limits:
         cpu_left_s = self.until_cpu_s - family_cpu_s() if self.until_cpu_s < inf else inf
         return min(self.until - monotonic(), cpu_left_s)
 
-    def limit(self, wall_s: float = inf, cpu_s: float = inf) -> None:
+    def limit(self, wall_s: float | None = None, cpu_s: float | None = None) -> None:
         """Allow at most this real time and this CPU time from now on."""
-        self.until = min(self.until, monotonic() + wall_s)
-        self.until_cpu_s = min(self.until_cpu_s, family_cpu_s() + cpu_s)
+        if wall_s is not None:
+            self.until = min(self.until, monotonic() + wall_s)
+        if cpu_s is not None:
+            self.until_cpu_s = min(self.until_cpu_s, family_cpu_s() + cpu_s)
 
     def is_late(self) -> bool:
         """Return whether a limit has passed."""

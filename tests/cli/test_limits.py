@@ -23,15 +23,20 @@ pytestmark = pytest.mark.live
 
 GUIDES = Path(__file__).parents[2] / "docs" / "guides"
 LAUNCHER = """
-import os, time
-from kactors.cli import main, run_release, searching
+import contextlib, os, psutil, time
+from kactors.cli import main
 from kactors.forks import stack_probe
 from kactors.search import limits, overruns, runner
 
 def clock():
+    with contextlib.suppress(psutil.Error):  # these programs cannot say that their loop has begun
+        for child in psutil.Process().children(recursive=True):
+            if any(word in child.cmdline() for word in ("template", os.path.abspath("spin.sh"))):
+                if child.cpu_times().user > 0.2:
+                    os.makedirs("loops/program", exist_ok=True)
     return time.monotonic() + 3600 * len(os.listdir("loops"))
 
-limits.monotonic = runner.monotonic = searching.monotonic = run_release.monotonic = clock
+limits.monotonic = runner.monotonic = clock
 stack_probe._ALL_S = stack_probe._ANSWER_S = 100
 overruns._STUCK_S = float(os.environ["STUCK_S"])
 main.main()
@@ -208,13 +213,10 @@ CASES = [
         "an event of a release", "run web.yaml --images user.py --event rollout -j1", STAND_IN,
         f"the events: the run of .* was cut off{AT_ITS_LINE}",
     ),
-    # These two cannot move the clock, and end alike wherever a real limit finds them.
+    case("a template", "run chart", "", "cut off the rendering", marks=needs_helm),
     case(
-        "a template", "run chart --max-time 0.1s", "", "cut off the rendering", marks=needs_helm,
-    ),
-    case(
-        "a node that computes", f"{MAELSTROM} ./spin.sh --max-time 0.1s", "",
-        r"echo \(schedule 0\)|cut off the command", marks=needs_tracer,
+        "a node that computes", f"{MAELSTROM} ./spin.sh", "",
+        r"cut off echo \(schedule 0\)", marks=needs_tracer,
     ),
     case(
         "a node that prints messages", f"{MAELSTROM} ./lines.sh", "",

@@ -123,8 +123,7 @@ def test_the_command_in_junit_repeats_the_failure():
 
 def test_perturb_counts_the_plans_that_its_budget_left_out(monkeypatch):
     now = [0.0]
-    for module in ("search.limits", "cli.searching"):
-        monkeypatch.setattr(f"kactors.{module}.monotonic", lambda: now[0])
+    monkeypatch.setattr("kactors.search.limits.monotonic", lambda: now[0])
     after_plan = "kactors.operators.command._Progress.after_plan"
     monkeypatch.setattr(after_plan, lambda *_: now.__setitem__(0, 3601))
     options = ("--controller", "kubelet", "--budget", "1h", "-j", "1", "--json", "-")
