@@ -28,7 +28,6 @@ from kactors.operators.plans import Perturbed, Planner
 from kactors.operators.references import best_reference, run_reference
 from kactors.operators.stage import Shortcuts, Stages, Trial, second_replica
 from kactors.operators.workloads import Workload
-from kactors.scenario.oracles.busy_loops import BUSY_LOOP
 from kactors.scenario.oracles.end_state import References, SameEnd
 from kactors.scenario.runner.end_state import EndState
 from kactors.scenario.scenario import Scenario
@@ -53,7 +52,7 @@ class Prepared:
 
     @property
     def effects(self) -> set[tuple[str, str, str]]:
-        """What happens to which kinds of objects; for the component's writes, to which objects."""
+        """The kinds of changes and of objects, with the names of those that the component wrote."""
         events = (e for e in self.trial.observed.events if e.at_s >= self.workload.since_s)
         return {
             (event.effect, event.resource, event.family if event.write else "")
@@ -94,6 +93,7 @@ class FaultCampaign:
     idle: dict[str, str] = attrs.Factory(dict)
     writes: int = 0
     _origins: list[tuple[Found, Prepared]] = attrs.Factory(list)
+    _damaged: list[Found] = attrs.Factory(list)  # the first run with each damage
 
     def jobs(self) -> Iterator[Job | float | None]:
         """Yield all plans by rank; a workload runs without faults when its first plan is due.
@@ -290,14 +290,14 @@ class FaultCampaign:
             return result.timeline.phases["end"] * (1 + perturbed.rank)  # these give way sooner
 
         self.stages.of(scenario)  # here, and not in each copy
-        known = frozenset(
-            (finding.evidence.subject, finding.evidence.field)
-            for finding in ledger.findings
-            if finding.shares_setting(scenario, perturbed.pattern)
-        )
+        known = self._known_damage(scenario, perturbed.pattern)
         shortcuts = Shortcuts(prepared.trial.waypoints, perturbed.chaos_s, known)
         run = partial(self._run_trial, prepared, perturbed, shortcuts)
         return Job(f"{scenario.name} ({perturbed.text})", run, finish)
+
+    def _known_damage(self, scenario: Scenario, pattern: str) -> frozenset[tuple[str, str]]:
+        similar = (one for one in self._damaged if one.shares_setting(scenario, pattern))
+        return frozenset(place for finding in similar for place in finding.evidence.damage)
 
     def _unless_held_up(self, prepared: Prepared, perturbed: Perturbed, trial: Trial) -> Trial:
         """Return a run without its violation, if that is only work that may still come."""
@@ -334,12 +334,12 @@ class FaultCampaign:
         findings = self.ledger.findings
         evidence = evidence_of(perturbed, trial, prepared.trial.observed)
         name, signature = prepared.workload.scenario.name, f"{trial.outcome.signature}:"
-        calls = trial.outcome.violations[0].text.partition("without a pause: ")[2].split(", ")
-        loop = ", ".join(sorted(calls)) * (trial.outcome.signature == BUSY_LOOP)
-        places = evidence.damage or {(evidence.subject, evidence.field or loop)}
+        places = evidence.damage or {(evidence.subject, evidence.field or trial.loop)}
         seen = {Sighting.of(name, perturbed.pattern, signature, *place) for place in places}
         cpu_s = self.ledger.spent_cpu_s
         finding = Found(perturbed, trial.outcome, 1, evidence, cpu_s, sightings=frozenset(seen))
+        if not evidence.damage <= self._known_damage(trial.outcome.scenario, perturbed.pattern):
+            self._damaged.append(finding)
         index = next((n for n, other in enumerate(findings) if other.is_same_bug(finding)), None)
         if index is None:
             findings.append(finding)

@@ -53,7 +53,7 @@ class Shortcuts:
 
     Attributes:
         back_s: the time from which the component is at work again after its faults.
-        known: the objects and fields that earlier findings are about.
+        known: the objects and fields that earlier runs have damaged for good.
     """
 
     waypoints: Waypoints
@@ -74,7 +74,7 @@ class _SameEndSoon(SameEnd):
     has_given_up = False
     each_second: Callable[[], None] | None = None
     _looked_at = -1
-    _first: Difference | None = None
+    _present: Sequence[Difference] = ()
 
     def look(self) -> None:
         """Call ``each_second``."""
@@ -90,13 +90,14 @@ class _SameEndSoon(SameEnd):
         if self._looked_at != self.scene.truth.writes:
             self._looked_at, state = self.scene.truth.writes, self.history.end_state()
             ends = filter(None, references.ends)
-            self._first = next(iter(differences(state, *ends, related=references.related)), None)
-        if self._first is None or self._first.topic == "data":
+            self._present = differences(state, *ends, related=references.related)
+        if not self._present or self._present[0].topic == "data":
             return False
         # Most differences pass, and each further run without faults would cost more than this one.
         if self.scene.now_ns - self.history.changed_ns <= _QUIET_S * NANOSECONDS:
             return True
-        self.has_given_up = (self._first.title, field_of(self._first)) in self.known
+        # Other damage might still pass, and a baseline would take it for a new finding.
+        self.has_given_up = {(one.title, field_of(one)) for one in self._present} <= self.known
         if self.has_given_up:
             self.references = References(lambda _: None, list(references.ends), references.related)
         return not self.has_given_up and super().waits()
@@ -111,7 +112,8 @@ class Trial:
         ends: the ends without faults that are known after the run; they begin with its own if it
             had no faults.
         failed: the steps that were not carried out.
-        was_cut_short: whether it has ended early with damage that was known.
+        was_cut_short: whether it has ended early, because all of its damage was known.
+        loop: what the component has done in a busy loop; empty if there was none.
     """
 
     outcome: Outcome
@@ -121,6 +123,7 @@ class Trial:
     failed: list[str]
     waypoints: Waypoints = attrs.Factory(dict)
     was_cut_short: bool = False
+    loop: str = ""
 
 
 def second_replica(name: str) -> str:
@@ -189,6 +192,7 @@ class Stage:
             failed_steps(environment),
             route.waypoints(),
             oracle.has_given_up,
+            environment.busy_loops.activity if environment.busy_loops else "",
         )
 
     def end_without_faults(

@@ -92,6 +92,12 @@ class Streak:
         return self._repetitions >= _REPETITIONS_MAX // 10
 
     @property
+    def activity(self) -> str:
+        """The most frequent calls, in an order that does not depend on their numbers."""
+        repeated = [text for text, count in self._texts.most_common(_SHOWN_MAX) if count > 1]
+        return ", ".join(sorted(repeated)) or "different calls"
+
+    @property
     def summary(self) -> str:
         """The number of calls, their duration, and the most frequent ones."""
         seconds = (self.latest_ns - self.began_ns) / NANOSECONDS
@@ -106,9 +112,13 @@ class BusyLoops(Oracle):
 
     Args:
         hosts: the hosts of the programs that must pause.
+
+    Attributes:
+        activity: what the first loop does, without the details that differ between runs.
     """
 
     name = "program"
+    activity = ""
 
     def __init__(
         self, scene: Scene, hosts: Collection[str], programs: Programs, logs: Logs
@@ -130,10 +140,11 @@ class BusyLoops(Oracle):
         world.network.tcp.on_unknown_name.append(self._on_unknown_name)
         logs.on_lines.append(self._on_lines)
 
-    def _accuse(self, host: str, predicate: str) -> None:
+    def _accuse(self, host: str, activity: str, predicate: str) -> None:
         machine: Any = self._world.hosts[host].machine
         if not machine.paused:
             machine.pause()
+            self.activity = self.activity or activity
             self.object_to("busy loop", f"{host} is in a busy loop: it {predicate}")
             _suspend_caller()
 
@@ -164,7 +175,7 @@ class BusyLoops(Oracle):
     def _count(self, host: str, text: str, key: object = None) -> None:
         streak = self._streaks.get(host)
         if streak is not None and streak.add(self.scene.now_ns, text, key):
-            self._accuse(host, f"has made {streak.summary}")
+            self._accuse(host, streak.activity, f"has made {streak.summary}")
 
     def _on_lines(self, host: str, lines: Sequence[str]) -> None:
         if host in self._lines and lines:
@@ -172,8 +183,8 @@ class BusyLoops(Oracle):
             count = len(lines) + count * (now_ns - latest_ns <= _GAP_NS)
             self._lines[host] = count, now_ns
             if count >= _LINES_MAX:
-                last = lines[-1][:_LINE_WIDTH]
-                self._accuse(host, f"has printed {count} lines without a pause, the last: {last}")
+                text = f"has printed {count} lines without a pause, the last: "
+                self._accuse(host, "printed", text + lines[-1][:_LINE_WIDTH])
 
     def _executables(self) -> Iterator[tuple[str, Any]]:
         for host in self._lines:
@@ -190,7 +201,8 @@ class BusyLoops(Oracle):
             if is_running or process.computing_ns >= _COMPUTING_S * NANOSECONDS:
                 seconds = _RUNNING_S if is_running else _COMPUTING_S
                 doing = "made system calls" if is_running else "computed"
-                self._accuse(host, f"has {doing} for {seconds} virtual seconds without a pause")
+                text = f"has {doing} for {seconds} virtual seconds without a pause"
+                self._accuse(host, doing, text)
 
     def waits(self) -> bool:
         """Return whether a program has not paused for a second, so that it may be in a loop."""
@@ -211,7 +223,8 @@ class BusyLoops(Oracle):
             host = next((one for one in self._lines if problem.task.endswith(f" on {one}>")), None)
             if host is None:
                 raise
-            self._accuse(host, problem.predicate)
+            activity = "computed" if isinstance(problem, NeverAwaitsError) else "took steps"
+            self._accuse(host, activity, problem.predicate)
 
 
 def _identity_of(request: ApiRequest | ApiWatch) -> tuple[str, object]:
