@@ -1,15 +1,12 @@
-# To check a chart in each pull request (docs/platforms.md has the whole workflow):
-#
-#   - uses: OWNER/kactors@main
-#   - run: kactors run ./chart --values production.yaml --fail-on outage --sarif findings.sarif
+# docs/platforms.md has a workflow that checks a chart in each pull request with this action.
 name: Set up kactors
-description: Installs kactors into the job's Python, and permits what executables and images need.
+description: Installs kactors into the job's Python.
 inputs:
   user-namespaces:
     description: >-
       Whether to lift AppArmor's restriction of user namespaces, which Ubuntu has since 24.04. Images
       need them. The setting applies to the whole runner until it restarts.
-    default: "true"
+    default: "false"
 runs:
   using: composite
   steps:
