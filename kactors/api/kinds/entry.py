@@ -1,6 +1,6 @@
 """Entries of the registry, from upstream's table of resources and additional properties.
 
-The table (`kactors.api.resources`, see ``schema/NOTICE``) contains kind, scope, verbs and
+The table (`kactors.api.resources`, see ``NOTICE``) contains kind, scope, verbs and
 subresources. The module of a kind adds its strategy, and what is not in the table.
 """
 

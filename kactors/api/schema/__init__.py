@@ -1,6 +1,6 @@
 """The structure of objects: which fields there are, of which types, and how lists are merged.
 
-The data is upstream's, in ``structure.json`` (see ``NOTICE`` beside it).
+The data is upstream's, in ``structure.json`` (the project's ``NOTICE`` has its source).
 """
 
 from kactors.api.schema.conform import Conformed as Conformed
