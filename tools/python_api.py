@@ -1,15 +1,15 @@
 """Generates the reference of the public Python API from signatures and docstrings.
 
 `tools.refresh_docs` puts the result into ``docs/python_api.md``. The text must not depend on the
-version of Python, because a test compares it with the page. So it has no type annotations, whose
-printed form changes, and no members that are inherited from the standard library.
+version of Python, because a test compares it with the page. So it takes types from the
+source, and has no members that are inherited from the standard library.
 """
 
 import inspect
 import re
 import sys
 import textwrap
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from enum import Enum
 from functools import cached_property
 from importlib import import_module
@@ -18,11 +18,23 @@ from typing import Any, Final, get_args
 
 from kactors import PUBLIC_MODULES
 from kactors.exports import exported_names
+from tools.internal_members import internal_members_of
+from tools.source_types import field_types, parameter_types
+
+#: The public modules in the order of the page: the framework, its three uses, and the extras.
+GROUPS: Final = {
+    "The framework": ("actors", "runtime", "transport", "faults", "replication"),
+    "Chaos scenarios and clusters": ("scenario", "cluster", "client"),
+    "Tests of Raft and of other protocols": ("testing.raft", "testing"),
+    "Scheduler benchmarks": ("bench",),
+    "Extras": ("operators", "whatif"),
+}
 
 _SECTION: Final = re.compile(
     r"^(Args|Attributes|Raises|Returns|Yields|Examples?):\n((?: .*\n?|\n)+)", re.MULTILINE
 )
 _WIDTH: Final = 120
+_SIGNATURE_WIDTH: Final = 100
 _DEFAULT_LONGEST: Final = 40
 
 
@@ -56,7 +68,7 @@ def _paragraphs(text: str) -> Iterator[str]:
             yield _prose(paragraph.replace("::", ":") if paragraph.endswith("::") else paragraph)
 
 
-def _section(title: str, body: str) -> Iterator[str]:
+def _section(title: str, body: str, label: Callable[[str], str | None]) -> Iterator[str]:
     body = textwrap.dedent(body).strip("\n")
     if title.startswith("Example"):
         yield f"```text\n{body}\n```"
@@ -65,86 +77,120 @@ def _section(title: str, body: str) -> Iterator[str]:
     else:
         prefix = "Raises " if title == "Raises" else ""
         entries = (entry.partition(":") for entry in re.split(r"\n(?=\S)", body))
-        yield "\n".join(_prose(f"{prefix}`{name}`:{text}", "- ") for name, _, text in entries)
+        labelled = ((label(name), text) for name, _, text in entries)
+        if items := [_prose(f"{prefix}`{name}`:{text}", "- ") for name, text in labelled if name]:
+            yield "\n".join(items)
 
 
-def docstring_as_markdown(docstring: str | None) -> list[str]:
-    """Return the blocks of Markdown for a docstring in Google's style."""
+def docstring_as_markdown(
+    docstring: str | None, label: Callable[[str], str | None] = str
+) -> list[str]:
+    """Return the blocks of Markdown for a docstring in Google's style.
+
+    ``label`` returns the text for the name of an argument or attribute, or None to leave it out.
+    """
     text, *sections = _SECTION.split(inspect.cleandoc(docstring or ""))
     blocks = list(_paragraphs(text))
     for title, body, following in zip(sections[::3], sections[1::3], sections[2::3], strict=True):
-        blocks += [*_section(title, body), *_paragraphs(following)]
+        blocks += [*_section(title, body, label), *_paragraphs(following)]
     return blocks
 
 
-class _Source(str):
-    """Text that `inspect.Signature` prints without quotes."""
-
-    __slots__ = ()
-
-    def __repr__(self) -> str:
-        return str(self)
-
-
-def _default_as_source(default: object) -> object:
-    if default is inspect.Parameter.empty:
-        return default
+def _default_as_source(default: object) -> str:
     if isinstance(default, Enum) and _is_ours(default):
-        return _Source(f"{type(default).__name__}.{default.name}")
+        return f"{type(default).__name__}.{default.name}"
     is_literal = default in (None, ()) or isinstance(default, str | bytes | int | float)
     is_short = is_literal and len(repr(default)) <= _DEFAULT_LONGEST
-    return _Source(repr(default) if is_short else "...")
+    return repr(default) if is_short else "..."
 
 
-def _signature(name: str, function: Any) -> str:
-    parameters = [
-        parameter.replace(annotation=parameter.empty, default=_default_as_source(parameter.default))
-        for parameter in inspect.signature(function).parameters.values()
-        if parameter.name not in {"self", "cls"}
-    ]
+def _signature(name: str, function: Any, types: dict[str, str]) -> tuple[str, list[str], str]:
+    """Return the text before the parameters, the parameters, and the text after them."""
+    # The types are added afterwards, because commas in them would hide where parameters end.
+    plain = inspect.Signature(
+        [
+            parameter.replace(annotation=parameter.empty, default=parameter.empty)
+            for parameter in inspect.signature(function).parameters.values()
+            if parameter.name not in {"self", "cls"}
+        ]
+    )
+    parameters = inspect.signature(function).parameters
+    words = []
+    for word in filter(None, str(plain)[1:-1].split(", ")):
+        key = word.lstrip("*")
+        annotation = f": {types[key]}" if types.get(key) else ""
+        has_default = key in parameters and parameters[key].default is not inspect.Parameter.empty
+        default = f" = {_default_as_source(parameters[key].default)}" if has_default else ""
+        words.append(word + annotation + default)
     prefix = "async " if inspect.iscoroutinefunction(function) else ""
-    return f"{prefix}{name}{inspect.Signature(parameters)}"
+    result = types.get("return", "None")
+    return f"{prefix}{name}(", words, ")" if result == "None" else f") -> {result}"
 
 
-def _code(signature: str) -> str:
-    return f"```text\n{textwrap.fill(signature, _WIDTH, subsequent_indent='    ')}\n```"
+def _one_line(head: str, parameters: list[str], tail: str) -> str:
+    return f"{head}{', '.join(parameters)}{tail}"
+
+
+def _code(head: str, parameters: list[str], tail: str) -> str:
+    """Return a signature as a code block, with a line for each parameter if it is long."""
+    text = _one_line(head, parameters, tail)
+    if len(text) > _SIGNATURE_WIDTH:
+        text = "\n".join([head, *(f"    {parameter}," for parameter in parameters), tail])
+    return f"```text\n{text}\n```"
 
 
 def _members(owner: type, documented: dict[int, str]) -> Iterator[str]:
-    """Yield a row for each public method and property, except those of documented base classes."""
+    """Yield an item for each public method and property, except those of documented bases."""
     inherited = {name for base in owner.__mro__[1:] if id(base) in documented for name in dir(base)}
+    omitted = inherited | internal_members_of(owner)
     members = {
         name: member
         for base in filter(_is_ours, reversed(owner.__mro__))
         for name, member in vars(base).items()
-        if not name.startswith("_") and name not in inherited
+        if not name.startswith("_") and name not in omitted
     }
     for name, member in members.items():
         function = getattr(member, "__func__", member)
         if isinstance(member, property | cached_property):
-            usage = name
+            getter = member.fget if isinstance(member, property) else member.func
+            usage = _typed(name, parameter_types(getter).get("return"))
         elif inspect.isfunction(function):
-            usage = _signature(name, function)
+            usage = _one_line(*_signature(name, function, parameter_types(function)))
         else:
             continue
-        summary = " ".join((function.__doc__ or "").partition("\n\n")[0].split())
-        cells = (f"`{usage}`", summary.replace("``", "`"))
-        yield "| {} | {} |".format(*(cell.replace("|", "\\|") for cell in cells))
+        summary = (function.__doc__ or "").partition("\n\n")[0]
+        yield _prose(f"`{usage}`: {summary}" if summary else f"`{usage}`", "- ")
+
+
+def _typed(name: str, annotation: str | None) -> str:
+    return f"{name}: {annotation}" if annotation else name
 
 
 def _class_entry(name: str, value: type, documented: dict[int, str]) -> Iterator[str]:
+    internal, fields = internal_members_of(value), field_types(value)
+    constructor = value if issubclass(value, tuple) else value.__init__  # type: ignore[misc]  # no instance
     has_constructor = any("__init__" in vars(base) for base in filter(_is_ours, value.__mro__))
-    if has_constructor and not getattr(value, "_is_protocol", False):
-        yield _code(f"class {_signature(name, value.__init__)}")  # type: ignore[misc]  # no instance
-    elif issubclass(value, tuple):
-        yield _code(f"class {_signature(name, value)}")
-    yield from docstring_as_markdown(value.__doc__)
+    is_protocol = getattr(value, "_is_protocol", False)
+    # attrs generates constructors from the fields, and drops the underscore of a private field.
+    types = {field.lstrip("_"): annotation for field, annotation in fields.items()}
+    types |= parameter_types(constructor) if has_constructor else {}
+    typed_above: set[str] = set()
+    if (has_constructor or constructor is value) and not is_protocol and "__init__" not in internal:
+        yield _code(*_signature(f"class {name}", constructor, types))
+        typed_above.update(inspect.signature(constructor).parameters)
+
+    def label(attribute: str) -> str | None:
+        if attribute in internal:
+            return None
+        return attribute if attribute in typed_above else _typed(attribute, types.get(attribute))
+
+    yield from docstring_as_markdown(value.__doc__, label)
     if bases := [base for base in value.__mro__[1:] if id(base) in documented]:
         yield f"Base class: `{bases[0].__name__}`."
     if issubclass(value, Enum):
         yield _prose("Values: " + ", ".join(f"`{member.name}`" for member in value) + ".")
-    if rows := list(_members(value, documented)):
-        yield "\n".join(["| member | description |", "|---|---|", *rows])
+    if items := list(_members(value, documented)):
+        yield from ("Members:", "\n".join(items))
 
 
 def _entry(name: str, value: Any, documented: dict[int, str]) -> Iterator[str]:
@@ -156,7 +202,7 @@ def _entry(name: str, value: Any, documented: dict[int, str]) -> Iterator[str]:
     elif inspect.isclass(value):
         yield from _class_entry(name, value, documented)
     elif inspect.isroutine(value):
-        yield _code(_signature(name, value))
+        yield _code(*_signature(name, value, parameter_types(value)))
         yield from docstring_as_markdown(value.__doc__)
     else:
         yield _constant_description(name, value)
@@ -172,8 +218,14 @@ def _constant_description(name: str, value: object) -> str:
     raise ValueError(f"the public constant {name} needs a comment that begins with '#:'")
 
 
+def _contents() -> Iterator[str]:
+    for title, names in GROUPS.items():
+        links = (f"[`kactors.{name}`](#kactors{name.replace('.', '')})" for name in names)
+        yield f"- {title}: {', '.join(links)}"
+
+
 def as_markdown() -> str:
-    """Return the reference of all public modules; a name is described where it occurs first."""
+    """Return the reference of all public modules; each name is described in only one of them."""
     exports = {
         module: {name: getattr(import_module(module), name) for name in exported_names(module)}
         for module in PUBLIC_MODULES
@@ -182,8 +234,9 @@ def as_markdown() -> str:
     for module, values in exports.items():
         for value in values.values():
             homes.setdefault(id(value), module)
-    blocks = ["\n".join(f"- [`{module}`](#{module.replace('.', '')})" for module in exports)]
-    for module, values in exports.items():
+    blocks = ["\n".join(_contents())]
+    for module in (f"kactors.{name}" for names in GROUPS.values() for name in names):
+        values = exports[module]
         # The rest of a package's docstring is a guide to its internal modules.
         summary, *_ = docstring_as_markdown(import_module(module).__doc__)
         blocks += [f"## `{module}`", summary]

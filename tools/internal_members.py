@@ -1,0 +1,84 @@
+"""The members of public classes that the reference of the Python API leaves out.
+
+A member is internal if only kactors itself has a reason to use it. It cannot get a leading
+underscore if other modules of kactors call it, or if a release has shown it
+(``tests/released_api.txt``). A member that users call or override does not belong here.
+"""
+
+import pkgutil
+from functools import cache
+from typing import Final
+
+#: A class -> its internal methods, properties and attributes, which holds for its subclasses too.
+#: ``__init__`` stands for the constructor of a class whose objects users only receive.
+INTERNAL: Final = {
+    "actors:PendingReply": "__init__ payload stop",
+    "actors:Restart": "after",
+    "actors:StreamReader": """__init__ heard heard_at was_accepted unconfirmed ask_for_word
+        on_envelope on_heartbeat on_life_over on_round on_retry on_lost""",
+    "actors:StreamWriter": """__init__ scope heard between unconfirmed welcome end fail on_credit
+        on_resend on_break on_round ending announced repeat on_retry""",
+    "actors:System": """__init__ loopback on_life cells kept_down outgoing large_answers silent run
+        silence forget note activity life_begins life_ends asking""",
+    "actors:Timer": "__init__ scope run",
+    "actors:World": "on_end services fault_checks host_name",
+    "actors:WorldHost": "__init__ new_system gave_up on_program deployment_numbers",
+    "runtime:Clock": "__init__ local_ns true_ns_of",
+    "runtime:GuestRun": "__init__ main finish",
+    "runtime:Nursery": "call",
+    "faults:At": "ns",
+    "faults:Fault": "key injected_into resolved rules settings rule change",
+    "faults:FaultPlan": "injected_into of_hosts parts complement milder",
+    "faults:For": "ns",
+    "faults:Until": "ns",
+    "faults:When": "delay_ns",
+    "replication:Replica": """send_to_member role_changed applied ticked on_raft_messages
+        on_compare_at on_state_hash on_ask_founding on_open_session on_submit on_query
+        on_list_members on_add_member on_remove_member""",
+    "replication:Wal": "__init__",
+    "cluster:CustomController": "plans",
+    "cluster:CustomPlugin": "make",
+    "cluster:DataDirectory": "containers_of node groups prepare write_settings add_nodes",
+    "cluster:NodeArrays": "__init__ of",
+    "cluster:NodeInfo": "__init__ add remove clone",
+    "cluster:PodInfo": "assigned_to",
+    "cluster:SimulatedCluster": "check_programs",
+    "cluster:Topology": "detail_name each_node knobs_of",
+    "cluster:Traffic": "__init__ now keep begin end decided_s record",
+    "client:Client": "__init__ session revisions",
+    "client:ResourceClient": "__init__ nobody_serves",
+    "client:SharedInformer": "replace apply",
+    "client:SharedInformerFactory": "entries each",
+    "scenario:Always": "applies",
+    "scenario:Calls": "target service_key fitted_to",
+    "scenario:Eventually": "is_late",
+    "scenario:History": "__init__ now_ns",
+    "scenario:Listers": "runs_at",
+    "scenario:Pending": "pending_pods",
+    "scenario:Scenario": "image_paths",
+    "scenario:Storm": "gusts",
+    "scenario:View": "__init__ clockwork",
+    "scenario:Watchers": "runs_at",
+    "scenario:Writers": "runs_at padded",
+    "operators:Found": "shares_setting is_same_bug",
+    "bench:GpuScorePlugin": "attach_gpus",
+    "bench:Inflation": "resource_in",
+    "bench:Settings": "config_for with_plugins open_gates registry",
+    "testing:Model": "name_of",
+    "testing.raft:ClassRaft": "random",
+    "testing.raft:Hunt": "add merge",
+    "testing.raft:Scope": "aims limit prepare",
+}
+
+
+@cache
+def internal_members() -> dict[type, list[str]]:
+    """Return the table `INTERNAL` with the classes themselves as keys."""
+    return {
+        pkgutil.resolve_name(f"kactors.{path}"): names.split() for path, names in INTERNAL.items()
+    }
+
+
+def internal_members_of(owner: type) -> set[str]:
+    """Return the names of the internal members of a class, including those of its bases."""
+    return {name for base in owner.__mro__ for name in internal_members().get(base, ())}
