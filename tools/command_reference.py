@@ -1,8 +1,11 @@
 """Generates the reference of the commands for ``docs/commands.md`` from their help texts."""
 
 import re
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from functools import cache
 from inspect import cleandoc
+from itertools import chain
 from textwrap import dedent
 
 import click
@@ -17,12 +20,18 @@ from kactors.testing.raft.fault_choice import NAMES as RAFT_FAULTS
 
 #: Words of a help text that are code: options, and names with characters that Markdown would take.
 _CODE = re.compile(r"`[^`]*`|(?<![\w-])--?[a-z](?:[\w-]*\w)?|[^\s,(]*[<>*_$@]\S*[^\s.,;:)]")
+#: An option that so many commands describe alike is described only once.
+_SHARED_BY = 4
+
+
+def search_options() -> str:
+    """Return the names of the options that every search has."""
+    return ", ".join(f"`--{option.name} {option.metavar}`" for option in SEARCH_OPTIONS)
 
 
 def shared_options() -> str:
-    """Return the table of the options that every search has."""
-    rows = [f"| `--{one.name} {one.metavar}` | {_prose(one.help)} |" for one in SEARCH_OPTIONS]
-    return "\n".join(["| option | meaning |", "|---|---|", *rows])
+    """Return the table of the options that several commands describe in the same words."""
+    return "\n".join(_table(sorted(_shared().items(), key=lambda row: row[0].partition("--")[2])))
 
 
 def fault_names() -> str:
@@ -33,7 +42,7 @@ def fault_names() -> str:
         "stores": VOCABULARY,
         "Maelstrom": MAELSTROM_FAULTS,
     }
-    rows = ["| name | what happens | available for | earlier name |", "|---|---|---|---|"]
+    rows = ["| name | what happens | available for | deprecated name |", "|---|---|---|---|"]
     for name, meaning in MEANINGS.items():
         having = ", ".join(subject for subject, names in subjects.items() if name in names)
         earlier = ", ".join(f"`{old}`" for old, new in EARLIER_NAMES.items() if new == name)
@@ -46,32 +55,62 @@ def commands() -> str:
     lines: list[str] = []
     for title, names in GROUPS.items():
         lines += [f"## {title}", ""]
-        for name in names:
-            command = main.get_command(click.Context(main), name)
-            assert command is not None, f"{name} is in a group"
-            lines += _sections(command, f"kactors {name}")
+        for path, command in _commands_below(main, "kactors", names):
+            lines += _section(command, path)
     return "\n".join(lines)
 
 
-def _sections(command: click.Command, path: str) -> Iterator[str]:
-    context = click.Context(command, info_name=path)
-    usage = " ".join((path, *command.collect_usage_pieces(context)))
-    yield from (f"### `{path}`", "", "```text", usage, "```", "")
-    for paragraph in cleandoc(command.help or "").split("\n\n"):
-        yield from (*_paragraph(paragraph), "")
+def _commands_below(
+    group: click.Group, path: str, names: Iterable[str]
+) -> Iterator[tuple[str, click.Command]]:
+    """Yield the named commands of a group and their subcommands, each with its full name."""
+    for name in names:
+        command = group.get_command(click.Context(group), name)
+        assert command is not None, f"{name} is in a group"
+        if not command.hidden:
+            yield f"{path} {name}", command
+            if isinstance(command, click.Group):
+                yield from _commands_below(command, f"{path} {name}", command.commands)
+
+
+def _options(command: click.Command) -> list[tuple[str, str]]:
+    """Return the names and the description of each option that the help of a command shows."""
     below = getattr(command, "commands", {})
     # The options of a hidden default command are given to its group.
     owners = [command, *(subcommand for subcommand in below.values() if subcommand.hidden)]
     options = [one for owner in owners for one in owner.params if isinstance(one, click.Option)]
-    if records := list(filter(None, (one.get_help_record(context) for one in options))):
-        yield from ("| option | meaning |", "|---|---|")
-        for names, text in records:
-            cells = (cell.replace("|", "\\|") for cell in (f"`{names}`", _option_text(text)))
-            yield f"| {' | '.join(cells)} |"
-        yield ""
-    for name, subcommand in below.items():
-        if not subcommand.hidden:
-            yield from _sections(subcommand, f"{path} {name}")
+    return list(filter(None, (one.get_help_record(click.Context(command)) for one in options)))
+
+
+@cache
+def _shared() -> dict[str, str]:
+    """Return the most frequent description of each option that many commands have."""
+    every_command = _commands_below(main, "kactors", chain.from_iterable(GROUPS.values()))
+    counts = Counter(option for _, command in every_command for option in _options(command))
+    shared: dict[str, str] = {}
+    for (names, text), count in counts.most_common():
+        if count >= _SHARED_BY:
+            shared.setdefault(names, text)
+    return shared
+
+
+def _table(options: Iterable[tuple[str, str]]) -> Iterator[str]:
+    yield from ("| option | meaning |", "|---|---|")
+    for names, text in options:
+        cells = (cell.replace("|", "\\|") for cell in (f"`{names}`", _option_text(text)))
+        yield f"| {' | '.join(cells)} |"
+
+
+def _section(command: click.Command, path: str) -> Iterator[str]:
+    usage = " ".join((path, *command.collect_usage_pieces(click.Context(command, info_name=path))))
+    yield from (f"### `{path}`", "", "```text", usage, "```", "")
+    for paragraph in cleandoc(command.help or "").split("\n\n"):
+        yield from (*_paragraph(paragraph), "")
+    options = _options(command)
+    if own := [option for option in options if option not in _shared().items()]:
+        yield from (*_table(own), "")
+    if shared := [f"`{option[0]}`" for option in options if option not in own]:
+        yield from (f"[Shared options](#shared-options): {', '.join(shared)}.", "")
 
 
 def _paragraph(text: str) -> Iterator[str]:

@@ -36,6 +36,7 @@ DOCS: Final = Path(__file__).parents[1] / "docs"
 GENERATORS: Final = {
     "reference": "kactors.scenario.reference:as_markdown",
     "chaos fields": "kactors.scenario.chaos_manifests.fields:table",
+    "search options": "tools.command_reference:search_options",
     "shared options": "tools.command_reference:shared_options",
     "fault names": "tools.command_reference:fault_names",
     "commands": "tools.command_reference:commands",

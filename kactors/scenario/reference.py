@@ -7,6 +7,7 @@ contains all of them.
 
 import inspect
 import re
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from enum import Enum
 from functools import cache
@@ -24,6 +25,9 @@ from kactors.scenario.oracles import ORACLES
 from kactors.scenario.reference_texts import BEHAVIOURS, EVERYWHERE, EXAMPLES, OTHERWISE, WORDS
 from kactors.scenario.script.steps import ScriptStep
 from kactors.transport.latency import LATENCIES
+
+#: A parameter that so many entries of a topic describe alike is described once in the manual.
+_RECURRING_MIN: Final = 5
 
 
 @attrs.frozen
@@ -282,6 +286,8 @@ def as_markdown() -> str:
     """Return the tables of the manual's reference."""
     lines = []
     for topic, (title, _) in TOPICS.items():
+        if topic == "words":  # The manual has them in its glossary.
+            continue
         lines += [f"## {title}", ""]
         topic_entries = entries(topic)
         if common := shared(topic):
@@ -291,6 +297,13 @@ def as_markdown() -> str:
                 *(f"- {phrase(parameter)}" for parameter in common),
                 "",
             ]
+        if recurring := _recurring_phrases(topic):
+            lines += [
+                "Where the table only names one of these parameters, it has this meaning:",
+                "",
+                *(f"- {text}" for text in recurring.values()),
+                "",
+            ]
         if any(entry.example for entry in topic_entries):
             lines += ["| | parameters | example |", "|---|---|---|"]
         else:
@@ -298,12 +311,28 @@ def as_markdown() -> str:
         for entry in topic_entries:
             cells = [f"**{entry.name}**: {entry.text}" if entry.example else entry.name]
             if entry.example:
-                cells += ["<br>".join(map(phrase, own(topic, entry))), f"`{entry.example}`"]
+                parameters = (
+                    one.name if recurring.get(one.name) == phrase(one) else phrase(one)
+                    for one in own(topic, entry)
+                )
+                cells += ["<br>".join(parameters), f"`{entry.example}`"]
             else:
                 cells.append(entry.text)
             lines.append(f"| {' | '.join(map(_escape_table_cell, cells))} |")
         lines.append("")
     return "\n".join(lines)
+
+
+def _recurring_phrases(topic: str) -> dict[str, str]:
+    """Return the most frequent description of each parameter that many entries of a topic have."""
+    counts = Counter(
+        (one.name, phrase(one)) for entry in entries(topic) for one in own(topic, entry)
+    )
+    recurring: dict[str, str] = {}
+    for (name, text), count in counts.most_common():
+        if count >= _RECURRING_MIN:
+            recurring.setdefault(name, text)
+    return recurring
 
 
 def _escape_table_cell(text: str) -> str:

@@ -87,7 +87,7 @@ def test_each_knob_can_be_turned_as_its_example_says() -> None:
 def test_the_manual_names_every_topic_and_has_a_row_for_every_entry() -> None:
     assert ", ".join(TOPICS) in PAGE.read_text(encoding="utf-8")
     rows = [line for line in as_markdown().splitlines() if line.startswith("| ")]
-    assert len(rows) == sum(len(entries(topic)) + 1 for topic in TOPICS)
+    assert len(rows) == sum(len(entries(topic)) + 1 for topic in TOPICS if topic != "words")
 
 
 def test_a_topic_is_listed_in_the_terminal() -> None:
