@@ -18,11 +18,11 @@ INTERNAL: Final = {
         on_envelope on_heartbeat on_life_over on_round on_retry on_lost""",
     "actors:StreamWriter": """__init__ scope heard between unconfirmed welcome end fail on_credit
         on_resend on_break on_round ending announced repeat on_retry""",
-    "actors:System": """__init__ loopback on_life cells kept_down outgoing large_answers silent run
+    "actors:System": """__init__ cells kept_down outgoing large_answers silent run
         silence forget note activity life_begins life_ends asking""",
-    "actors:Timer": "__init__ scope run",
+    "actors:Timer": "__init__ run",
     "actors:World": "on_end services fault_checks host_name",
-    "actors:WorldHost": "__init__ new_system gave_up on_program deployment_numbers",
+    "actors:WorldHost": "__init__ on_program deployment_numbers",
     "runtime:Clock": "__init__ local_ns true_ns_of",
     "runtime:GuestRun": "__init__ main finish",
     "runtime:Nursery": "call",
@@ -44,7 +44,7 @@ INTERNAL: Final = {
     "cluster:PodInfo": "assigned_to",
     "cluster:SimulatedCluster": "check_programs",
     "cluster:Topology": "detail_name each_node knobs_of",
-    "cluster:Traffic": "__init__ now keep begin end decided_s record",
+    "cluster:Traffic": "__init__ now begin end decided_s record",
     "client:Client": "__init__ session revisions",
     "client:ResourceClient": "__init__ nobody_serves",
     "client:SharedInformer": "replace apply",
@@ -52,7 +52,7 @@ INTERNAL: Final = {
     "scenario:Always": "applies",
     "scenario:Calls": "target service_key fitted_to",
     "scenario:Eventually": "is_late",
-    "scenario:History": "__init__ now_ns",
+    "scenario:History": "__init__",
     "scenario:Listers": "runs_at",
     "scenario:Pending": "pending_pods",
     "scenario:Scenario": "image_paths",

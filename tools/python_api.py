@@ -184,7 +184,10 @@ def _class_entry(name: str, value: type, documented: dict[int, str]) -> Iterator
             return None
         return attribute if attribute in typed_above else _typed(attribute, types.get(attribute))
 
-    yield from docstring_as_markdown(value.__doc__, label)
+    docstring = inspect.cleandoc(value.__doc__ or "")
+    if "__init__" in internal:
+        docstring = _SECTION.sub(lambda part: "" if part[1] == "Args" else part[0], docstring)
+    yield from docstring_as_markdown(docstring, label)
     if bases := [base for base in value.__mro__[1:] if id(base) in documented]:
         yield f"Base class: `{bases[0].__name__}`."
     if issubclass(value, Enum):
