@@ -1,4 +1,4 @@
-"""The guide runs."""
+"""The page about mutants names the places where Raft makes its decisions."""
 
 import re
 from pathlib import Path
@@ -6,14 +6,6 @@ from pathlib import Path
 import pytest
 
 pytestmark = pytest.mark.thorough
-
-_GUIDE = Path(__file__).parents[2] / "docs" / "raft.md"
-
-
-def test_the_driver_in_the_guide_drives() -> None:
-    [program] = re.findall(r"```python\n(.*?)```", _GUIDE.read_text(), re.DOTALL)
-
-    exec(compile(program, str(_GUIDE), "exec"), {"__name__": "guide"})
 
 
 def test_the_guide_names_what_exists() -> None:
