@@ -11,10 +11,11 @@ import attrs
 import click
 
 from benchmarks.report import Report, Row, machine, show
-from kactors.corpus.planted_bugs import Catch, Planted, catching, load_planted
 from kactors.forks.forked_process import Death, in_copy
+from kactors.operators.planted_bugs import perturb_planted
 from kactors.scenario import Scenario
 from kactors.scenario.campaigns.branches import Branches
+from kactors.scenario.corpus.planted_bugs import Catch, Planted, catching, load_planted
 from kactors.scenario.detail import with_detail
 from kactors.scenario.loader import find_files, load
 from kactors.scenario.runner.outcome import Outcome
@@ -84,7 +85,11 @@ def search(bug: Planted, count: int, level: str) -> Catch:
 
     def first_result() -> Catch:
         with TemporaryDirectory() as folder:
-            return next(catching(bug, range(count), ddmin, Path(folder), detail=level))
+            return next(
+                catching(
+                    bug, range(count), ddmin, Path(folder), perturb=perturb_planted, detail=level
+                )
+            )
 
     result = in_copy(first_result)
     if isinstance(result, Death):

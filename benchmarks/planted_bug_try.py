@@ -13,9 +13,9 @@ from typing import Any
 
 import attrs
 
-from kactors.corpus.planted_bugs import Planted, load_planted
 from kactors.scenario import Scenario, Storm
 from kactors.scenario.campaigns.branches import Branches
+from kactors.scenario.corpus.planted_bugs import Planted, load_planted
 from kactors.scenario.loader import load
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import Options

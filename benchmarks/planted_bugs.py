@@ -24,8 +24,8 @@ from typing import Any, Final
 import attrs
 import click
 
-from kactors.corpus.planted_bugs import load_planted
 from kactors.runtime.random import stream
+from kactors.scenario.corpus.planted_bugs import load_planted
 from kactors.testing.mutants.corpus import load_corpus
 
 _HERE: Final = Path(__file__).parents[1]

@@ -68,7 +68,7 @@ def pytest_configure() -> None:
         [
             "kactors.scenario.campaigns.shrink_file",
             "kactors.testing.raft",
-            "kactors.corpus.planted_bugs",
+            "kactors.operators.planted_bugs",
         ]
     )
     forkserver.set_forkserver_preload = lambda _names: None

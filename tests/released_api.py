@@ -120,6 +120,7 @@ class Shown:
             key: member
             for key, member in (attributes | members).items()
             if key in self._attributes or (whole and key in members and not key.startswith("_"))
+            if key == "__init__" or not key.startswith("_")  # a page's own classes have those
         }
         new = members.keys() - known
         known |= new
@@ -320,7 +321,7 @@ def broken_promises(text: str, renamed: Mapping[str, Mapping[str, str]]) -> Iter
             continue
         if not line.startswith(" "):
             place = name.removeprefix("~")
-            module = import_module(ROOT + place)
+            module = import_module(place if place == "kactors" else ROOT + place)
             continue
         if line.startswith("  "):
             found, is_there = inspect.getattr_static(kind, name, None), _has(kind, name)

@@ -8,22 +8,22 @@ import pytest
 from kactors.checking.raft_invariants import Invariant, RaftObserver
 from kactors.checking.raft_view import Ack, Role
 from kactors.etcd.messages.kv import Put
-from kactors.etcd_harness.answers import Answers
-from kactors.etcd_harness.truth import Truth
-from kactors.etcd_harness.violation import Promise
-from kactors.etcd_harness.watching import watch_violations
-from kactors.etcd_harness.workers import KeptAlive, lease_violations
 from kactors.raft.core import Raft
+from kactors.testing.etcd.answers import Answers
+from kactors.testing.etcd.truth import Truth
+from kactors.testing.etcd.violation import Promise
+from kactors.testing.etcd.watching import watch_violations
+from kactors.testing.etcd.workers import KeptAlive, lease_violations
 from kactors.testing.raft import OURS, Calm, Knobs, Members, recovery_phase
 from kactors.testing.raft.recovery_phase import Goal, RecoveryPhase, run_recovery_phase
 from kactors.testing.raft.world import Broken, World
 from tests.checking.test_raft_invariants import Cluster
-from tests.etcd_harness.replicas import Replica
-from tests.etcd_harness.test_answers import LIES
-from tests.etcd_harness.test_answers import model as log_of_answers
-from tests.etcd_harness.test_leases import ended
-from tests.etcd_harness.test_watching import BROKEN_WATCHES
-from tests.etcd_harness.test_watching import model as log_of_watches
+from tests.testing.etcd.replicas import Replica
+from tests.testing.etcd.test_answers import LIES
+from tests.testing.etcd.test_answers import model as log_of_answers
+from tests.testing.etcd.test_leases import ended
+from tests.testing.etcd.test_watching import BROKEN_WATCHES
+from tests.testing.etcd.test_watching import model as log_of_watches
 from tests.testing.maelstrom.test_workloads import CASES, finding
 
 

@@ -44,13 +44,12 @@ TESTED: Final = (
     "search",
     "storage",
     "testing",
-    "testkit",
     "transport",
     "wire",
 )
 
-#: These files test the framework's programs as clients of a cluster. Single tests that need the
-#: model have the marker ``kubernetes`` instead.
+#: These test the framework's programs as clients of a cluster, and our etcd. Single tests that need
+#: the model have the marker ``kubernetes`` instead.
 IN_CLUSTERS: Final = (
     "programs/native/test_guide.py",
     "programs/native/test_in_cluster.py",
@@ -60,6 +59,7 @@ IN_CLUSTERS: Final = (
     "programs/test_kinds.py",
     "programs/test_kopf.py",
     "programs/test_repeating.py",
+    "testing/etcd",
 )
 
 

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 import click
 
-from kactors.bench_command.options import (
+from kactors.bench.command.options import (
     GENERATED_NODES,
     GENERATED_PODS,
     NODE_SIZE,
@@ -335,10 +335,10 @@ def scheduler(context: click.Context, /, **values: Any) -> None:
       1  a check of the results failed, or the measurement was interrupted
       2  usage error, or an invalid file
     """
+    from kactors.bench.command.external import remove_leftovers
+    from kactors.bench.command.traces import compare_on_trace
+    from kactors.bench.command.workloads import measure_workloads
     from kactors.bench.errors import BenchError
-    from kactors.bench_command.external import remove_leftovers
-    from kactors.bench_command.traces import compare_on_trace
-    from kactors.bench_command.workloads import measure_workloads
 
     given = {
         parameter.name: parameter.opts[0]

@@ -61,10 +61,11 @@ def corpus(
       1  a bug was not revealed, or the campaign was interrupted
       2  usage error, or a bug that does not fit the code
     """
-    from kactors.corpus.campaign import catch_bug, chosen_bugs, corpus_hunt
-    from kactors.corpus.planted_bugs import Limits
     from kactors.faults.names import choose_faults
     from kactors.operators import PATTERNS
+    from kactors.operators.planted_bugs import perturb_planted
+    from kactors.scenario.corpus.campaign import catch_bug, chosen_bugs, corpus_hunt
+    from kactors.scenario.corpus.planted_bugs import Limits
     from kactors.scenario.storms.storm import STORM_FAULTS
     from kactors.search.planted_bugs import check_all
     from kactors.search.runner import Group
@@ -79,7 +80,7 @@ def corpus(
         all_caught = hunt_bugs(
             corpus_hunt(package, len(chosen), search.files),
             search,
-            partial(catch_bug, detail=detail, limits=limits),
+            partial(catch_bug, perturb=perturb_planted, detail=detail, limits=limits),
             [Group(bug.id, (package, bug.id, seeds, shrink), (0,)) for bug in chosen],
             markdown,
             options="" if (detail, limits) == (None, Limits()) else f"{detail} {limits}",

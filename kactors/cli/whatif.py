@@ -35,8 +35,8 @@ def open_dump(
     files: Sequence[str] | str, config: SchedulerConfig | None = None, seed: int = 0
 ) -> DumpedCluster:
     """Read the files of a dump, and print a summary."""
+    from kactors.api.dumps.dump import read_dump
     from kactors.whatif.cluster import DumpedCluster
-    from kactors.whatif.dump import read_dump
 
     files = (files,) if isinstance(files, str) else files
     with progress(f"reading objects of {', '.join(files)}") as shown:

@@ -72,7 +72,6 @@ from kactors.controllers.node_lifecycle.controller import NodeLifecycleControlle
 from kactors.controllers.node_lifecycle.decisions import EvictionRates, Grace
 from kactors.controllers.root_ca_publisher import RootCACertPublisher, TrustBundlePublisher
 from kactors.controllers.service_account_tokens import TokensController
-from kactors.etcd.grpc.config import FRONT, ClientUrl, FrontConfig
 from kactors.etcd.server.config import MemberConfig
 from kactors.etcd.server.member import MEMBER_POLICY, EtcdMember
 from kactors.node.capacity import DEFAULT_CAPACITY
@@ -168,6 +167,7 @@ def etcd_config(blueprint: Blueprint, host: str) -> MemberConfig:
 def etcd_front(blueprint: Blueprint, number: int) -> Iterator[ActorPlan]:
     """Yield the gRPC front end of etcd on master ``number``, if it is enabled."""
     if urls := blueprint.topology.etcd_client_urls:
+        from kactors.etcd.grpc.config import FRONT, ClientUrl, FrontConfig
         from kactors.etcd.grpc.front import EtcdFront
 
         knobs = blueprint.topology.knobs_of("etcd")

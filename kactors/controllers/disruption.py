@@ -66,6 +66,15 @@ class BudgetStatus:
     overdue: tuple[Object, ...] = ()
 
 
+def rule_of(pdb: Object) -> str:
+    """Return the condition of a budget, as in its manifest."""
+    spec = pdb["spec"]
+    for name in ("minAvailable", "maxUnavailable"):
+        if spec.get(name) is not None:
+            return f"{name}: {spec[name]}"
+    return "neither minAvailable nor maxUnavailable"
+
+
 def budget(pdb: Object, pods: Sequence[Object], scale_of: ScaleOf, now_ns: int) -> BudgetStatus:
     """Return the status of a disruption budget.
 

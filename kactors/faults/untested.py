@@ -61,7 +61,7 @@ def users_place() -> Place | None:
         if module.startswith("kactors.search."):
             return place and place._replace(in_search=True)
         if place is None and not module.startswith(_BETWEEN):
-            if module.startswith("kactors.") and not module.startswith("kactors.testkit."):
+            if module.startswith("kactors.") and not module.startswith("kactors.testing.actors."):
                 return None
             place = Place(frame.f_code.co_filename, frame.f_lineno, module)
         frame = frame.f_back

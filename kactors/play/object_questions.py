@@ -3,6 +3,7 @@
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, Protocol
 
+from kactors.api.dumps.dump import Dump
 from kactors.api.objects import Object, without
 from kactors.api.redaction import redacted
 from kactors.api.registry import REGISTRY
@@ -14,7 +15,6 @@ from kactors.play.picture import event_row, pod_state
 from kactors.scenario.why.pods import explain
 from kactors.scenario.why.records import Records
 from kactors.whatif.cluster import DumpedCluster
-from kactors.whatif.dump import Dump
 from kactors.wire.yaml_writer import yaml_text
 
 #: Maximum rows in an answer.

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 
+from kactors.api.dumps.dump import read_dump
 from kactors.cluster.topology import Topology
 from kactors.scenario.clients import Calls
 from kactors.scenario.detail import with_detail
@@ -19,7 +20,6 @@ from kactors.scenario.storms.selection import with_only_faults
 from kactors.scenario.storms.storm import Storm
 from kactors.scenario.workload import deployment, service
 from kactors.scenario.yaml_format import is_scenario_file
-from kactors.whatif.dump import read_dump
 from kactors.whatif.stand_ins import stand_ins_of
 
 if TYPE_CHECKING:

@@ -9,6 +9,7 @@ from typing import Final
 
 from kactors.api.objects import Object, field
 from kactors.controllers.deployment.rolling import limits_of
+from kactors.controllers.disruption import rule_of
 from kactors.controllers.fields import scaled_value
 from kactors.plain_text import listed
 from kactors.resilience.application import why_not_application
@@ -20,7 +21,6 @@ from kactors.resilience.limits import Limits
 from kactors.resilience.near_misses import budget_miss, meant_budget, meant_spreading
 from kactors.resilience.problems import INSTALL, Cause, Severity
 from kactors.resilience.release import HOSTNAME, Release, Workload
-from kactors.whatif.budgets import rule_of
 
 _NEVER_ENDS: Final = (Cause.BUDGET_BLOCKS, Cause.DISK_IN_ROLLOUT, Cause.NO_ROOM_FOR_SURGE)
 #: These depend on when a program listens, which is known only of a real one.

@@ -5,6 +5,7 @@ from typing import Final
 
 import attrs
 
+from kactors.api.dumps.dump import Dump
 from kactors.api.objects import Object, field
 from kactors.api.releases import DEFAULT_RELEASE, minor_of
 from kactors.cluster.topology import FAST
@@ -30,7 +31,6 @@ from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import Origins
 from kactors.search.limits import TimeUp
 from kactors.search.overruns import cut_off_text
-from kactors.whatif.dump import Dump
 
 #: Leaders renew their Leases half as often, which is most of the work of an idle cluster.
 _KNOBS: Final = {"election.retry_period": 4.0}

@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import IO, Any, Final
 
+from kactors.api.dumps.dump import read_dump
 from kactors.errors import KactorsError
 from kactors.plain_text import listed
 from kactors.resilience import page, text
@@ -33,7 +34,6 @@ from kactors.safe_output import (
 from kactors.scenario.manifest_files import Source, chart_at, parse_source, read_source
 from kactors.scenario.manifest_rendering import ChartOptions, is_chart
 from kactors.scenario.path_kinds import STDIN
-from kactors.whatif.dump import read_dump
 
 _OF_CHARTS: Final = ("values", "settings", "release")
 #: Reports show what was found until an interruption, but inputs of later commands must be whole.

@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import attrs
 
+from kactors.api.dumps.kinds import is_known, modernised
 from kactors.api.errors import ApiError, UnknownKind
 from kactors.api.features import MINOR
 from kactors.api.meta import annotations_of, name_of, namespace_of
@@ -42,7 +43,6 @@ from kactors.resilience.release import (
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import leaves_of
 from kactors.scenario.script.helm import HOOK, phases_of
-from kactors.whatif.kinds import is_known, modernised
 
 #: Each event runs in a cluster of its own, and again for each patch. At these sizes that is slow.
 _PODS_MAX: Final = 2_000

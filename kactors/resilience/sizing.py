@@ -8,17 +8,17 @@ from typing import Final
 
 import attrs
 
+from kactors.api.dumps.dump import Dump
 from kactors.api.meta import labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.api.placement import RequiredNodeAffinity, find_untolerated
 from kactors.api.pods import Amounts, amounts_of, total_requests
+from kactors.cluster.dumped_nodes import pool_for_node
 from kactors.cluster.topology import NodePool, Topology
 from kactors.controllers.pods import is_terminal
 from kactors.resilience.release import HOSTNAME, REQUIRED, ZONE, Release, Workload
 from kactors.scenario.manifest_files import leaves_of
 from kactors.scheduler.resources import Resources, pod_requests
-from kactors.whatif.dump import Dump
-from kactors.whatif.stand_ins import pool_for_node
 
 _ZONES: Final = ("zone-a", "zone-b", "zone-c")
 _USUAL_LABELS: Final = {"kubernetes.io/os": "linux", "kubernetes.io/arch": "amd64"}

@@ -1,6 +1,6 @@
-"""Test harnesses for replicated stores and other protocols, and a linearizability checker.
+"""Test harnesses for actors, replicated stores and other protocols, and a linearizability checker.
 
-Each harness is a subject of `kactors.search`. None of them depends on Kubernetes.
+None of them depends on the Kubernetes model, except that `etcd` tests the model's own store.
 """
 
 from typing import TYPE_CHECKING
@@ -31,6 +31,14 @@ if TYPE_CHECKING:
     from kactors.search import milder as milder
     from kactors.search import plainer as plainer
     from kactors.search import shrink as shrink
+    from kactors.testing.actors import TransportSuite as TransportSuite
+    from kactors.testing.actors import WorldMachine as WorldMachine
+    from kactors.testing.actors import fault_plans as fault_plans
+    from kactors.testing.actors import faults as faults
+    from kactors.testing.actors import seeds as seeds
+    from kactors.testing.actors import simulation_settings as simulation_settings
+    from kactors.testing.actors.strategies import DEFAULT_KINDS as DEFAULT_KINDS
+    from kactors.testing.actors.strategies import KINDS as KINDS
     from kactors.testing.repeatability import NotRepeatable as NotRepeatable
     from kactors.testing.repeatability import check_repeatable as check_repeatable
     from kactors.testing.stores import BrokenPromise as BrokenPromise
@@ -38,13 +46,5 @@ if TYPE_CHECKING:
     from kactors.testing.stores import Store as Store
     from kactors.testing.stores.ready_made import READY_MADE as READY_MADE
     from kactors.testing.stores.ready_made import EtcdClient as EtcdClient
-    from kactors.testkit import TransportSuite as TransportSuite
-    from kactors.testkit import WorldMachine as WorldMachine
-    from kactors.testkit import fault_plans as fault_plans
-    from kactors.testkit import faults as faults
-    from kactors.testkit import seeds as seeds
-    from kactors.testkit import simulation_settings as simulation_settings
-    from kactors.testkit.strategies import DEFAULT_KINDS as DEFAULT_KINDS
-    from kactors.testkit.strategies import KINDS as KINDS
 else:
     export_on_demand(__name__)

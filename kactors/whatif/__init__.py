@@ -8,15 +8,15 @@ Example:
 
 from typing import TYPE_CHECKING
 
+from kactors.api.dumps.errors import BadDump as BadDump
+from kactors.api.dumps.errors import UnknownObject as UnknownObject
+from kactors.api.dumps.errors import WhatIfError as WhatIfError
 from kactors.exports import export_on_demand
 from kactors.whatif.cluster import DumpedCluster as DumpedCluster
 from kactors.whatif.cluster import load as load
-from kactors.whatif.errors import BadDump as BadDump
-from kactors.whatif.errors import UnknownObject as UnknownObject
-from kactors.whatif.errors import WhatIfError as WhatIfError
 from kactors.whatif.table import Table as Table
 
 if TYPE_CHECKING:
-    from kactors.whatif.dump import Dump as Dump
+    from kactors.api.dumps.dump import Dump as Dump
 else:
     export_on_demand(__name__)

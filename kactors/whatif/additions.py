@@ -6,6 +6,9 @@ from pathlib import Path
 
 import attrs
 
+from kactors.api.dumps.dump import Dump
+from kactors.api.dumps.errors import WhatIfError
+from kactors.api.dumps.kinds import CLUSTER_WIDE, is_known, modernised, qualified_kind
 from kactors.api.errors import ApiError
 from kactors.api.manifest_folders import folder_contents, warn_ignored
 from kactors.api.manifests import (
@@ -19,9 +22,6 @@ from kactors.api.redaction import Redactor
 from kactors.api.registry import REGISTRY
 from kactors.api.schema.conform import conform
 from kactors.whatif.admission import Admission
-from kactors.whatif.dump import Dump
-from kactors.whatif.errors import WhatIfError
-from kactors.whatif.kinds import CLUSTER_WIDE, is_known, modernised, qualified_kind
 from kactors.whatif.storage import bound_at_once
 from kactors.whatif.workloads import WORKLOADS, expand, with_defaults
 

@@ -8,6 +8,7 @@ from collections.abc import Coroutine, Iterator, Sequence
 from types import SimpleNamespace
 from typing import Any, Final, cast
 
+from kactors.api.dumps.dump import Dump
 from kactors.api.errors import ApiError
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, deep_copy, field
@@ -22,7 +23,6 @@ from kactors.apiserver.admission.pods import RuntimeClass
 from kactors.apiserver.authentication.user import User
 from kactors.apiserver.backend import Backend
 from kactors.apiserver.cache.watchers import Scope
-from kactors.whatif.dump import Dump
 
 _USER: Final = User("kactors")
 

@@ -8,10 +8,10 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
+from kactors.api.dumps.dump import Dump
 from kactors.api.meta import key_of, labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field, replaced
 from kactors.scheduler.pod_groups import group_named_by
-from kactors.whatif.dump import Dump
 
 #: Every cluster has these, with these values.
 _OWN_CLASSES: Final = {

@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from typing import Final
 
+from kactors.api.dumps.dump import Dump
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import (
     get_condition,
@@ -15,9 +16,8 @@ from kactors.api.meta import (
     uid_of,
 )
 from kactors.api.objects import Object, field, replaced
-from kactors.controllers.disruption import budget
+from kactors.controllers.disruption import budget, rule_of
 from kactors.controllers.pods import is_terminal
-from kactors.whatif.dump import Dump
 
 _STATIC: Final = "kubernetes.io/config.mirror"
 
@@ -39,15 +39,6 @@ def selects(pdb: Object, pod: Object) -> bool:
     if namespace_of(pod) != namespace_of(pdb):
         return False
     return LabelSelector.from_object(pdb["spec"].get("selector")).matches(labels_of(pod))
-
-
-def rule_of(pdb: Object) -> str:
-    """Return the condition of a budget, as in its manifest."""
-    spec = pdb["spec"]
-    for name in ("minAvailable", "maxUnavailable"):
-        if spec.get(name) is not None:
-            return f"{name}: {spec[name]}"
-    return "neither minAvailable nor maxUnavailable"
 
 
 class Budgets:

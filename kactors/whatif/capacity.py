@@ -10,14 +10,14 @@ from typing import Final
 import attrs
 
 from kactors.api import costs
+from kactors.api.dumps.dump import Dump
+from kactors.api.dumps.errors import WhatIfError
 from kactors.api.errors import MalformedQuantity
 from kactors.api.meta import labels_of
 from kactors.api.objects import Object, field
 from kactors.api.quantity import milli_value
 from kactors.cluster.topology import Machine
 from kactors.whatif.demand import Demand, guessed_demand, measured_demand, replacement
-from kactors.whatif.dump import Dump
-from kactors.whatif.errors import WhatIfError
 from kactors.whatif.metrics import CPU, Metrics
 from kactors.whatif.reports import Consumer, Headroom, LoadCase, LoadReport
 

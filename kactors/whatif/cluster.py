@@ -5,11 +5,11 @@ from typing import BinaryIO, Final
 
 import attrs
 
+from kactors.api.dumps.dump import Dump, read_dump
 from kactors.api.objects import Object
 from kactors.scheduler.config import SchedulerConfig
 from kactors.scheduler.framework.framework import Registry
 from kactors.whatif.comparison import Arrangement, arrangement_of, compared, rearranged
-from kactors.whatif.dump import Dump, read_dump
 from kactors.whatif.explanation import explained
 from kactors.whatif.fitting import added, count_fitting
 from kactors.whatif.removal import drained, evicted, lost, removable_nodes

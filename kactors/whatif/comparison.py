@@ -7,6 +7,7 @@ from typing import Any, Final
 
 import attrs
 
+from kactors.api.dumps.dump import Dump
 from kactors.api.meta import key_of, labels_of, name_of, namespace_of, owner_of_controller, uid_of
 from kactors.api.objects import Object, replaced
 from kactors.bench.fragmentation import fragmentation
@@ -15,7 +16,6 @@ from kactors.scheduler.config import SchedulerConfig
 from kactors.scheduler.framework.framework import Registry
 from kactors.scheduler.node_info import NodeInfo
 from kactors.scheduler.pod_info import PodInfo
-from kactors.whatif.dump import Dump
 from kactors.whatif.scheduling import place, scheduler_of, unattempted
 from kactors.whatif.table import Table
 

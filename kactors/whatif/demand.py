@@ -12,12 +12,12 @@ from typing import Final
 import attrs
 
 from kactors.api import costs
+from kactors.api.dumps.dump import Dump
 from kactors.api.meta import name_of, owner_of_controller
 from kactors.api.objects import Object, field
 from kactors.api.times import parse_time
 from kactors.scheduler.algorithm import feasible_wanted
 from kactors.whatif import metrics as names
-from kactors.whatif.dump import Dump
 from kactors.whatif.metrics import Metrics, Series
 
 _HOUR_S: Final = 3600

@@ -7,12 +7,12 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from kactors.api.dumps.errors import WhatIfError
 from kactors.api.meta import key_of, name_of, owner_of_controller, uid_of
 from kactors.api.objects import Object, field, replaced
 from kactors.whatif.additions import extended, read_objects
 from kactors.whatif.admission import Admission
 from kactors.whatif.assumptions import Assumptions
-from kactors.whatif.errors import WhatIfError
 from kactors.whatif.reports import FitReport
 from kactors.whatif.scheduling import place, released, scheduler_of, unattempted
 from kactors.whatif.selection import find_pod

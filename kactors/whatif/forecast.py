@@ -12,6 +12,7 @@ from typing import Final
 
 import attrs
 
+from kactors.api.dumps.dump import Dump
 from kactors.api.meta import key_of, name_of, namespace_of, owner_of_controller, uid_of
 from kactors.api.objects import Object, field, replaced
 from kactors.controllers.node_lifecycle.decisions import (
@@ -24,7 +25,6 @@ from kactors.controllers.node_lifecycle.decisions import (
 from kactors.controllers.taint_eviction import tolerated_for
 from kactors.whatif.assumptions import Assumptions
 from kactors.whatif.budgets import Budgets, movable_pods
-from kactors.whatif.dump import Dump
 from kactors.whatif.reports import DrainReport, OutageReport, WorkloadOutage
 from kactors.whatif.scheduling import place, scheduler_of
 from kactors.whatif.selection import nodes_of

@@ -10,8 +10,8 @@ from typing import Final, NamedTuple
 import attrs
 from prometheus_client.parser import text_string_to_metric_families
 
-from kactors.whatif.dump_file import plain_text
-from kactors.whatif.errors import WhatIfError
+from kactors.api.dumps.dump_file import plain_text
+from kactors.api.dumps.errors import WhatIfError
 
 REQUESTS: Final = "apiserver_request_total"
 EVENTS: Final = "apiserver_watch_events_total"

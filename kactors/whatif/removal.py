@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 import attrs
 
+from kactors.api.dumps.errors import UnknownObject, WhatIfError
 from kactors.api.errors import ApiError
 from kactors.api.meta import (
     annotations_of,
@@ -26,7 +27,6 @@ from kactors.whatif import forecast, simulation
 from kactors.whatif.assumptions import Assumptions
 from kactors.whatif.budgets import Budgets, is_ready, movable_pods
 from kactors.whatif.comparison import measured
-from kactors.whatif.errors import UnknownObject, WhatIfError
 from kactors.whatif.reports import DrainReport, EvictedPod, EvictionReport, OutageReport
 from kactors.whatif.scheduling import released
 from kactors.whatif.selection import find_pod, nodes_of

@@ -9,6 +9,8 @@ from typing import Final
 
 import attrs
 
+from kactors.api.dumps.dump import Dump
+from kactors.api.dumps.errors import BadDump
 from kactors.api.meta import is_being_deleted, key_of, owner_of_controller, uid_of
 from kactors.api.objects import Object, replaced
 from kactors.errors import KactorsError
@@ -19,8 +21,6 @@ from kactors.scheduler.effects import EvictPod, PatchPodStatus
 from kactors.scheduler.framework.framework import Registry
 from kactors.scheduler.schedule_one import SchedulingAttempt
 from kactors.whatif.assumptions import Assumptions
-from kactors.whatif.dump import Dump
-from kactors.whatif.errors import BadDump
 from kactors.whatif.storage import use_capacity
 
 #: Maximum rounds in which unschedulable pods are retried after others were placed.

@@ -2,10 +2,10 @@
 
 from typing import Final
 
+from kactors.api.dumps.dump import Dump
+from kactors.api.dumps.errors import UnknownObject
 from kactors.api.meta import labels_of, name_of, namespace_of
 from kactors.api.objects import Object
-from kactors.whatif.dump import Dump
-from kactors.whatif.errors import UnknownObject
 
 _SHORT: Final = {
     "zone": "topology.kubernetes.io/zone",

@@ -8,6 +8,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Final
 
+from kactors.api.dumps.dump import Dump
+from kactors.api.dumps.errors import WhatIfError
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import (
     is_being_deleted,
@@ -25,8 +27,6 @@ from kactors.cluster.errors import NotReady
 from kactors.cluster.manifests import apply
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
 from kactors.scenario.script.steps import Drain
-from kactors.whatif.dump import Dump
-from kactors.whatif.errors import WhatIfError
 from kactors.whatif.reports import DrainReport, OutageReport, WorkloadOutage
 from kactors.whatif.selection import nodes_of
 from kactors.whatif.stand_ins import StandIns, stand_ins_of

@@ -10,6 +10,7 @@ from typing import Final
 
 import attrs
 
+from kactors.api.dumps.dump import Dump
 from kactors.api.meta import (
     labels_of,
     name_of,
@@ -17,15 +18,12 @@ from kactors.api.meta import (
     owner_of_controller,
 )
 from kactors.api.objects import Object, deep_copy, field
+from kactors.cluster.dumped_nodes import HOSTNAME, pool_for_node
 from kactors.cluster.topology import NodePool, Topology
 from kactors.controllers.pods import is_terminal
-from kactors.scheduler.resources import Resources, pod_requests, resources_of
+from kactors.scheduler.resources import Resources, pod_requests
 from kactors.whatif.assumptions import with_priority
-from kactors.whatif.dump import Dump
 
-HOSTNAME: Final = "kubernetes.io/hostname"
-#: Resources that the simulated kubelet offers.
-_CAPACITY: Final = ("cpu", "memory", "ephemeral-storage", "pods")
 _CONTAINER: Final = ("image", "name", "ports", "resources", "restartPolicy")
 #: The image for containers without one, which an edited dump may have.
 _IMAGE: Final = {"image": "unknown"}
@@ -113,34 +111,6 @@ def _static_requests(dump: Dump) -> dict[str, list[Resources]]:
             requests, _, _ = pod_requests(pod["spec"])
             by_node.setdefault(pod["spec"].get("nodeName") or "", []).append(requests)
     return by_node
-
-
-def pool_for_node(node: Object, static: Sequence[Resources]) -> NodePool:
-    """Return a pool of one node like that of a dump, less the room of pods that do not run here."""
-    status = node.get("status") or {}
-    room = dict(status.get("allocatable") or status.get("capacity") or {})
-    if static and room:
-        left = resources_of(room)
-        room |= {
-            "cpu": f"{max(0, left.cpu_milli - sum(requests.cpu_milli for requests in static))}m",
-            "memory": str(
-                max(0, left.memory_bytes - sum(requests.memory_bytes for requests in static))
-            ),
-            "pods": str(max(0, left.pods - len(static))),
-        }
-    taints: Sequence[Object] = field(node, "spec", "taints", default=())
-    own_taints = [
-        taint for taint in taints if not str(taint.get("key")).startswith("node.kubernetes.io/")
-    ]
-    return NodePool(
-        name="pool",
-        count=1,
-        capacity={name: str(room[name]) for name in _CAPACITY if name in room},
-        labels={key: value for key, value in labels_of(node).items() if key != HOSTNAME},
-        taints=tuple(
-            (taint["key"], taint.get("value") or "", taint["effect"]) for taint in own_taints
-        ),
-    )
 
 
 def _surroundings(dump: Dump) -> Iterator[Object]:

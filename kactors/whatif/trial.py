@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING, Final, Self
 
 import attrs
 
+from kactors.api.dumps.dump import Dump
 from kactors.api.meta import key_of, name_of, uid_of
 from kactors.api.objects import Object, replaced
 from kactors.scheduler.core import SchedulerCore
 from kactors.whatif.assumptions import Assumptions
-from kactors.whatif.dump import Dump
 from kactors.whatif.scheduling import Placement, place, scheduler_of, unattempted
 
 if TYPE_CHECKING:

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 from kactors.api.defaults import default_pod_resources
+from kactors.api.dumps.errors import WhatIfError
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, deep_copy, field
 from kactors.api.registry import REGISTRY
@@ -14,7 +15,6 @@ from kactors.controllers.deployment.rolling import limits_of
 from kactors.controllers.history import new_revision
 from kactors.controllers.job.controller import pod_template
 from kactors.controllers.statefulset.identity import claims_of, first_ordinal, new_pod
-from kactors.whatif.errors import WhatIfError
 
 #: The kinds that create pods.
 WORKLOADS: Final = (

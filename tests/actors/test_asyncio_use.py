@@ -173,7 +173,7 @@ with World() as world:
     world.run_for(1)
     print(loaded())
 
-    import asyncio, kactors.testkit
+    import asyncio, kactors.testing.actors
     from kactors.actors.live_world import LiveWorld
     world.call("a", lambda _: asyncio.sleep(1))
     print(sorted(loaded()))

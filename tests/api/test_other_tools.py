@@ -4,6 +4,7 @@ from collections import Counter
 
 import pytest
 
+from kactors.api.dumps.dump import read_dump
 from kactors.api.other_tools import other_tool_advice
 from kactors.bench.document import read_document
 from kactors.cluster.live.kubectl.manifests import read_manifests
@@ -12,7 +13,6 @@ from kactors.scenario import manifests
 from kactors.scenario.chaos_manifests import read_fault_file
 from kactors.scenario.loader import load
 from kactors.whatif.additions import read_objects
-from kactors.whatif.dump import read_dump
 
 FILES = [
     ("Chaos Toolkit", '{"title": "a", "description": "b", "method": []}'),

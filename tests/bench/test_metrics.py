@@ -5,12 +5,12 @@ import math
 import numpy as np
 import pytest
 
+from kactors.bench.command.workload_figures import _p99
 from kactors.bench.errors import BenchError
 from kactors.bench.external import ExternalScheduler
 from kactors.bench.histogram import Histogram
 from kactors.bench.live.metrics import histograms_between, parse_metrics
 from kactors.bench.record import Series
-from kactors.bench_command.workload_figures import _p99
 
 KUBE_FLAGS = frozenset({"secure-port", "bind-address", "authorization-always-allow-paths"})
 VOLCANO_FLAGS = frozenset({"listen-address", "enable-metrics"})

@@ -21,7 +21,7 @@ def test_a_planted_bug_is_found_shrunk_and_replayed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """By the goal that the corpus names, with a file of fewer faults that shows it each time."""
-    monkeypatch.setattr("kactors.corpus.campaign.RUNS_MAX", 4)
+    monkeypatch.setattr("kactors.scenario.corpus.campaign.RUNS_MAX", 4)
     out, kept = tmp_path / "out.json", tmp_path / "kept"
 
     done = call("--corpus", "tests.cli.fragile", "--seeds", "0:3", "--json", out, "--replays", kept)

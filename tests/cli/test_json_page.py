@@ -11,11 +11,11 @@ from benchmarks.report import Report, Row
 from kactors.bench.data_items import as_data_items
 from kactors.checking.linearizability import check
 from kactors.cluster.live.events import EVENT_NAMES
-from kactors.corpus.campaign import as_json as corpus_json
 from kactors.evidence.verdict import Judgement
 from kactors.operators import Perturbation
 from kactors.operators.report import as_json as perturb_json
 from kactors.resilience.check import Check
+from kactors.scenario.corpus.campaign import as_json as corpus_json
 from kactors.scenario.runner.run import run
 from kactors.search.campaign import Campaign
 from kactors.search.replay_file import Explanation, SavedFailure

@@ -1,6 +1,6 @@
 """The store of the level of detail ``fast`` passes the checks of the real one, in the same storms.
 
-The checks are those of ``kactors.etcd_harness``: linearizability, the guarantees of watches, leases
+The checks are those of ``kactors.testing.etcd``: linearizability, the guarantees of watches, leases
 that end neither early nor late, and progress after the faults.
 """
 
@@ -16,14 +16,14 @@ from kactors.etcd.client import EtcdClient
 from kactors.etcd.client_errors import OutcomeUnknown
 from kactors.etcd.messages import Put, Range, Txn, Watch
 from kactors.etcd.server.member import MEMBER_POLICY
-from kactors.etcd_harness.cluster import Cluster
-from kactors.etcd_harness.knobs import Knobs
-from kactors.etcd_harness.run import run
-from kactors.etcd_harness.schedule import CLIENT_HOST, Work
-from kactors.etcd_harness.subject import nth_schedule
 from kactors.faults import FaultPlan
 from kactors.faults.disk import DiskFault, LoseDisk
 from kactors.raft.messages import Entry
+from kactors.testing.etcd.cluster import Cluster
+from kactors.testing.etcd.knobs import Knobs
+from kactors.testing.etcd.run import run
+from kactors.testing.etcd.schedule import CLIENT_HOST, Work
+from kactors.testing.etcd.subject import nth_schedule
 from kactors.transport.link import LinkRule
 from kactors.wire import encode
 

@@ -3,7 +3,7 @@
 from pathlib import Path
 from typing import Final
 
-from kactors.corpus.planted_bugs import Planted
+from kactors.scenario.corpus.planted_bugs import Planted
 from kactors.testing.mutants import Edit, edited
 
 SCENARIOS: Final = Path(__file__).parent / "scenarios"

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from kactors.corpus.planted_bugs import Planted, load_planted
+from kactors.scenario.corpus.planted_bugs import Planted, load_planted
 from kactors.scenario.loader import load
 from kactors.scenario.oracles import ORACLES
 from kactors.scenario.oracles.end_state import SameEnd

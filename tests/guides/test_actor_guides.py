@@ -8,7 +8,7 @@ import pytest
 from hypothesis import Phase, given, settings
 from hypothesis.stateful import run_state_machine_as_test
 
-from kactors.testkit import fault_plans, seeds
+from kactors.testing.actors import fault_plans, seeds
 from tests.guides.programs import GUIDES
 
 pytestmark = pytest.mark.live

@@ -7,7 +7,7 @@ import re
 import shlex
 from pathlib import Path
 
-from kactors.bench_command import traces, workloads
+from kactors.bench.command import traces, workloads
 from tests.cli.test_bench import run
 
 GUIDE = Path(__file__).parents[2] / "docs" / "guides" / "scheduler_executables.md"

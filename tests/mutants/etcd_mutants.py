@@ -10,7 +10,7 @@ from contextlib import AbstractContextManager
 from functools import partial
 from typing import Final
 
-from kactors.etcd_harness.subject import StoreSubject
+from kactors.testing.etcd.subject import StoreSubject
 from kactors.testing.mutants import Edit, Mutant, edited
 
 HUNTERS = {"etcd": StoreSubject()}

@@ -11,9 +11,9 @@ from kactors.faults import At, Cut, FaultPlan, For, LoseDisk, Partition, SlowDis
 from kactors.faults.untested import report_pending
 from kactors.replication import ClusterUnavailable, OutcomeUnknown
 from kactors.runtime import current_time, open_nursery, sleep
+from kactors.testing.actors import fault_plans, seeds
+from kactors.testing.actors.strategies import KINDS
 from kactors.testing.mutants import Edit, edited
-from kactors.testkit import fault_plans, seeds
-from kactors.testkit.strategies import KINDS
 from tests.replication.group import HOSTS, Group
 from tests.replication.test_members import lose_the_only_reachable_copy
 

@@ -5,6 +5,7 @@ import json
 import attrs
 import pytest
 
+from kactors.api.dumps.dump import Dump
 from kactors.api.objects import deep_copy
 from kactors.resilience import wording
 from kactors.resilience.check import Check
@@ -12,7 +13,6 @@ from kactors.resilience.limits import Baseline
 from kactors.resilience.patches import patch_of
 from kactors.resilience.problems import Remedy
 from kactors.scenario.errors import InvalidScenario
-from kactors.whatif.dump import Dump
 from tests.resilience.releases import HOSTNAME, MISTAKES, ZONE, Web
 
 SINGLE = MISTAKES["single_replica"].objects()

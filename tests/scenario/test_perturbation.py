@@ -9,10 +9,10 @@ from kactors.api.meta import name_of
 from kactors.api.objects import Object
 from kactors.client import Controller
 from kactors.client.informer import ResourceEventHandlerFuncs
-from kactors.corpus.planted_bugs import load_planted
 from kactors.operators import UnknownComponent, perturb
 from kactors.operators.component import component_of
 from kactors.scenario import Apply, Scenario, Topology
+from kactors.scenario.corpus.planted_bugs import load_planted
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.loader import load
 from kactors.scenario.shipped import shipped_scenarios

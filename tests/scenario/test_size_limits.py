@@ -2,6 +2,7 @@
 
 import pytest
 
+from kactors.api.dumps.dump import Dump
 from kactors.api.formats import FORMATS
 from kactors.bench.cases import workload_of
 from kactors.bench.traces import cells
@@ -21,7 +22,6 @@ from kactors.scenario import (
     stateful_set,
 )
 from kactors.whatif.additions import extended
-from kactors.whatif.dump import Dump
 from tests.work import costs_less_than
 
 MILLION = 1_000_000

@@ -7,12 +7,12 @@ from typing import Any
 import pytest
 from click.testing import CliRunner
 
+from kactors.api.dumps.dump import Dump
 from kactors.cli.whatif import whatif
 from kactors.cluster import SimulatedCluster, Topology
 from kactors.scenario import deployment
 from kactors.scheduler.config import Profile, SchedulerConfig
 from kactors.whatif import DumpedCluster, UnknownObject, WhatIfError, forecast, load
-from kactors.whatif.dump import Dump
 from tests.whatif.dumps import budget, node, pod, write_yaml
 
 

@@ -11,8 +11,8 @@ from typing import Any
 import orjson
 import pytest
 
+from kactors.api.dumps.dump import Dump, read_dump
 from kactors.whatif import BadDump
-from kactors.whatif.dump import Dump, read_dump
 from tests.whatif.dumps import budget, node, pod, write_json, write_yaml
 
 

@@ -8,9 +8,9 @@ from click.testing import CliRunner
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from kactors.api.dumps.dump import Dump
 from kactors.cli.main import main
 from kactors.whatif import DumpedCluster, WhatIfError
-from kactors.whatif.dump import Dump
 
 #: An API server of 100 s with two cores: 200 lists that have returned 5,000 pods each.
 METRICS = """\

@@ -8,10 +8,10 @@ import pytest
 import yaml
 from click.testing import CliRunner, Result
 
+from kactors.api.dumps.dump import Dump
 from kactors.cli.explain import explain
 from kactors.cli.whatif import whatif
 from kactors.whatif import BadDump, DumpedCluster, WhatIfError, forecast, simulation
-from kactors.whatif.dump import Dump
 from tests.whatif.dumps import budget, node, pod, write_json, write_yaml
 
 Object = dict[str, Any]

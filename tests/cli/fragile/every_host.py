@@ -4,7 +4,6 @@ from pathlib import Path
 
 import attrs
 
-from kactors.corpus.planted_bugs import Planted
 from kactors.scenario import (
     Always,
     At,
@@ -17,6 +16,7 @@ from kactors.scenario import (
     Topology,
     View,
 )
+from kactors.scenario.corpus.planted_bugs import Planted
 from kactors.testing.mutants import Edit, edited
 
 

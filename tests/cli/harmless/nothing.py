@@ -3,8 +3,8 @@
 from contextlib import nullcontext
 from pathlib import Path
 
-from kactors.corpus.planted_bugs import Planted
 from kactors.scenario import FaultPlan, Scenario, Topology
+from kactors.scenario.corpus.planted_bugs import Planted
 
 SCENARIO = Scenario(
     name="nothing",

@@ -1,0 +1,265 @@
+"""``kactors bench scheduler --trace`` and ``--generate``: policies compared on a workload."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
+from math import isfinite
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import attrs
+
+from kactors.bench.command.external import external_schedulers
+from kactors.bench.command.options import GENERATED_NODES, GENERATED_PODS, NODE_SIZE, BenchOptions
+from kactors.bench.errors import BenchError
+from kactors.safe_output import write_json, write_text
+
+if TYPE_CHECKING:
+    from kactors.api.objects import Object
+    from kactors.bench.traces.comparing import Comparison, Contender
+    from kactors.bench.traces.events import Trace
+    from kactors.bench.traces.inflation import Inflation
+    from kactors.bench.traces.policies import Policy
+
+
+def compare_on_trace(options: BenchOptions) -> bool:
+    """Replay a trace with each policy, and show the results; return whether all is well.
+
+    Raises:
+        BenchError: the trace, a policy or the baseline is invalid.
+    """
+    from kactors.bench.command.trace_figures import PodTable, as_text
+    from kactors.bench.traces.comparing import Comparison, earlier_rounds, read_baseline
+    from kactors.bench.traces.gpu_sharing import share_gpus
+    from kactors.bench.traces.policies import Policy, parts_without_effect, read_policies
+
+    has_ours = options.policies or options.plugins or not options.schedulers
+    policies = read_policies(options.policies, options.settings(), options.ties) if has_ours else []
+    contenders = _with_executables(policies, options)
+    rounds = options.rounds
+    until_ns, inflation = _until_ns(options.until), _inflation(options.inflate)
+    with _open_trace(options) as whole:
+        trace = attrs.evolve(share_gpus(whole) if options.share_gpus else whole, until_ns=until_ns)
+        pods = PodTable(trace.resources)
+        on_pod = None if options.pods_csv_file is None else pods.add
+        comparison = Comparison(trace, options.seed, inflation=inflation, on_pod=on_pod)
+        trace, warnings = comparison.trace, list(_options_without_effect(whole, options))
+        if options.baseline is not None:
+            comparison.baseline = read_baseline(options.baseline, comparison, warnings.append)
+        for contender in contenders:
+            if isinstance(contender, Policy):  # a mistake should not wait for the other replays
+                notes = parts_without_effect(contender, trace, comparison.overview())
+                warnings += [f"policy {contender.name}: {note}" for note in notes]
+            before = earlier_rounds(comparison.baseline, contender.name)
+            options.require_rounds(contender.name, len(before))
+        for note in dict.fromkeys((*trace.notes, *warnings)):
+            options.display.say(f"warning: {note}")
+        for line in str(comparison.overview()).splitlines():
+            options.display.say(line)
+        if inflation:
+            options.display.say(
+                f"Inflated to {inflation}, the first round has {trace.pods:,} pods."
+            )
+        try:
+            total = trace.pods * len(contenders) * rounds
+            with options.display.counting("replaying pods", total) as reach:
+                comparison.run(
+                    contenders,
+                    rounds,
+                    lambda name, count: reach(count, name.replace("[", "(")),
+                    lambda: None if options.takes_stdout else _write_files(comparison, options),
+                )
+        except KeyboardInterrupt:
+            options.display.say_interrupted()
+    _write_files(comparison, options)
+    kept = len(comparison.outcomes[0].results) if comparison.outcomes else 0
+    write_text(pods.text_before(options.seed + kept), options.pods_csv_file)
+    if not options.takes_stdout:
+        options.display.show(as_text(comparison))
+    failures = list(comparison.problems())
+    if options.fail_on_regression:
+        failures += [
+            f"regression: {outcome.name}: {change}"
+            for outcome in comparison.outcomes
+            for change in comparison.changes(outcome)
+            if change.regressed(options.tolerated_share)
+        ]
+    for line in (*(f"warning: {warning}" for warning in comparison.warnings()), *failures):
+        options.display.say(line)
+    return comparison.complete and not failures
+
+
+def _options_without_effect(trace: Trace, options: BenchOptions) -> Iterator[str]:
+    from kactors.bench.traces.events import ROUNDED_UP
+
+    if options.pods is not None and options.pods > trace.pods:
+        yield f"--pods has no effect, because the trace has only {trace.pods:,}"
+    if options.speedup is not None and not any(event.at_ns for event in trace.events()):
+        yield "--speedup has no effect, because all pods arrive at once"
+    if options.share_gpus and not any(ROUNDED_UP in note for note in trace.notes):
+        yield "--share-gpus shares nothing, because no pod requests a fraction of one GPU"
+
+
+def _with_executables(policies: Sequence[Policy], options: BenchOptions) -> list[Contender]:
+    """Return the policies, followed by the executables of --scheduler."""
+    if not options.schedulers:
+        return list(policies)
+    from kactors.bench.traces.external_replay import ExternalContender
+
+    schedulers = external_schedulers(options)
+    for scheduler in schedulers if policies and options.kubernetes is None else ():
+        if scheduler.minor is not None and scheduler.minor < options.minor:
+            options.display.say(
+                f"warning: {scheduler.name} is of Kubernetes 1.{scheduler.minor}, and the policies "
+                f"are of 1.{options.minor}: to compare like with like, add --kubernetes "
+                f"1.{scheduler.minor}"
+            )
+    # An executable tries all waiting pods after each change, so the policies do the same.
+    contenders: list[Contender] = [
+        attrs.evolve(policy, backlog=False, scheduler_name=options.scheduler_name)
+        for policy in policies
+    ]
+    contenders += [ExternalContender(other, options.minor) for other in schedulers]
+    names = [contender.name for contender in contenders]
+    if twice := next((name for name in names if names.count(name) > 1), None):
+        raise BenchError(
+            f"two schedulers are called {twice!r}: name one, as in --scheduler 'other=COMMAND'"
+        )
+    return contenders
+
+
+def _write_files(comparison: Comparison, options: BenchOptions) -> None:
+    """Write the results so far, replacing earlier ones."""
+    from kactors.bench.command.trace_figures import as_csv
+    from kactors.bench.command.trace_report import draw_trace_report
+
+    if options.report is not None:
+        write_text(draw_trace_report(comparison), options.report)
+    if options.json_file is not None:
+        write_json(comparison.as_json(), options.json_file)
+    if options.csv_file is not None:
+        write_text(as_csv(comparison), options.csv_file)
+
+
+@contextmanager
+def _open_trace(options: BenchOptions) -> Iterator[Trace]:
+    from kactors.bench.traces.loading import load_trace
+
+    if options.generate is not None:
+        yield _generated_trace(options, options.generate)
+        return
+    if not isfinite(options.speedup or 1.0):
+        raise BenchError("--speedup must be a finite number")
+    with ExitStack() as stack:
+        with options.display.counting("reading pods") as reach:
+            trace = stack.enter_context(
+                load_trace(
+                    options.traces,
+                    nodes=_nodes(options, options.nodes),
+                    priorities=_priorities(options.priorities),
+                    pods=options.pods,
+                    speedup=options.speedup or 1.0,
+                    progress=reach,
+                    trace_format=options.trace_format,
+                    columns=options.columns,
+                )
+            )
+        yield trace
+
+
+def _generated_trace(options: BenchOptions, description: str) -> Trace:
+    """Return a generated workload, on the nodes of the files and options."""
+    from kactors.bench.traces.events import NodeChange, Notes, initial_nodes
+    from kactors.bench.traces.generator import generate
+    from kactors.bench.traces.loading import read_events
+
+    if options.speedup is not None or options.priorities:
+        raise BenchError("--speedup and --priority are for files: set rate= and priority=")
+    default = None if options.traces or options.cluster else GENERATED_NODES
+    changes = initial_nodes(_nodes(options, options.nodes or default))
+    texts: list[str] = []
+    for file in options.traces:
+        notes = Notes(str(file))
+        for event in read_events(file, notes, {}):
+            if not isinstance(event, NodeChange):
+                raise BenchError(f"{file} has pods: with --generate, --trace gives only nodes")
+            changes.append(event)
+        texts += notes
+    changes.sort(key=lambda change: change.at_ns)
+    trace = generate(
+        description,
+        options.pods or GENERATED_PODS,
+        changes,
+        options.seed,
+        shares=options.share_gpus,
+    )
+    return attrs.evolve(trace, notes=(*texts, *trace.notes))
+
+
+def _nodes(options: BenchOptions, count: int | None) -> list[Object]:
+    """Return the nodes of --cluster, and those of --nodes."""
+    from kactors.bench.traces import cells
+    from kactors.bench.traces.events import make_node
+
+    if count is None and options.node_size is not None:
+        raise BenchError("--node-size needs --nodes")
+    capacity = []
+    try:
+        for key, text in cells.pairs(options.node_size or NODE_SIZE).items():
+            name = cells.resource_name(key)
+            if name is None:
+                raise BenchError(f"--node-size: {key!r} is not a resource: write {NODE_SIZE}")
+            capacity.append((name, cells.whole_amount(text, name)))
+    except ValueError as problem:
+        raise BenchError(f"--node-size: {problem}") from None
+    nodes = [make_node(f"node-{number}", tuple(capacity)) for number in range(count or 0)]
+    return nodes if options.cluster is None else [*_dumped_nodes(options.cluster, options), *nodes]
+
+
+def _dumped_nodes(file: Path, options: BenchOptions) -> list[Object]:
+    from kactors.api.dumps.dump import read_dump
+    from kactors.api.dumps.errors import BadDump
+    from kactors.bench.traces.objects import replayed_node
+
+    try:
+        dump = read_dump(file)
+    except BadDump as problem:
+        raise BenchError(str(problem)) from None
+    if dump.of("Pod"):
+        options.display.say(
+            f"warning: {file}: only the nodes are used; the replay starts without pods"
+        )
+    return [replayed_node(node) for node in dump.nodes]
+
+
+def _until_ns(text: str | None) -> int | None:
+    from kactors.bench.traces import cells
+
+    try:
+        return None if text is None else max(cells.duration(text), 1)
+    except ValueError as problem:
+        raise BenchError(f"--until: {problem}") from None
+
+
+def _inflation(text: str | None) -> Inflation | None:
+    from kactors.bench.traces.inflation import Inflation
+
+    if text is None:
+        return None
+    # The percent sign is required, because 1.3 could mean 130 %.
+    parts = re.fullmatch(r"\s*(\S+?)\s*=\s*([0-9]{1,6}(\.[0-9]+)?)\s*%\s*", text)
+    if parts is None:
+        raise BenchError(f"--inflate: write a resource and a percentage, as in gpu=130%: {text!r}")
+    return Inflation(parts[1], float(parts[2]))
+
+
+def _priorities(texts: tuple[str, ...]) -> Mapping[str, int]:
+    from kactors.bench.traces import cells
+
+    try:
+        named = cells.pairs(",".join(texts))
+        return {name: cells.priority(text) for name, text in named.items()}
+    except ValueError as problem:
+        raise BenchError(f"--priority: {problem}") from None

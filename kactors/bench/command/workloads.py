@@ -1,0 +1,342 @@
+"""``kactors bench scheduler`` without a trace: pods per second, as scheduler_perf measures them."""
+
+from __future__ import annotations
+
+import textwrap
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+import attrs
+
+from kactors.bench.command.external import live_targets
+from kactors.bench.command.options import NODES, PODS, UPSTREAM_FILTER, BenchOptions
+from kactors.bench.errors import BenchError
+from kactors.safe_output import write_json, write_text
+
+if TYPE_CHECKING:
+    from rich.table import Table
+
+    from kactors.bench.config import Workload, WorkloadEntry
+    from kactors.bench.rounds import Earlier, Rounds
+    from kactors.bench.settings import Settings
+
+#: Pipes and logs have 80 columns, in which a table has room for this many executables.
+_WIDTH: Final = 80
+_COLUMNS: Final = 3
+
+
+@attrs.define
+class _BenchResults:
+    """The results so far.
+
+    Attributes:
+        results: the results of each started workload, for each executable.
+        problems: descriptions of invalid results.
+        complete: whether all workloads were completed.
+    """
+
+    results: list[Rounds] = attrs.field(factory=list)
+    problems: list[str] = attrs.field(factory=list)
+    complete: bool = True
+
+
+def measure_workloads(options: BenchOptions) -> bool:
+    """Run the chosen workloads, and show the results; return whether all is well.
+
+    Raises:
+        BenchError: the options or their files are invalid.
+    """
+    from kactors.bench.command.report import draw_report
+    from kactors.bench.command.workload_figures import by_workload
+    from kactors.bench.data_items import as_data_items
+    from kactors.bench.record import CPU_PER_POD, LIVE
+    from kactors.bench.rounds import Rounds, read_earlier
+    from kactors.bench.settings import Settings
+
+    chosen = _chosen_workloads(options)
+    if options.listed:
+        return True
+    settings = Settings() if options.meter == LIVE else options.settings()
+    setup = _setup(chosen, options)
+    earlier = {} if options.baseline is None else read_earlier(options.baseline, setup)
+    if earlier and options.profile:
+        options.display.say("warning: --profile slows down the run, which the comparison includes")
+    if options.meter == LIVE:
+        all_settings = [
+            [Settings(target=target) for target in targets]
+            for targets in live_targets(options, chosen)
+        ]
+    else:
+        all_settings = [[settings]] * len(chosen)
+        _name_gates(chosen, options)
+    for workload, contenders in zip(chosen, all_settings, strict=True):
+        for result in (
+            Rounds(workload, scheduler=_scheduler_of(settings)) for settings in contenders
+        ):
+            options.require_rounds(result.title, len(result.before(earlier, options.meter)))
+            if earlier and result.scheduler and not result.before(earlier, CPU_PER_POD):
+                options.display.say(
+                    f"warning: the baseline lacks the own CPU time of {result.title}, so only the "
+                    "rate is compared, which mostly measures the control plane: record it again"
+                )
+
+    def keep(session: _BenchResults) -> None:
+        """Write the results so far, replacing earlier files."""
+        if options.report is not None:
+            write_text(draw_report(session.results, earlier, session.problems), options.report)
+        if options.json_file is not None:
+            groups = by_workload(session.results)
+            items = (
+                item for group in groups for rounds in group for item in rounds.items(group[0])
+            )
+            write_json({**as_data_items(items), "setup": setup}, options.json_file)
+
+    session = _run(chosen, all_settings, options, keep=None if options.takes_stdout else keep)
+    keep(session)
+    if not options.takes_stdout:
+        _show(session.results, earlier, options)
+    failures = list(session.problems)
+    if options.fail_on_regression and session.complete:
+        failures += _regressions(session.results, earlier, options.tolerated_share)
+    for failure in failures:
+        options.display.say(failure)
+    return session.complete and not failures
+
+
+def _chosen_workloads(options: BenchOptions) -> list[Workload]:
+    """Return the workloads that the options select; with --list, print them instead."""
+    nodes, pods, case, cluster = options.nodes, options.pods, options.case, options.cluster
+    if options.config is None:
+        if options.workload is not None or options.label_filter is not None or options.listed:
+            raise BenchError("--workload, --label-filter and --list need --config FILE")
+        workload = _workload(cluster, case or "basic", nodes, pods or PODS)
+        # The built-in thresholds are for an API server on upstream's CI machines.
+        keeps_threshold = options.meter == "end-to-end"
+        return [workload if keeps_threshold else attrs.evolve(workload, threshold=None)]
+    if (nodes, pods, case, cluster) != (None, None, None, None):
+        raise BenchError("--config cannot be combined with --nodes, --pods, --case or --cluster")
+    entries = _choose(options.config, options.workload, options.label_filter, every=options.listed)
+    if options.listed:
+        options.display.show(_listing(entries))
+        return []
+    return [listing.read() for listing in entries]
+
+
+def _setup(chosen: Sequence[Workload], options: BenchOptions) -> dict[str, object]:
+    """Return what a baseline must have in common with this run, beyond the names of workloads."""
+    from kactors.bench.operations import CreateNodes, CreateObjects, CreatePods
+
+    setup: dict[str, object] = {"--masters": options.masters}
+    for workload in chosen:
+        steps = workload.operations
+        setup[workload.title] = {
+            "nodes": sum(step.count for step in steps if isinstance(step, CreateNodes)),
+            "pods": sum(step.count for step in steps if isinstance(step, CreatePods)),
+            "objects": sum(len(step.objects) for step in steps if isinstance(step, CreateObjects)),
+        }
+    return setup
+
+
+def _regressions(results: Sequence[Rounds], earlier: Earlier, tolerance: float) -> Iterator[str]:
+    """Yield the workloads that are significantly slower than before, or cannot be compared."""
+    for result in results:
+        comparison = result.compared(earlier)
+        if comparison is None:
+            yield f"{result.title}: there is no throughput to compare with the baseline"
+        elif comparison.differs and comparison.ratio < 1 - tolerance:
+            yield f"regression: {result.title}: {comparison.verdict}"
+        if (change := result.cost_compared(earlier)) is not None and change.regressed(tolerance):
+            yield f"regression: {result.title}: {change}"
+
+
+def _workload(dump: Path | None, case: str, nodes: int | None, pods: int) -> Workload:
+    """Return a workload with these numbers of nodes and pods, or one for a dumped cluster.
+
+    Raises:
+        BenchError: the file is not a dump, the cluster has no free capacity, or both the dump and
+            the number of nodes are given.
+    """
+    from kactors.api.objects import field
+    from kactors.bench.cases import workload_of, workload_on
+
+    if dump is None:
+        return workload_of(case, nodes or NODES, pods)
+    if nodes is not None:
+        raise BenchError("--cluster cannot be combined with --nodes")
+    from kactors.api.dumps.dump import read_dump
+    from kactors.api.dumps.errors import BadDump
+
+    try:
+        by_kind = read_dump(dump).objects
+    except BadDump as problem:
+        raise BenchError(str(problem)) from problem
+    objects = [
+        obj
+        for kind in sorted(by_kind, key=lambda kind: kind == "Pod")
+        for obj in by_kind[kind]
+        if field(obj, "status", "phase") not in {"Succeeded", "Failed"}
+    ]
+    return workload_on(case, objects, pods, dump_name=dump.stem)
+
+
+def _choose(
+    config: Path, name: str | None, labels: str | None, *, every: bool
+) -> list[WorkloadEntry]:
+    """Return the selected workloads of a file.
+
+    Raises:
+        BenchError: the file is invalid, or does not exist.
+    """
+    from kactors.bench.config import LabelFilter, read_entries
+    from kactors.bench.errors import NoWorkload
+
+    known = read_entries(config)
+    default = "" if name is not None or every else UPSTREAM_FILTER
+    matches = LabelFilter.parse(default if labels is None else labels)
+    chosen = [
+        workload
+        for workload in known
+        if matches(workload.labels) and name in {None, workload.case, workload.title}
+    ]
+    if not chosen:
+        titles = ", ".join(workload.title for workload in known)
+        raise NoWorkload(
+            f"{config}: no workload matches: choose one of these with --workload or "
+            f"--label-filter: {titles}"
+        )
+    return chosen
+
+
+def _listing(entries: Sequence[WorkloadEntry]) -> str:
+    """Return a line for each workload; a table would break names, which users copy."""
+    lines = []
+    for workload in entries:
+        facts = [f"labels: {', '.join(workload.labels)}"] if workload.labels else []
+        facts += [f"threshold: {workload.threshold:,g}"] if workload.threshold else []
+        lines.append(workload.title + (f"  ({'; '.join(facts)})" if facts else ""))
+    return "\n".join(lines)
+
+
+def _name_gates(chosen: Sequence[Workload], options: BenchOptions) -> None:
+    """Warn of feature gates in the workloads that have no effect."""
+    from kactors.bench.gates import without_effect
+
+    gates = dict.fromkeys(gate for workload in chosen for gate in without_effect(workload.gates))
+    if gates:
+        options.display.say(f"warning: these feature gates have no effect: {', '.join(gates)}")
+
+
+def _run(
+    chosen: Sequence[Workload],
+    all_settings: Sequence[Sequence[Settings]],
+    options: BenchOptions,
+    *,
+    keep: Callable[[_BenchResults], None] | None,
+) -> _BenchResults:
+    """Run all workloads until an interrupt; ``keep`` is called after each."""
+    from kactors.bench.record import Record
+    from kactors.bench.rounds import Rounds
+    from kactors.bench.run import run_workload
+
+    session, rounds = _BenchResults(), options.rounds
+    try:
+        for workload, contenders in zip(chosen, all_settings, strict=True):
+            results = [
+                Rounds(workload, scheduler=_scheduler_of(settings)) for settings in contenders
+            ]
+            label, turns = f"scheduling pods of {workload.title}", _turns(len(results), rounds)
+            with options.display.counting(label, workload.pods * len(turns)) as reach:
+                for done, index in enumerate(turns):
+                    result, record = results[index], Record(workload, options.meter)
+                    if not result.records:
+                        session.results.append(result)
+                    result.records.append(record)
+                    problems = run_workload(
+                        record,
+                        partial(_update_progress, reach, done * workload.pods),
+                        seed=options.seed,
+                        masters=options.masters,
+                        settings=contenders[index],
+                    )
+                    session.problems += [f"{result.title}: {problem}" for problem in problems]
+            for result in results:
+                warnings = (warning for record in result.records for warning in record.warnings)
+                for warning in dict.fromkeys(warnings):
+                    options.display.say(f"warning: {result.title}: {warning}")
+            if keep is not None:
+                keep(session)
+    except KeyboardInterrupt:
+        session.complete = False
+        options.display.say_interrupted()
+    return session
+
+
+def _scheduler_of(settings: Settings) -> str:
+    """Return the name of the executable that is measured; empty if there is none."""
+    return settings.target.scheduler.name if settings.target and settings.target.scheduler else ""
+
+
+def _turns(contenders: int, rounds: int) -> list[int]:
+    """Return the order of the runs.
+
+    Every second round is reversed, so that neither going first nor a machine that gets slower
+    favours anyone.
+
+    Example:
+        >>> _turns(2, 4)
+        [0, 1, 1, 0, 0, 1, 1, 0]
+    """
+    order = range(contenders)
+    return [index for number in range(rounds) for index in order[:: -1 if number % 2 else 1]]
+
+
+def _update_progress(reach: Callable[[int], None], before: int, count: int) -> None:
+    """Update the progress with the scheduled pods of this round."""
+    reach(before + count)
+
+
+def _show(results: Sequence[Rounds], earlier: Earlier, options: BenchOptions) -> None:
+    """Print the figures of each workload below its name, and then what they mean."""
+    from kactors.bench.command import workload_figures as figures
+
+    show = options.display.show
+    for group in figures.by_workload(results):
+        if not any(result.measured for result in group):
+            show(f"{group[0].workload.title}: nothing was measured\n")
+            continue
+        show(_wrapped(figures.title(group)))
+        for start in range(0, len(group), _COLUMNS):
+            part = group[start : start + _COLUMNS]
+            show(_table(["", *(result.scheduler for result in part)], figures.rows(part)))
+        if (times := group[0].typical.profile) is not None:
+            rows = [
+                [f"{point}: {plugin}", f"{calls:,}", figures.duration([seconds])]
+                for point, plugin, calls, seconds in times.rows()
+            ]
+            show(_table(["time in plugins", "calls", "time"], rows))
+        if findings := list(figures.findings(group, earlier)):
+            show("\n".join(map(_wrapped, findings)) + "\n")
+    for text in figures.explanations(results):
+        show(_wrapped(text))
+
+
+def _wrapped(text: str) -> str:
+    indent = "    " if text.startswith(" ") else ""
+    return textwrap.fill(
+        text, _WIDTH, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False
+    )
+
+
+def _table(headings: Sequence[str], rows: Sequence[Sequence[str]]) -> Table:
+    """Return a table with labels in its first column, and numbers in the others."""
+    from rich.box import SIMPLE_HEAD
+    from rich.table import Table
+
+    table = Table(box=SIMPLE_HEAD, padding=(0, 1, 0, 0), show_header=any(headings))
+    for column, name in enumerate(headings):
+        table.add_column(name, justify="right" if column else "left", overflow="fold")
+    for cells in rows:
+        table.add_row(*cells)
+    return table

@@ -1,0 +1,118 @@
+"""An etcd cluster as a subject of `kactors.search`."""
+
+from collections.abc import Callable, Iterable, Iterator
+
+import attrs
+
+from kactors import search
+from kactors.faults.injector import Counts
+from kactors.search import Hunt as AnyHunt
+from kactors.search import Subject, explore, items_of, milder, plainer
+from kactors.testing.etcd.run import EtcdOutcome, run
+from kactors.testing.etcd.schedule import Schedule
+from kactors.testing.etcd.storm import storm
+from kactors.testing.raft.dice import Dice
+
+_KEY = 0xE7CD
+
+
+@attrs.define
+class Hunt(AnyHunt[EtcdOutcome]):
+    """The result of a hunt.
+
+    Attributes:
+        virtual_s, answered, revisions, responses, leases, deaths: sums over all runs.
+        counts: the results of all faults by kind.
+    """
+
+    virtual_s: float = 0.0
+    answered: int = 0
+    revisions: int = 0
+    responses: int = 0
+    leases: int = 0
+    deaths: int = 0
+    counts: dict[str, Counts] = attrs.field(factory=dict)
+
+
+def nth_schedule(seed: int, number: int) -> Schedule:
+    """Return schedule ``number`` of the hunt with ``seed``."""
+    return storm(Dice(seed, _KEY, number))
+
+
+class StoreSubject(Subject[Schedule, EtcdOutcome]):
+    """A cluster of members and clients.
+
+    Args:
+        schedule_of: returns the schedules.
+    """
+
+    limit_s = 60.0
+    parts = (items_of("plan"), items_of("workers"))
+
+    def __init__(
+        self,
+        schedule_of: Callable[[int, int], Schedule] = nth_schedule,
+        run_one: Callable[[Schedule], EtcdOutcome] = run,
+    ) -> None:
+        self._schedule_of = schedule_of
+        self._run_one = run_one
+        self.simpler = (plainer("knobs"), _shorter_schedules, _with_simpler_workers)
+
+    def draw(self, seed: int, number: int) -> Schedule:
+        """Return schedule ``number`` of the series ``seed``."""
+        return self._schedule_of(seed, number)
+
+    def run(self, schedule: Schedule) -> EtcdOutcome:
+        """Run a schedule."""
+        return self._run_one(schedule)
+
+    def signature(self, outcome: EtcdOutcome) -> tuple[str, str] | None:
+        """Return the violated property with its kind."""
+        return None if outcome.violation is None else outcome.violation.signature
+
+    def has_failure(self, outcome: EtcdOutcome, saved: str) -> bool:
+        """Also accept the signatures of earlier releases, which had less of the detail."""
+        promise, detail = self.signature(outcome) or ("", "")
+        return saved in {str((promise, part)) for part in (detail, detail.partition(":")[0], "")}
+
+
+def hunt(
+    seed: int, numbers: Iterable[int], *, schedule_of: Callable[[int, int], Schedule] = nth_schedule
+) -> Hunt:
+    """Run schedules until one violates a property.
+
+    Args:
+        seed: the seed of the series of schedules.
+        numbers: the numbers of the schedules, for instance ``range(1000)``.
+        schedule_of: returns the schedules.
+    """
+    return explore(StoreSubject(schedule_of), seed, numbers, Hunt())
+
+
+def shrink(
+    outcome: EtcdOutcome, *, runs_max: int = 300, run_one: Callable[[Schedule], EtcdOutcome] = run
+) -> EtcdOutcome:
+    """Return the outcome of a smaller schedule that violates the same property.
+
+    Args:
+        outcome: the outcome of the failing run.
+        runs_max: the maximum number of schedules to try.
+    """
+    return search.shrink(StoreSubject(run_one=run_one), outcome, runs=runs_max)[1]
+
+
+# How schedules become smaller -------------------------------------------------------------------
+
+
+def _shorter_schedules(schedule: Schedule) -> Iterator[Schedule]:
+    if schedule.chaos_ms > 1000:
+        yield attrs.evolve(schedule, chaos_ms=max(1000, schedule.chaos_ms * 3 // 4))
+    yield from milder("plan")(schedule)
+
+
+def _with_simpler_workers(schedule: Schedule) -> Iterator[Schedule]:
+    for index, worker in enumerate(schedule.workers):
+        for changed in (attrs.evolve(worker, pick=0), attrs.evolve(worker, home=0)):
+            if changed != worker:
+                workers = (*schedule.workers[:index], changed, *schedule.workers[index + 1 :])
+                yield attrs.evolve(schedule, workers=workers)

@@ -1,0 +1,124 @@
+"""Drawn fault plans can be injected, end in time, and shrink to the fault that matters."""
+
+import random  # noqa: TID251 - the seed of a search
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+from hypothesis import Phase, find, given, seed, settings
+from hypothesis.errors import InvalidArgument
+
+from kactors.faults import At, Bounce, Crash, FaultPlan, For, Isolate, Partition, from_json, to_json
+from kactors.testing.actors import (
+    KINDS,
+    WorldMachine,
+    fault_plans,
+    faults,
+    seeds,
+    simulation_settings,
+)
+from tests.actors.cast import Answer, Ask, ask, later, serve, small_world
+
+# The hosts of these tests are mostly idle.
+pytestmark = pytest.mark.filterwarnings("ignore::kactors.faults.UntestedWarning")
+
+HOSTS = ("b", "c", "d")
+
+
+def smallest(condition: Callable[[FaultPlan], bool], seed: int) -> FaultPlan:
+    search = settings(database=None, max_examples=1000, phases=(Phase.generate, Phase.shrink))
+    return find(fault_plans(HOSTS), condition, settings=search, random=random.Random(seed))
+
+
+@given(fault_plans(HOSTS, kinds=KINDS, seconds=3))
+def test_after_any_plan_the_world_is_whole_again(plan: FaultPlan) -> None:
+    with small_world("a", *HOSTS) as world:
+        serve(world)
+        world.inject(plan)
+        world.run_for(3.001)
+
+        assert all(host.machine.up and not host.machine.paused for host in world.hosts.values())
+        assert world.network.rules.owners() == ()
+        assert ask(world, Ask(1)) == Answer(1)
+    assert from_json(to_json(plan)) == plan
+
+
+def test_a_plan_shrinks_to_the_one_fault_that_loses_a_memory() -> None:
+    """The server is asked at 4 s, and must remember that at 6 s."""
+
+    def forgets(plan: FaultPlan) -> bool:
+        with small_world("a", *HOSTS) as world:
+            lives = serve(world, at="c/server")
+            world.inject(plan)
+            later(world, 4.05, lambda: lives.last.notes.append(1))
+            world.run_for(6)
+            return not lives.last.notes
+
+    (fault,) = smallest(forgets, 0)
+
+    assert type(fault).__name__ == "Reboot"
+    assert fault.host == "c"
+    assert round(fault.start.seconds + fault.end.seconds, 3) == 4.1
+
+
+@pytest.mark.parametrize("seed", range(2))
+def test_a_plan_shrinks_to_the_two_faults_that_are_needed(seed: int) -> None:
+    def has_both(plan: FaultPlan) -> bool:
+        bounced = any(isinstance(fault, Bounce) for fault in plan)
+        return bounced and any(
+            fault.start.seconds >= 5 for fault in plan if type(fault) is not Bounce
+        )
+
+    assert smallest(has_both, seed) == FaultPlan(
+        (Bounce("b", start=At(0), end=For(0.1)), Isolate("b", start=At(5), end=For(0.1)))
+    )
+
+
+@given(faults(["only"]))
+def test_one_host_is_enough(fault: Any) -> None:
+    FaultPlan((fault,)).check(["only"])
+
+
+@pytest.mark.parametrize(
+    ("hosts", "options", "remedy"),
+    [
+        ([], {}, "at least one host"),
+        ("abc", {}, "give a list"),
+        (["a"], {"kinds": [Partition]}, "needs two hosts"),
+        (["a"], {"kinds": [Crash]}, "no strategy for Crash: choose among Isolate"),
+        (["a"], {"seconds": 0}, "give a positive number"),
+        (["a"], {"min_faults": 3, "max_faults": 2}, "from 0 to max_faults"),
+    ],
+)
+def test_impossible_arguments_are_refused(hosts: Any, options: Any, remedy: str) -> None:
+    with pytest.raises(InvalidArgument, match=remedy):
+        fault_plans(hosts, **options)
+
+
+@pytest.mark.parametrize("number", range(3))
+def test_few_of_the_first_plans_are_empty(number: int) -> None:
+    sizes = []
+
+    @seed(number)
+    @simulation_settings(database=None, max_examples=100)
+    @given(seeds(), fault_plans(HOSTS))
+    def draw(_seed: int, plan: FaultPlan) -> None:
+        sizes.append(len(plan))
+
+    draw()
+
+    assert sizes[:40].count(0) <= 4
+
+
+def test_a_failure_that_needs_no_fault_shrinks_to_the_least_number() -> None:
+    assert smallest(lambda _: True, 0) == FaultPlan()
+    assert len(find(fault_plans(HOSTS, min_faults=9), lambda _: True)) == 9
+
+
+def test_the_settings_for_simulations_leave_out_what_is_slow_and_take_changes() -> None:
+    chosen = simulation_settings(max_examples=7)
+
+    assert (chosen.deadline, chosen.max_examples) == (None, 7)
+    assert Phase.shrink in chosen.phases
+    assert Phase.explain not in chosen.phases
+    assert type("Machine", (WorldMachine,), {}).TestCase.settings.phases == chosen.phases
