@@ -1,5 +1,7 @@
 """Shortcuts change the work of the simulation, and nothing that actors can observe."""
 
+import asyncio
+
 import pytest
 
 from kactors.actors import Actor, Address, World, serves, streams
@@ -138,6 +140,24 @@ def test_a_request_fails_when_its_actor_stops():
     play(story)
 
 
+def test_asyncio_can_cancel_a_request_that_could_take_a_shortcut():
+    class Impatient(Actor):
+        uses_asyncio = True
+
+        @serves
+        async def on_sleep(self, request: Sleep) -> Slept:
+            with pytest.raises(TimeoutError):
+                await asyncio.wait_for(self.request(SERVER, request, timeout=9), 1)
+            return await asyncio.create_task(self.request(SERVER, Sleep(0), timeout=2))
+
+    async def story(client, world):
+        world.hosts["other"].deploy(Impatient, "impatient")
+        return await client.request(Address("other", "impatient"), Sleep(5), timeout=20)
+
+    slept, ended, _ = play(story)
+    assert [slept.left_s, *ended] == pytest.approx([2, 2, 2], abs=0.01)
+
+
 def read_all(request):
     async def story(client, _world):
         async with client.open_stream(SERVER, request) as stream:
@@ -150,6 +170,20 @@ def test_a_stream_loses_and_repeats_nothing_while_its_link_fails_and_heals():
     faults = [Loss("*", "*", 0.4, start=At(at), end=For(0.3)) for at in (0.1, 0.7, 1.3)]
     faults.append(Drop(Messages("test.shortcuts.number"), start=At(2), end=For(0.2)))
     assert play(read_all(Count(3000, 0.001)), *faults)[0] == list(range(3000))
+
+
+def test_an_event_that_is_lost_on_its_way_is_repeated_no_later_than_without_shortcuts():
+    async def last_arrival(client, world):
+        began = world.time
+        async with client.open_stream(SERVER, Count(2, 22)) as stream:
+            return [world.time - began async for _ in stream][-1]
+
+    def delay(*, short):
+        due = play(last_arrival, short=short)[0]
+        drop = Drop(Messages("test.shortcuts.number"), start=At(due - 1e-5), end=For(0.01))
+        return play(last_arrival, drop, short=short)[0] - due
+
+    assert 0.1 < delay(short=True) <= delay(short=False)
 
 
 def test_an_idle_stream_stays_open_without_heartbeats_and_breaks_when_its_link_is_cut():

@@ -1,9 +1,19 @@
 """Batches for other members, and messages that are held for a moment."""
 
 from collections.abc import Sequence
+from itertools import pairwise
+
+from hypothesis import example, given
+from hypothesis import strategies as st
 
 from kactors.raft.messages import AppendEntries, AppendEntriesReply, Entry, Heartbeat, Message
-from kactors.replication.peer_batcher import HOLD_SECONDS, REPEATED_SECONDS, PeerBatcher
+from kactors.replication.peer_batcher import (
+    BATCH_BYTES_MAX,
+    HOLD_SECONDS,
+    REPEATED_SECONDS,
+    PeerBatcher,
+    batches,
+)
 from kactors.runtime import current_time, open_nursery, sim, sleep
 
 NEWS = AppendEntries(3, 7, 2, (), 7)
@@ -164,3 +174,20 @@ def test_a_refusal_is_repeated() -> None:
         assert sent == [(2, [refusal])] * 2
 
     sim.run(main)
+
+
+@given(st.lists(st.sampled_from([0, 0.3, 0.6, 1.5]), min_size=1, max_size=8))
+@example([1.5])
+def test_batches_are_in_order_never_empty_and_too_large_only_with_one_message(shares) -> None:
+    def size(batch):
+        return sum(len(message.entries[0].data) for message in batch)
+
+    payloads = (bytes(int(share * BATCH_BYTES_MAX)) for share in shares)
+    messages = [
+        AppendEntries(3, n, 3, (Entry(n + 1, 3, one),), 0) for n, one in enumerate(payloads)
+    ]
+    split = list(batches(messages))
+
+    assert [message for batch in split for message in batch] == messages
+    assert all(len(batch) == 1 or (batch and size(batch) <= BATCH_BYTES_MAX) for batch in split)
+    assert all(size((*one, other[0])) > BATCH_BYTES_MAX for one, other in pairwise(split))

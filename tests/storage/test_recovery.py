@@ -7,7 +7,7 @@ import pytest
 from kactors.storage.errors import WalCorruptError
 from kactors.storage.medium import SECTOR_BYTES
 from kactors.storage.recovery import FoundLog, read_log
-from kactors.storage.segment import Record
+from kactors.storage.segment import HEADER_BYTES, Record
 from kactors.storage.sim_disk import SimDisk
 from kactors.storage.wal import Wal
 from tests.storage.crash_story import LOG, record_of
@@ -153,6 +153,23 @@ def test_a_file_cut_short_is_reported(closed: bool) -> None:
             assert left == EVERYTHING[: len(left)], where
         else:
             assert isinstance(left, WalCorruptError) or left == EVERYTHING, where
+
+
+def test_only_a_header_that_the_file_cuts_short_may_be_unreadable() -> None:
+    disk = make_log()
+    path = disk.paths()[-1]
+    end = drive(read_log(disk, LOG)).tail.framer.end
+
+    async def end_with(debris: bytes) -> None:
+        async with await disk.open(path) as file:
+            await file.truncate(end)
+            await file.write(end, debris)
+            await file.sync()
+
+    drive(end_with(b"x" * (HEADER_BYTES - 1)))
+    assert read(disk) == EVERYTHING
+    drive(end_with(b"x" * HEADER_BYTES))
+    assert "a frame's header" in str(read(disk))
 
 
 def test_a_missing_segment_is_reported() -> None:
