@@ -1,6 +1,6 @@
 """Hunts bugs in the replicated counter with random faults: ``kactors hunt counter_hunt.py``.
 
-The guide is `replicated_counter.md`.
+The guide is `protocols.md`.
 """
 
 import attrs

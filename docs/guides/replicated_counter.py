@@ -2,7 +2,7 @@
 
 ``python replicated_counter.py --seed 7`` runs it in the simulated world, with partitions, losses
 and power failures; ``python replicated_counter.py --live`` runs the same actors in three processes
-over TLS and kills one. The guide is `replicated_counter.md`.
+over TLS and kills one. The guide is `protocols.md`.
 
 Source: the G-Counter in Shapiro et al., "A comprehensive study of convergent and commutative
 replicated data types", section 3.1.1.

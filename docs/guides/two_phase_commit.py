@@ -2,7 +2,7 @@
 
 ``python two_phase_commit.py --seed 7`` runs it in the simulated world, with faults;
 ``python two_phase_commit.py --live`` runs the same actors in three processes over TLS and
-kills the coordinator's. The guide is `two_phase_commit.md`.
+kills the coordinator's. The guide is `protocols.md`.
 
 Source of the protocol: Gray and Lamport, "Consensus on Transaction Commit", section 2, with
 presumed abort: a transaction that the coordinator does not know was aborted.

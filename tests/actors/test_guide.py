@@ -19,5 +19,5 @@ def test_every_block_of_the_guide_runs() -> None:
     for example in examples:
         example.evaluate()
 
-    assert len(examples) == 11
+    assert len(examples) == 12
     assert sum("assert" in example.parsed for example in examples) >= 7

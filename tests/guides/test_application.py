@@ -24,9 +24,7 @@ SCENARIO = attrs.evolve(SCENARIO, faults=FaultPlan((fault,)), chaos_s=6)
 
 
 def test_the_guide_shows_the_scenario_as_it_is():
-    (block,) = re.findall(
-        r"```python\n(.*?)```", (GUIDES / "application.md").read_text(), re.DOTALL
-    )
+    block = re.search(r"```python\n(.*?)```", (GUIDES / "images.md").read_text(), re.DOTALL)[1]
     assert (SHOP / "shop.py").read_text().endswith(block)
 
 

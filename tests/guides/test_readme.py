@@ -1,24 +1,11 @@
-"""Tests of the README and of the guide that it sends newcomers to."""
+"""The README and the index lead to every page of the manual."""
 
 import re
 
 import pytest
-from sybil import Sybil
-from sybil.parsers.markdown import PythonCodeBlockParser
 
 from kactors.cli.main import COMMANDS
-from tests.guides.programs import GUIDES, ROOT
-
-
-def test_every_block_of_the_first_steps_runs() -> None:
-    """In order, each after those before it; what they claim they assert."""
-    document = Sybil(parsers=[PythonCodeBlockParser()]).parse(GUIDES / "first_steps.md")
-    examples = list(document.examples())
-
-    for example in examples:
-        example.evaluate()
-
-    assert len(examples) == 3
+from tests.guides.programs import ROOT
 
 
 @pytest.mark.parametrize("page", sorted(path.name for path in ROOT.glob("*.md")))
@@ -34,6 +21,14 @@ def test_every_page_of_the_manual_is_in_the_readme() -> None:
     pages = [*(ROOT / "docs").glob("*.md"), *(ROOT / "docs" / "guides").glob("*.md")]
     names = [page.relative_to(ROOT).as_posix() for page in pages if page.name != "index.md"]
     assert [name for name in sorted(names) if f"]({name}" not in text] == []
+
+
+def test_every_page_of_the_manual_is_in_the_index_once() -> None:
+    docs = ROOT / "docs"
+    text = (docs / "index.md").read_text(encoding="utf-8")
+    pages = [*docs.glob("*.md"), *docs.glob("guides/*.md"), docs / "adr" / "README.md"]
+    names = [page.relative_to(docs).as_posix() for page in pages if page.name != "index.md"]
+    assert sorted(re.findall(r"(?m)^- \[.+?\]\((\S+\.md)\)", text)) == sorted(names)
 
 
 @pytest.mark.parametrize("page", ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md"])

@@ -14,4 +14,4 @@ def test_every_block_of_the_guide_runs() -> None:
     for example in examples:
         example.evaluate()
 
-    assert len(examples) == 6
+    assert len(examples) == 7

@@ -3,6 +3,7 @@
 import json
 import re
 import shlex
+import shutil
 import sys
 from pathlib import Path
 
@@ -11,10 +12,11 @@ from sybil import Sybil
 from sybil.parsers.markdown import PythonCodeBlockParser
 
 from tests.cli.test_bench import run
+from tests.guides.programs import GUIDES, ROOT
 
 pytestmark = pytest.mark.usefixtures("young_garbage_only")
 
-GUIDE = Path(__file__).parents[2] / "docs" / "guides" / "scheduler_traces.md"
+GUIDE = GUIDES / "scheduler_traces.md"
 
 
 @pytest.fixture(autouse=True)
@@ -26,7 +28,7 @@ def _in_folder_with_trace(tmp_path, monkeypatch):
 
 
 def test_the_plugin_of_the_guide_runs():
-    plugin, _, comparison = Sybil(parsers=[PythonCodeBlockParser()]).parse(GUIDE).examples()
+    plugin, _, comparison, _ = Sybil(parsers=[PythonCodeBlockParser()]).parse(GUIDE).examples()
 
     plugin.evaluate()
     comparison.evaluate()
@@ -36,7 +38,7 @@ def test_the_plugin_of_the_guide_runs():
 
 
 def test_the_guides_shortest_job_first_runs_the_short_job_first():
-    _, code, _ = Sybil(parsers=[PythonCodeBlockParser()]).parse(GUIDE).examples()
+    _, code, *_ = Sybil(parsers=[PythonCodeBlockParser()]).parse(GUIDE).examples()
     Path("shortest_plugin.py").write_text(code.parsed)
     Path("jobs.csv").write_text("arrival,duration,gpu\n0,10,8\n1,100,8\n2,1,8\n")
     policies = ("--policy=default", "--policy=shortest_plugin:ShortestFirst")
@@ -49,7 +51,32 @@ def test_the_guides_shortest_job_first_runs_the_short_job_first():
 def test_the_commands_of_the_guide_run():
     commands = re.findall(r"^\$ kactors bench scheduler (.*)", GUIDE.read_text(), re.MULTILINE)
 
-    results = [run(*shlex.split(command)) for command in commands if "pods.json" not in command]
+    results = [run(*shlex.split(command)) for command in commands if "openb" not in command]
 
     assert [result.exit_code for result in results] == [0] * 4
     assert "max 1.83 h 0 s" in " ".join(results[0].stdout.split())
+
+
+def test_the_plugin_for_shared_gpus_runs():
+    *_, example = Sybil(parsers=[PythonCodeBlockParser()]).parse(GUIDE).examples()
+
+    example.evaluate()
+
+    assert "assert" in example.parsed
+
+
+def test_random_placement_allocates_least_with_the_command_of_the_guide():
+    shutil.copytree(ROOT / "examples" / "gpu_sharing", ".", dirs_exist_ok=True)
+    (command,) = re.findall(
+        r"\$ kactors bench scheduler (--trace openb.*?)```", GUIDE.read_text(), re.DOTALL
+    )
+    Path("openb_pod_list_default.csv").write_text("cpu,gpu,count\n2,0.3,3\n4,0.6,1\n8,2,2\n")
+    Path("openb_node_list_gpu_node.csv").write_text("node,cpu,gpu,count\nn,32,4,4\n")
+
+    result = run(*shlex.split(command.replace("\\\n", "")), "--json=-")
+
+    random, best_fit, fgd = (
+        policy["summary"]["final_utilization.kactors.dev/gpu-milli"]["mean"]
+        for policy in json.loads(result.stdout)["policies"]
+    )
+    assert random < min(best_fit, fgd)

@@ -1,25 +1,16 @@
-"""The guide to one application in three clusters: its simulated part runs."""
+"""The example of autoscaling in the guide to live clusters: its simulated part runs."""
 
+import runpy
 from pathlib import Path
-
-import pytest
-from sybil import Sybil
-from sybil.parsers.markdown import PythonCodeBlockParser
 
 from kactors.cluster.live.containers.images import ImageTable
 from kactors.cluster.live.kubectl.manifests import read_manifests
-from tests.guides.programs import GUIDES, ROOT
+from tests.guides.programs import GUIDES
 
 
-def test_an_application_grows_with_its_load_and_outlives_a_zone(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    """From 3 pods to 30 on machines that the cloud adds."""
-    monkeypatch.chdir(ROOT)
-    parsed = Sybil(parsers=[PythonCodeBlockParser()]).parse(GUIDES / "three_clusters.md")
-    (example,) = parsed.examples()
-
-    example.evaluate()
+def test_an_application_grows_with_its_load_and_outlives_a_zone() -> None:
+    """The program asserts that it gets from 3 pods to 30, on machines that the cloud adds."""
+    runpy.run_path(str(GUIDES / "three_clusters" / "simulated.py"))
 
 
 def test_the_image_of_the_manifests_is_declared() -> None:

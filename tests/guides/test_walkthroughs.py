@@ -29,12 +29,12 @@ def assert_prints_what_is_shown(block):
     assert re.search(".*".join(map(re.escape, re.split(r"\.\.\.\n?", shown))), printed, re.DOTALL)
 
 
-def test_the_first_scenario_fails_is_replayed_and_passes_with_two_replicas():
-    (scenario,) = blocks("first_steps.md", "yaml")
-    run, replay, fixed, *_ = blocks("first_steps.md", "console")
+def test_the_first_scenario_fails_is_explained_and_passes_with_two_replicas():
+    scenario, _ = blocks("first_steps.md", "yaml")
+    run, replay, why, _, fixed = blocks("first_steps.md", "console")
     Path("node-down.yaml").write_text(scenario)
-    assert_prints_what_is_shown(run)
-    assert_prints_what_is_shown(replay)
+    for command in (run, replay, why):
+        assert_prints_what_is_shown(command)
     Path("node-down.yaml").write_text(scenario.replace("replicas: 1", "replicas: 2"))
     assert_prints_what_is_shown(fixed)
 
@@ -43,25 +43,15 @@ def test_the_scenario_of_the_readme_fails_as_shown():
     example = (ROOT / "examples/node-down.yaml").read_text()
     Path("examples").symlink_to(ROOT / "examples")
 
-    assert blocks(ROOT / "README.md", "yaml") == blocks("first_steps.md", "yaml") == [example]
+    assert blocks(ROOT / "README.md", "yaml") == blocks("first_steps.md", "yaml")[:1] == [example]
     assert_prints_what_is_shown(blocks(ROOT / "README.md", "console")[2])
 
 
 @pytest.mark.slow
-def test_the_failed_run_is_replayed_explained_and_shrunk():
-    Path("shop.py").write_text(blocks("failed_run.md", "python")[0])
-    commands = blocks("failed_run.md", "console")
-    assert len(commands) == 4
-    for command in commands:
-        assert_prints_what_is_shown(command)
+def test_shrinking_removes_the_faults_that_the_guide_adds():
+    scenario, faults = blocks("first_steps.md", "yaml")
+    Path("node-down.yaml").write_text(scenario.replace("\ngoals:", f"\n{faults}goals:"))
 
+    assert_prints_what_is_shown(blocks("first_steps.md", "console")[3])
 
-def test_the_regression_test_passes_with_the_fix_and_fails_without():
-    names = {}
-    exec("\n".join(blocks("failed_run.md", "python")), names)
-    regression_test = names["test_the_shop_survives_the_loss_of_a_node"]
-    regression_test()
-
-    names["FIXED"] = names["attrs"].evolve(names["FIXED"], workload=names["SCENARIO"].workload)
-    with pytest.raises(AssertionError):
-        regression_test()
+    assert re.findall(r"bounce|loss|pause", Path("small.yaml").read_text()) == ["bounce"]

@@ -1,4 +1,4 @@
-"""The guide to scenarios in YAML: its example runs, and the commands take such files."""
+"""Scenarios in YAML: the guide's example runs, and the commands take such files."""
 
 import json
 import re
@@ -46,16 +46,15 @@ def folder(tmp_path, monkeypatch):
 
 
 def test_the_example_holds_and_a_typo_gives_the_error_of_the_guide(folder):
-    example = blocks("yaml.md", "yaml")[0]
+    example = blocks("scenarios.md", "yaml")[0]
     Path("zone-down.yaml").write_text(example)
     result = kactors("run", "zone-down.yaml", "--strict")
     assert result.exit_code == 0, result.output
     Path("zone-down.yaml").write_text(example.replace("bounce", "bonce"))
-    assert kactors("run", "zone-down.yaml").output == blocks("yaml.md", "text")[0]
+    assert kactors("run", "zone-down.yaml").output == blocks("scenarios.md", "text")[0]
 
 
-def test_the_other_examples_are_valid():
-    exec(blocks("yaml.md", "python")[0], {})
+def test_the_fault_of_a_pods_network_is_valid():
     (faults,) = blocks("chaos_manifests.md", "yaml")
     assert load(Path("a.yaml"), text=HEADER + faults).scenario.plan.faults[0].probability == 0.3
 

@@ -111,5 +111,4 @@ def test_the_text_of_users_stays_text_in_pages_and_summaries():
 
 def test_the_help_and_the_guide_know_every_event_and_cause():
     assert tuple(ALL_EVENTS) == run_release.EVENT_NAMES
-    guides = GUIDE + (Path(__file__).parents[2] / "docs/guides/upgrades.md").read_text()
-    assert [name for name in (*ALL_EVENTS, *Cause) if f"`{name}`" not in guides] == []
+    assert [name for name in (*ALL_EVENTS, *Cause) if f"`{name}`" not in GUIDE] == []

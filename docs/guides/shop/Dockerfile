@@ -1,4 +1,4 @@
-# The three images of the shop; docs/guides/application.md has the commands.
+# The three images of the shop; docs/guides/images.md has the commands.
 FROM debian:12-slim AS redis
 RUN apt-get update && apt-get install -y --no-install-recommends redis-server
 USER 999
