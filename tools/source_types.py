@@ -66,8 +66,13 @@ def _origins(module: str) -> dict[str, str]:
 
 
 @cache
-def _public_names() -> frozenset[str]:
-    return frozenset(chain.from_iterable(map(exported_names, PUBLIC_MODULES)))
+def _is_public(module: str, name: str) -> bool:
+    """Return whether a name of a module is exported, and not merely spelled like one that is."""
+    value = getattr(import_module(module), name, None)
+    return any(
+        name in exported_names(public) and getattr(import_module(public), name) is value
+        for public in PUBLIC_MODULES
+    )
 
 
 @cache
@@ -89,9 +94,9 @@ def _text(annotation: ast.expr, module: str) -> str:
     """Return an annotation without `Final` or `ClassVar`, with internal aliases spelled out."""
 
     def spelled_out(name: re.Match[str]) -> str:
-        if name[0] in _public_names():
-            return name[0]
-        return _aliases(_origins(module).get(name[0], module)).get(name[0], name[0])
+        origin = _origins(module).get(name[0], module)
+        definition = _aliases(origin).get(name[0])
+        return name[0] if definition is None or _is_public(origin, name[0]) else definition
 
     text = re.sub(r"^(?:Final|ClassVar)(?:\[(.*)\])?$", r"\1", _unquoted(annotation))
     return re.sub(r"(?<![\w.'])_?[A-Z]\w*(?![\w\[])", spelled_out, text)

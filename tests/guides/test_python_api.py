@@ -32,6 +32,7 @@ def test_parameters_fields_and_results_have_their_types():
 
 def test_an_internal_type_alias_is_spelled_out():
     assert "goals: tuple[Always | Eventually, ...] = ()" in entry("Scenario")
+    assert "`ref(target: Address | str | Ref, " in entry("System")
 
 
 def test_internal_members_are_left_out_also_of_subclasses():
