@@ -1,4 +1,4 @@
-"""How often tests are repeated, and tests that count as one for many seeds."""
+"""The number of repetitions in each run, and tests that count as one for many seeds."""
 
 import functools
 import inspect

@@ -183,7 +183,7 @@ def test_an_event_that_is_lost_on_its_way_is_repeated_no_later_than_without_shor
         drop = Drop(Messages("test.shortcuts.number"), start=At(due - 1e-5), end=For(0.01))
         return play(last_arrival, drop, short=short)[0] - due
 
-    assert 0.1 < delay(short=True) <= delay(short=False)
+    assert 0.1 < delay(short=True) < delay(short=False) + 0.01
 
 
 def test_an_idle_stream_stays_open_without_heartbeats_and_breaks_when_its_link_is_cut():

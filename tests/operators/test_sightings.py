@@ -1,4 +1,4 @@
-"""What a baseline keeps of a finding does not depend on the order or the details of the runs."""
+"""The sightings in a baseline do not depend on the order or on the details of the runs."""
 
 from types import SimpleNamespace
 
