@@ -23,7 +23,7 @@ from benchmarks.report import Row, command
 from kactors.bench.algorithm import AlgorithmRun
 from kactors.bench.cases import workload_of
 from kactors.bench.end_to_end import EndToEndRun
-from kactors.bench.record import Record
+from kactors.bench.record import WorkloadRecord
 from kactors.bench.run import frozen_heap
 
 NODES: Final = 100
@@ -50,7 +50,7 @@ def rows(quick: bool) -> Iterator[Row]:
 
 def schedule(meter: str, pods: int) -> int:
     """Give so many pods nodes, after a tenth of them that the case has before; return the sum."""
-    record = Record(workload_of("basic", NODES, pods), meter)
+    record = WorkloadRecord(workload_of("basic", NODES, pods), meter)
     with frozen_heap():
         METERS[meter](record, lambda _: None).run()
     return len(record.pods)

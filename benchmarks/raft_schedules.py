@@ -20,7 +20,7 @@ import attrs
 
 from benchmarks.report import Row, alone, command, compare
 from kactors.checking.raft_invariants import RaftObserver
-from kactors.testing.raft import Fault, Kind, Knobs, Schedule, Target, nth_schedule
+from kactors.testing.raft import Kind, Knobs, RaftFault, Schedule, Target, nth_schedule
 from kactors.testing.raft.injector import Injector
 from kactors.testing.raft.ours import OURS
 from kactors.testing.raft.world import World
@@ -65,11 +65,11 @@ def plain(number: int) -> Schedule:
     return Schedule(
         knobs=Knobs(members=MEMBERS, latency_ms=5, sync_ms=2, append_entries=8),
         faults=(
-            Fault(Kind.PROPOSE_AND_ISOLATE, after_ms=2000, span_ms=2000, pick=3),
-            Fault(Kind.LONG_BOUNCE, Target.LEADER, after_ms=4000, span_ms=1500),
-            Fault(Kind.SWIZZLE_CLOG, after_ms=5000, span_ms=2000, pick=number % 7),
-            Fault(Kind.BOUNCE, Target.MOST_BEHIND, after_ms=4000),
-            Fault(Kind.STALLED_DISK, Target.LEADER, after_ms=4000, span_ms=1000),
+            RaftFault(Kind.PROPOSE_AND_ISOLATE, after_ms=2000, span_ms=2000, pick=3),
+            RaftFault(Kind.LONG_BOUNCE, Target.LEADER, after_ms=4000, span_ms=1500),
+            RaftFault(Kind.SWIZZLE_CLOG, after_ms=5000, span_ms=2000, pick=number % 7),
+            RaftFault(Kind.BOUNCE, Target.MOST_BEHIND, after_ms=4000),
+            RaftFault(Kind.STALLED_DISK, Target.LEADER, after_ms=4000, span_ms=1000),
         ),
         seed=number,
     )

@@ -1,7 +1,12 @@
-"""ARCHITECTURE.md names files that exist."""
+"""ARCHITECTURE.md names files that exist, and each public name has one meaning."""
 
 import re
+from collections.abc import Iterable
+from importlib import import_module
 from pathlib import Path
+
+from kactors import PUBLIC_MODULES
+from kactors.exports import exported_names
 
 ROOT = Path(__file__).parents[1]
 FILES = re.compile(r"`([\w./]+\.py)`")
@@ -32,3 +37,24 @@ def test_a_missing_file_is_objected_to() -> None:
 def test_every_named_file_exists() -> None:
     """Whoever joins or moves modules changes the walks as well."""
     assert missing((ROOT / "ARCHITECTURE.md").read_text()) == []
+
+
+def ambiguous(modules: Iterable[str]) -> list[str]:
+    """Return the names that some of these modules export for different things."""
+    meanings: dict[str, object] = {}
+    found = set()
+    for module in modules:
+        for name in exported_names(module):
+            value = getattr(import_module(module), name)
+            if meanings.setdefault(name, value) is not value:
+                found.add(name)
+    return sorted(found)
+
+
+def test_a_name_with_two_meanings_is_objected_to() -> None:
+    assert "dumps" in ambiguous(["json", "pickle"])
+
+
+def test_no_public_name_means_two_things() -> None:
+    """An editor that adds the import for a name must not have to guess."""
+    assert ambiguous(PUBLIC_MODULES) == []

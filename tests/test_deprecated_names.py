@@ -10,7 +10,7 @@ from typing import Any
 import attrs
 import pytest
 
-from kactors.deprecated_names import ARGUMENTS, ATTRIBUTES, MODULES
+from kactors.deprecated_names import ARGUMENTS, ATTRIBUTES, MODULES, NAMES
 from kactors.etcd.server.member import EtcdMember
 from kactors.scenario import Storm
 from tests.released_api import broken_promises
@@ -81,6 +81,9 @@ def test_every_alias_leads_somewhere() -> None:
     """Each entry of the tables names something that is there."""
     for name in MODULES.values():
         importlib.import_module(f"kactors.{name}")
+    for module, names in NAMES.items():
+        found = importlib.import_module(f"kactors.{module}")
+        assert all(getattr(found, old) is getattr(found, new) for old, new in names.items()), module
     for path, attributes in ATTRIBUTES.items():
         module, _, qualname = path.partition(":")
         found = getattr(importlib.import_module(f"kactors.{module}"), qualname)
@@ -92,6 +95,12 @@ def test_every_alias_leads_somewhere() -> None:
             found = getattr(found, part)
         code = found.__wrapped__.__code__
         assert set(arguments.values()) <= set(code.co_varnames[: code.co_argcount + 30]), path
+
+
+def test_no_private_name_has_an_alias() -> None:
+    tables = (*NAMES.values(), *ATTRIBUTES.values(), *ARGUMENTS.values())
+
+    assert [name for table in tables for name in table if name.startswith("_")] == []
 
 
 def test_earlier_arguments_and_attributes_are_understood() -> None:

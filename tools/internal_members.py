@@ -13,7 +13,7 @@ from typing import Final
 #: ``__init__`` stands for the constructor of a class whose objects users only receive.
 INTERNAL: Final = {
     "actors:PendingReply": "__init__ payload stop",
-    "actors:Restart": "after",
+    "actors:RestartCondition": "after",
     "actors:StreamReader": """__init__ heard heard_at was_accepted unconfirmed ask_for_word
         on_envelope on_heartbeat on_life_over on_round on_retry on_lost""",
     "actors:StreamWriter": """__init__ scope heard between unconfirmed welcome end fail on_credit

@@ -5,12 +5,12 @@ import time
 import urllib.request
 from typing import Any
 
-from kactors.testing import READY_MADE, BrokenPromise, EtcdClient, Store
+from kactors.testing import READY_MADE, BrokenPromise, EtcdGatewayClient, Store
 
 TTL = 2
 
 
-class Client(EtcdClient):
+class Client(EtcdGatewayClient):
     """Keeps a lease alive through one member, before each of its requests."""
 
     def __init__(self, member: str) -> None:

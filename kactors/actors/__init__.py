@@ -63,7 +63,7 @@ from kactors.actors.request import StreamRequest as StreamRequest
 from kactors.actors.stream_reader import StreamReader as StreamReader
 from kactors.actors.stream_writer import StreamTiming as StreamTiming
 from kactors.actors.stream_writer import StreamWriter as StreamWriter
-from kactors.actors.supervision import Restart as Restart
+from kactors.actors.supervision import RestartCondition as RestartCondition
 from kactors.actors.supervision import RestartPolicy as RestartPolicy
 from kactors.actors.system import System as System
 from kactors.actors.system_messages import ActorReport as ActorReport

@@ -50,7 +50,7 @@ def _invalid_field_error(instance: object, field: Any, value: Any, wanted: str) 
 DOUBLINGS_MAX: Final = 60
 
 
-class Restart(Enum):
+class RestartCondition(Enum):
     """The conditions under which an actor is restarted."""
 
     PERMANENT = "permanent"
@@ -64,7 +64,7 @@ class Restart(Enum):
 
     def after(self, *, failed: bool) -> bool:
         """Return whether an actor that has ended in this way is restarted."""
-        return self is Restart.PERMANENT or (self is Restart.TRANSIENT and failed)
+        return self is RestartCondition.PERMANENT or (self is RestartCondition.TRANSIENT and failed)
 
 
 @attrs.frozen
@@ -85,7 +85,7 @@ class RestartPolicy:
         PolicyError: a number is out of range.
     """
 
-    restart: Restart = Restart.TRANSIENT
+    restart: RestartCondition = RestartCondition.TRANSIENT
     intensity: int = attrs.field(default=5, validator=at_least(0))
     period: float = attrs.field(default=60.0, validator=above(0))
     backoff: float = attrs.field(default=0.1, validator=at_least(0))

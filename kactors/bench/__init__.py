@@ -6,7 +6,7 @@ from kactors.exports import export_on_demand
 
 if TYPE_CHECKING:
     from kactors.bench.cases import workload_of as workload_of
-    from kactors.bench.record import Record as Record
+    from kactors.bench.record import WorkloadRecord as WorkloadRecord
     from kactors.bench.run import run_workload as run_workload
     from kactors.bench.settings import ReplayPlugin as ReplayPlugin
     from kactors.bench.settings import Settings as Settings

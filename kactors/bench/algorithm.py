@@ -45,7 +45,7 @@ from kactors.bench.operations import (
 from kactors.bench.pending_pods import PendingPods
 from kactors.bench.profiling import MeasuredCore, watch_plugins
 from kactors.bench.progress import Progress
-from kactors.bench.record import Baseline, Record
+from kactors.bench.record import Baseline, WorkloadRecord
 from kactors.bench.settings import Settings
 from kactors.bench.throughput import Throughput
 from kactors.scheduler.effects import AwaitVolumes, Effect, EvictPod, PatchPodStatus, WriteObject
@@ -72,7 +72,7 @@ class AlgorithmRun:
 
     def __init__(
         self,
-        record: Record,
+        record: WorkloadRecord,
         progress: Progress,
         *,
         seed: int = 0,
@@ -429,7 +429,7 @@ def plain_form(
             for operation in workload.operations
         ),
     )
-    record = Record(few, "plain form")
+    record = WorkloadRecord(few, "plain form")
     try:
         AlgorithmRun(record, lambda _: None, seed=seed, vector=False, settings=settings).run()
     except Stuck:

@@ -22,7 +22,7 @@ from kactors.bench.gates import open_gates
 from kactors.bench.pending_pods import Goal
 from kactors.bench.profiling import MeasuredCore, watch_plugins
 from kactors.bench.progress import Progress
-from kactors.bench.record import Baseline, Record
+from kactors.bench.record import Baseline, WorkloadRecord
 from kactors.bench.settings import Settings
 from kactors.bench.steps import WORKERS, Steps, check_controllers
 from kactors.bench.workload_warnings import sample_objects
@@ -52,7 +52,7 @@ class EndToEndRun(Steps):
 
     def __init__(
         self,
-        record: Record,
+        record: WorkloadRecord,
         progress: Progress,
         *,
         seed: int = 0,

@@ -12,13 +12,13 @@ from kactors.api.meta import key_of, labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.api.placement import RequiredNodeAffinity
 from kactors.bench.operations import Churn, CreatePods, Operation
-from kactors.bench.record import Record
+from kactors.bench.record import WorkloadRecord
 from kactors.scheduler.resources import Resources, pod_requests, resources_of
 
 Amounts = Counter[str]
 
 
-def violations(record: Record) -> list[str]:
+def violations(record: WorkloadRecord) -> list[str]:
     """Return descriptions of all violations at the end of a run."""
     nodes, pods = record.nodes, record.pods
     # No kubelet refuses a resize that does not fit, and the scheduler is not to blame for it.

@@ -15,7 +15,7 @@ from kactors.bench.clock import Clock
 from kactors.bench.config import Collected
 from kactors.bench.operations import Barrier, CreatePods
 from kactors.bench.progress import Progress
-from kactors.bench.record import Record
+from kactors.bench.record import WorkloadRecord
 from kactors.runtime import Event
 
 
@@ -55,7 +55,7 @@ class PendingPods:
         collected: selects the measured pods; None before they are created.
     """
 
-    def __init__(self, record: Record, clock: Clock) -> None:
+    def __init__(self, record: WorkloadRecord, clock: Clock) -> None:
         self.collected: Collected | None = None
         self._record = record
         self._clock = clock
@@ -208,7 +208,7 @@ class PodWatcher(PendingPods):
     """
 
     def __init__(
-        self, record: Record, progress: Progress, clock: Clock, measured: str = ""
+        self, record: WorkloadRecord, progress: Progress, clock: Clock, measured: str = ""
     ) -> None:
         super().__init__(record, clock)
         self.measured = measured

@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from kactors.bench.clock import Clock, wall_ns
 from kactors.bench.plugin_times import PluginTimes
-from kactors.bench.record import Record
+from kactors.bench.record import WorkloadRecord
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.effects import PatchPodStatus
 from kactors.scheduler.framework.framework import EXTENSION_POINTS
@@ -65,7 +65,7 @@ class MeasuredCore(SchedulerCore):
         arguments: the arguments of `SchedulerCore`.
     """
 
-    def __init__(self, record: Record, clock: Clock, *arguments: Any, **more: Any) -> None:
+    def __init__(self, record: WorkloadRecord, clock: Clock, *arguments: Any, **more: Any) -> None:
         super().__init__(*arguments, **more)
         self._record = record
         self._clock = clock

@@ -40,7 +40,7 @@ ATTEMPT_LATENCY: Final = Series(
 
 
 def rate_metric(meter: str) -> str:
-    """Return the name of the data item with `Record.rate`."""
+    """Return the name of the data item with `WorkloadRecord.rate`."""
     return "SchedulingThroughputOverall" if meter == LIVE else PER_CPU_SECOND
 
 
@@ -76,7 +76,7 @@ class SchedulerUsage:
 
 
 @attrs.define
-class Record:
+class WorkloadRecord:
     """The results of one run of a workload.
 
     Attributes:

@@ -13,7 +13,7 @@ from kactors.bench.comparison import Change, RateComparison, Ratio, require_same
 from kactors.bench.config import Workload
 from kactors.bench.data_items import DataItem
 from kactors.bench.errors import BenchError
-from kactors.bench.record import CPU_PER_POD, LIVE, Record, rate_metric
+from kactors.bench.record import CPU_PER_POD, LIVE, WorkloadRecord, rate_metric
 
 _ROUND: Final = "Round"
 
@@ -32,7 +32,7 @@ class Rounds:
     """
 
     workload: Workload
-    records: list[Record] = attrs.field(factory=list)
+    records: list[WorkloadRecord] = attrs.field(factory=list)
     scheduler: str = ""
 
     @property
@@ -41,18 +41,18 @@ class Rounds:
         return self.workload.title + (f" with {self.scheduler}" if self.scheduler else "")
 
     @property
-    def measured(self) -> list[Record]:
+    def measured(self) -> list[WorkloadRecord]:
         """The runs that have scheduled pods; incomplete ones only if there are no others."""
         runs = [record for record in self.records if record.throughput and record.throughput.count]
         return [record for record in runs if record.complete] or runs
 
     @property
     def rates(self) -> tuple[float, ...]:
-        """The throughput of each run with a result; see `Record.rate`."""
+        """The throughput of each run with a result; see `WorkloadRecord.rate`."""
         return tuple(record.rate for record in self.measured if record.rate)
 
     @property
-    def typical(self) -> Record:
+    def typical(self) -> WorkloadRecord:
         """The run with the median throughput."""
         ordered = sorted(self.measured or self.records, key=lambda record: record.rate)
         return ordered[len(ordered) // 2]

@@ -10,7 +10,7 @@ from kactors.bench.end_to_end import EndToEndRun
 from kactors.bench.errors import BenchError
 from kactors.bench.invariants import violations
 from kactors.bench.progress import Progress
-from kactors.bench.record import LIVE, Record
+from kactors.bench.record import LIVE, WorkloadRecord
 from kactors.bench.settings import Settings
 from kactors.bench.thresholds import ALGORITHM, PER_CPU_SECOND, missed_thresholds, threshold_of
 
@@ -19,7 +19,7 @@ _THRESHOLDS: Final = (50_000, 20, 1000)
 
 
 def _run_algorithm(
-    record: Record, progress: Progress, seed: int, masters: int, settings: Settings
+    record: WorkloadRecord, progress: Progress, seed: int, masters: int, settings: Settings
 ) -> None:
     del masters
     if record.baseline is None:
@@ -28,13 +28,13 @@ def _run_algorithm(
 
 
 def _run_end_to_end(
-    record: Record, progress: Progress, seed: int, masters: int, settings: Settings
+    record: WorkloadRecord, progress: Progress, seed: int, masters: int, settings: Settings
 ) -> None:
     EndToEndRun(record, progress, seed=seed, masters=masters, settings=settings).run()
 
 
 def _run_live(
-    record: Record, progress: Progress, seed: int, masters: int, settings: Settings
+    record: WorkloadRecord, progress: Progress, seed: int, masters: int, settings: Settings
 ) -> None:
     from kactors.bench.live.run import run_live  # other meters need no HTTP
     from kactors.bench.live.target import LiveTarget
@@ -43,7 +43,7 @@ def _run_live(
     run_live(record, progress, settings.target or LiveTarget(), masters)
 
 
-METERS: Final[Mapping[str, Callable[[Record, Progress, int, int, Settings], None]]] = {
+METERS: Final[Mapping[str, Callable[[WorkloadRecord, Progress, int, int, Settings], None]]] = {
     ALGORITHM: _run_algorithm,
     "end-to-end": _run_end_to_end,
     LIVE: _run_live,
@@ -69,7 +69,7 @@ def frozen_heap() -> Iterator[None]:
 
 
 def run_workload(
-    record: Record,
+    record: WorkloadRecord,
     progress: Progress,
     *,
     seed: int = 0,

@@ -39,7 +39,7 @@ from kactors.bench.operations import (
 )
 from kactors.bench.pending_pods import Goal, PodWatcher
 from kactors.bench.progress import Progress
-from kactors.bench.record import Record
+from kactors.bench.record import WorkloadRecord
 from kactors.bench.throughput import Throughput
 from kactors.runtime import (
     Nursery,
@@ -65,7 +65,7 @@ class Steps(ABC):
         progress: called with the progress.
     """
 
-    def __init__(self, record: Record, progress: Progress) -> None:
+    def __init__(self, record: WorkloadRecord, progress: Progress) -> None:
         self._record = record
         self._watcher = PodWatcher(record, progress, wall_ns)
         self._began_cpu: float | None = None

@@ -13,7 +13,7 @@ known;
 
 from kactors.checking.actions import Cas as Cas
 from kactors.checking.actions import Compare as Compare
-from kactors.checking.actions import Delete as Delete
+from kactors.checking.actions import DeleteKey as DeleteKey
 from kactors.checking.actions import Get as Get
 from kactors.checking.actions import Put as Put
 from kactors.checking.actions import Txn as Txn

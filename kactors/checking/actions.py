@@ -36,7 +36,7 @@ class Get:
 
 
 @attrs.frozen
-class Delete:
+class DeleteKey:
     """Delete ``key``; returns the number of deleted keys, 0 or 1."""
 
     key: Key
@@ -92,8 +92,8 @@ class Txn:
 
 
 #: The actions allowed in a branch of a transaction.
-Simple: TypeAlias = Put | Get | Delete
-Action: TypeAlias = Put | Get | Delete | Cas | Txn
+Simple: TypeAlias = Put | Get | DeleteKey
+Action: TypeAlias = Put | Get | DeleteKey | Cas | Txn
 
 
 @attrs.frozen
@@ -131,7 +131,7 @@ def perform(store: MutableMapping[Key, Value], action: Action) -> Result:
             return None
         case Get():
             return store.get(action.key)
-        case Delete():
+        case DeleteKey():
             return 0 if store.pop(action.key, None) is None else 1
         case Cas():
             if store.get(action.key) != action.expected:
@@ -159,7 +159,7 @@ def agrees(action: Action, claimed: object, actual: Result) -> bool:
     match action:
         case Put():
             return True
-        case Delete():
+        case DeleteKey():
             return claimed is None or claimed == actual
         case Txn():
             assert isinstance(claimed, TxnResult)
@@ -179,7 +179,7 @@ def only_reads(action: Action, result: object) -> bool:
             return True
         case Put():
             return False
-        case Delete():
+        case DeleteKey():
             return result == 0 and result is not None
         case Cas():
             return result is False

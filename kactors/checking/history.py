@@ -10,7 +10,7 @@ from kactors.checking.actions import (
     Action,
     Cas,
     Compare,
-    Delete,
+    DeleteKey,
     Get,
     Key,
     Put,
@@ -149,7 +149,7 @@ def _parse_single_action(line: dict[str, Json], context: str) -> Simple:
             return Get(fields.key(line))
         case "delete":
             fields.no_value(line)
-            return Delete(fields.key(line))
+            return DeleteKey(fields.key(line))
         case other:
             one_of = "put, get, delete" if context != "'op'" else "put, get, delete, cas, txn"
             raise FieldFault(f"{context} is {fields.show(other)}", f"use one of {one_of}")
@@ -197,7 +197,7 @@ def _parse_result(action: Action, result: Json) -> Result:
             return None
         case Get():
             return fields.value(result, "the result of a get")
-        case Delete():
+        case DeleteKey():
             return _parse_deleted_count(result)
         case Cas():
             if not isinstance(result, bool):
@@ -248,7 +248,7 @@ def to_json(operation: Operation) -> dict[str, Json]:
         TypeError: its action is not one of `kactors.checking.actions`.
     """
     action = operation.action
-    if not isinstance(action, Put | Get | Delete | Cas | Txn):
+    if not isinstance(action, Put | Get | DeleteKey | Cas | Txn):
         raise TypeError(f"a history holds put, get, delete, cas and txn, not {action!r}")
     line: dict[str, Json] = {
         "client": operation.client,
@@ -274,7 +274,7 @@ def _action_json(action: Action) -> dict[str, Json]:
             return _op_record("put", action.key, fields.scalar(action.value))
         case Get():
             return _op_record("get", action.key, None)
-        case Delete():
+        case DeleteKey():
             return _op_record("delete", action.key, None)
         case Cas():
             pair: list[Json] = [fields.scalar(action.expected), fields.scalar(action.new)]

@@ -16,7 +16,7 @@ from kactors.checking import distinct
 from kactors.checking.actions import (
     Action,
     Cas,
-    Delete,
+    DeleteKey,
     Get,
     Key,
     Put,
@@ -182,7 +182,7 @@ class Register(Model[Value | None]):
                 return REFUSED if known and operation.result != state else state
             case Put():
                 return action.value
-            case Delete():
+            case DeleteKey():
                 impossible = operation.result not in (None, 0 if state is None else 1)
                 return REFUSED if known and impossible else None
             case Cas():
@@ -224,7 +224,7 @@ def action_of(operation: Operation) -> Action:
         TypeError: the action is unknown, or its result has a wrong type.
     """
     action = operation.action
-    if not isinstance(action, Put | Get | Delete | Cas | Txn):
+    if not isinstance(action, Put | Get | DeleteKey | Cas | Txn):
         raise TypeError(f"the key-value model knows put, get, delete, cas and txn, not {action!r}")
     if isinstance(action, Txn) and operation.return_ns is not None and operation.error is None:
         if not isinstance(operation.result, TxnResult):

@@ -9,7 +9,7 @@ from collections.abc import Hashable, Iterator, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
-from kactors.checking.actions import Cas, Get, Key, Put, Txn
+from kactors.checking.actions import Cas, DeleteKey, Get, Key, Put, Txn
 from kactors.checking.model import REFUSED, KeyValue, Model, Register
 from kactors.checking.object_models import Call
 from kactors.checking.operation import Operation
@@ -124,6 +124,8 @@ def _name_of(action: object) -> str:
     """Return the kind of an action, which may be any value that a user's model supports."""
     if isinstance(action, Call):
         return action.name
+    if type(action) is DeleteKey:
+        return "delete"
     if type(action) in (tuple, list) and action:
         action = action[0]  # type: ignore[index]  # see the condition
     word = re.match(r"[A-Za-z_]+", action) if isinstance(action, str) else None

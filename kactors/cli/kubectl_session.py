@@ -30,7 +30,7 @@ def run(data: Path, timeout: float, send_requests: RequestSender) -> None:
 
     from kactors.api.errors import ApiError
     from kactors.client.errors import ClientError
-    from kactors.cluster.live.access import connect
+    from kactors.cluster.live.access import connect_to_cluster
     from kactors.cluster.live.data_directory import DataDirectory
     from kactors.cluster.live.kubectl.manifests import BadName
     from kactors.cluster.live.kubectl.terminal import refusal
@@ -40,7 +40,10 @@ def run(data: Path, timeout: float, send_requests: RequestSender) -> None:
 
     async def play(host: str) -> bool:
         """Connect, and send the requests."""
-        async with connect(directory, host, timeout=timeout, on_warning=_warn) as (_, client):
+        async with connect_to_cluster(directory, host, timeout=timeout, on_warning=_warn) as (
+            _,
+            client,
+        ):
             return await send_requests(client)
 
     try:

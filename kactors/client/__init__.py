@@ -26,9 +26,9 @@ from kactors.client.controller import ControllerReport as ControllerReport
 from kactors.client.controller import InspectController as InspectController
 from kactors.client.errors import ClientError as ClientError
 from kactors.client.errors import NotLeading as NotLeading
-from kactors.client.errors import OutcomeUnknown as OutcomeUnknown
 from kactors.client.errors import TerminalError as TerminalError
 from kactors.client.errors import Unavailable as Unavailable
+from kactors.client.errors import WriteOutcomeUnknown as WriteOutcomeUnknown
 from kactors.client.events import EventRecorder as EventRecorder
 from kactors.client.indexer import Lister as Lister
 from kactors.client.informer import ResourceEventHandlerFuncs as ResourceEventHandlerFuncs

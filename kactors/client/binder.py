@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from kactors.api.errors import ApiError
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object
-from kactors.client.errors import ClientError, OutcomeUnknown, Unavailable
+from kactors.client.errors import ClientError, Unavailable, WriteOutcomeUnknown
 from kactors.client.session import UNKNOWN_CODES
 from kactors.runtime import Waiter, checkpoint, waiter
 
@@ -71,7 +71,7 @@ class Binder:
             problems = await self._bind_all([first, *(other.binding for other in others)])
         finally:
             if not problems:  # this task was cancelled
-                problems = [OutcomeUnknown("the request was given up")] * (1 + len(others))
+                problems = [WriteOutcomeUnknown("the request was given up")] * (1 + len(others))
             for binding, problem in zip(others, problems[1:], strict=True):
                 binding.outcome.wake(problem)
         return problems[0]
@@ -92,5 +92,5 @@ def _judged(refusal: ApiError | None, binding: Object) -> _Problem:
         return None
     message = f"the binding of {namespace_of(binding)}/{name_of(binding)}: {refusal}"
     if refusal.code in UNKNOWN_CODES:
-        return OutcomeUnknown(message)
+        return WriteOutcomeUnknown(message)
     return Unavailable(message) if refusal.code == 503 else refusal

@@ -17,7 +17,7 @@ from kactors.api.errors import AlreadyExists, ApiError, NotFound
 from kactors.api.meta import controller_ref, is_controlled_by, name_of, namespace_of, uid_of
 from kactors.api.names import generate_name
 from kactors.api.objects import Object, deep_copy
-from kactors.client.errors import ClientError, OutcomeUnknown
+from kactors.client.errors import ClientError, WriteOutcomeUnknown
 from kactors.client.events import NORMAL, WARNING, EventRecorder
 from kactors.client.rest import Client
 from kactors.runtime import Random, current_time, open_nursery
@@ -237,7 +237,7 @@ async def create_expected(
         nonlocal unseen
         try:
             await create(index)
-        except OutcomeUnknown:
+        except WriteOutcomeUnknown:
             unseen -= 1  # it may come yet, so it stays expected
             raise
         except ApiError as problem:
@@ -285,14 +285,14 @@ class PodControl:
         return created
 
     async def _create_with_retries(self, pod: Object, owner: Object) -> Object:
-        unknown: OutcomeUnknown | None = None
+        unknown: WriteOutcomeUnknown | None = None
         for _ in range(TRIES_MAX):
             if unknown is None:
                 name = generate_name(pod["metadata"]["generateName"], self._random.below)
                 pod = {**pod, "metadata": {**pod["metadata"], "name": name}}
             try:
                 return await self._pods.create(pod)
-            except OutcomeUnknown as problem:
+            except WriteOutcomeUnknown as problem:
                 unknown = problem
             except AlreadyExists:
                 if unknown is not None:
@@ -304,7 +304,7 @@ class PodControl:
                 raise unknown from problem  # this time it was refused, but the time before?
         raise unknown or AlreadyExists("pods", name_of(pod))
 
-    async def _find_out(self, pod: Object, owner: Object, unknown: OutcomeUnknown) -> Object:
+    async def _find_out(self, pod: Object, owner: Object, unknown: WriteOutcomeUnknown) -> Object:
         """Return the pod of this name if it is the one that was requested before.
 
         The pod is listed, because upstream's roles for controllers allow to list pods, but not to
@@ -332,7 +332,7 @@ class PodControl:
                 break
             except NotFound:
                 return False
-            except OutcomeUnknown as problem:
+            except WriteOutcomeUnknown as problem:
                 if number == TRIES_MAX:
                     self._record_failed_delete(owner, problem)
                     raise
@@ -386,7 +386,7 @@ class PodControl:
             seen = True
             try:
                 seen = await self.delete_pod(pod, owner)
-            except OutcomeUnknown as problem:
+            except WriteOutcomeUnknown as problem:
                 problems.append(problem)
             except (ApiError, ClientError) as problem:
                 seen = False

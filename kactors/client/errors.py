@@ -10,7 +10,7 @@ class ClientError(KactorsError):
     """Base of the errors of clients; never raised itself."""
 
 
-class OutcomeUnknown(ClientError):
+class WriteOutcomeUnknown(ClientError):
     """A write was sent but not answered; it may or may not take effect.
 
     Read the object to find out, or repeat the write if that is harmless.

@@ -58,7 +58,7 @@ from kactors.api.errors import ApiError, from_status
 from kactors.api.requests import CALLS_WEBHOOKS, WRITE_SECONDS_MAX, ApiRequest, ApiResponse
 from kactors.client.balancer import MOMENT, Attempt, Balancer, Probe
 from kactors.client.config import ClientConfig
-from kactors.client.errors import OutcomeUnknown, Unavailable
+from kactors.client.errors import Unavailable, WriteOutcomeUnknown
 from kactors.client.rate_limiter import Backoff, BucketRateLimiter
 from kactors.errors import KactorsError
 from kactors.runtime import cancelled_class, current_time, move_on_after, open_nursery, sleep
@@ -387,8 +387,10 @@ def _retry_after(problem: Exception) -> float:
 
 def _outcome_unknown_error(
     request: ApiRequest, attempt: Attempt, problem: Exception
-) -> OutcomeUnknown:
-    return OutcomeUnknown(f"{_name(request)} was sent to {attempt.address}, and then: {problem}")
+) -> WriteOutcomeUnknown:
+    return WriteOutcomeUnknown(
+        f"{_name(request)} was sent to {attempt.address}, and then: {problem}"
+    )
 
 
 def _name(request: ApiRequest) -> str:

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from kactors.cluster.errors import InvalidTopology as InvalidTopology
     from kactors.cluster.errors import NotReady as NotReady
     from kactors.cluster.knobs import KNOBS as KNOBS
-    from kactors.cluster.live.access import connect as connect
+    from kactors.cluster.live.access import connect_to_cluster as connect_to_cluster
     from kactors.cluster.live.cri.images import write_image as write_image
     from kactors.cluster.live.data_directory import DataDirectory as DataDirectory
     from kactors.cluster.live.kubectl.manifests import read_manifests as read_manifests
@@ -31,8 +31,8 @@ if TYPE_CHECKING:
     from kactors.cluster.topology import NodePool as NodePool
     from kactors.cluster.topology import Topology as Topology
     from kactors.cluster.traffic import CallOutcome as CallOutcome
-    from kactors.cluster.traffic import Target as Target
     from kactors.cluster.traffic import Traffic as Traffic
+    from kactors.cluster.traffic import TrafficTarget as TrafficTarget
     from kactors.etcd.client import EtcdClient as EtcdClient
     from kactors.images import HttpCall as HttpCall
     from kactors.images import Image as Image

@@ -27,7 +27,7 @@ from kactors.api.registry import REGISTRY, version_rank
 from kactors.api.releases import find_removed
 from kactors.api.resource import Resource
 from kactors.client.config import ClientConfig
-from kactors.client.errors import ClientError, OutcomeUnknown
+from kactors.client.errors import ClientError, WriteOutcomeUnknown
 from kactors.client.resource_client import ResourceClient
 from kactors.client.resources import MERGE_PATCH, STRATEGIC_MERGE_PATCH, GroupVersionResource
 from kactors.client.rest import Client
@@ -65,12 +65,12 @@ async def apply_one(client: Client, manifest: Object) -> Object:
     for _ in range(_ATTEMPTS):
         try:
             return await _patch_object(objects, wanted)
-        except OutcomeUnknown:
+        except WriteOutcomeUnknown:
             continue  # the same patch again changes nothing, if the first was carried out
         except NotFound:
             try:
                 return await objects.create(wanted, field_validation="Strict")
-            except (AlreadyExists, OutcomeUnknown):
+            except (AlreadyExists, WriteOutcomeUnknown):
                 continue  # created by another client, or by a request whose response was lost
     return await _patch_object(objects, wanted)
 

@@ -8,7 +8,7 @@ from typing import Final
 
 import attrs
 
-from kactors.actors import Restart, RestartPolicy
+from kactors.actors import RestartCondition, RestartPolicy
 from kactors.api.timing import Duration
 from kactors.cluster.plan import Blueprint
 from kactors.runtime import Random
@@ -21,7 +21,9 @@ MANAGER_START: Final = Duration(0.9)
 PROXY_START: Final = Duration(1.2)
 
 #: A process is restarted a second after any end. It may end by itself each time it loses a Lease.
-_PROCESS_POLICY: Final = RestartPolicy(Restart.PERMANENT, intensity=10, backoff=1, backoff_max=1)
+_PROCESS_POLICY: Final = RestartPolicy(
+    RestartCondition.PERMANENT, intensity=10, backoff=1, backoff_max=1
+)
 
 
 def process_policy(

@@ -95,7 +95,7 @@ class CallOutcome(Enum):
 
 
 @attrs.frozen(kw_only=True)
-class Target:
+class TrafficTarget:
     """The Service that clients call, with the period and the timeout of the calls.
 
     Attributes:
@@ -187,7 +187,7 @@ class Traffic:
     """
 
     def __init__(
-        self, target: Target, now: Callable[[], float], behind: Behind, keep: int = 10_000
+        self, target: TrafficTarget, now: Callable[[], float], behind: Behind, keep: int = 10_000
     ) -> None:
         self.target = target
         self.now = now
@@ -366,7 +366,7 @@ class TrafficClient(Actor):
         traffic.record(Call(began_s, took_s, source, target.name, outcome, *answered, attempt))
 
     async def _connect_once(
-        self, dialer: Dialer, target: Target, ip: str
+        self, dialer: Dialer, target: TrafficTarget, ip: str
     ) -> tuple[CallOutcome, Connection | None]:
         try:
             kept = await self._kept_connection(dialer, target, ip) if target.keep_alive else None
@@ -390,7 +390,9 @@ class TrafficClient(Actor):
                 return CallOutcome.FAILED, connection
         return (CallOutcome.MISROUTED if astray else CallOutcome.SERVED), connection
 
-    async def _kept_connection(self, dialer: Dialer, target: Target, ip: str) -> Connection | None:
+    async def _kept_connection(
+        self, dialer: Dialer, target: TrafficTarget, ip: str
+    ) -> Connection | None:
         """Return the idle connection that was used last, of those that are still open."""
         while idle := self._idle.get(ip):
             connection = idle.pop()
@@ -398,7 +400,7 @@ class TrafficClient(Actor):
                 return connection
         return None
 
-    async def _get(self, connection: Connection, target: Target) -> str:
+    async def _get(self, connection: Connection, target: TrafficTarget) -> str:
         """Request the page from the pod that has answered; return the problem, if there is one."""
         from kactors.node.runtime.port_probes import probe_port  # it imports the HTTP client
 
@@ -414,7 +416,7 @@ class TrafficClient(Actor):
         return problem.removeprefix("HTTP probe failed with ")
 
     async def _fetch(
-        self, connection: Connection, target: Target
+        self, connection: Connection, target: TrafficTarget
     ) -> tuple[CallOutcome, Connection | None]:
         """Send a request to an Ingress controller; return the outcome and the connection."""
         program, seconds = connection.end.program, target.timeout_seconds

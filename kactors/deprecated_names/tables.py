@@ -40,14 +40,35 @@ MODULES: Final[Mapping[str, str]] = {
 
 #: Classes, functions and constants, by their module; ``module:name`` is one of another module.
 NAMES: Final[Mapping[str, Mapping[str, str]]] = {
-    "actors": {"Asker": "PendingReply", "Inbox": "StreamReader", "Outbox": "StreamWriter"},
-    "cluster.traffic": {"Outcome": "CallOutcome"},
-    "client": {"SystemAsker": "HostRequester"},
+    "actors": {
+        "Asker": "PendingReply",
+        "Inbox": "StreamReader",
+        "Outbox": "StreamWriter",
+        "Restart": "RestartCondition",
+    },
+    "actors.supervision": {"Restart": "RestartCondition"},
+    "bench": {"Record": "WorkloadRecord"},
+    "bench.record": {"Record": "WorkloadRecord"},
+    "checking": {"Delete": "DeleteKey"},
+    "checking.actions": {"Delete": "DeleteKey"},
+    "client": {"OutcomeUnknown": "WriteOutcomeUnknown", "SystemAsker": "HostRequester"},
+    "client.errors": {"OutcomeUnknown": "WriteOutcomeUnknown"},
+    "cluster": {"Target": "TrafficTarget", "connect": "connect_to_cluster"},
+    "cluster.live.access": {"connect": "connect_to_cluster"},
+    "cluster.traffic": {"Outcome": "CallOutcome", "Target": "TrafficTarget"},
     "runtime": {"RuntimeFaceError": "RuntimeInterfaceError"},
-    "search": {"Outcome": "SubjectOutcome"},
+    "search": {"Outcome": "SubjectOutcome", "shrink": "shrink_schedule"},
+    "search.subject": {"shrink": "shrink_schedule"},
+    "testing": {
+        "Delete": "DeleteKey",
+        "EtcdClient": "EtcdGatewayClient",
+        "shrink": "shrink_schedule",
+    },
     "testing.etcd": {"Outcome": "EtcdOutcome", "minimise": "shrink"},
-    "testing.raft": {"Outcome": "RaftOutcome", "minimise": "shrink"},
+    "testing.raft": {"Outcome": "RaftOutcome", "Refused": "CommandRefused", "minimise": "shrink"},
+    "testing.raft.answers": {"Refused": "CommandRefused"},
     "testing.raft.fault_scripts": {"DANCES": "FAULT_SCRIPTS", "Dance": "FaultScript"},
+    "testing.stores.ready_made": {"EtcdClient": "EtcdGatewayClient"},
 }
 
 #: Attributes of classes: ``module:Class``.

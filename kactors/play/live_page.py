@@ -19,7 +19,7 @@ from kactors.api.resource import Resource
 from kactors.client.reflector import Reflector, Selection
 from kactors.client.rest import Client
 from kactors.client.watch import DELETED, WatchEvent
-from kactors.cluster.live.access import check_health, connect
+from kactors.cluster.live.access import check_health, connect_to_cluster
 from kactors.cluster.live.data_directory import DataDirectory
 from kactors.cluster.live.settings import free_endpoints
 from kactors.play.errors import CannotPlay
@@ -199,7 +199,7 @@ async def serve_page(data: DataDirectory, host: str, opened: Callable[[str], Non
         LiveClusterError, TlsError: files are missing from the directory, or invalid.
     """
     topology = data.settings().topology
-    async with connect(data, host) as access, trio.open_nursery() as nursery:
+    async with connect_to_cluster(data, host) as access, trio.open_nursery() as nursery:
         page = _LivePage(data.root.name, topology.master_names)
         server = PageServer(page.command)
         (endpoint,) = free_endpoints(1, f"{data.root}/page")[:1]

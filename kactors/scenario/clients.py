@@ -16,10 +16,10 @@ from kactors.api.errors import AlreadyExists, ApiError, Conflict
 from kactors.api.objects import Object, field
 from kactors.checking.actions import Action, Cas, Get, Put
 from kactors.checking.operation import Operation
-from kactors.client.errors import ClientError, OutcomeUnknown
+from kactors.client.errors import ClientError, WriteOutcomeUnknown
 from kactors.client.resource_client import ResourceClient
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
-from kactors.cluster.traffic import Target
+from kactors.cluster.traffic import TrafficTarget
 from kactors.faults.checks import as_call
 from kactors.runtime import Random, current_time_ns, sleep
 from kactors.runtime.random import stream
@@ -82,9 +82,9 @@ class Calls:
         return as_call(self)
 
     @property
-    def target(self) -> Target:
+    def target(self) -> TrafficTarget:
         """The `TrafficTarget` of these calls."""
-        return Target(
+        return TrafficTarget(
             name=self.service, port=self.port, period_seconds=self.period_s,
             timeout_seconds=self.timeout_s, page=self.path, protocol=self.protocol,
             keep_alive=self.keep_alive,
@@ -257,7 +257,7 @@ class _Client:
                 self._record_operation(begun, result=False)
             else:
                 self._record_operation(begun, error=str(refused))
-        except OutcomeUnknown:
+        except WriteOutcomeUnknown:
             self._end(begun)
         except (ApiError, ClientError) as refused:
             self._record_operation(begun, error=str(refused))

@@ -58,6 +58,8 @@ WORDS: Final[Mapping[str, str]] = {
     "`kactors replay` accepts it on the same version of kactors.",
     "topology": "The description of a cluster: its control plane nodes, worker nodes, zones and "
     "settings.",
+    "tracer": "The small C program under which executables and container images run in a "
+    "simulation. It intercepts their system calls, and needs Linux.",
     "violated": "The verdict of a test that failed: an assertion or a built-in invariant was "
     "false. The exit status is 1.",
     "virtual time": "The time in a simulation. It jumps ahead whenever all components are waiting, "

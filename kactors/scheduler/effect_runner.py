@@ -10,7 +10,7 @@ from kactors.api.meta import annotations_of, get_condition, key_of, resource_ver
 from kactors.api.objects import Object, field, replaced
 from kactors.api.times import format_time
 from kactors.api.volume_binding import SELECTED_NODE, is_fully_bound
-from kactors.client.errors import ClientError, NotLeading, OutcomeUnknown, ShutDown
+from kactors.client.errors import ClientError, NotLeading, ShutDown, WriteOutcomeUnknown
 from kactors.client.events import EventRecorder
 from kactors.client.indexer import Lister
 from kactors.client.rest import Client
@@ -228,7 +228,7 @@ class EffectRunner:
         for number in count(1):
             try:
                 await self._pods.bind(_pod_reference(effect.pod), effect.node)
-            except OutcomeUnknown:
+            except WriteOutcomeUnknown:
                 unknown = True
             except Conflict:
                 bound = await self._is_bound(effect) if unknown else False

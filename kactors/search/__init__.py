@@ -29,4 +29,4 @@ from kactors.search.subject import explore as explore
 from kactors.search.subject import items_of as items_of
 from kactors.search.subject import milder as milder
 from kactors.search.subject import plainer as plainer
-from kactors.search.subject import shrink as shrink
+from kactors.search.subject import shrink_schedule as shrink_schedule

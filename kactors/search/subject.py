@@ -223,7 +223,7 @@ def explore(
     return result
 
 
-def shrink(
+def shrink_schedule(
     subject: Subject[ScheduleT, OutcomeT],
     outcome: OutcomeT,
     *,

@@ -19,7 +19,7 @@ from kactors.search.limits import TimeUp
 from kactors.search.overruns import in_time
 from kactors.search.replay_file import SavedFailure, SubjectSource, source_text
 from kactors.search.runner import Group, Runner
-from kactors.search.subject import Subject, shrink
+from kactors.search.subject import Subject, shrink_schedule
 
 _NOT_SHRUNK: Final = "the schedule below is not fully shrunk."
 #: The number of schedules of a hunt that only its time limits.
@@ -237,7 +237,7 @@ def shrink_in_time(
     Args:
         runs: the maximum number of runs.
         on_try: called after each run with the smallest schedule so far.
-        further: as in `shrink`.
+        further: as in `shrink_schedule`.
     """
 
     def note_interrupt() -> None:
@@ -257,7 +257,7 @@ def shrink_in_time(
             advance(1, f"{subject.faults(best)} faults left")
             on_try(best)
 
-        smallest = shrink(
+        smallest = shrink_schedule(
             subject, outcome, further=further, each_run=partial(endless_loops_end, subject.limit_s),
             runs=runs, progress=note_try, interrupted=note_interrupt, is_late=runner.is_late,
         )  # fmt: skip

@@ -9,7 +9,7 @@ from kactors.exports import export_on_demand
 
 if TYPE_CHECKING:
     from kactors.checking import Cas as Cas
-    from kactors.checking import Delete as Delete
+    from kactors.checking import DeleteKey as DeleteKey
     from kactors.checking import Get as Get
     from kactors.checking import Put as Put
     from kactors.checking import check as check
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from kactors.search import items_of as items_of
     from kactors.search import milder as milder
     from kactors.search import plainer as plainer
-    from kactors.search import shrink as shrink
+    from kactors.search import shrink_schedule as shrink_schedule
     from kactors.testing.actors import TransportSuite as TransportSuite
     from kactors.testing.actors import WorldMachine as WorldMachine
     from kactors.testing.actors import fault_plans as fault_plans
@@ -45,6 +45,6 @@ if TYPE_CHECKING:
     from kactors.testing.stores import Refused as Refused
     from kactors.testing.stores import Store as Store
     from kactors.testing.stores.ready_made import READY_MADE as READY_MADE
-    from kactors.testing.stores.ready_made import EtcdClient as EtcdClient
+    from kactors.testing.stores.ready_made import EtcdGatewayClient as EtcdGatewayClient
 else:
     export_on_demand(__name__)

@@ -16,7 +16,7 @@ from typing import IO, Any, Final
 
 import attrs
 
-from kactors.checking.actions import Delete, Get, Put, Txn
+from kactors.checking.actions import DeleteKey, Get, Put, Txn
 from kactors.checking.any_history import AnyHistory, read_any_history
 from kactors.checking.drawing import draw, draw_cycles
 from kactors.checking.fields import Json
@@ -97,10 +97,10 @@ def _answered(history: AnyHistory) -> Iterator[Operation]:
 def _observes(operation: Operation, model: str) -> bool:
     """Return whether the answer of an operation could contradict a built-in model."""
     match operation.action:
-        case Put() | Delete():
+        case Put() | DeleteKey():
             return operation.result is not None
         case Txn(compare=compare, success=success):
-            return bool(compare) or any(isinstance(part, Get | Delete) for part in success)
+            return bool(compare) or any(isinstance(part, Get | DeleteKey) for part in success)
         case Call(name=name):
             return OBJECT_MODELS[model].names.get(name) not in _BLIND_WRITES
     return True

@@ -8,7 +8,7 @@ from kactors.actors import (
     Actor,
     NotRunningError,
     Request,
-    Restart,
+    RestartCondition,
     RestartPolicy,
     World,
     serves,
@@ -33,7 +33,7 @@ from tests.actors.cast import (
 from tests.loops import every_world
 
 
-def exact(restart: Restart = Restart.TRANSIENT) -> RestartPolicy:
+def exact(restart: RestartCondition = RestartCondition.TRANSIENT) -> RestartPolicy:
     """Make a policy whose pauses are easily told apart."""
     return RestartPolicy(restart, backoff=1.0, jitter=0.0)
 
@@ -76,13 +76,13 @@ class TestRestart:
     @pytest.mark.parametrize(
         ("restart", "after_failure", "after_stop"),
         [
-            (Restart.PERMANENT, 2, 2),
-            (Restart.TRANSIENT, 2, 1),
-            (Restart.TEMPORARY, 1, 1),
+            (RestartCondition.PERMANENT, 2, 2),
+            (RestartCondition.TRANSIENT, 2, 1),
+            (RestartCondition.TEMPORARY, 1, 1),
         ],
     )
     def test_the_policy_decides(
-        self, restart: Restart, after_failure: int, after_stop: int
+        self, restart: RestartCondition, after_failure: int, after_stop: int
     ) -> None:
         for end, expected in ((Fail("undeclared"), after_failure), (Stop(), after_stop)):
             world = small_world()
@@ -212,7 +212,7 @@ class TestStopping:
     def test_stopping_from_outside_is_for_good(self) -> None:
         """The supervision policy does not start it again."""
         world = small_world()
-        lives = serve(world, Stopping, policy=RestartPolicy(Restart.PERMANENT))
+        lives = serve(world, Stopping, policy=RestartPolicy(RestartCondition.PERMANENT))
 
         assert world.hosts["b"].system.stop("server")
         world.run_for(100)
@@ -391,7 +391,7 @@ class TestChildren:
         assert ask(world, Ask(1), to="b/parent/child") == Answer(1)
 
     def test_a_temporary_child_fails_alone(self) -> None:
-        world, parents, children = self.family(RestartPolicy(Restart.TEMPORARY))
+        world, parents, children = self.family(RestartPolicy(RestartCondition.TEMPORARY))
 
         kill(world, "parent/child")
         world.run_for(100)
@@ -529,7 +529,7 @@ class TestGivingUp:
     def test_a_permanent_actor_that_keeps_stopping_is_given_up_too(self) -> None:
         """Restarts are counted, whatever they follow."""
         world = small_world()
-        serve(world, Stopping, policy=RestartPolicy(Restart.PERMANENT, intensity=1))
+        serve(world, Stopping, policy=RestartPolicy(RestartCondition.PERMANENT, intensity=1))
 
         for _ in range(2):
             ask(world, Stop())

@@ -10,7 +10,7 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from kactors.actors import Actor, GaveUpError, Restart, RestartPolicy, World
+from kactors.actors import Actor, GaveUpError, RestartCondition, RestartPolicy, World
 from kactors.actors.live_world import LiveWorld
 from kactors.cli.main import LazyGroup
 from kactors.runtime import sleep
@@ -74,7 +74,7 @@ def test_crash_restart_and_giving_up_are_logged(
 def test_an_actor_that_is_not_restarted_says_so(
     world_kind: str, caplog: pytest.LogCaptureFixture
 ) -> None:
-    run_clumsy(world_kind, RestartPolicy(Restart.TEMPORARY))
+    run_clumsy(world_kind, RestartPolicy(RestartCondition.TEMPORARY))
 
     assert summary(caplog) == [("ERROR", "crashed: AttributeError:"), ("WARNING", "has stopped")]
 

@@ -15,7 +15,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kactors.actors import RequestError, Restart, RestartPolicy, System, World, serves
+from kactors.actors import RequestError, RestartCondition, RestartPolicy, System, World, serves
 from kactors.runtime import move_on_after, sleep, stream
 from tests.actors.cast import Answer, Ask, Server, SlowAsk, serve, small_world
 from tests.actors.test_stream_properties import CALM, Below, Storm, begin, draw_storm, end
@@ -78,7 +78,7 @@ def run(storm: Storm) -> tuple[Ledger, World]:
     """Ask through a storm, and let the calm after it pass."""
     ledger = Ledger()
     world = small_world(seed=storm.seed)
-    policy = RestartPolicy(Restart.PERMANENT, intensity=1000)
+    policy = RestartPolicy(RestartCondition.PERMANENT, intensity=1000)
     serve(world, server(ledger), policy=policy)
     for asker in range(ASKERS):
         system = world.hosts["a"].system

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kactors.actors import PolicyError, Restart, RestartPolicy
+from kactors.actors import PolicyError, RestartCondition, RestartPolicy
 from kactors.actors.supervision import RestartHistory
 from kactors.runtime import stream
 
@@ -15,13 +15,13 @@ from kactors.runtime import stream
 @pytest.mark.parametrize(
     ("restart", "after_failure", "after_stop"),
     [
-        (Restart.PERMANENT, True, True),
-        (Restart.TRANSIENT, True, False),
-        (Restart.TEMPORARY, False, False),
+        (RestartCondition.PERMANENT, True, True),
+        (RestartCondition.TRANSIENT, True, False),
+        (RestartCondition.TEMPORARY, False, False),
     ],
 )
 def test_the_kinds_differ_in_which_end_they_accept(
-    restart: Restart, after_failure: bool, after_stop: bool
+    restart: RestartCondition, after_failure: bool, after_stop: bool
 ) -> None:
     """Erlang's three words, with Erlang's meaning."""
     assert restart.after(failed=True) is after_failure

@@ -13,7 +13,7 @@ from kactors.bench.operations import (
     CreatePods,
     Operation,
 )
-from kactors.bench.record import Record
+from kactors.bench.record import WorkloadRecord
 from kactors.bench.template import Template
 
 ZONE = "topology.kubernetes.io/zone"
@@ -76,7 +76,7 @@ def with_barriers() -> tuple[Operation, ...]:
     )
 
 
-def check_whole(record: Record, pods: int) -> None:
+def check_whole(record: WorkloadRecord, pods: int) -> None:
     """See to it that a run came to its end, with all pods counted where they may be."""
     assert record.complete
     assert record.throughput is not None

@@ -13,13 +13,13 @@ from kactors.bench.operations import (
     Sleep,
 )
 from kactors.bench.progress import silent
-from kactors.bench.record import Record
+from kactors.bench.record import WorkloadRecord
 from tests.bench.objects import CHURNED, LARGE, check_whole, with_barriers, workload
 
 
-def run(made: Workload, seed: int = 0) -> Record:
+def run(made: Workload, seed: int = 0) -> WorkloadRecord:
     """Run a workload."""
-    record = Record(made, "algorithm")
+    record = WorkloadRecord(made, "algorithm")
     AlgorithmRun(record, silent, seed=seed).run()
     return record
 
@@ -59,7 +59,7 @@ def test_pods_that_fit_nowhere_do_not_hang_the_run() -> None:
         CreateNodes(index=0, count=2),
         CreatePods(index=1, count=3, namespace="a", measured=True, template=LARGE),
     )
-    record = Record(Workload(case="C", name="w", operations=operations), "algorithm")
+    record = WorkloadRecord(Workload(case="C", name="w", operations=operations), "algorithm")
 
     with pytest.raises(Stuck, match="3 pods fit nowhere, the first of them a/big-1-000000"):
         AlgorithmRun(record, silent).run()

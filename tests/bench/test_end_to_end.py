@@ -16,7 +16,7 @@ from kactors.bench.operations import (
     Sleep,
 )
 from kactors.bench.progress import silent
-from kactors.bench.record import Record
+from kactors.bench.record import WorkloadRecord
 from kactors.bench.template import Template
 from tests.bench.objects import CHURNED, LARGE, check_whole, pod, with_barriers
 
@@ -27,9 +27,9 @@ NODE = Template(
 )
 
 
-def run(made: Workload, masters: int = 1) -> Record:
+def run(made: Workload, masters: int = 1) -> WorkloadRecord:
     """Run a workload."""
-    record = Record(made, "end-to-end")
+    record = WorkloadRecord(made, "end-to-end")
     EndToEndRun(record, silent, masters=masters).run()
     return record
 
@@ -96,7 +96,7 @@ def test_pods_that_fit_nowhere_do_not_hang_the_run() -> None:
         CreateNodes(index=0, count=1),
         CreatePods(index=1, count=2, namespace="a", measured=True, template=LARGE),
     )
-    record = Record(Workload(case="C", name="w", operations=operations), "end-to-end")
+    record = WorkloadRecord(Workload(case="C", name="w", operations=operations), "end-to-end")
 
     with pytest.raises(Stuck, match="2 pods are not scheduled after 600 s of virtual time"):
         EndToEndRun(record, silent).run()

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kactors.bench import Record, workload_of
+from kactors.bench import WorkloadRecord, workload_of
 from kactors.bench.histogram import Histogram
 
 # Above the first bucket, which begins at 0.
@@ -47,7 +47,7 @@ def test_a_quantile_is_in_the_bucket_of_the_real_one(durations: list[float], par
 
 
 def test_the_waits_of_a_record_have_percentiles_within_one_percent() -> None:
-    waits = Record(workload_of("basic", 1, 1), "live").waits
+    waits = WorkloadRecord(workload_of("basic", 1, 1), "live").waits
     for step in range(1, 101):
         waits.observe(step / 20)
 

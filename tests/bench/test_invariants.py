@@ -13,7 +13,7 @@ from kactors.bench.invariants import (
     unscheduled,
     violations,
 )
-from kactors.bench.record import Record
+from kactors.bench.record import WorkloadRecord
 from tests.bench.objects import ZONE, node, pod, workload
 
 SPREAD: Sequence[Any] = [
@@ -91,9 +91,9 @@ def test_pods_without_nodes_are_seen() -> None:
     assert list(unscheduled([pod("p", "n1")])) == []
 
 
-def recorded(pods: list[Object], *, complete: bool) -> Record:
+def recorded(pods: list[Object], *, complete: bool) -> WorkloadRecord:
     """Return the record of a run that ended with these pods."""
-    record = Record(workload(nodes=1, pods=2), "algorithm", complete=complete)
+    record = WorkloadRecord(workload(nodes=1, pods=2), "algorithm", complete=complete)
     record.nodes, record.pods = [node("n1")], pods
     return record
 

@@ -16,7 +16,7 @@ from kactors.bench.live.owned import LABEL
 from kactors.bench.live.processes import own_control_plane
 from kactors.bench.live.relay import Relay
 from kactors.bench.live.target import LiveTarget
-from kactors.bench.record import Record
+from kactors.bench.record import WorkloadRecord
 from kactors.bench.run import run_workload
 from kactors.bench.settings import Settings
 from kactors.cluster.live.data_directory import DataDirectory
@@ -88,7 +88,7 @@ def test_pods_keep_off_the_nodes_of_a_cluster_in_use(plane):
     api = LiveApi(kubeconfig)
     roomy = {"allocatable": {"cpu": "999", "memory": "999Gi", "pods": "999"}}
     api.call("POST", "/api/v1/nodes", {"metadata": {"name": "theirs"}, "status": roomy})
-    before, record = contents(kubeconfig), Record(workload_of("basic", 2, 4), "live")
+    before, record = contents(kubeconfig), WorkloadRecord(workload_of("basic", 2, 4), "live")
     try:
         settings = Settings(target=LiveTarget(kubeconfig=Kubeconfig.read(kubeconfig)))
         assert run_workload(record, lambda _: None, settings=settings) == []

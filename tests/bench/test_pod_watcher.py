@@ -6,15 +6,15 @@ from itertools import count
 from kactors.api.objects import Object
 from kactors.bench.pending_pods import PodWatcher
 from kactors.bench.progress import silent
-from kactors.bench.record import Record
+from kactors.bench.record import WorkloadRecord
 from kactors.bench.throughput import Throughput
 from kactors.runtime import open_nursery, sim, sleep
 from tests.bench.objects import pod, workload
 
 
-def watching() -> tuple[PodWatcher, Record]:
+def watching() -> tuple[PodWatcher, WorkloadRecord]:
     """Return a watcher of the namespace default, whose clock goes on with each look."""
-    record = Record(workload(), "end-to-end", throughput=Throughput(0))
+    record = WorkloadRecord(workload(), "end-to-end", throughput=Throughput(0))
     watcher = PodWatcher(record, silent, partial(next, count(1)))
     watcher.measured = "default"
     return watcher, record

@@ -7,7 +7,7 @@ import pytest
 from kactors.bench.cases import workload_of
 from kactors.bench.operations import CreateNodes
 from kactors.bench.progress import silent
-from kactors.bench.record import Record
+from kactors.bench.record import WorkloadRecord
 from kactors.bench.run import METERS, frozen_heap, run_workload
 from tests.bench.objects import workload
 
@@ -16,7 +16,7 @@ SIMULATED = [meter for meter in METERS if meter != "live"]
 
 @pytest.mark.parametrize("meter", SIMULATED)
 def test_either_meter_leaves_a_record(meter: str) -> None:
-    record = Record(workload_of("basic", 4, 6), meter)
+    record = WorkloadRecord(workload_of("basic", 4, 6), meter)
 
     assert run_workload(record, silent) == []
     assert record.complete
@@ -33,7 +33,7 @@ def test_pods_without_nodes_are_a_problem_and_no_crash(meter: str) -> None:
     """The reason is among what is wrong."""
     made = workload(nodes=1, pods=50)  # four cores hold forty of them
     assert isinstance(made.operations[0], CreateNodes)
-    record = Record(made, meter)
+    record = WorkloadRecord(made, meter)
 
     (problem,) = run_workload(record, silent)
 
@@ -43,7 +43,7 @@ def test_pods_without_nodes_are_a_problem_and_no_crash(meter: str) -> None:
 
 def test_a_record_of_nothing_has_no_items() -> None:
     """Interrupted before the measured pods were created."""
-    assert list(Record(workload(), "algorithm").items()) == []
+    assert list(WorkloadRecord(workload(), "algorithm").items()) == []
 
 
 def test_the_collector_is_as_it_was_afterwards() -> None:

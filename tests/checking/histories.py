@@ -8,7 +8,7 @@ from kactors.checking.actions import (
     Action,
     Cas,
     Compare,
-    Delete,
+    DeleteKey,
     Get,
     Key,
     Put,
@@ -119,7 +119,7 @@ def _action(rng: Random, keys: Sequence[str], number: int, *, plain: bool) -> Ac
     if plain:
         return Put(key, number) if rng.chance(0.5) else Get(key)
     value = rng.below(3)
-    simple: list[Simple] = [Get(key), Put(key, value), Delete(key)]
+    simple: list[Simple] = [Get(key), Put(key, value), DeleteKey(key)]
     other = keys[rng.below(len(keys))]
     actions: list[Action] = [
         *simple,
@@ -141,7 +141,7 @@ def _answer(rng: Random, action: Action, number: int) -> object:
             return None
         case Get():
             return None if rng.chance(0.3) else rng.below(max(3, number))
-        case Delete():
+        case DeleteKey():
             return None if rng.chance(0.3) else rng.below(2)
         case Cas():
             return rng.chance(0.5)
@@ -193,4 +193,4 @@ def just_before(prefix: Sequence[Operation], last: Operation) -> list[Operation]
 def hopeless() -> list[Operation]:
     """Twenty puts at once and a read that none of them explains: a million ways to find out."""
     puts = [op(Put("x", n), 10, 1000, client=f"c{n}") for n in range(20)]
-    return [op(Delete("x"), 0, 1, 0), *puts, op(Get("x"), 2000, 2001, "never written")]
+    return [op(DeleteKey("x"), 0, 1, 0), *puts, op(Get("x"), 2000, 2001, "never written")]

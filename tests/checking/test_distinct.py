@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kactors.checking.actions import Delete, Get, Put
+from kactors.checking.actions import DeleteKey, Get, Put
 from kactors.checking.distinct import decide
 from kactors.checking.model import Register
 from kactors.checking.operation import Operation
@@ -66,7 +66,7 @@ def test_the_shortcut_agrees_as_hypothesis_draws(chance: Random) -> None:
     "history",
     [
         [op(Put("x", 1), 0, 1), op(Put("x", 1), 2, 3)],
-        [op(Put("x", 1), 0, 1), op(Delete("x"), 2, 3, 1)],
+        [op(Put("x", 1), 0, 1), op(DeleteKey("x"), 2, 3, 1)],
     ],
     ids=["a value written twice", "a deletion"],
 )

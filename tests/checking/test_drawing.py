@@ -5,7 +5,7 @@ from html.parser import HTMLParser
 import attrs
 import pytest
 
-from kactors.checking.actions import Delete, Get, Put
+from kactors.checking.actions import DeleteKey, Get, Put
 from kactors.checking.drawing import MOST_DRAWN, draw
 from kactors.checking.layout import Layout, lay_out
 from kactors.checking.linearizability import Failure, check
@@ -161,7 +161,7 @@ def test_one_client_with_several_operations_under_way_gets_several_rows() -> Non
     """Bars of one client that overlap in time are put under each other."""
     history = [
         op(Put("x", 1), 0, 100),
-        op(Delete("x"), 5, 90, 1),
+        op(DeleteKey("x"), 5, 90, 1),
         op(Get("x"), 200, 210, 7),
     ]
 

@@ -10,7 +10,7 @@ from kactors.checking.actions import (
     Action,
     Cas,
     Compare,
-    Delete,
+    DeleteKey,
     Get,
     Key,
     Put,
@@ -32,13 +32,13 @@ from tests.seeds import for_seeds
 LOG = [
     Applied(revision=2, action=Put("x", 1), at_ns=10),
     Applied(revision=3, action=Put("x", 2), at_ns=20),
-    Applied(revision=4, action=Delete("x"), at_ns=30),
+    Applied(revision=4, action=DeleteKey("x"), at_ns=30),
 ]
 HONEST = [
     attrs.evolve(op(Put("x", 1), 5, 15), revision=2),
     attrs.evolve(op(Put("x", 2), 16, 25), revision=3),
     attrs.evolve(op(Get("x"), 21, 28, 2, client="b"), revision=3),
-    attrs.evolve(op(Delete("x"), 26, 35, 1), revision=4),
+    attrs.evolve(op(DeleteKey("x"), 26, 35, 1), revision=4),
     attrs.evolve(op(Get("x"), 40, 45, None, client="b"), revision=4),
 ]
 
@@ -74,9 +74,9 @@ def recorded(seed: int, size: int = 300) -> tuple[list[Applied], list[Operation]
         actions: list[Action] = [
             Put("x", value),
             Get("x"),
-            Delete("y"),
+            DeleteKey("y"),
             Cas("y", None, value),
-            Txn((Compare("x", value),), (Put("y", value), Get("x")), (Get("y"), Delete("y"))),
+            Txn((Compare("x", value),), (Put("y", value), Get("x")), (Get("y"), DeleteKey("y"))),
         ]
         action = actions[rng.below(5)]
         answer = perform(store, action)
@@ -157,14 +157,14 @@ def test_an_acknowledged_write_that_was_lost() -> None:
 @pytest.mark.parametrize(
     ("action", "result"),
     [
-        (Delete("x"), 1),
-        (Delete("x"), None),
+        (DeleteKey("x"), 1),
+        (DeleteKey("x"), None),
         (Cas("x", 1, 5), True),
         (Txn(success=(Put("x", 2),)), TxnResult(succeeded=True)),
     ],
 )
 def test_a_write_that_would_have_changed_nothing_is_lost_too(
-    action: Put | Delete | Cas | Txn, result: object
+    action: Put | DeleteKey | Cas | Txn, result: object
 ) -> None:
     """A write is acknowledged by being in the log, not by the state looking as if it were."""
     log = LOG[:2]
@@ -192,13 +192,13 @@ def test_an_answer_that_differs_from_the_state(place: int, result: object) -> No
 @pytest.mark.parametrize(
     ("action", "result"),
     [
-        (Delete("x"), 0),
+        (DeleteKey("x"), 0),
         (Cas("x", 2, 5), False),
         (Txn(success=(Get("x"),)), TxnResult(succeeded=True, results=(1,))),
     ],
 )
 def test_a_write_that_says_it_did_nothing_is_judged_as_a_read(
-    action: Delete | Cas | Txn, result: object
+    action: DeleteKey | Cas | Txn, result: object
 ) -> None:
     """At revision 3 the key is there and holds 2, so these answers are wrong."""
     history = [*HONEST[:3], attrs.evolve(op(action, 22, 28, result), revision=3)]
@@ -217,7 +217,7 @@ def test_a_stale_answer() -> None:
 
 def test_a_stale_answer_is_seen_by_the_times_of_the_log_alone() -> None:
     """Even if nobody was told of the newer state, it had replaced the old one before the call."""
-    history = [*HONEST[:3], op(Delete("x"), 26, None)]
+    history = [*HONEST[:3], op(DeleteKey("x"), 26, None)]
     late_read = attrs.evolve(op(Get("x"), 40, 45, 2, client="b"), revision=3)
 
     assert breaches(LOG, [*history, late_read]) == [Breach.STALE]

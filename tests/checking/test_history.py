@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kactors.checking.actions import Cas, Compare, Delete, Get, Put, Txn, TxnResult
+from kactors.checking.actions import Cas, Compare, DeleteKey, Get, Put, Txn, TxnResult
 from kactors.checking.errors import MalformedHistory
 from kactors.checking.fields import Json
 from kactors.checking.history import parse_history, read_history, to_json, write_history
@@ -121,7 +121,7 @@ def test_every_kind_of_operation_has_its_form(tmp_path: Path) -> None:
     assert history == [
         op(Put("x", "1"), 0, 5, client="1"),
         op(Get("x"), 6, 7, "1", client="1"),
-        op(Delete("x"), 8, 9, 1, client="1"),
+        op(DeleteKey("x"), 8, 9, 1, client="1"),
         op(Cas("x", None, "2"), 10, None, client="1"),
         attrs.evolve(moved, revision=4),
         attrs.evolve(refused, error="etcdserver: too many requests"),

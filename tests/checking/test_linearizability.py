@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kactors.checking.actions import Cas, Compare, Delete, Get, Put, Txn, TxnResult
+from kactors.checking.actions import Cas, Compare, DeleteKey, Get, Put, Txn, TxnResult
 from kactors.checking.linearizability import Verdict, check
 from kactors.checking.model import Register
 from kactors.checking.operation import Operation
@@ -123,7 +123,7 @@ def test_a_transaction_ties_its_keys_together() -> None:
     """Two keys that are fine one by one can contradict each other through a transaction."""
     move = Txn(
         compare=(Compare("x", 1),),
-        success=(Delete("x"), Put("y", 1)),
+        success=(DeleteKey("x"), Put("y", 1)),
         failure=(Get("y"),),
     )
     history = [
@@ -145,7 +145,7 @@ def test_a_transaction_ties_its_keys_together() -> None:
 def test_a_prefix_does_not_know_the_answers_that_came_after_it() -> None:
     """A pending operation may have done anything: the prefix ends where that was ruled out."""
     lost, read = op(Put("x", 1), 1, 2), op(Get("x"), 3, 9, None, client="b")
-    delete = op(Delete("x"), 7, 13, 0, client="c")
+    delete = op(DeleteKey("x"), 7, 13, 0, client="c")
 
     outcome = check([lost, read, delete])
 
@@ -160,7 +160,7 @@ def test_a_prefix_does_not_know_the_answers_that_came_after_it() -> None:
 def test_a_prefix_is_shortened_only_as_far_as_the_budget_lasts() -> None:
     """The verdict does not wait for the shortest prefix, it makes do with the best so far."""
     twice = [op(Put("x", 1), 1, 2), op(Put("x", 1), 3, 4)]
-    history = [*twice, op(Get("x"), 5, 9, None), op(Delete("x"), 20, 21, 1)]
+    history = [*twice, op(Get("x"), 5, 9, None), op(DeleteKey("x"), 20, 21, 1)]
     spent = SearchBudget(100)
     search(Register("x"), history, spent)
 

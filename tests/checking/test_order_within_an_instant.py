@@ -7,7 +7,16 @@ from itertools import count
 import attrs
 import pytest
 
-from kactors.checking import Cas, Delete, Get, MalformedHistory, Put, Verdict, check, write_history
+from kactors.checking import (
+    Cas,
+    DeleteKey,
+    Get,
+    MalformedHistory,
+    Put,
+    Verdict,
+    check,
+    write_history,
+)
 from kactors.checking.actions import perform
 from kactors.checking.any_history import read_any_history
 from kactors.checking.ground_truth import Applied, Breach, check_ground_truth
@@ -60,7 +69,7 @@ def coarse_history(rng, *, honest):
                 )
         elif len(history) < size:
             value = len(history) if distinct else rng.below(2)
-            others = [] if distinct else [Cas(key, rng.below(2), value), Delete(key)]
+            others = [] if distinct else [Cas(key, rng.below(2), value), DeleteKey(key)]
             action = rng.choice([Get(key), Get(key), Put(key, value), Put(key, value), *others])
             pending[client] = len(history)
             begun = op(action, now, None, client=client)

@@ -3,7 +3,7 @@
 import attrs
 import pytest
 
-from kactors.checking import Cas, Delete, Get, Put, check
+from kactors.checking import Cas, DeleteKey, Get, Put, check
 from kactors.checking.object_models import OBJECT_MODELS, Call
 from tests.checking.histories import op
 
@@ -24,7 +24,7 @@ def register_histories(key, old, new):
     return [
         ("a stale read", [first, second, (read, old), (read, new)]),
         ("a stale read", [first, (read, None), (read, old)]),
-        ("a stale read", [first, (read, old), (Delete(key), 1), (read, old)]),
+        ("a stale read", [first, (read, old), (DeleteKey(key), 1), (read, old)]),
         ("a lost write", [first, (read, None)]),
         ("a lost write", [first, (read, old), (read, None)]),
         ("a stale read", [first, second, (read, old)]),

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
-from kactors.bench.record import Record
+from kactors.bench.record import WorkloadRecord
 from kactors.bench.throughput import Throughput
 from kactors.cli.main import main
 from tests.bench.objects import written
@@ -155,7 +155,7 @@ def test_a_check_that_objects_ends_with_1(monkeypatch: pytest.MonkeyPatch) -> No
 def test_ctrl_c_leaves_what_is_known_so_far(monkeypatch: pytest.MonkeyPatch) -> None:
     """The pods that were counted until then are in the JSON; the command ends with 1."""
 
-    def interrupted(record: Record, *_: object, **__: object) -> list[str]:
+    def interrupted(record: WorkloadRecord, *_: object, **__: object) -> list[str]:
         record.throughput = Throughput(0)
         record.throughput.scheduled(500_000_000)
         raise KeyboardInterrupt
@@ -176,7 +176,7 @@ def test_results_are_on_disk_after_each_workload(
     result = tmp_path / "result.json"
     kept = []
 
-    def measured(record: Record, *_: object, **__: object) -> list[str]:
+    def measured(record: WorkloadRecord, *_: object, **__: object) -> list[str]:
         kept.append(result.exists() and "A/small" in result.read_text())
         record.throughput = Throughput(0)
         record.throughput.scheduled(500_000_000)
@@ -260,9 +260,10 @@ def test_a_dumped_cluster_with_a_plugin_of_ones_own(
     dump.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": nodes}))
     (tmp_path / "my_bench_plugin.py").write_text(PLUGIN)
     monkeypatch.syspath_prepend(tmp_path)
-    seen: list[Record] = []
+    seen: list[WorkloadRecord] = []
     monkeypatch.setattr(
-        "kactors.bench.record.Record", lambda *parts: seen.append(Record(*parts)) or seen[-1]
+        "kactors.bench.record.WorkloadRecord",
+        lambda *parts: seen.append(WorkloadRecord(*parts)) or seen[-1],
     )
 
     plugin = ("--plugin", "my_bench_plugin:OnlyFirst")

@@ -17,7 +17,7 @@ from kactors.client.control import (
     pod_from_template,
     slow_start_batch,
 )
-from kactors.client.errors import OutcomeUnknown, Unavailable
+from kactors.client.errors import Unavailable, WriteOutcomeUnknown
 from kactors.client.events import EventRecorder
 from kactors.client.rest import Client
 from kactors.runtime import open_nursery, sim, sleep, stream
@@ -121,7 +121,7 @@ def test_a_creation_that_stays_unknown_stays_expected() -> None:
     async def work(control: PodControl) -> None:
         for server in cluster.all:
             server.swallow = lambda request: request.resource == "pods"
-        with pytest.raises(OutcomeUnknown):
+        with pytest.raises(WriteOutcomeUnknown):
             await control.create_pods(KEY, expected, TEMPLATE, OWNER, 5)
         assert expected.get_expectations(KEY) == (1, 0)
         for server in cluster.all:

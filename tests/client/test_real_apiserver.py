@@ -11,7 +11,7 @@ from kactors.api.meta import name_of, revision_of
 from kactors.api.objects import Object, replaced
 from kactors.client.config import ClientConfig
 from kactors.client.controller import ControllerContext
-from kactors.client.errors import OutcomeUnknown
+from kactors.client.errors import WriteOutcomeUnknown
 from kactors.client.events import NORMAL, EventRecorder
 from kactors.client.informer import SharedInformerFactory
 from kactors.client.leader_election import LeaderElectionConfig
@@ -117,7 +117,7 @@ def test_a_copy_follows_through_crashes_and_compaction(seed: int) -> None:
                 if number % 10 == 9:
                     with suppress(Compacted):
                         await cluster.etcd(api.system).compact(informer.revision)
-                with suppress(OutcomeUnknown, AlreadyExists):
+                with suppress(WriteOutcomeUnknown, AlreadyExists):
                     await toggle(maps, f"m{chance.below(5)}")
                 await sleep(0.5)
             end = current_time() + 90.0

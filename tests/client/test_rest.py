@@ -23,7 +23,7 @@ from kactors.api.meta import name_of, revision_of
 from kactors.api.objects import replaced
 from kactors.api.requests import ApiRequest
 from kactors.client.config import ClientConfig
-from kactors.client.errors import NotLeading, OutcomeUnknown, Unavailable
+from kactors.client.errors import NotLeading, Unavailable, WriteOutcomeUnknown
 from kactors.client.resources import MERGE_PATCH
 from kactors.client.rest import Client
 from kactors.runtime import current_time, open_nursery, sleep
@@ -159,7 +159,7 @@ def test_a_silent_replica_is_left_before_its_first_timeout() -> None:
         cluster.world.crash(client.session.balancer.current.host)
 
         async def unlucky() -> None:
-            with pytest.raises(OutcomeUnknown):
+            with pytest.raises(WriteOutcomeUnknown):
                 await pods.create(pod("a"))
 
         async with open_nursery() as nursery:
@@ -179,7 +179,7 @@ def test_a_write_without_an_answer_has_an_unknown_outcome() -> None:
         await pods.list()
         server = current(cluster, client)
         server.swallow = lambda request: request.verb == "create"
-        with pytest.raises(OutcomeUnknown, match="create pods default was sent to api-"):
+        with pytest.raises(WriteOutcomeUnknown, match="create pods default was sent to api-"):
             await pods.create(pod("a"))
 
     with FakeCluster() as cluster:
@@ -197,7 +197,7 @@ def test_a_write_that_an_apiserver_knows_nothing_of_has_an_unknown_outcome(error
         pods = client.resource("pods")
         await pods.list()
         current(cluster, client).before = lambda _: error
-        with pytest.raises(OutcomeUnknown):
+        with pytest.raises(WriteOutcomeUnknown):
             await pods.create(pod("a"))
         await pods.list()
 
@@ -215,7 +215,7 @@ def test_a_replica_that_knows_nothing_of_a_write_is_left(code: int) -> None:
         current(cluster, client).before = lambda request: (
             ApiError("timed out", code=code) if request.verb == "create" else None
         )
-        with pytest.raises(OutcomeUnknown):
+        with pytest.raises(WriteOutcomeUnknown):
             await pods.create(pod("a"))
         await pods.create(pod("b"))
 

@@ -10,7 +10,7 @@ from kactors.actors.requester import HostRequester
 from kactors.api.errors import ApiError, NotFound, ServiceUnavailable
 from kactors.api.requests import ApiRequest
 from kactors.client.config import ClientConfig
-from kactors.client.errors import OutcomeUnknown
+from kactors.client.errors import WriteOutcomeUnknown
 from kactors.client.rest import Client
 from kactors.runtime import current_time, move_on_after, open_nursery, sleep
 from tests.client.fake import FakeApiServer, FakeCluster
@@ -127,7 +127,7 @@ def test_no_request_waits_for_a_host_that_is_down() -> None:
         pods = client.resource("pods")
         await pods.list()
         cluster.world.crash(client.session.balancer.current.host)
-        with pytest.raises(OutcomeUnknown):
+        with pytest.raises(WriteOutcomeUnknown):
             await pods.create(pod("a"))
         for number in range(100):
             name = f"p{number}"
@@ -231,7 +231,7 @@ def test_clients_beside_each_other_learn_from_each_other() -> None:
         other = Client.connect(requester, config, beside=client)
         await client.resource("pods").list()
         cluster.world.crash(client.session.balancer.current.host)
-        with pytest.raises(OutcomeUnknown):
+        with pytest.raises(WriteOutcomeUnknown):
             await client.resource("pods").create(pod("a"))
         assert await seconds_of(other.resource("pods").create(pod("b"))) < 0.1
         assert other.revisions is client.revisions

@@ -11,7 +11,7 @@ from kactors.cloud.node_controllers import is_uninitialised
 from kactors.cluster.errors import ClusterError
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
 from kactors.cluster.topology import CloudOptions, Topology
-from kactors.cluster.traffic import CallOutcome, Target
+from kactors.cluster.traffic import CallOutcome, TrafficTarget
 from tests.cluster.manifests import deployment, service
 from tests.cluster.running import ready_pods, run_until
 
@@ -92,7 +92,9 @@ def test_a_load_balancer_lets_in_who_is_outside(small: SimulatedCluster) -> None
     run_until(small, lambda: bool(ingress(small)), 20)
     small.world.run_for(3)
 
-    traffic = small.add_traffic(Target(name=ingress(small), period_seconds=0.2), [ADMIN_HOST])
+    traffic = small.add_traffic(
+        TrafficTarget(name=ingress(small), period_seconds=0.2), [ADMIN_HOST]
+    )
     small.world.run_for(10)
     stored = {uid_of(pod) for pod in ready_pods(small)}
     assert traffic.counts[CallOutcome.SERVED] == traffic.calls > 30
@@ -121,7 +123,7 @@ def test_a_load_balancer_leaves_nodes_out_that_have_no_endpoint() -> None:
         (left_out,) = cluster.cloud.unhealthy.values()
         assert left_out == {"n1", "n2"} - {pod["spec"]["nodeName"]}
         traffic = cluster.add_traffic(
-            Target(name=ingress(cluster), period_seconds=0.2), [ADMIN_HOST]
+            TrafficTarget(name=ingress(cluster), period_seconds=0.2), [ADMIN_HOST]
         )
         cluster.world.run_for(10)
         assert traffic.counts[CallOutcome.SERVED] == traffic.calls > 30

@@ -8,7 +8,7 @@ from kactors.api.objects import Object
 from kactors.client.rest import Client
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import Topology
-from kactors.cluster.traffic import CallOutcome, Target
+from kactors.cluster.traffic import CallOutcome, TrafficTarget
 from tests.cluster.manifests import before_web, deployment
 from tests.cluster.running import ready_pods, run_until, served
 
@@ -50,9 +50,10 @@ def test_both_families_lead_to_the_pods_until_one_is_given_up(cluster: Simulated
     four, six = (stored["both"] or {})["spec"]["clusterIPs"]
     port = (stored["outside"] or {})["spec"]["ports"][0]["nodePort"]
     targets = [
-        Target(name="both.default"), Target(name="six.default"), Target(name=four),
-        Target(name=six), Target(name="172.16.0.2", port=port),
-        Target(name="fd00:172:16::2", port=port),
+        TrafficTarget(name="both.default"), TrafficTarget(name="six.default"),
+        TrafficTarget(name=four), TrafficTarget(name=six),
+        TrafficTarget(name="172.16.0.2", port=port),
+        TrafficTarget(name="fd00:172:16::2", port=port),
     ]  # fmt: skip
     calls = [cluster.add_traffic(target) for target in targets]
     cluster.world.run_for(5)
@@ -67,7 +68,7 @@ def test_both_families_lead_to_the_pods_until_one_is_given_up(cluster: Simulated
     assert cluster.call(give_up)["spec"]["clusterIPs"] == [four]
     cluster.world.run_for(3)
     assert observer.object("ipaddresses", six) is None
-    after = [cluster.add_traffic(Target(name=name)) for name in (four, six)]
+    after = [cluster.add_traffic(TrafficTarget(name=name)) for name in (four, six)]
     cluster.world.run_for(5)
     assert served(after[0])
     assert after[1].counts[CallOutcome.SERVED] == 0
@@ -86,7 +87,7 @@ def test_a_cloud_gives_and_routes_ranges_of_both_families() -> None:
         assert [":" in cidr for cidr in node["spec"]["podCIDRs"]] == [False, True]
         found = cluster.observer.object("services", "six", "default")
         assert found is not None
-        traffic = cluster.add_traffic(Target(name=found["spec"]["clusterIP"]))
+        traffic = cluster.add_traffic(TrafficTarget(name=found["spec"]["clusterIP"]))
         cluster.world.run_for(5)
         assert served(traffic)
         assert {call.node for call in traffic.latest} == {"n1", "n2"}

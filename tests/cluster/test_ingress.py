@@ -4,7 +4,7 @@ from kactors.api.objects import Object, field
 from kactors.cluster.manifests import ingress_manifests
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
 from kactors.cluster.topology import CloudOptions, Topology
-from kactors.cluster.traffic import CallOutcome, Target
+from kactors.cluster.traffic import CallOutcome, TrafficTarget
 from tests.cluster.manifests import deployment, service
 from tests.cluster.running import ready_pods, run_until
 
@@ -48,8 +48,8 @@ def test_an_ingress_leads_from_outside_to_pods() -> None:
         run_until(cluster, lambda: bool(address("services", "ingress", "kube-system")), 60)
         cluster.world.run_for(5)
         balancer = address("services", "ingress", "kube-system")
-        shop = Target(name=balancer, host="shop.example.org", period_seconds=0.5)
-        other = Target(name=balancer, host="other.example.org", period_seconds=0.5)
+        shop = TrafficTarget(name=balancer, host="shop.example.org", period_seconds=0.5)
+        other = TrafficTarget(name=balancer, host="other.example.org", period_seconds=0.5)
         served, refused = (cluster.add_traffic(target, [ADMIN_HOST]) for target in (shop, other))
         cluster.world.run_for(20)
         assert served.counts[CallOutcome.SERVED] >= served.calls - 1 > 20

@@ -14,7 +14,7 @@ from kactors.cluster.errors import InvalidTopology
 from kactors.cluster.manifests import ingress_manifests
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
 from kactors.cluster.topology import CloudOptions, Topology
-from kactors.cluster.traffic import CallOutcome, Target, Traffic
+from kactors.cluster.traffic import CallOutcome, Traffic, TrafficTarget
 from tests.cluster.manifests import before_web, deployment
 from tests.cluster.running import ready_pods, run_until, served
 
@@ -30,7 +30,7 @@ def addresses_of(cluster: SimulatedCluster, name: str) -> list[str]:
 
 
 def call(
-    cluster: SimulatedCluster, *targets: Target, hosts: tuple[str, ...] | None = None
+    cluster: SimulatedCluster, *targets: TrafficTarget, hosts: tuple[str, ...] | None = None
 ) -> list[Traffic]:
     """Return the records of clients that have called for five seconds."""
     calls = [cluster.add_traffic(target, hosts) for target in targets]
@@ -97,13 +97,16 @@ def test_ipv6_alone_carries_names_services_and_ingresses(alone: SimulatedCluster
     port = out["spec"]["ports"][0]["nodePort"]
     inside = call(
         alone,
-        Target(name="web"),
-        Target(name="pods", port=8080, from_pods="default/web-"),
-        Target(name=balanced),
-        Target(name="fd00:172:16::2", port=port),
+        TrafficTarget(name="web"),
+        TrafficTarget(name="pods", port=8080, from_pods="default/web-"),
+        TrafficTarget(name=balanced),
+        TrafficTarget(name="fd00:172:16::2", port=port),
     )
     outside = call(
-        alone, Target(name=balanced), Target(name=front, host="shop"), hosts=(ADMIN_HOST,)
+        alone,
+        TrafficTarget(name=balanced),
+        TrafficTarget(name=front, host="shop"),
+        hosts=(ADMIN_HOST,),
     )
     assert [served(traffic) for traffic in inside] == [True] * 4
     assert [traffic.counts[CallOutcome.SERVED] for traffic in outside] == [
@@ -124,7 +127,7 @@ def test_policies_count_for_ipv6(alone: SimulatedCluster) -> None:
         policy["spec"]["ingress"] = [{"from": [{"ipBlock": {"cidr": cidr}}]}]
         alone.apply(policy)
         alone.world.run_for(2)
-        (found,) = call(alone, Target(name="web", timeout_seconds=1.0), hosts=("n1",))
+        (found,) = call(alone, TrafficTarget(name="web", timeout_seconds=1.0), hosts=("n1",))
         outcomes.append({call.node for call in found.latest if call.outcome is CallOutcome.SERVED})
     # A node reaches its own pods whatever the policy.
     assert outcomes == [{"n1"}, {"n1", "n2"}]
@@ -189,19 +192,21 @@ def test_a_load_balancer_follows_the_families_of_its_service(mode: str) -> None:
         both = change("RequireDualStack")
         assert both[0] == first
         assert ":" in both[1]
-        calls = call(cluster, *(Target(name=name) for name in (*both, six)), hosts=(ADMIN_HOST,))
-        calls += call(cluster, *(Target(name=name) for name in (*both, six)))
+        calls = call(
+            cluster, *(TrafficTarget(name=name) for name in (*both, six)), hosts=(ADMIN_HOST,)
+        )
+        calls += call(cluster, *(TrafficTarget(name=name) for name in (*both, six)))
         assert [call.counts[CallOutcome.SERVED] for call in calls] == [call.calls for call in calls]
         assert all(call.calls > 2 for call in calls)
 
         assert change("SingleStack") == [first]
-        kept, gone = call(cluster, Target(name=first), Target(name=both[1]))
+        kept, gone = call(cluster, TrafficTarget(name=first), TrafficTarget(name=both[1]))
         assert served(kept)
         assert gone.counts[CallOutcome.SERVED] == 0
 
         cluster.world.crash("n2")
         cluster.world.run_for(16)  # two health checks
-        (left,) = call(cluster, Target(name=six), hosts=(ADMIN_HOST,))
+        (left,) = call(cluster, TrafficTarget(name=six), hosts=(ADMIN_HOST,))
         assert left.counts[CallOutcome.SERVED] == left.calls > 2
         assert {call.node for call in left.latest} == {"n1"}
 

@@ -9,7 +9,7 @@ import pytest
 from kactors.api.meta import name_of, uid_of
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import Topology
-from kactors.cluster.traffic import CallOutcome, Target
+from kactors.cluster.traffic import CallOutcome, TrafficTarget
 from tests.cluster.manifests import deployment, service
 from tests.cluster.running import all_run, ready_pods, run_until
 
@@ -57,8 +57,12 @@ def test_all_pods_are_reached_by_name_from_every_node() -> None:
         cluster.apply(deployment("web", 15), service("web"))
         run_until(cluster, lambda: len(ready_pods(cluster)) == 15, 60)
         cluster.world.run_for(3)
-        nodes = cluster.add_traffic(Target(name="web.default.svc.cluster.local.", period_seconds=2))
-        pods = cluster.add_traffic(Target(name="web", period_seconds=2, from_pods="default/web-"))
+        nodes = cluster.add_traffic(
+            TrafficTarget(name="web.default.svc.cluster.local.", period_seconds=2)
+        )
+        pods = cluster.add_traffic(
+            TrafficTarget(name="web", period_seconds=2, from_pods="default/web-")
+        )
         cluster.world.run_for(10)
 
         stored = {uid_of(pod) for pod in ready_pods(cluster)}
@@ -74,7 +78,7 @@ def test_all_pods_are_reached_by_name_from_every_node() -> None:
 
 def test_no_call_fails_while_pods_roll_over_and_back(cluster: SimulatedCluster) -> None:
     """Old pods serve until no table leads to them any more; then the calls go to new ones."""
-    traffic = cluster.add_traffic(Target(name="web.default", period_seconds=0.5))
+    traffic = cluster.add_traffic(TrafficTarget(name="web.default", period_seconds=0.5))
     cluster.world.run_for(5)
 
     for image in ("web:2", "web:1"):
@@ -96,7 +100,7 @@ def test_names_are_answered_while_one_server_is_away(cluster: SimulatedCluster) 
     """The node of one of two DNS servers dies: a part of the calls fails until that is known."""
     away = dns_node(cluster)
     traffic = cluster.add_traffic(
-        Target(name="web.default.svc.cluster.local.", period_seconds=1, timeout_seconds=12),
+        TrafficTarget(name="web.default.svc.cluster.local.", period_seconds=1, timeout_seconds=12),
         [name for name in cluster.topology.node_names if name != away],
     )
     cluster.world.crash(away)
@@ -126,7 +130,7 @@ def test_what_is_not_there_is_told_apart(cluster: SimulatedCluster) -> None:
         "10.0.1.250": CallOutcome.TIMED_OUT,
     }
 
-    records = [cluster.add_traffic(Target(name=name), ["n1"]) for name in kinds]
+    records = [cluster.add_traffic(TrafficTarget(name=name), ["n1"]) for name in kinds]
     cluster.world.run_for(8)
 
     for record, outcome in zip(records, kinds.values(), strict=True):
@@ -138,7 +142,7 @@ def test_names_come_back_after_somebody_deletes_dns(cluster: SimulatedCluster) -
     """The masters see to it that CoreDNS and its Service are there."""
     cluster.call(lambda client: client.resource("services").delete("kube-dns", "kube-system"))
     cluster.call(lambda client: client.resource("deployments").delete("coredns", "kube-system"))
-    traffic = cluster.add_traffic(Target(name="web"))
+    traffic = cluster.add_traffic(TrafficTarget(name="web"))
     cluster.world.run_for(5)
     assert traffic.counts[CallOutcome.TIMED_OUT] > 0
 

@@ -11,7 +11,7 @@ import trustme
 from kactors.api.errors import Conflict, InternalError
 from kactors.apiserver.authentication.user import service_account_user
 from kactors.apiserver.registry.field_manager import manager_of
-from kactors.client.errors import OutcomeUnknown
+from kactors.client.errors import WriteOutcomeUnknown
 from kactors.cluster import SimulatedCluster, Topology
 from kactors.controllers.controller_manager import CONTROLLERS
 from kactors.faults import At, Cut, For
@@ -66,7 +66,7 @@ def hang_webhooks(cluster, count, policy):
     ("count", "policy", "seconds", "error", "text"),
     [
         (3, "Ignore", 30, None, ""),
-        (4, "Ignore", 34, OutcomeUnknown, 'while calling webhook "h3.example.com"'),
+        (4, "Ignore", 34, WriteOutcomeUnknown, 'while calling webhook "h3.example.com"'),
         (1, "Fail", 10, InternalError, 'failed calling webhook "h0.example.com"'),
     ],
 )
@@ -79,7 +79,7 @@ def test_a_write_waits_for_its_webhooks_for_34_seconds(
         begun, problem = current_time(), None
         try:
             await client.resource("configmaps").create(CONFIG_MAP)
-        except (OutcomeUnknown, InternalError) as raised:
+        except (WriteOutcomeUnknown, InternalError) as raised:
             problem = raised
         return current_time() - begun, problem
 

@@ -4,7 +4,7 @@ import pytest
 
 from kactors.api.meta import is_true
 from kactors.cluster import SimulatedCluster, Topology
-from kactors.cluster.traffic import Target
+from kactors.cluster.traffic import TrafficTarget
 from kactors.faults import At, Constant, For, PodDelay, PodLoss, PodPartition, PodThrottle
 from kactors.node.proxy.dataplane import POD_NETWORK_FAULT
 from kactors.scenario.chaos_manifests import read_chaos_manifests
@@ -54,7 +54,9 @@ def unready(network):
 
 def calls(network, source, target):
     """Return the share of the simulated calls that are served, and the time of the slowest."""
-    wanted = Target(name=network.address(target), from_pods=f"default/{source}", period_seconds=0.1)
+    wanted = TrafficTarget(
+        name=network.address(target), from_pods=f"default/{source}", period_seconds=0.1
+    )
     traffic = network.cluster.add_traffic(wanted)
     network.world.run_for(3)
     traffic.stop()
@@ -92,7 +94,7 @@ def test_a_partition_with_peers_leaves_other_connections_and_probes_alone(networ
 def test_a_call_that_times_out_records_the_fault_as_its_cause(network):
     network.world.inject(PodPartition("default/cart", start=At(0), end=For(5)))
     traffic = network.cluster.add_traffic(
-        Target(name=network.address("cart"), from_pods="default/far")
+        TrafficTarget(name=network.address("cart"), from_pods="default/far")
     )
     network.world.run_for(2)
     traffic.stop()

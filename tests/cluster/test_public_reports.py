@@ -11,7 +11,7 @@ from kactors.api.meta import finalizers_of, is_true, name_of, uid_of
 from kactors.api.objects import Object, deep_copy
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
 from kactors.cluster.topology import Topology
-from kactors.cluster.traffic import CallOutcome, Target
+from kactors.cluster.traffic import CallOutcome, TrafficTarget
 from kactors.node.runtime.behaviour import PREFIX
 from tests.cluster.manifests import deployment, service
 from tests.cluster.running import ready_pods, run_until
@@ -356,7 +356,8 @@ def test_names_and_policies_outlive_the_masters() -> None:
         cluster.world.run_for(20)
         names = ["web", "nobody", "closed"]
         traffic = [
-            cluster.add_traffic(Target(name=f"{name}.default.svc.cluster.local.")) for name in names
+            cluster.add_traffic(TrafficTarget(name=f"{name}.default.svc.cluster.local."))
+            for name in names
         ]
         cluster.world.run_for(60)
         outcomes = [{outcome for outcome, count in calls.counts.items() if count}
@@ -382,7 +383,9 @@ def test_a_pod_serves_until_its_load_balancer_has_left_out_the_node() -> None:
         run_until(cluster, lambda: len(ready_pods(cluster)) == 2, 30)
         cluster.world.run_for(20)
         (entry,) = status(cluster, "services", "web")["loadBalancer"]["ingress"]
-        traffic = cluster.add_traffic(Target(name=entry["ip"], period_seconds=0.2), [ADMIN_HOST])
+        traffic = cluster.add_traffic(
+            TrafficTarget(name=entry["ip"], period_seconds=0.2), [ADMIN_HOST]
+        )
         cluster.world.run_for(5)
         delete(cluster, "pods", "web-1", "default")
         cluster.world.run_for(40)

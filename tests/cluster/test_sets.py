@@ -10,7 +10,7 @@ from kactors.api.objects import Object
 from kactors.api.times import parse_time
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import Topology
-from kactors.cluster.traffic import CallOutcome, Target
+from kactors.cluster.traffic import CallOutcome, TrafficTarget
 from tests.cluster.manifests import service, statefulset, template
 from tests.cluster.running import ready_pods, run_until
 
@@ -58,7 +58,7 @@ def test_pods_of_a_stateful_set_begin_one_after_the_other(cluster: SimulatedClus
         assert ready_since(before) <= parse_time(after["metadata"]["creationTimestamp"])
 
     cluster.world.run_for(3)
-    traffic = cluster.add_traffic(Target(name="db-1.db", port=8080))
+    traffic = cluster.add_traffic(TrafficTarget(name="db-1.db", port=8080))
     cluster.world.run_for(5)
     assert traffic.counts[CallOutcome.SERVED] == traffic.calls > 5
     assert set(traffic.served_by) == {uid_of(pods[1])}

@@ -1,8 +1,8 @@
 """The record of calls: bounded, by outcome, by time, by the pod that served."""
 
-from kactors.cluster.traffic import Call, CallOutcome, Target, Traffic
+from kactors.cluster.traffic import Call, CallOutcome, Traffic, TrafficTarget
 
-TARGET = Target(name="web")
+TARGET = TrafficTarget(name="web")
 
 
 def record(keep: int = 4) -> Traffic:

@@ -1,6 +1,6 @@
 """Operations of clients become a history that the checker understands."""
 
-from kactors.checking import Delete, Get, Put, Verdict, check
+from kactors.checking import DeleteKey, Get, Put, Verdict, check
 from kactors.etcd import messages
 from kactors.etcd.client import EtcdClient
 from kactors.etcd.client.recording import History, action_of
@@ -11,7 +11,7 @@ def test_only_single_keys_are_recorded() -> None:
     """Requests that the model does not know are left out."""
     assert action_of(messages.Put(b"k", b"v")) == Put(b"k", b"v")
     assert action_of(messages.Range(b"k")) == Get(b"k")
-    assert action_of(messages.DeleteRange(b"k")) == Delete(b"k")
+    assert action_of(messages.DeleteRange(b"k")) == DeleteKey(b"k")
     assert action_of(messages.Range(b"k", b"l")) is None
     assert action_of(messages.Range(b"k", revision=3)) is None
     assert action_of(messages.Compact(3)) is None

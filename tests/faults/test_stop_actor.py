@@ -2,7 +2,7 @@
 
 import pytest
 
-from kactors.actors import Actor, Request, Restart, RestartPolicy, World, serves
+from kactors.actors import Actor, Request, RestartCondition, RestartPolicy, World, serves
 from kactors.actors.errors import NotRunningError
 from kactors.faults import At, Bounce, FaultPlan, For, Pause, StopActor, UntestedWarning
 from kactors.wire import message
@@ -71,7 +71,9 @@ def test_the_actor_starts_when_the_last_overlapping_fault_ends(faults, expected)
     assert starts == expected
 
 
-@pytest.mark.parametrize("policy", [RestartPolicy(intensity=0), RestartPolicy(Restart.TEMPORARY)])
+@pytest.mark.parametrize(
+    "policy", [RestartPolicy(intensity=0), RestartPolicy(RestartCondition.TEMPORARY)]
+)
 def test_the_supervisor_does_not_count_the_stop_as_a_failure(policy):
     world, starts, _ = new_world(stop(1, 1), stop(3, 1), policy=policy)
     world.run_for(5)

@@ -4,7 +4,7 @@ from collections import Counter
 
 import pytest
 
-from kactors.cluster.traffic import CallOutcome, Target, Traffic, TrafficClient
+from kactors.cluster.traffic import CallOutcome, Traffic, TrafficClient, TrafficTarget
 from kactors.faults import At, Bounce, For, Pause
 from kactors.scenario import Calls
 from kactors.scenario.errors import InvalidScenario
@@ -26,7 +26,7 @@ def cluster():
         cluster.put(service("web"))
         cluster.put(cluster.endpoints_of("web-1"))
         cluster.world.run_for(2)
-        target = Target(name=IP, period_seconds=0.5, timeout_seconds=1, keep_alive=True)
+        target = TrafficTarget(name=IP, period_seconds=0.5, timeout_seconds=1, keep_alive=True)
         cluster.traffic = traffic = Traffic(target, lambda: cluster.world.time, lambda _: True)
         cluster.world.hosts["n1"].deploy(
             lambda: TrafficClient(traffic, "n1", cluster.machines["n1"], cluster.underlay), "client"
@@ -84,4 +84,4 @@ def test_only_tcp_connections_can_be_kept():
     with pytest.raises(InvalidScenario, match="without a path"):
         Calls("web", path="/", keep_alive=True)
     with pytest.raises(ValueError, match="only TCP"):
-        Target(name="web", protocol="UDP", keep_alive=True)
+        TrafficTarget(name="web", protocol="UDP", keep_alive=True)

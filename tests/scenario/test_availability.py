@@ -5,7 +5,7 @@ from typing import Any
 from kactors.checking.actions import Get, Put
 from kactors.checking.availability import Availability, merge
 from kactors.checking.operation import Operation
-from kactors.cluster.traffic import Call, CallOutcome, Target, Traffic
+from kactors.cluster.traffic import Call, CallOutcome, Traffic, TrafficTarget
 from kactors.scenario import ApiClients, At, Calls, Cut, FaultPlan, For, Topology
 from kactors.scenario.runner.availability import availability_of
 from kactors.scenario.runner.event_list import events_of
@@ -32,7 +32,7 @@ def row(served: int = 9, gap_s: float = 1.5, **more: Any) -> Availability:
 
 def test_calls_are_counted_in_the_order_of_their_beginnings() -> None:
     """A call that timed out ends after later ones that were served."""
-    traffic = Traffic(Target(name="web"), lambda: 30.0, lambda _: True)
+    traffic = Traffic(TrafficTarget(name="web"), lambda: 30.0, lambda _: True)
     for began_s, took_s, outcome in (
         (11.0, 0.5, CallOutcome.SERVED),
         (13.0, 0.5, CallOutcome.SERVED),

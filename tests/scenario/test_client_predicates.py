@@ -5,7 +5,7 @@ import pytest
 
 from kactors.checking.actions import Action, Cas, Get, Put
 from kactors.checking.operation import Operation
-from kactors.cluster.traffic import Call, CallOutcome, Target, Traffic
+from kactors.cluster.traffic import Call, CallOutcome, Traffic, TrafficTarget
 from kactors.scenario import (
     AllOf,
     AnyOf,
@@ -42,7 +42,7 @@ def view(stage: Stage) -> View:
 
 def calls(view: View, *outcomes: tuple[float, CallOutcome]) -> View:
     """Return the view with calls of ``web``, each begun at a second."""
-    traffic = Traffic(Target(name="web"), lambda: 10.0, lambda _: True)
+    traffic = Traffic(TrafficTarget(name="web"), lambda: 10.0, lambda _: True)
     for began_s, outcome in outcomes:
         traffic.latest.append(Call(began_s, 0.1, "n1", "web", outcome))
     return attrs.evolve(view, traffic={"web": traffic})
@@ -107,7 +107,7 @@ def test_calls_before_the_span_of_a_goal_do_not_count(view: View) -> None:
 def test_calls_that_have_no_outcome_yet_end_the_time_that_is_looked_at(view: View) -> None:
     """Of those that began later only the quick ones are known."""
     now_s = 8.5
-    traffic = Traffic(Target(name="web"), lambda: now_s, lambda _: True)
+    traffic = Traffic(TrafficTarget(name="web"), lambda: now_s, lambda _: True)
     for began_s in (5.0, 7.0, 9.5):
         traffic.latest.append(Call(began_s, 0.1, "n1", "web", CallOutcome.SERVED))
     lost = traffic.begin()

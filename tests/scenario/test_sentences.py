@@ -10,7 +10,7 @@ import kactors.scenario
 from kactors.api.objects import Object
 from kactors.checking.actions import Put
 from kactors.checking.operation import Operation
-from kactors.cluster.traffic import Call, CallOutcome, Target, Traffic
+from kactors.cluster.traffic import Call, CallOutcome, Traffic, TrafficTarget
 from kactors.controllers.controller_manager import ControllerManager
 from kactors.scenario import (
     AllOf,
@@ -88,7 +88,7 @@ def view() -> View:
     observer: Any = cluster.observer
     observer.of_kind = lambda kind: leaders.get(kind, [])
     observer.running = lambda: [running("n1", "a"), running("n2", "b")]
-    traffic = Traffic(Target(name="web"), lambda: world.time, lambda _: True)
+    traffic = Traffic(TrafficTarget(name="web"), lambda: world.time, lambda _: True)
     for begin_s in range(1, 6):
         traffic.record(Call(begin_s, 0.1, "n1", "web", CallOutcome.REFUSED))
     write = Operation(client="client-0", action=Put("k", "v"), call_ns=10**9, return_ns=8 * 10**9)

@@ -9,7 +9,7 @@ import pytest
 from kactors.api.errors import Conflict, InternalError, NotFound, TooManyRequests
 from kactors.api.features import MINOR
 from kactors.api.objects import Object
-from kactors.client.errors import NotLeading, OutcomeUnknown, ShutDown, Unavailable
+from kactors.client.errors import NotLeading, ShutDown, Unavailable, WriteOutcomeUnknown
 from kactors.client.events import EventRecorder
 from kactors.client.indexer import Lister
 from kactors.client.rest import Client
@@ -26,7 +26,7 @@ from kactors.scheduler.effects import (
 from tests.scheduler.making import pod
 
 POD = PodName("default", "p", "default-p")
-UNKNOWN, TAKEN = OutcomeUnknown("no answer"), Conflict("pods", "p")
+UNKNOWN, TAKEN = WriteOutcomeUnknown("no answer"), Conflict("pods", "p")
 
 
 class FakePods:

@@ -6,7 +6,7 @@ import attrs
 import pytest
 
 from kactors.faults import At, Crash, FaultPlan, For, Pause
-from kactors.search import Hunt, Subject, explore, items_of, milder, plainer, shrink
+from kactors.search import Hunt, Subject, explore, items_of, milder, plainer, shrink_schedule
 from kactors.testing.mutants import Mutant
 from kactors.testing.mutants.grading import hunt_mutant
 
@@ -77,8 +77,8 @@ def test_shrinking_ends_when_it_stops_gaining() -> None:
     tireless, impatient = Tireless(), Impatient()
     failure = Adder().run(Schedule((1, 2, 10), seed=500))
 
-    assert shrink(tireless, failure)[0] == Schedule((10,))
-    assert shrink(impatient, failure)[0].numbers == (10,)
+    assert shrink_schedule(tireless, failure)[0] == Schedule((10,))
+    assert shrink_schedule(impatient, failure)[0].numbers == (10,)
     assert impatient.runs < 30
     assert tireless.runs > 500
 
@@ -106,7 +106,7 @@ def test_what_fails_becomes_small_and_fails_in_the_same_way() -> None:
     adder = Adder()
     seen: list[Schedule] = []
 
-    smallest, outcome = shrink(
+    smallest, outcome = shrink_schedule(
         adder, adder.run(Schedule((1, 7, 0, 2, 9, 5), seed=3)), progress=seen.append
     )
 
@@ -119,7 +119,7 @@ def test_what_fails_becomes_small_and_fails_in_the_same_way() -> None:
 def test_shrinking_ends_when_it_is_late() -> None:
     adder = Adder()
 
-    shrink(adder, adder.run(Schedule(tuple(range(50)))), is_late=lambda: adder.runs >= 3)
+    shrink_schedule(adder, adder.run(Schedule(tuple(range(50)))), is_late=lambda: adder.runs >= 3)
 
     assert adder.runs == 3
 
@@ -128,11 +128,11 @@ def test_runs_are_limited_and_what_holds_cannot_shrink() -> None:
     adder = Adder()
     large = Schedule(tuple(range(50)))
 
-    shrink(adder, adder.run(large), runs=3)
+    shrink_schedule(adder, adder.run(large), runs=3)
 
     assert adder.runs <= 4
     with pytest.raises(AssertionError, match="did not fail"):
-        shrink(adder, adder.run(Schedule(())))
+        shrink_schedule(adder, adder.run(Schedule(())))
 
 
 def test_planted_bugs_are_hunted_with_any_subject() -> None:

@@ -9,7 +9,7 @@ from kactors.bench.command import workload_figures as figures
 from kactors.bench.comparison import RateComparison, Ratio
 from kactors.bench.histogram import PERCENTILES, Histogram
 from kactors.bench.plugin_times import PluginTimes
-from kactors.bench.record import CPU_PER_POD, Record
+from kactors.bench.record import CPU_PER_POD, WorkloadRecord
 from kactors.bench.rounds import Earlier, Rounds
 from kactors.bench.throughput import Throughput
 from kactors.scenario.report.charts import columns
@@ -99,7 +99,7 @@ def _draw_workload(results: Sequence[Rounds], earlier: Earlier) -> Iterator[str]
             yield _draw_comparison(comparison)
 
 
-def _draw_run(record: Record) -> Iterator[str]:
+def _draw_run(record: WorkloadRecord) -> Iterator[str]:
     if record.throughput is not None:
         yield _draw_throughput(record.throughput)
     for name, histogram in sorted(record.attempts.items()):

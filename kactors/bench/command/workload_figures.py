@@ -15,8 +15,8 @@ from kactors.bench.record import (
     LIVE,
     METER,
     SCHEDULER,
-    Record,
     Series,
+    WorkloadRecord,
 )
 from kactors.bench.rounds import Earlier, Rounds
 from kactors.bench.thresholds import ALGORITHM, threshold_of
@@ -74,7 +74,7 @@ class Figure(NamedTuple):
     show: Callable[[Sequence[float]], str] = number
 
 
-def latencies(record: Record) -> dict[Series, str]:
+def latencies(record: WorkloadRecord) -> dict[Series, str]:
     """Return the names of those histograms of an executable that give an overview."""
     histograms = record.scheduler.histograms if record.scheduler else {}
     known = {series: name for series, name in _LATENCIES.items() if series in histograms}
@@ -85,7 +85,7 @@ def latencies(record: Record) -> dict[Series, str]:
     }
 
 
-def _figures(record: Record) -> Iterator[Figure]:
+def _figures(record: WorkloadRecord) -> Iterator[Figure]:
     """Yield the figures of a round; those that were not measured are 0."""
     assert record.throughput is not None, "only rounds with a result have figures"
     yield Figure("pods", record.throughput.count, _count)
@@ -103,7 +103,7 @@ def _figures(record: Record) -> Iterator[Figure]:
         yield Figure("cost of a pod, in bare writes", baseline.rate / rate)
 
 
-def _live_figures(record: Record, pods: int) -> Iterator[Figure]:
+def _live_figures(record: WorkloadRecord, pods: int) -> Iterator[Figure]:
     yield Figure("pods per second", record.rate)
     yield Figure("  until the last Event", record.rate_with_events)
     yield _p99("creation to binding", record.waits)
@@ -186,7 +186,7 @@ def _is_undecided(ratio: Ratio) -> bool:
     )
 
 
-def _bottlenecks(records: Sequence[Record]) -> Iterator[str]:
+def _bottlenecks(records: Sequence[WorkloadRecord]) -> Iterator[str]:
     for part in (CONTROL_PLANE, METER):
         limited = [record for record in records if record.bottleneck == part]
         if not limited:

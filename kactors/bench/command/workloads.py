@@ -236,7 +236,7 @@ def _run(
     keep: Callable[[_BenchResults], None] | None,
 ) -> _BenchResults:
     """Run all workloads until an interrupt; ``keep`` is called after each."""
-    from kactors.bench.record import Record
+    from kactors.bench.record import WorkloadRecord
     from kactors.bench.rounds import Rounds
     from kactors.bench.run import run_workload
 
@@ -249,7 +249,7 @@ def _run(
             label, turns = f"scheduling pods of {workload.title}", _turns(len(results), rounds)
             with options.display.counting(label, workload.pods * len(turns)) as reach:
                 for done, index in enumerate(turns):
-                    result, record = results[index], Record(workload, options.meter)
+                    result, record = results[index], WorkloadRecord(workload, options.meter)
                     if not result.records:
                         session.results.append(result)
                     result.records.append(record)

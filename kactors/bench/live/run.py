@@ -29,7 +29,7 @@ from kactors.bench.live.relay import Relay
 from kactors.bench.live.target import LiveTarget
 from kactors.bench.pending_pods import Goal
 from kactors.bench.progress import Progress
-from kactors.bench.record import ATTEMPT_LATENCY, Record, SchedulerUsage
+from kactors.bench.record import ATTEMPT_LATENCY, SchedulerUsage, WorkloadRecord
 from kactors.bench.steps import Steps, check_controllers
 from kactors.cluster.live.data_directory import DataDirectory
 from kactors.runtime import Event, Nursery, current_host, move_on_after, open_nursery, sleep
@@ -52,7 +52,7 @@ _METRICS_SECONDS: Final = 20.0
 _COARSE_SECONDS: Final = 0.2
 
 
-def run_live(record: Record, progress: Progress, target: LiveTarget, masters: int) -> None:
+def run_live(record: WorkloadRecord, progress: Progress, target: LiveTarget, masters: int) -> None:
     """Run a workload; the record has the results so far even if this is interrupted.
 
     Raises:
@@ -149,7 +149,9 @@ def _with_api(endpoint: Endpoint, work: Callable[[Api], Awaitable[ResultT]]) -> 
 class _LiveRun(Steps):
     """The steps of a workload, as requests to an API server."""
 
-    def __init__(self, record: Record, progress: Progress, target: LiveTarget, run: str) -> None:
+    def __init__(
+        self, record: WorkloadRecord, progress: Progress, target: LiveTarget, run: str
+    ) -> None:
         super().__init__(record, progress)
         self._target = target
         self._run = run

@@ -42,7 +42,7 @@ class Access(NamedTuple):
 
 
 @asynccontextmanager
-async def connect(
+async def connect_to_cluster(
     data: DataDirectory,
     host: str,
     *,

@@ -14,7 +14,7 @@ from typing import Any, Final
 import attrs
 import trio  # noqa: TID251 - live-only module
 
-from kactors.cluster.live.access import check_health, connect
+from kactors.cluster.live.access import check_health, connect_to_cluster
 from kactors.cluster.live.child import Child
 from kactors.cluster.live.control import HostControl
 from kactors.cluster.live.data_directory import SUPERVISOR, DataDirectory
@@ -148,7 +148,7 @@ class Supervisor:
         """Report the health of the cluster after each change."""
         began, ready, before = trio.current_time(), False, Seen()
         since_ns = time.time_ns()
-        async with connect(self._data, SUPERVISOR) as access:
+        async with connect_to_cluster(self._data, SUPERVISOR) as access:
             while True:
                 seen = await check_health(access, self._settings.topology, since_ns=since_ns)
                 if seen != before:

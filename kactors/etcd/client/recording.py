@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 
 import attrs
 
-from kactors.checking.actions import Action, Delete, Get
+from kactors.checking.actions import Action, DeleteKey, Get
 from kactors.checking.actions import Put as PutAction
 from kactors.checking.operation import Operation
 from kactors.etcd.client_errors import ClusterUnavailable
@@ -79,7 +79,7 @@ def action_of(request: object) -> Action | None:
         case Range(key=key, range_end=b"", revision=revision) if revision <= 0:
             return Get(key)
         case DeleteRange(key=key, range_end=b""):
-            return Delete(key)
+            return DeleteKey(key)
         case _:
             return None
 

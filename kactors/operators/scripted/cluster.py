@@ -14,7 +14,7 @@ from kactors.api.errors import ApiError, NotFound, UnknownKind
 from kactors.api.meta import labels_of
 from kactors.api.objects import Object, deep_copy
 from kactors.api.registry import REGISTRY
-from kactors.client.errors import ClientError, OutcomeUnknown
+from kactors.client.errors import ClientError, WriteOutcomeUnknown
 from kactors.client.resources import GroupVersionResource
 from kactors.client.rest import Client
 from kactors.cluster.clients import user_of
@@ -188,7 +188,7 @@ class Cluster:
             nonlocal may_be_deleted
             try:
                 await client.resource(objects).delete(name, scope)
-            except OutcomeUnknown:
+            except WriteOutcomeUnknown:
                 may_be_deleted = True
                 raise
             except NotFound:

@@ -20,7 +20,7 @@ from kactors.forks.forked_process import Copy, Death, in_copy
 from kactors.operators.scripted import prepared
 from kactors.operators.scripted.records import Run
 from kactors.operators.scripted.schedule import Aim, Replay
-from kactors.search import Subject, items_of, shrink
+from kactors.search import Subject, items_of, shrink_schedule
 from kactors.search.runner import Job, Runner
 
 _SHRINKING_RUNS_MAX: Final = 60
@@ -206,7 +206,7 @@ class SeedSearch:
         with self.runner.searching():
             if (whole := again(failed.schedule)).signature == failed.signature:
                 subject, is_late = _ShrunkTest(again), self.runner.is_late
-                shrink(subject, whole, runs=_SHRINKING_RUNS_MAX, is_late=is_late)
+                shrink_schedule(subject, whole, runs=_SHRINKING_RUNS_MAX, is_late=is_late)
         return best, tries
 
 

@@ -21,7 +21,7 @@ from kactors.cluster.live.containers.services import loopback_of, port_of
 from kactors.cluster.live.control import HostControl
 from kactors.cluster.simulated import ADMIN_HOST
 from kactors.cluster.topology import Topology
-from kactors.cluster.traffic import Call, CallOutcome, Target, Traffic
+from kactors.cluster.traffic import Call, CallOutcome, Traffic, TrafficTarget
 from kactors.runtime.live import LiveHost
 from kactors.runtime.probes import Probes
 from kactors.scenario.live.observer import LiveObserver, LiveTruth
@@ -178,7 +178,7 @@ class LiveCluster:
         """Return a new client with all permissions."""
         return Client.connect(self.requester, attrs.evolve(self._config, **config))
 
-    def add_traffic(self, target: Target, hosts: Iterable[str] | None = None) -> Traffic:
+    def add_traffic(self, target: TrafficTarget, hosts: Iterable[str] | None = None) -> Traffic:
         """Start clients that call a Service; return the record of their calls."""
         traffic = Traffic(target, lambda: self.world.time, lambda _: True)
         names = self.topology.node_names if hosts is None else tuple(hosts)

@@ -28,7 +28,7 @@ from kactors.api.meta import (
 from kactors.api.objects import Object, field, without
 from kactors.api.redaction import Redactor, redacted
 from kactors.api.registry import REGISTRY
-from kactors.client.errors import OutcomeUnknown, Unavailable
+from kactors.client.errors import Unavailable, WriteOutcomeUnknown
 from kactors.client.resource_client import ResourceClient
 from kactors.client.resources import MERGE_PATCH, STRATEGIC_MERGE_PATCH
 from kactors.client.rest import Client
@@ -307,7 +307,7 @@ class RollBack(Step):
                     return
                 undone = {**now, "spec": {**now["spec"], "template": template}}
                 await deployments.update(undone, field_manager=_KUBECTL)
-            except (Conflict, OutcomeUnknown, Unavailable):
+            except (Conflict, WriteOutcomeUnknown, Unavailable):
                 await sleep(_LOOK_AGAIN_S)
 
 

@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 
 import attrs
 
-from kactors.checking import Delete, Get, Operation, check
+from kactors.checking import DeleteKey, Get, Operation, check
 from kactors.checking import Put as PutAction
 from kactors.checking import Txn as SeveralActions
 from kactors.checking.ground_truth import Applied, check_ground_truth
@@ -188,7 +188,7 @@ def _operation(asked: RecordedRequest) -> Operation | None:
             action = Get(request.key)
             result = answer.kvs[0].value if answer is not None and answer.kvs else None
         case DeleteRange(range_end=b""):
-            action = Delete(request.key)
+            action = DeleteKey(request.key)
             result = None if answer is None else answer.deleted
         case _:
             return None
@@ -243,7 +243,8 @@ def _keys_of_complex_operations(model: Model) -> frozenset[bytes]:
 def _entry(happened: ModelRevision) -> Applied:
     """Return a revision as an entry of the reference log."""
     actions = tuple(
-        PutAction(kv.key, kv.value) if kv.version else Delete(kv.key) for kv, _ in happened.changes
+        PutAction(kv.key, kv.value) if kv.version else DeleteKey(kv.key)
+        for kv, _ in happened.changes
     )
     alone = isinstance(happened.command, Put) or (
         isinstance(happened.command, DeleteRange) and not happened.command.range_end

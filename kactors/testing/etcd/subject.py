@@ -98,7 +98,7 @@ def shrink(
         outcome: the outcome of the failing run.
         runs_max: the maximum number of schedules to try.
     """
-    return search.shrink(StoreSubject(run_one=run_one), outcome, runs=runs_max)[1]
+    return search.shrink_schedule(StoreSubject(run_one=run_one), outcome, runs=runs_max)[1]
 
 
 # How schedules become smaller -------------------------------------------------------------------

@@ -14,7 +14,7 @@ from typing import Any
 
 import attrs
 
-from kactors.search import Subject, shrink
+from kactors.search import Subject, shrink_schedule
 from kactors.search.campaign import run_schedules
 from kactors.search.cpu_limit import EndlessLoop
 from kactors.search.replay_file import source_text
@@ -158,7 +158,7 @@ def hunt_mutant(
         result = attrs.evolve(result, replay_text=replay_text(outcome and outcome.schedule))
         yield result
         if shrinks and outcome is not None:
-            smallest, _ = shrink(subject, outcome)
+            smallest, _ = shrink_schedule(subject, outcome)
             result = attrs.evolve(
                 result,
                 shrunk=str(smallest),

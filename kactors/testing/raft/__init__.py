@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 
 from kactors.exports import export_on_demand
 from kactors.testing.raft.aimed_storm import aimed_storm as aimed_storm
-from kactors.testing.raft.answers import Refused as Refused
+from kactors.testing.raft.answers import CommandRefused as CommandRefused
 from kactors.testing.raft.class_adapter import ClassRaft as ClassRaft
 from kactors.testing.raft.errors import HarnessError as HarnessError
 from kactors.testing.raft.errors import InvalidSchedule as InvalidSchedule
@@ -40,9 +40,10 @@ from kactors.testing.raft.protocol import Storage as Storage
 from kactors.testing.raft.run import RaftOutcome as RaftOutcome
 from kactors.testing.raft.run import run as run
 from kactors.testing.raft.schedule import Calm as Calm
-from kactors.testing.raft.schedule import Fault as Fault
+from kactors.testing.raft.schedule import Fault  # noqa: F401 - for printed schedules
 from kactors.testing.raft.schedule import Kind as Kind
 from kactors.testing.raft.schedule import Moment as Moment
+from kactors.testing.raft.schedule import RaftFault as RaftFault
 from kactors.testing.raft.schedule import Schedule as Schedule
 from kactors.testing.raft.schedule import Target as Target
 from kactors.testing.raft.storm import storm as storm

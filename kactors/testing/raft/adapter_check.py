@@ -17,7 +17,7 @@ from kactors.testing.raft.protocol import Implementation
 from kactors.testing.raft.recorder import Recorder
 from kactors.testing.raft.recovery_phase import Goal
 from kactors.testing.raft.run import RaftOutcome, run
-from kactors.testing.raft.schedule import Calm, Fault, Kind, Schedule, Target, fitted
+from kactors.testing.raft.schedule import Calm, Kind, RaftFault, Schedule, Target, fitted
 from kactors.testing.raft.transcript import describe_step
 from kactors.testing.raft.world import STOPPED
 
@@ -42,7 +42,11 @@ def first_checks(sizes: tuple[int, ...] = ()) -> tuple[Schedule, ...]:
         Knobs(members=min(sizes or _SIZES, key=lambda size: abs(size - wanted)))
         for wanted in (3, 2, 5)
     )
-    restarts = (Fault(Kind.BOUNCE, Target.MOST_BEHIND), Fault(Kind.BOUNCE), Fault(Kind.BOUNCE_ALL))
+    restarts = (
+        RaftFault(Kind.BOUNCE, Target.MOST_BEHIND),
+        RaftFault(Kind.BOUNCE),
+        RaftFault(Kind.BOUNCE_ALL),
+    )
     schedules = (
         Schedule(usual, seed=1),
         *(Schedule(usual, (fault,), seed=1) for fault in restarts),

@@ -15,7 +15,7 @@ import attrs
 
 from kactors.testing.raft.knobs import Knobs
 from kactors.testing.raft.protocol import Capability, Rng
-from kactors.testing.raft.schedule import Calm, Fault, Kind, Moment, Schedule, Target
+from kactors.testing.raft.schedule import Calm, Kind, Moment, RaftFault, Schedule, Target
 from kactors.testing.raft.storm import draw_knobs, offered_kinds, random_choice
 from kactors.testing.raft.traits import Trait
 
@@ -149,7 +149,7 @@ class _Episodes:
     """Collects the faults of one schedule; kinds that are not offered are left out."""
 
     def __init__(self, rng: Rng, offered: Sequence[Kind], knobs: Knobs) -> None:
-        self.faults: list[Fault] = []
+        self.faults: list[RaftFault] = []
         self._rng = rng
         self._offered = offered
         self._timeout_ms = knobs.election_ticks * knobs.tick_ms
@@ -175,7 +175,7 @@ class _Episodes:
             span_ms = self._timeout_ms * random_choice(self._rng, (1, 5, 10, 20, 40)) // 10
         if pick is None:
             pick = self._draw_pick(kind)
-        self.faults.append(Fault(kind, target, after_ms, span_ms, pick, when))
+        self.faults.append(RaftFault(kind, target, after_ms, span_ms, pick, when))
 
     def _draw_pick(self, kind: Kind) -> int:
         rng = self._rng

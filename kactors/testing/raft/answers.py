@@ -10,7 +10,7 @@ _FLAGS: Final = ("success", "ok", "committed", "status", "result")
 _CONFIRMING: Final = ("ok", "success", "committed", "applied", "done")
 
 
-class Refused(KactorsError):
+class CommandRefused(KactorsError):
     """The answer that a command was not accepted, and so must never be committed."""
 
 
@@ -33,7 +33,7 @@ def answer_in(result: Any, *, at_once: bool = False) -> Answer | None:
         >>> answer_in({"success": True}).name, answer_in(False).name, answer_in(17)
         ('CONFIRMED', 'UNKNOWN', None)
     """
-    if result is Refused or isinstance(result, Refused):
+    if result is CommandRefused or isinstance(result, CommandRefused):
         return Answer.REFUSED
     if result is None or isinstance(result, BaseException):
         return Answer.UNKNOWN

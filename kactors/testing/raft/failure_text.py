@@ -12,14 +12,15 @@ import cattrs
 from kactors.errors import KactorsError
 from kactors.search.replay_file import BrokenReplayFile, SavedFailure
 from kactors.testing.raft.knobs import Knobs
-from kactors.testing.raft.schedule import Calm, Fault, Kind, Moment, Schedule, Target
+from kactors.testing.raft.schedule import Calm, Kind, Moment, RaftFault, Schedule, Target
 
 _PARTS: Final = re.compile(
     r"^(?P<schedule>Schedule\($.*?^\))$.*^The whole schedule again: (?P<command>[^\n]*)",
     re.MULTILINE | re.DOTALL,
 )
 _NAMES: Final[dict[str, Any]] = {
-    cls.__name__: cls for cls in (Schedule, Knobs, Fault, Kind, Target, Moment, Calm)
+    "Fault": RaftFault,
+    **{cls.__name__: cls for cls in (Schedule, Knobs, Kind, Target, Moment, Calm)},
 }
 
 

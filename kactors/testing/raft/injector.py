@@ -16,7 +16,7 @@ from kactors.testing.raft.dice import Dice
 from kactors.testing.raft.operator import Operator
 from kactors.testing.raft.process import Process
 from kactors.testing.raft.protocol import Capability
-from kactors.testing.raft.schedule import Effect, Fault, Kind, Target
+from kactors.testing.raft.schedule import Effect, Kind, RaftFault, Target
 from kactors.testing.raft.workload import WORKLOAD
 
 if TYPE_CHECKING:
@@ -38,7 +38,7 @@ class Injector:
         self._has_leases = world.knobs.lease_reads or getattr(tested, "always_leases", False)
         self._may_stop = not self._has_leases or getattr(tested, "monotonic_leases", False)
 
-    def inject(self, fault: Fault) -> bool:
+    def inject(self, fault: RaftFault) -> bool:
         """Begin ``fault``; return whether that was possible."""
         world = self.world
         self._note_leader()
@@ -64,7 +64,7 @@ class Injector:
 
     # Victims
 
-    def victim(self, fault: Fault) -> Process | None:
+    def victim(self, fault: RaftFault) -> Process | None:
         """Return the target of ``fault``; None if there is none."""
         running = self.world.running
         if not running:
@@ -104,19 +104,19 @@ class Injector:
     # Processes
 
     def _crash_and_restart(
-        self, fault: Fault, process: Process, effect: Effect, span_ms: int
+        self, fault: RaftFault, process: Process, effect: Effect, span_ms: int
     ) -> None:
         effect.felt = True
         process.crash(power=fault.kind is not Kind.REBOOT)
         self.world.after(span_ms * _MS, process.start)
 
-    def crash(self, fault: Fault, effect: Effect, process: Process) -> bool:
+    def crash(self, fault: RaftFault, effect: Effect, process: Process) -> bool:
         """Stop a process, and restart it after the fault's duration."""
         span = 1 if fault.kind is Kind.BOUNCE else fault.span_ms
         self._crash_and_restart(fault, process, effect, span)
         return True
 
-    def crash_later(self, fault: Fault, effect: Effect, process: Process) -> bool:
+    def crash_later(self, fault: RaftFault, effect: Effect, process: Process) -> bool:
         """Stop a member after a few more steps of its driver, or during one of its next writes."""
         if process.fuse or process.tear or process.writes_fail:
             return False
@@ -136,7 +136,7 @@ class Injector:
         process.writes_fail = False
         process.start()
 
-    def bounce_all(self, fault: Fault, effect: Effect) -> bool:
+    def bounce_all(self, fault: RaftFault, effect: Effect) -> bool:
         """Cut the power of all members, and restart them one after the other."""
         running = self.world.running
         dice = Dice(self.world.seed, fault.pick, 0xB0)
@@ -145,7 +145,7 @@ class Injector:
             self._crash_and_restart(fault, process, effect, delay)
         return bool(running)
 
-    def bounce_majority(self, fault: Fault, effect: Effect, process: Process) -> bool:
+    def bounce_majority(self, fault: RaftFault, effect: Effect, process: Process) -> bool:
         """Cut the power of the target and of enough others to make a majority of those that run."""
         others = [other for other in self.world.running if other is not process]
         dice = Dice(self.world.seed, fault.pick, 0xB1)
@@ -154,7 +154,7 @@ class Injector:
             self._crash_and_restart(fault, victim, effect, 1 + dice.below(max(1, fault.span_ms)))
         return True
 
-    def corrupt(self, fault: Fault, effect: Effect, process: Process) -> bool:
+    def corrupt(self, fault: RaftFault, effect: Effect, process: Process) -> bool:
         """Restart a member with damaged data; if that is in its log, it has to discard its disk."""
         may_wipe = self.operator.may_wipe(process)
         process.crash(power=False)
@@ -165,11 +165,11 @@ class Injector:
         self.world.after(fault.span_ms * _MS, process.start)
         return True
 
-    def wipe(self, fault: Fault, effect: Effect, process: Process) -> bool:
+    def wipe(self, fault: RaftFault, effect: Effect, process: Process) -> bool:
         """Delete a disk, if the cluster still has a majority without it."""
         return self.operator.may_wipe(process) and self._replace_disk(fault, effect, process)
 
-    def _replace_disk(self, fault: Fault, effect: Effect, process: Process) -> bool:
+    def _replace_disk(self, fault: RaftFault, effect: Effect, process: Process) -> bool:
         world = self.world
         effect.felt = True
         process.wipe()
@@ -178,7 +178,7 @@ class Injector:
         world.after(fault.span_ms * _MS + 1000 * _MS, self.operator.readmit)
         return True
 
-    def pause(self, fault: Fault, effect: Effect, process: Process) -> bool:
+    def pause(self, fault: RaftFault, effect: Effect, process: Process) -> bool:
         """Pause a process; a lease that counts ticks needs its timers to run first afterwards."""
         if fault.kind is Kind.STOP and not self._may_stop:
             return False
@@ -188,7 +188,7 @@ class Injector:
 
     # Clocks and disks
 
-    def drift(self, fault: Fault, effect: Effect, process: Process) -> bool:
+    def drift(self, fault: RaftFault, effect: Effect, process: Process) -> bool:
         """Change the clock rate: by up to a third, or slightly if leases depend on it."""
         normal = self.world.knobs.tick_ms * _MS
         percent = (150, 67, 120, 80)[fault.pick % 4]
@@ -204,7 +204,7 @@ class Injector:
         process.tick_ns = self.world.knobs.tick_ms * _MS
         process.clocks.drift(100)
 
-    def rush(self, fault: Fault, effect: Effect, process: Process) -> bool:
+    def rush(self, fault: RaftFault, effect: Effect, process: Process) -> bool:
         """Set a wall clock ahead by an election timeout or two."""
         if process.pauses:
             return False
@@ -215,7 +215,7 @@ class Injector:
             process.rush(ticks)
         return True
 
-    def clock_back(self, fault: Fault, effect: Effect, process: Process) -> bool:
+    def clock_back(self, fault: RaftFault, effect: Effect, process: Process) -> bool:
         """Set a wall clock back by the span of the fault, or by a multiple of it."""
         process.clocks.step(-fault.span_ms * _MS * _STEPS_BACK[fault.pick % 3], effect)
         if not self._has_leases:
@@ -223,14 +223,14 @@ class Injector:
             process.ticks_from_ns = self.world.now_ns + fault.span_ms * _MS
         return True
 
-    def slow_disk(self, fault: Fault, effect: Effect, process: Process) -> bool:
+    def slow_disk(self, fault: RaftFault, effect: Effect, process: Process) -> bool:
         """Slow down a disk by a factor of 8 to 64."""
         process.slowness = 8 << fault.pick % 4
         process.disk_effects.append(effect)
         self.world.after(fault.span_ms * _MS, self._write_normally, process, effect)
         return True
 
-    def stall_disk(self, fault: Fault, effect: Effect, process: Process) -> bool:
+    def stall_disk(self, fault: RaftFault, effect: Effect, process: Process) -> bool:
         """Delay all writes until the end of the fault."""
         end_ns = self.world.now_ns + fault.span_ms * _MS
         process.stalled_until_ns = max(process.stalled_until_ns, end_ns)
@@ -247,13 +247,15 @@ class Injector:
 
     # Links
 
-    def _cut_links(self, fault: Fault, effect: Effect, pairs: Iterable[tuple[int, int]]) -> bool:
+    def _cut_links(
+        self, fault: RaftFault, effect: Effect, pairs: Iterable[tuple[int, int]]
+    ) -> bool:
         network = self.world.network
         network.cut(effect, pairs)
         self.world.after(fault.span_ms * _MS, network.mend, effect)
         return True
 
-    def isolate(self, fault: Fault, effect: Effect, process: Process) -> bool:
+    def isolate(self, fault: RaftFault, effect: Effect, process: Process) -> bool:
         """Disconnect a member, alone or with another one, in one or both directions."""
         others = self._other_members(process)
         inside = [process.member]
@@ -270,7 +272,7 @@ class Injector:
                 self.world.clients.write(process)
         return True
 
-    def cut_link(self, fault: Fault, effect: Effect, process: Process) -> bool:
+    def cut_link(self, fault: RaftFault, effect: Effect, process: Process) -> bool:
         """Disconnect the target from another member, in one or both directions."""
         others = self._other_members(process)
         if not others:
@@ -279,7 +281,7 @@ class Injector:
         ways = ([(first, other), (other, first)], [(first, other)], [(other, first)])
         return self._cut_links(fault, effect, ways[fault.pick // 8 % 3])
 
-    def partition(self, fault: Fault, effect: Effect) -> bool:
+    def partition(self, fault: RaftFault, effect: Effect) -> bool:
         """Partition the cluster: in halves, with or without a bridge, or as a ring."""
         members = self.everyone()
         dice = Dice(self.world.seed, fault.pick, 0xBA)
@@ -300,7 +302,7 @@ class Injector:
             fault, effect, [p for a in half for b in rest for p in ((a, b), (b, a))]
         )
 
-    def hold(self, fault: Fault, effect: Effect, process: Process) -> bool:
+    def hold(self, fault: RaftFault, effect: Effect, process: Process) -> bool:
         """Delay messages from, to, or around the target until the end of the fault."""
         others = self._other_members(process)
         outward = [(process.member, other) for other in others]
@@ -315,7 +317,7 @@ class Injector:
         """Deliver the messages that a fault has held."""
         self.world.network.release(self.world.now_ns, effect, backwards=backwards)
 
-    def swizzle(self, fault: Fault, effect: Effect) -> bool:
+    def swizzle(self, fault: RaftFault, effect: Effect) -> bool:
         """Block random links one by one, and release them in another order."""
         world, members = self.world, self.everyone()
         dice = Dice(world.seed, fault.pick, 0x5A)
@@ -338,7 +340,7 @@ class Injector:
         effect.felt = effect.felt or part.felt
         self.world.network.release(self.world.now_ns, part)
 
-    def replay(self, fault: Fault, effect: Effect, process: Process) -> bool:
+    def replay(self, fault: RaftFault, effect: Effect, process: Process) -> bool:
         """Deliver old messages again, to or from the target, in order or reversed."""
         others = self._other_members(process)
         if not others:
@@ -351,13 +353,13 @@ class Injector:
                 effect.felt = True
         return True
 
-    def drop(self, fault: Fault, effect: Effect, process: Process) -> bool:
+    def drop(self, fault: RaftFault, effect: Effect, process: Process) -> bool:
         """Lose the messages of the target that are under way."""
         del fault
         effect.felt = self.world.drop_messages(process.member) > 0
         return True
 
-    def burst_of_faults(self, fault: Fault, effect: Effect) -> bool:
+    def burst_of_faults(self, fault: RaftFault, effect: Effect) -> bool:
         """Increase the rates of lost or repeated messages on all links."""
         loss = (150, 400)[fault.pick % 2] if fault.kind is Kind.LOSS else 0
         echo = (100, 300)[fault.pick % 2] if fault.kind is Kind.DUPLICATE else 0
@@ -368,7 +370,7 @@ class Injector:
 
     # The cluster at work
 
-    def change(self, fault: Fault, effect: Effect) -> bool:
+    def change(self, fault: RaftFault, effect: Effect) -> bool:
         """Change the membership; without a leader, wait up to eight election timeouts for one."""
         if self.world.leader() is not None:
             effect.felt = self.operator.change(fault.pick)
@@ -376,7 +378,7 @@ class Injector:
         self._change_later(fault.pick, effect, 16, None)
         return True
 
-    def any_change(self, fault: Fault, effect: Effect) -> bool:
+    def any_change(self, fault: RaftFault, effect: Effect) -> bool:
         """Ask the leader for a change that may be pointless or invalid."""
         effect.felt = self.operator.change(fault.pick, is_arbitrary=True)
         return self.world.leader() is not None
@@ -393,7 +395,7 @@ class Injector:
         timeout_ns = world.knobs.election_ticks * world.knobs.tick_ms * _MS
         world.after(timeout_ns // 2, self._change_later, pick, effect, tries - 1, leader)
 
-    def transfer(self, fault: Fault, effect: Effect) -> bool:
+    def transfer(self, fault: RaftFault, effect: Effect) -> bool:
         """Transfer leadership to the target, or to another member if it leads already."""
         leader, process = self.world.leader(), self.victim(fault)
         offered = Capability.TRANSFER in self.world.implementation.capabilities
@@ -408,7 +410,7 @@ class Injector:
         leader.do(requests.transfer, leader, process.member)
         return True
 
-    def heal(self, fault: Fault, effect: Effect) -> bool:
+    def heal(self, fault: RaftFault, effect: Effect) -> bool:
         """End all disconnections, and start all members."""
         del fault
         effect.felt = True
@@ -424,7 +426,7 @@ def _last_index(process: Process) -> int:
 
 
 #: Faults of one member, which is their last argument.
-_AT_MEMBERS: dict[Kind, Callable[[Injector, Fault, Effect, Process], bool]] = {
+_AT_MEMBERS: dict[Kind, Callable[[Injector, RaftFault, Effect, Process], bool]] = {
     Kind.REBOOT: Injector.crash,
     Kind.LONG_BOUNCE: Injector.crash,
     Kind.BOUNCE_AT_STEP: Injector.crash_later,
@@ -452,7 +454,7 @@ _AT_MEMBERS: dict[Kind, Callable[[Injector, Fault, Effect, Process], bool]] = {
     Kind.DROP: Injector.drop,
 }
 #: Faults of several members.
-_AT_CLUSTER: dict[Kind, Callable[[Injector, Fault, Effect], bool]] = {
+_AT_CLUSTER: dict[Kind, Callable[[Injector, RaftFault, Effect], bool]] = {
     Kind.BOUNCE_ALL: Injector.bounce_all,
     Kind.PARTITION: Injector.partition,
     Kind.BRIDGE: Injector.partition,

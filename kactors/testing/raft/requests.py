@@ -6,7 +6,7 @@ Each function is an action for `kactors.testing.raft.process.Process.do`.
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from kactors.testing.raft.answers import Answer, Refused, answer_in
+from kactors.testing.raft.answers import Answer, CommandRefused, answer_in
 from kactors.testing.raft.coverage import Circumstance
 from kactors.testing.raft.machine import number_of
 from kactors.testing.raft.pending import is_deferred, is_future, outcome_of
@@ -30,7 +30,7 @@ def _is_accepted(process: "Process", data: bytes, result: Any) -> bool:
     elif is_deferred(result):
         process.applier.await_answer(data, result)
         return True
-    elif result is not Refused and not isinstance(result, Refused):
+    elif result is not CommandRefused and not isinstance(result, CommandRefused):
         return bool(result)
     process.world.clients.told(number_of(data), result, at_once=True)
     return answer_in(result) is Answer.CONFIRMED

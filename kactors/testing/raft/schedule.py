@@ -24,8 +24,8 @@ class _Named(Enum):
 class Kind(_Named):
     """The kind of a fault. Each ends after its span; see `kactors.testing.raft.injector`.
 
-    The names are those of `kactors.faults.names`. The values are older; they are the keys in JSON
-    and replay files, and are shown nowhere else.
+    The names are those of `kactors.faults.names`. The values are the keys in JSON and replay files,
+    and are shown nowhere else.
     """
 
     #: The process ends; the operating system still writes its buffered data.
@@ -135,7 +135,7 @@ class Kind(_Named):
 
 
 class Target(_Named):
-    """The target of a fault, determined at its time; `Fault.pick` chooses if none fits."""
+    """The target of a fault, determined at its time; `RaftFault.pick` chooses if none fits."""
 
     LEADER = "leader"
     OLD_LEADER = "old leader"
@@ -192,7 +192,7 @@ class Calm(_Named):
 
 
 @attrs.frozen(repr=False)
-class Fault:
+class RaftFault:
     """A fault with its time, target and duration.
 
     Attributes:
@@ -211,7 +211,11 @@ class Fault:
     when: Moment | None = None
 
     def __repr__(self) -> str:
-        return short_repr(self)
+        return short_repr(self).removeprefix("Raft")
+
+
+#: The short name by which faults are printed, also in stored transcripts and in JSON.
+Fault = RaftFault
 
 
 def known_texts(texts: Iterable[str]) -> tuple[str, ...]:
@@ -243,7 +247,7 @@ class Schedule:
     """
 
     knobs: Knobs = attrs.field(factory=Knobs)
-    faults: tuple[Fault, ...] = ()
+    faults: tuple[RaftFault, ...] = ()
     calm: Calm = Calm.ALL
     warm_up_ms: int = 3000
     wind_down_ms: int = 1000

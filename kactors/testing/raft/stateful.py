@@ -24,7 +24,7 @@ from kactors.testing.raft.load import implementation_of
 from kactors.testing.raft.ours import OURS
 from kactors.testing.raft.protocol import Capability, Testable
 from kactors.testing.raft.run import recover
-from kactors.testing.raft.schedule import Calm, Fault, Kind, Schedule, Target, fitted
+from kactors.testing.raft.schedule import Calm, Kind, RaftFault, Schedule, Target, fitted
 from kactors.testing.raft.subject import Scope
 from kactors.testing.raft.survive import NoViolation, explain, warn_of
 from kactors.testing.raft.world import Broken, Ignored, World
@@ -124,7 +124,7 @@ class RaftMachine(RuleBasedStateMachine):
         self._step(self.world.run_for, span_ms * _MS)
 
     def _inject_fault(self, kind: Kind, target: Target, span_ms: int, pick: int) -> None:
-        drawn = Schedule(self._knobs, (Fault(kind, target, span_ms=span_ms, pick=pick),))
+        drawn = Schedule(self._knobs, (RaftFault(kind, target, span_ms=span_ms, pick=pick),))
         for possible in fitted(drawn, self._tested).faults:
             fault = attrs.evolve(possible, after_ms=self.schedule.wind_down_ms)
             faults = (*self.schedule.faults, fault)

@@ -22,7 +22,7 @@ import attrs
 from kactors.testing.raft.fault_scripts import FAULT_SCRIPTS
 from kactors.testing.raft.knobs import Knobs
 from kactors.testing.raft.protocol import Capability, Rng
-from kactors.testing.raft.schedule import Calm, Fault, Kind, Schedule, Target
+from kactors.testing.raft.schedule import Calm, Kind, RaftFault, Schedule, Target
 from kactors.testing.raft.traits import Trait
 
 #: Kinds that need a capability or a trait.
@@ -62,7 +62,7 @@ def storm(rng: Rng, capabilities: frozenset[Capability]) -> Schedule:
     offered = [kind for kind in offered_kinds(capabilities) if kind in _STORM_KINDS]
     kinds = _draw_kinds(rng, offered)
     timeout_ms = knobs.election_ticks * knobs.tick_ms
-    faults: list[Fault] = []
+    faults: list[RaftFault] = []
     style = rng.below(4)
     if style > 1:
         script = random_choice(
@@ -153,10 +153,10 @@ def _draw_kinds(rng: Rng, offered: Sequence[Kind]) -> list[Kind]:
     return chosen or [random_choice(rng, offered)]
 
 
-def _draw_fault(rng: Rng, kinds: Sequence[Kind], timeout_ms: int) -> Fault:
+def _draw_fault(rng: Rng, kinds: Sequence[Kind], timeout_ms: int) -> RaftFault:
     kind = random_choice(rng, kinds)
     tenth = max(1, timeout_ms // 10)
-    return Fault(
+    return RaftFault(
         kind,
         random_choice(rng, _TARGETS),
         after_ms=random_choice(

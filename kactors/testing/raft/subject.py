@@ -24,8 +24,8 @@ from kactors.testing.raft.protocol import Implementation, Testable
 from kactors.testing.raft.run import RaftOutcome, run
 from kactors.testing.raft.schedule import (
     Calm,
-    Fault,
     Kind,
+    RaftFault,
     Schedule,
     Tally,
     Target,
@@ -269,7 +269,7 @@ def shrink(
     outcome = subject.run(schedule)
     if outcome.violation is None:
         return schedule
-    return search.shrink(subject, outcome, runs=runs, progress=progress)[0]
+    return search.shrink_schedule(subject, outcome, runs=runs, progress=progress)[0]
 
 
 # How schedules become smaller -------------------------------------------------------------------
@@ -283,7 +283,7 @@ def _removable_faults(
 
 def _with_only(schedule: Schedule, places: tuple[int, ...]) -> Schedule:
     """Return the schedule with only some faults, at their original times."""
-    faults: list[Fault] = []
+    faults: list[RaftFault] = []
     waited = 0
     for index, fault in enumerate(schedule.faults):
         waited += fault.after_ms
@@ -329,6 +329,6 @@ def _shorter_durations(value_ms: int) -> Iterator[int]:
             yield shorter
 
 
-def _with_fault(schedule: Schedule, index: int, fault: Fault) -> Schedule:
+def _with_fault(schedule: Schedule, index: int, fault: RaftFault) -> Schedule:
     faults = schedule.faults
     return attrs.evolve(schedule, faults=(*faults[:index], fault, *faults[index + 1 :]))

@@ -13,7 +13,7 @@ _MEMBERS: Final = ("m1", "m2", "m3")
 _PEERS: Final = ",".join(f"{name}=http://{name}:2380" for name in _MEMBERS)
 
 
-class EtcdClient:
+class EtcdGatewayClient:
     """A client of one etcd member, through its JSON gateway."""
 
     serializable = False
@@ -53,7 +53,7 @@ class EtcdClient:
         return decoded
 
 
-class StaleEtcdClient(EtcdClient):
+class StaleEtcdClient(EtcdGatewayClient):
     """A client with serializable reads from one member, which may be outdated."""
 
     serializable = True
@@ -145,7 +145,7 @@ def _redis_commands(name: str) -> list[str]:
 _ETCD: Final = {name: _etcd_command(name) for name in _MEMBERS}
 #: The built-in stores, such as etcd, by their names in ``kactors store``.
 READY_MADE: Final = {
-    "etcd": Store(members=_ETCD, client=EtcdClient),
+    "etcd": Store(members=_ETCD, client=EtcdGatewayClient),
     "etcd-serializable": Store(members=_ETCD, client=StaleEtcdClient),
     "redis-sentinel": Store(
         members={name: _redis_commands(name) for name in _MEMBERS},

@@ -19,7 +19,7 @@ from kactors.api.requests import ApiRequest, ApiResponse
 from kactors.apiserver.api import Api as Handlers
 from kactors.apiserver.authentication.user import node_user
 from kactors.client.config import ClientConfig
-from kactors.client.errors import OutcomeUnknown
+from kactors.client.errors import WriteOutcomeUnknown
 from kactors.client.events import NORMAL, TOGETHER_MAX, EventRecorder
 from kactors.client.rest import Client
 from kactors.client.session import Guard
@@ -73,7 +73,7 @@ def test_what_etcd_does_not_answer_is_the_outcome_of_all() -> None:
         maps, rules = client.resource("configmaps"), cluster.world.network.rules
         await maps.create_all([config_map("a")])
         rules.set("deaf", "m1", "a1", LinkRule(cut=True))
-        with pytest.raises(OutcomeUnknown):
+        with pytest.raises(WriteOutcomeUnknown):
             await maps.create_all([config_map("b"), config_map("c")])
         rules.clear("deaf")
 

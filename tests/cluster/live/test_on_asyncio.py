@@ -10,7 +10,7 @@ import aiohttp
 import pytest
 
 from kactors.cluster.live import identities, process
-from kactors.cluster.live.access import check_health, connect
+from kactors.cluster.live.access import check_health, connect_to_cluster
 from kactors.cluster.live.data_directory import DataDirectory
 
 LABELS = {"app": "web"}
@@ -45,7 +45,7 @@ def test_a_cluster_on_asyncio_runs_a_deployment(
         return "done"
 
     async def deploy() -> None:
-        async with connect(data, "client-1") as access:
+        async with connect_to_cluster(data, "client-1") as access:
             while len((await check_health(access, settings.topology, since_ns=0)).nodes) < 2:
                 await asyncio.sleep(0.1)
         trust = ssl.create_default_context(cafile=data.pki / "ca.crt")

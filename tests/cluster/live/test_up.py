@@ -15,9 +15,9 @@ from kactors.api.errors import ApiError
 from kactors.api.meta import is_true, name_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.cli.main import main
-from kactors.client.errors import ClientError, OutcomeUnknown
+from kactors.client.errors import ClientError, WriteOutcomeUnknown
 from kactors.client.rest import Client
-from kactors.cluster.live.access import connect
+from kactors.cluster.live.access import connect_to_cluster
 from kactors.cluster.live.data_directory import DataDirectory
 from tests.cluster.live.running import PATIENCE, Running, up
 from tests.kubectl.shared import shared_cluster
@@ -94,7 +94,7 @@ class Writer:
             name = f"written-{number}"
             try:
                 await self._maps.create({"metadata": {"name": name, "namespace": "default"}})
-            except (OutcomeUnknown, ClientError, ApiError):
+            except (WriteOutcomeUnknown, ClientError, ApiError):
                 await trio.sleep(0.1)
             else:
                 self.acknowledged.append(name)
@@ -155,7 +155,7 @@ def test_a_cluster_bears_kills_and_goes_on_after_a_stop(tmp_path: Path) -> None:
     async def first_life() -> list[Object]:
         async with up(data, "--nodes", "2", *ELECTION) as cluster:
             await cluster.until_ready()
-            async with connect(access, "client-0") as (_, client):
+            async with connect_to_cluster(access, "client-0") as (_, client):
                 await persistently(lambda: client.resource("deployments").create(deployment(3)))
                 await pods_that(client, 3, is_ready)
                 await shake(data, client, cluster)
@@ -174,7 +174,7 @@ def test_a_cluster_bears_kills_and_goes_on_after_a_stop(tmp_path: Path) -> None:
 
         async with up(data) as cluster:
             await cluster.until_ready()
-            async with connect(access, "client-0") as (_, client):
+            async with connect_to_cluster(access, "client-0") as (_, client):
                 return await pods_that(client, 4, began_again)
 
     def identities(pods: list[Object]) -> list[tuple[str, str, str]]:

@@ -9,7 +9,7 @@ import trustme
 from kactors.api.errors import ApiError
 from kactors.api.meta import is_true
 from kactors.cluster import SimulatedCluster, Topology
-from kactors.cluster.traffic import CallOutcome, Target
+from kactors.cluster.traffic import CallOutcome, TrafficTarget
 from kactors.forks.forked_process import in_copy
 from kactors.images import Image
 from kactors.operators.scripted import prepared
@@ -132,7 +132,9 @@ def test_a_server_on_localhost_fails_its_probe_but_can_be_forwarded_to(cluster):
 
 
 def test_simulated_clients_get_the_answers_of_the_real_program(cluster):
-    pages = [cluster.add_traffic(Target(name="mixed", page=page)) for page in ("/srv", "/none")]
+    pages = [
+        cluster.add_traffic(TrafficTarget(name="mixed", page=page)) for page in ("/srv", "/none")
+    ]
     cluster.world.run_for(2)
     for traffic in pages:
         traffic.stop()

@@ -6,7 +6,7 @@ from concurrent.futures import Future
 import pytest
 
 from kactors.checking.raft_invariants import Invariant
-from kactors.testing.raft import ClassRaft, Fault, Kind, Knobs, Refused, Schedule, run
+from kactors.testing.raft import ClassRaft, CommandRefused, Fault, Kind, Knobs, Schedule, run
 from kactors.testing.raft.clients import Guarantee
 from kactors.testing.raft.machine import REGISTERS
 from kactors.testing.raft.world import Broken, World
@@ -108,7 +108,7 @@ def answering(result, *, by_future):
 
         def propose(self, data):
             if not super().propose(data):
-                return Refused
+                return CommandRefused
             future = Future()
             self.waiting += ((data, future),)
             return future if by_future else True
@@ -132,7 +132,11 @@ def answering(result, *, by_future):
 @pytest.mark.parametrize("by_future", [False, True])
 @pytest.mark.parametrize(
     ("result", "rule"),
-    [(True, Guarantee.CONFIRMED_SURVIVES), (Refused, Guarantee.REFUSED_IS_ABSENT), (False, None)],
+    [
+        (True, Guarantee.CONFIRMED_SURVIVES),
+        (CommandRefused, Guarantee.REFUSED_IS_ABSENT),
+        (False, None),
+    ],
 )
 def test_the_answers_of_an_adapter_are_checked(result, rule, by_future):
     assert broken(answering(result, by_future=by_future)) == rule

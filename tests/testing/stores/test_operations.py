@@ -8,7 +8,7 @@ import pytest
 
 from kactors.faults import At, DiskWriteError, FaultPlan, For, Stop
 from kactors.faults.vocabulary import damaged_hosts
-from kactors.search.subject import shrink
+from kactors.search.subject import shrink_schedule
 from kactors.testing.stores import Refused, Store, StoreError
 from kactors.testing.stores.run import Schedule, StoreSubject
 from kactors.testing.stores.schedule import Step
@@ -90,7 +90,7 @@ def test_shrinking_leaves_the_operation_that_matters():
     subject = Fresh(in_memory()[0].store)
     failure = subject.run(schedule(("snapshot", "m1"), ("transfer", "m1"), ("remove", "m3")))
 
-    smallest, _ = shrink(subject, failure)
+    smallest, _ = shrink_schedule(subject, failure)
 
     assert list(map(str, smallest.steps)) == ["at 1 s: transfer('m1'), asking m3 first"]
 

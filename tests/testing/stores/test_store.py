@@ -10,7 +10,7 @@ from kactors.cli.main import main
 from kactors.cli.store import store as command
 from kactors.faults import At, Bounce, FaultPlan, For
 from kactors.testing.stores import Store, StoreError
-from kactors.testing.stores.ready_made import READY_MADE, EtcdClient
+from kactors.testing.stores.ready_made import READY_MADE, EtcdGatewayClient
 from kactors.testing.stores.run import Schedule, StoreSubject
 
 
@@ -47,7 +47,7 @@ class Coroutines(NoWrite):
         ({"promise": "fast"}, "'fast' is not one of linearizable, durable"),
         ({"faults": "fire"}, "'fire' is not one of power"),
         ({"operations": "split"}, "'split' is not one of snapshot, transfer"),
-        ({"operations": "transfer"}, "EtcdClient has no method 'transfer'"),
+        ({"operations": "transfer"}, "EtcdGatewayClient has no method 'transfer'"),
         ({"spares": "b"}, "spares: 'b' is not one of a"),
         ({"spares": "a"}, "at least one member has to belong to the group"),
         ({"start": -1}, "start: -1 is not a positive number of seconds"),
@@ -60,7 +60,7 @@ class Coroutines(NoWrite):
 )
 def test_a_wrong_value_is_named(wrong: dict[str, Any], message: str) -> None:
     with pytest.raises(StoreError, match=message):
-        Store(**{"members": {"a": "x"}, "client": EtcdClient, **wrong})
+        Store(**{"members": {"a": "x"}, "client": EtcdGatewayClient, **wrong})
 
 
 @pytest.mark.parametrize(
@@ -104,7 +104,9 @@ def test_another_file_is_no_replay(text: str) -> None:
 
 
 def test_schedules_have_only_the_faults_that_a_store_names() -> None:
-    subject = StoreSubject(Store(members={"a": "x"}, client=EtcdClient, faults=("power", "cut")))
+    subject = StoreSubject(
+        Store(members={"a": "x"}, client=EtcdGatewayClient, faults=("power", "cut"))
+    )
 
     kinds = {type(fault) for number in range(30) for fault in subject.draw(1, number).plan}
 

@@ -9,7 +9,7 @@ from kactors.api.objects import Object
 from kactors.api.patch.three_way import create_three_way_patch, last_applied, with_last_applied
 from kactors.api.redaction import Redactor
 from kactors.api.resource import Resource
-from kactors.client.errors import OutcomeUnknown, WatchBroken
+from kactors.client.errors import WatchBroken, WriteOutcomeUnknown
 from kactors.client.resource_client import ResourceClient
 from kactors.client.resources import GroupVersionResource
 from kactors.client.rest import Client
@@ -63,8 +63,8 @@ async def apply_manifest(
             if redactor is not None:
                 redactor.add(current)
             done = await _patch_existing(objects, wanted, current, manifest, overwrite=overwrite)
-        except (AlreadyExists, Conflict, OutcomeUnknown) as problem:
-            unknown = unknown or isinstance(problem, OutcomeUnknown)
+        except (AlreadyExists, Conflict, WriteOutcomeUnknown) as problem:
+            unknown = unknown or isinstance(problem, WriteOutcomeUnknown)
             if number == _TRIES_MAX:
                 raise
             await sleep(_RETRY_SECONDS)
@@ -134,7 +134,7 @@ async def delete_object(objects: ResourceClient, name: str, namespace: str) -> s
             if number == 1:
                 raise
             break  # an earlier try has done it
-        except OutcomeUnknown:
+        except WriteOutcomeUnknown:
             if number == _TRIES_MAX:
                 raise
     return uid

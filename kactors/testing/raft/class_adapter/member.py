@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 import attrs
 
 from kactors.checking.raft_view import MemberView, Role
-from kactors.testing.raft.answers import Answer, Refused, answer_in
+from kactors.testing.raft.answers import Answer, CommandRefused, answer_in
 from kactors.testing.raft.class_adapter.arguments import (
     Config,
     Ignored,
@@ -236,7 +236,7 @@ class ClassMember:
             self._handle_result(self._call(self._receive, decoded, sender))
         self._asked_by = None
 
-    def propose(self, data: bytes) -> bool | Refused:
+    def propose(self, data: bytes) -> bool | CommandRefused:
         """Propose a command; return whether it was accepted, or that it was refused."""
         sent, told = len(self._outgoing), len(self._answers)
         led = self.view().role is Role.LEADER
@@ -245,15 +245,15 @@ class ClassMember:
         except (StepCrash, HarnessError):
             raise
         except Exception as problem:
-            if led and not isinstance(problem, Refused):
+            if led and not isinstance(problem, CommandRefused):
                 raise
-            return Refused()  # it refuses by raising, as some do
+            return CommandRefused()  # it refuses by raising, as some do
         replies = [result for request, result in self._answers[told:] if _is_same(request, data)]
         answers = {answer_in(reply, at_once=True) for reply in replies}
         if Answer.CONFIRMED in answers:
             return True
         if Answer.REFUSED in {*answers, answer_in(result_in(returned), at_once=True)}:
-            return Refused()
+            return CommandRefused()
         # A leader may append later, in a batch, and a follower may forward.
         return led or len(self._outgoing) > sent
 

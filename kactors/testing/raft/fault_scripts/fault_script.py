@@ -5,9 +5,9 @@ from collections.abc import Callable
 import attrs
 
 from kactors.testing.raft.protocol import Rng
-from kactors.testing.raft.schedule import Fault, Kind
+from kactors.testing.raft.schedule import Kind, RaftFault
 
-Steps = Callable[[Rng, int], list[Fault]]
+Steps = Callable[[Rng, int], list[RaftFault]]
 
 
 @attrs.frozen

@@ -4,11 +4,11 @@ from typing import Final
 
 from kactors.testing.raft.fault_scripts.fault_script import fault_script
 from kactors.testing.raft.protocol import Rng
-from kactors.testing.raft.schedule import Fault, Kind, Target
+from kactors.testing.raft.schedule import Kind, RaftFault, Target
 
 
 @fault_script(Kind.PROPOSE_AND_ISOLATE)
-def figure_8(rng: Rng, timeout: int) -> list[Fault]:
+def figure_8(rng: Rng, timeout: int) -> list[RaftFault]:
     """Change leaders repeatedly, each with entries on few members (paper, Figure 8).
 
     Entries of the first leader reach one other member, those of the second none. Then the first
@@ -18,17 +18,19 @@ def figure_8(rng: Rng, timeout: int) -> list[Fault]:
     tenth = max(1, timeout // 10)
     pick = rng.below(4)
     return [
-        Fault(Kind.ISOLATE_PAIR, Target.LEADER, timeout, timeout * 2 + rng.below(timeout), pick),
-        Fault(Kind.BURST, Target.LEADER, pick=rng.below(2)),
-        Fault(
+        RaftFault(
+            Kind.ISOLATE_PAIR, Target.LEADER, timeout, timeout * 2 + rng.below(timeout), pick
+        ),
+        RaftFault(Kind.BURST, Target.LEADER, pick=rng.below(2)),
+        RaftFault(
             Kind.PROPOSE_AND_ISOLATE,
             Target.LEADER,
             timeout * 3 // 2 + rng.below(timeout),
             timeout * (2 + rng.below(2)),
             rng.below(4),
         ),
-        Fault(Kind.CLOCK_JUMP, Target.OLD_LEADER, tenth + rng.below(timeout), pick=1),
-        Fault(
+        RaftFault(Kind.CLOCK_JUMP, Target.OLD_LEADER, tenth + rng.below(timeout), pick=1),
+        RaftFault(
             (Kind.PROPOSE_AND_ISOLATE, Kind.ISOLATE, Kind.LONG_BOUNCE)[rng.below(3)],
             Target.LEADER,
             rng.below(4 * tenth),
@@ -39,10 +41,10 @@ def figure_8(rng: Rng, timeout: int) -> list[Fault]:
 
 
 @fault_script(Kind.PROPOSE_AND_ISOLATE)
-def leaders_lost_in_a_row(rng: Rng, timeout: int) -> list[Fault]:
+def leaders_lost_in_a_row(rng: Rng, timeout: int) -> list[RaftFault]:
     """Stop several leaders in a row, each with an entry that no other member has."""
     return [
-        Fault(
+        RaftFault(
             (Kind.PROPOSE_AND_ISOLATE, Kind.ISOLATE_PAIR, Kind.LONG_BOUNCE)[rng.below(3)],
             Target.LEADER,
             timeout * (1 + rng.below(3)) + rng.below(timeout),
@@ -54,12 +56,14 @@ def leaders_lost_in_a_row(rng: Rng, timeout: int) -> list[Fault]:
 
 
 @fault_script(Kind.PROPOSE_AND_ISOLATE)
-def return_of_a_former_leader(rng: Rng, timeout: int) -> list[Fault]:
+def return_of_a_former_leader(rng: Rng, timeout: int) -> list[RaftFault]:
     """Disconnect a leader with a long log, and reconnect it under a new leader."""
     return [
-        Fault(Kind.PROPOSE_AND_ISOLATE, Target.LEADER, timeout, timeout * (3 + rng.below(3)), 3),
-        Fault(Kind.BURST, Target.OLD_LEADER, timeout // 4, pick=rng.below(3)),
-        Fault(
+        RaftFault(
+            Kind.PROPOSE_AND_ISOLATE, Target.LEADER, timeout, timeout * (3 + rng.below(3)), 3
+        ),
+        RaftFault(Kind.BURST, Target.OLD_LEADER, timeout // 4, pick=rng.below(3)),
+        RaftFault(
             (Kind.ISOLATE, Kind.LONG_BOUNCE)[rng.below(2)],
             Target.LEADER,
             timeout * (1 + rng.below(3)),
@@ -70,32 +74,32 @@ def return_of_a_former_leader(rng: Rng, timeout: int) -> list[Fault]:
 
 
 @fault_script(Kind.TRANSFER, leases=True)
-def transfer_and_isolation(rng: Rng, timeout: int) -> list[Fault]:
+def transfer_and_isolation(rng: Rng, timeout: int) -> list[RaftFault]:
     """Disconnect a leader during its transfer of leadership, while clients read.
 
     Either the request to campaign arrives at once, or it waits at a paused member until the leader
     has given up the transfer, or the new leader begins a term of which no other member learns.
     """
-    faults: list[Fault] = []
+    faults: list[RaftFault] = []
     for _ in range(1 + rng.below(3)):
         heir = rng.below(12)
         way = rng.below(4)
         if way == 1:
             faults += [
-                Fault(Kind.MUTE, Target.ANY, 2 * timeout, 2 * timeout, heir),
-                Fault(Kind.TRANSFER, Target.ANY, pick=heir),
+                RaftFault(Kind.MUTE, Target.ANY, 2 * timeout, 2 * timeout, heir),
+                RaftFault(Kind.TRANSFER, Target.ANY, pick=heir),
             ]
             continue
         late_ms = timeout + rng.below(timeout // 2 + 1) if way == 2 else 0
         if late_ms:
             faults += [
-                Fault(Kind.PAUSE, Target.ANY, 2 * timeout, late_ms + 1, heir),
-                Fault(Kind.TRANSFER, Target.ANY, pick=heir),
+                RaftFault(Kind.PAUSE, Target.ANY, 2 * timeout, late_ms + 1, heir),
+                RaftFault(Kind.TRANSFER, Target.ANY, pick=heir),
             ]
         else:
-            faults.append(Fault(Kind.TRANSFER, Target.ANY, 2 * timeout, pick=heir))
-        faults.append(Fault(Kind.ISOLATE, Target.LEADER, late_ms, 2 * timeout))
-        faults += 7 * [Fault(Kind.BURST, Target.LEADER, max(1, timeout // 8))]
+            faults.append(RaftFault(Kind.TRANSFER, Target.ANY, 2 * timeout, pick=heir))
+        faults.append(RaftFault(Kind.ISOLATE, Target.LEADER, late_ms, 2 * timeout))
+        faults += 7 * [RaftFault(Kind.BURST, Target.LEADER, max(1, timeout // 8))]
     return faults
 
 

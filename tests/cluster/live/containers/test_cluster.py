@@ -15,7 +15,7 @@ import trio  # noqa: TID251 - processes are live
 from kactors.api.meta import is_true
 from kactors.api.objects import Object, field
 from kactors.client.rest import Client
-from kactors.cluster.live.access import connect
+from kactors.cluster.live.access import connect_to_cluster
 from kactors.cluster.live.containers.services import check_ipv6, client_address, port_of
 from kactors.cluster.live.data_directory import DataDirectory
 from kactors.cluster.live.errors import LiveClusterError
@@ -100,7 +100,7 @@ def test_a_killed_server_is_started_again_behind_its_service(tmp_path: Path) -> 
         processes = ("--runtime", "process", "--images", str(images))
         async with up(data, *options, *processes) as running:
             await running.until_ready()
-            async with connect(DataDirectory(data), "client-1") as access:
+            async with connect_to_cluster(DataDirectory(data), "client-1") as access:
                 client = access.client
                 await persistently(lambda: apply(client, (POD, SERVICE)))
                 service = await client.resource("services").get("web", "default")

@@ -14,7 +14,7 @@ from kactors.api.errors import ApiError
 from kactors.api.objects import Object
 from kactors.client.errors import ClientError
 from kactors.client.rest import Client
-from kactors.cluster.live.access import connect
+from kactors.cluster.live.access import connect_to_cluster
 from kactors.cluster.live.data_directory import DataDirectory
 from kactors.cluster.manifests import apply
 from tests.cluster.live.running import PATIENCE, up
@@ -130,7 +130,7 @@ def test_a_webhook_in_a_pod_judges_requests(tmp_path: Path) -> None:
         options = ("--masters", "1", "--nodes", "1", "--runtime", "process", "--images")
         async with up(tmp_path / "data", *options, str(images)) as running:
             await running.until_ready()
-            async with connect(DataDirectory(tmp_path / "data"), "client-1") as access:
+            async with connect_to_cluster(DataDirectory(tmp_path / "data"), "client-1") as access:
                 manifests = (POD, SERVICE, configuration(authority))
                 await persistently(lambda: apply(access.client, manifests))
                 assert "judge.example.org" in str(await refusal(access.client))
