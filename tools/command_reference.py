@@ -11,6 +11,7 @@ from textwrap import dedent
 import click
 
 from kactors.cli.main import GROUPS, main
+from kactors.cli.run_release import RunCommand
 from kactors.faults.names import EARLIER_NAMES, MEANINGS
 from kactors.faults.vocabulary import VOCABULARY
 from kactors.scenario.storms.storm import STORM_FAULTS
@@ -107,6 +108,18 @@ def _section(command: click.Command, path: str) -> Iterator[str]:
     for paragraph in cleandoc(command.help or "").split("\n\n"):
         yield from (*_paragraph(paragraph), "")
     options = _options(command)
+    groups = (
+        command.option_groups(click.Context(command)) if isinstance(command, RunCommand) else {}
+    )
+    for heading, group in groups.items():
+        yield from (f"**{heading}**", "")
+        yield from _option_list([option for option in group if option in options])
+    if not groups:
+        yield from _option_list(options)
+
+
+def _option_list(options: list[tuple[str, str]]) -> Iterator[str]:
+    """Yield the table of a command's own options, and the names of its shared ones."""
     if own := [option for option in options if option not in _shared().items()]:
         yield from (*_table(own), "")
     if shared := [f"`{option[0]}`" for option in options if option not in own]:

@@ -24,17 +24,20 @@ USES: Final[Mapping[str, tuple[str, ...]]] = {
     "Test a Raft implementation": ("raft",),
     "Benchmark a scheduler": ("bench",),
 }
-#: The other commands, which it only names, so that it fits on a screen.
+#: The other commands of the core, which it only names, so that it fits on a screen.
 OTHERS: Final[Mapping[str, tuple[str, ...]]] = {
-    "Explore a run": ("why", "verify", "play"),
-    "Test operators": ("perturb", "compare"),
-    "Test other stores": ("store", "maelstrom", "check"),
-    "Query a cluster dump": ("whatif", "explain"),
-    "Run a live cluster": ("up", "join", "get", "apply", "delete", "kubeconfig"),
-    "Run a live etcd": ("etcd", "etcdctl", "certs"),
+    "Explore a run": ("why", "verify"),
+    "Develop a service": ("store", "maelstrom", "check", "certs"),
     "Test kactors itself": ("corpus", "mutants"),
 }
-GROUPS: Final = {**USES, **OTHERS}
+#: The commands of the extras, which come last.
+EXTRAS: Final[Mapping[str, tuple[str, ...]]] = {
+    "Test operators": ("perturb", "compare"),
+    "Explore a cluster": ("play", "whatif", "explain"),
+    "Run a live cluster": ("up", "join", "get", "apply", "delete", "kubeconfig"),
+    "Run a live etcd": ("etcd", "etcdctl"),
+}
+GROUPS: Final = {**USES, **OTHERS, **EXTRAS}
 #: Command -> the module and the name in it, where that is not the command's own.
 COMMANDS: Final[Mapping[str, str]] = {
     name: f"kactors.cli.{name}:{'show_list' if name == 'list' else name}"
@@ -134,8 +137,14 @@ class LazyGroup(click.Group):
             for name in names:
                 summary = _help_of(COMMANDS[name]).get_short_help_str(_SUMMARY_MAX)
                 formatter.write(f"  {name:<8}{summary}\n")
-        with formatter.section("More commands (see 'kactors COMMAND --help')"):
-            formatter.write_dl([(title, ", ".join(names)) for title, names in OTHERS.items()])
+        width = max(map(len, (*OTHERS, *EXTRAS)))
+        for heading, groups in (
+            ("\nMore commands (see 'kactors COMMAND --help')", OTHERS),
+            ("Extras", EXTRAS),
+        ):
+            formatter.write(f"{heading}:\n")
+            for title, names in groups.items():
+                formatter.write(f"  {title:<{width}}  {', '.join(names)}\n")
 
 
 def _help_of(reference: str) -> click.Command:

@@ -14,7 +14,7 @@ from kactors.cli.interrupts import interrupts
 from kactors.cli.options import fault_plan_option, json_option, replay_seed_option, strict_option
 from kactors.cli.output import OutputPath, echo, warn
 from kactors.cli.progress import StatusLine
-from kactors.cli.run_release import ScenarioOrRelease, release_options, run_if_release
+from kactors.cli.run_release import RunCommand, ScenarioOrRelease, release_options, run_if_release
 from kactors.cli.scenarios import (
     BROKEN,
     broken_files_end,
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from kactors.search.failure_files import FailureFiles
 
 
-@click.command()
+@click.command(cls=RunCommand)
 @click.argument("scenario", type=ScenarioOrRelease(), metavar="PATH")
 @replay_seed_option
 @images_option

@@ -37,50 +37,50 @@ EVENT_NAMES: Final = (
 #: The options that only manifests have, by the names of their parameters.
 _OPTIONS: Final[dict[str, Callable[[Any], Any]]] = {
     "values": click.option(
-        "-f", "--values", type=_FILE, multiple=True, help="Chart: a values file, as for helm."
+        "-f", "--values", type=_FILE, multiple=True, help="A values file of the chart, as for helm."
     ),
     "settings": click.option(
         "--set",
         "settings",
         metavar="KEY=VALUE",
         multiple=True,
-        help="Chart: set one value, as for helm.",
+        help="Set one value of the chart, as for helm.",
     ),
     "previous": click.option(
         "--from",
         "previous",
         metavar="OLD",
         type=click.Path(exists=True, path_type=Path),
-        help="Manifests: also upgrade from this chart, folder or file, and roll back to it.",
+        help="Also upgrade from this chart, folder or file, and roll back to it.",
     ),
     "previous_values": click.option(
         "--from-values",
         "previous_values",
         type=_FILE,
         multiple=True,
-        help="Chart: a values file for --from.  [default: those of --values and --set]",
+        help="A values file for --from.  [default: those of --values and --set]",
     ),
     "previous_settings": click.option(
         "--from-set",
         "previous_settings",
         metavar="KEY=VALUE",
         multiple=True,
-        help="Chart: set one value for --from.",
+        help="Set one value for --from.",
     ),
     "release": click.option(
-        "--release", metavar="NAME", help="Chart: the name of the release.  [default: release]"
+        "--release", metavar="NAME", help="The name of the Helm release.  [default: release]"
     ),
     "namespace": click.option(
         "-n",
         "--namespace",
         metavar="NAME",
-        help="Manifests: the namespace of objects without one.  [default: default]",
+        help="The namespace of objects without one.  [default: default]",
     ),
     "kubernetes": kubernetes_option,
     "cluster": click.option(
         "--cluster",
         type=_FILE,
-        help="Manifests: use the nodes in this output of `kubectl get nodes,pods,sc -A -o yaml`.  "
+        help="Use the nodes in this output of `kubectl get nodes,pods,sc -A -o yaml`.  "
         "[default: a cluster that is sized to fit]",
     ),
     "events": click.option(
@@ -88,52 +88,50 @@ _OPTIONS: Final[dict[str, Callable[[Any], Any]]] = {
         "events",
         type=click.Choice(EVENT_NAMES),
         multiple=True,
-        help="Manifests: run only this event. Can be repeated.  [default: all]",
+        help="Run only this event. Can be repeated.  [default: all]",
     ),
     "assume": click.option(
         "--assume",
         metavar="[NAME.]KEY=VALUE",
         multiple=True,
-        help="Manifests: a property of all workloads or of one: start=30s, stop=5s, db.quorum=2, "
+        help="A property of all workloads or of one: start=30s, stop=5s, db.quorum=2, "
         "web.needs=db or placement=scheduler. Can be repeated.",
     ),
     "max_outage": click.option(
         "--max-outage",
         metavar="[SCOPE=]DURATION",
         multiple=True,
-        help="Manifests: accept an outage, such as 30s, zone-loss=5m, db=any or db:drain=1m. Can "
-        "be repeated.  [default: 0s]",
+        help="Accept an outage, such as 30s, zone-loss=5m, db=any or db:drain=1m. Can be "
+        "repeated.  [default: 0s]",
     ),
     "max_lost": click.option(
         "--max-lost",
         metavar="[SCOPE=]PERCENT",
         multiple=True,
-        help="Manifests: accept lost calls outside of outages, such as 1% or rollout=1%. Can be "
+        help="Accept lost calls outside of outages, such as 1% or rollout=1%. Can be "
         "repeated.  [default: only those to a node that was just lost]",
     ),
     "fail_on": click.option(
         "--fail-on",
         type=click.Choice(("broken", "outage", "advice")),
-        help="Manifests: fail only on findings of this severity or a worse one.  [default: advice]",
+        help="Fail only on findings of this severity or a worse one.  [default: advice]",
     ),
     "accept": click.option(
         "--accept",
         metavar="[NAME:]CAUSE",
         multiple=True,
-        help="Manifests: accept a finding, such as db:one-disk, or all with a cause. Can be "
-        "repeated.",
+        help="Accept a finding, such as db:one-disk, or all with a cause. Can be repeated.",
     ),
     "accept_warning": click.option(
         "--accept-warning",
         metavar="TEXT",
         multiple=True,
-        help="Manifests: accept the warnings that contain TEXT, even with --strict. Can be "
-        "repeated.",
+        help="Accept the warnings that contain TEXT, even with --strict. Can be repeated.",
     ),
     "fixes": click.option(
         "--fixes/--no-fixes",
         default=True,
-        help="Manifests: search for a fix of each finding, and verify it.  [default: fixes]",
+        help="Search for a fix of each finding, and verify it.  [default: fixes]",
     ),
     "jobs": shared_option(
         JOBS, "-j", default=platforms.usable_cores, default_text="one for each core"
@@ -142,31 +140,31 @@ _OPTIONS: Final[dict[str, Callable[[Any], Any]]] = {
     "baseline": click.option(
         "--baseline",
         type=_FILE,
-        help="Manifests: fail only if something is worse than in this earlier result of --json.",
+        help="Fail only if something is worse than in this earlier result of --json.",
     ),
     "markdown": click.option(
         "--markdown",
         type=OutputPath(),
         metavar="FILE",
-        help="Manifests: write a summary for a pull request to FILE.",
+        help="Write a summary for a pull request to FILE.",
     ),
     "sarif": click.option(
         "--sarif",
         type=OutputPath(),
         metavar="FILE",
-        help="Manifests: write the findings with their files and lines to FILE, for code scanning.",
+        help="Write the findings with their files and lines to FILE, for code scanning.",
     ),
     "patches": click.option(
         "--patches",
         type=click.Path(file_okay=False, path_type=Path),
         metavar="DIR",
-        help="Manifests: write all fixes to DIR, as a kustomization and a chart's values.yaml.",
+        help="Write all fixes to DIR, as a kustomization and a chart's values.yaml.",
     ),
     "write_events": click.option(
         "--write-events",
         type=click.Path(dir_okay=False, writable=True, path_type=Path),
         metavar="FILE",
-        help="Manifests: write the events as YAML scenarios, as a starting point for your own.",
+        help="Write the events as YAML scenarios, as a starting point for your own.",
     ),
 }
 #: The options of ``kactors run`` that scenarios and manifests have in common.
@@ -178,6 +176,25 @@ def release_options(command: CommandT) -> CommandT:
     for option in reversed(_OPTIONS.values()):
         command = option(command)
     return command
+
+
+class RunCommand(click.Command):
+    """A command whose help shows the options for charts and manifests under their own heading."""
+
+    def option_groups(self, ctx: click.Context) -> dict[str, list[tuple[str, str]]]:
+        """Return the names and the description of each option, by heading."""
+        general: list[tuple[str, str]] = []
+        for_releases: list[tuple[str, str]] = []
+        for parameter in self.get_params(ctx):
+            if isinstance(parameter, click.Option) and (record := parameter.get_help_record(ctx)):
+                (for_releases if parameter.name in _OPTIONS else general).append(record)
+        return {"Options": general, "Options for charts and manifests": for_releases}
+
+    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """Write each group of options."""
+        for heading, records in self.option_groups(ctx).items():
+            with formatter.section(heading):
+                formatter.write_dl(records)
 
 
 class ScenarioOrRelease(ScenarioFile):

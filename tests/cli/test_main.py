@@ -21,6 +21,23 @@ def test_the_help_fits_a_screen_and_names_every_command() -> None:
     assert set(COMMANDS) <= set(text.replace(",", " ").split())
 
 
+def test_the_extras_come_last() -> None:
+    core, extras = CliRunner().invoke(main, ["--help"]).output.split("\nExtras:\n")
+
+    for name in ("up", "whatif", "play", "perturb", "etcd"):
+        assert name in extras.replace(",", " ").split()
+        assert name not in core.replace(",", " ").split()
+
+
+def test_the_options_for_charts_have_their_own_heading() -> None:
+    text = CliRunner().invoke(main, ["run", "--help"]).output.partition("\nOptions:\n")[2]
+    general, for_charts = text.split("\nOptions for charts and manifests:\n")
+
+    assert "  --seed " in general
+    assert "--values " not in general
+    assert "  -f, --values " in for_charts
+
+
 @pytest.mark.parametrize("name", [name for names in USES.values() for name in names])
 def test_each_main_command_is_listed_with_its_own_help(name: str) -> None:
     """The list is made without the commands; it says the same as they do."""
