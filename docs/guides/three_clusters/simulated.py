@@ -7,8 +7,8 @@ from kactors.cluster import (
     CallOutcome,
     NodePool,
     SimulatedCluster,
-    Target,
     Topology,
+    TrafficTarget,
     read_manifests,
 )
 
@@ -43,14 +43,14 @@ cluster.apply(service)
 assert wait_for(30, seconds=180) == {"zone-a", "zone-b", "zone-c"}
 assert len(cluster.observer.objects("nodes")) >= 8
 
-calls = cluster.add_traffic(Target(name="web.shop"), ["n1"])
+calls = cluster.add_traffic(TrafficTarget(name="web.shop"), ["n1"])
 for node in cluster.observer.objects("nodes"):
     if labels_of(node)["topology.kubernetes.io/zone"] == "zone-b":
         cluster.world.crash(name_of(node))
 wait_for(30, seconds=240)
 assert calls.counts[CallOutcome.SERVED] > calls.counts[CallOutcome.TIMED_OUT] > 0
 
-calls = cluster.add_traffic(Target(name="web.shop"), ["n1"])
+calls = cluster.add_traffic(TrafficTarget(name="web.shop"), ["n1"])
 cluster.world.run_for(10)
 assert calls.counts[CallOutcome.SERVED] > 0.9 * calls.calls
 cluster.world.close()
