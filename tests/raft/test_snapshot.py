@@ -214,6 +214,16 @@ def test_a_receiver_takes_the_chunks_in_order_and_installs_the_whole() -> None:
     assert (status.first_index, status.last_index, status.commit_index) == (10, 9, 9)
 
 
+def test_an_empty_snapshot_is_written_before_it_is_installed() -> None:
+    one = member(2)
+    empty = SnapshotMetadata(9, 2, _SNAPSHOT.configuration)
+
+    one.raft.step(InstallSnapshot(3, empty, 0, b"", True), 1)
+
+    ready = one.raft.ready()
+    assert ([chunk.data for chunk in ready.chunks], ready.snapshot) == ([b""], empty)
+
+
 def test_a_chunk_out_of_order_is_refused() -> None:
     """The answer says which one is wanted."""
     one = member()

@@ -243,6 +243,14 @@ class RestoreReverses(Queue):
         self.count, self.jobs = snapshot[0], dict(reversed(snapshot[1].items()))
 
 
+class RestoreReversesBesideASet(RestoreReverses):
+    """Has a set, but one that is too small to explain another order."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.owners = {"admin"}
+
+
 def exercise(machine: Any, commands: int = 3, **options: Any) -> Group:
     """Send some commands and a query to a group with the default settings and without faults."""
     group = Group(machine=machine, config=ReplicaConfig(), **options)
@@ -277,12 +285,13 @@ def exercise(machine: Any, commands: int = 3, **options: Any) -> Group:
         (Shuffles, r"self.lines\[\d+\] is 'job 0 "),
         (CannotBeSaved, "cannot be saved at position 4 .* a defaultdict cannot be encoded"),
         (CannotBeSavedAtFirst, "snapshot has failed: .* a defaultdict cannot be encoded"),
-        (BeginsWithTheTime, r"self.jobs\[0\] is .* never restored.* __init__"),
+        (BeginsWithTheTime, r"position 1 .* self.jobs\[0\] is .* never restored.* __init__"),
         (RestoreLosesTheBound, r"command 'job 2': self.lines\[0\] .* never restored"),
         (SnapshotDrains, "when it is called again. snapshot must not change the state"),
         (QueryForgetsTheBuffer, r"the result\[0\] is 'job 0' .* never saved or restored"),
         (ShufflesItsResult, r"the result\[\d\] is \d"),
         (RestoreReverses, r"query None: the result\[0\] is 1 on \w, but 3"),
+        (RestoreReversesBesideASet, r"query None: the result\[0\] is 1 on \w, but 3"),
     ],
     ids=lambda value: getattr(value, "__name__", ""),
 )

@@ -5,11 +5,12 @@ from typing import Any
 import h2.config
 import h2.connection
 import h2.events
+import hpack
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kactors.transport.http2.connection import Http2Connection
-from kactors.transport.http2.headers import Headers, encode_headers
+from kactors.transport.http2.headers import HeaderDecoder, Headers, encode_headers
 from kactors.transport.http2.stream import AnswerTemplate, Stream
 
 names = st.text("abcdefgh-", min_size=1, max_size=12).map(lambda name: f"x{name}")
@@ -133,3 +134,12 @@ def test_a_client_reads_what_an_h2_server_writes(
     assert [(taker.body, taker.ended) for taker in takers] == [(body, True) for _, body in sent]
     assert [taker.headers for taker in takers] == [{":status": "200"} | h for h, _ in sent]
     assert not len(client)
+
+
+@given(st.lists(st.tuples(st.integers(0, 4096), st.dictionaries(names, values, max_size=5))))
+def test_a_peer_may_resize_its_table_between_blocks(blocks) -> None:
+    encoder, decoder = hpack.Encoder(), HeaderDecoder()
+    for size, headers in blocks:
+        encoder.header_table_size = size
+        for _ in range(2):  # the second block refers to the table
+            assert decoder.decode(encoder.encode(headers)) == headers
