@@ -108,6 +108,7 @@ class LiveWorld:
         self.on_end: list[Callable[[bool], None]] = []
         self.lives = LifecycleListeners()
         self.given_up: list[tuple[str, str]] = []
+        self._has_ended = False
 
     async def __aenter__(self) -> Self:
         await self.live.__aenter__()
@@ -256,5 +257,7 @@ class LiveWorld:
         if self._on_give_up is not None and isawaitable(result := self._on_give_up(host, reason)):
             await result
         reasons = dict(self.given_up)
-        if all(name in reasons and not other.machine.up for name, other in self.hosts.items()):
+        is_empty = all(name in reasons and not one.machine.up for name, one in self.hosts.items())
+        if is_empty and not self._has_ended:  # two errors would become an ExceptionGroup
+            self._has_ended = True
             raise GaveUpError(f"no host is left: {'; '.join(reasons.values())}")

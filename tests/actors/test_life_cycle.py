@@ -74,6 +74,17 @@ def test_the_block_ends_when_the_last_host_has_given_up(run):
     assert [name for name in told if name != "goes on"] == ["a", "b"]
 
 
+def test_hosts_that_give_up_together_end_the_block_with_one_error(run):
+    async def main():
+        async with LiveWorld() as world:
+            for host in [world.add_host(name) for name in "ab"]:
+                world._crash_after_giving_up(host, "its disk is full")
+            await sleep_forever()
+
+    with pytest.raises(GaveUpError, match="no host is left"):
+        run(main)
+
+
 def test_a_program_may_restart_a_host_that_has_given_up(run):
     async def restart(host, _reason):
         await sleep(5)
