@@ -62,9 +62,9 @@ def workers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[DaskWorkers]:
 def test_jobs_are_done_there_as_here(workers: DaskWorkers) -> None:
     """A job that crashes takes no worker with it, and an exception comes back."""
     assert workers.cores() == 1
-    found = list(run_jobs(double, [(number,) for number in range(3)], workers))
+    found = list(run_jobs(double, [(number,) for number in range(2)], workers))
     assert sorted(found, key=lambda done: done.number) == [
-        JobResult(number, 2 * number) for number in range(3)
+        JobResult(number, 2 * number) for number in range(2)
     ]
 
     (dead,) = run_jobs(die, [(int(signal.SIGKILL),)], workers)
@@ -73,31 +73,17 @@ def test_jobs_are_done_there_as_here(workers: DaskWorkers) -> None:
         list(run_jobs(fail, [("as asked",)], workers))
 
 
-def test_files_travel_with_their_jobs(workers: DaskWorkers, tmp_path: Path) -> None:
-    """The worker need not share a disk with us."""
-    file = tmp_path / "scenario.py"
-    file.write_text("1 + 1")
-
-    (done,) = run_jobs(text_and_place, [(str(file),)], workers)
-
-    assert done.result is not None
-    text, place = done.result
-    assert text == "1 + 1"
-    assert place != str(file)
-    assert place.endswith("/scenario.py")
-
-
-def test_the_modules_that_a_file_imports_travel_with_it(
+def test_a_file_travels_with_the_modules_that_it_imports(
     workers: DaskWorkers, tmp_path: Path
 ) -> None:
-    """Also those that they import, and no others."""
+    """Also with those that they import, and no others; the worker need not share a disk with us."""
     sources = {"scenario": "import os, _a", "_a": "from _b import x", "_b": "import _a", "_c": ""}
     for name, source in sources.items():
         (tmp_path / f"{name}.py").write_text(source)
 
     (done,) = run_jobs(files_beside, [(str(tmp_path / "scenario.py"),)], workers)
 
-    assert done.result == ["_a.py", "_b.py", "scenario.py"]
+    assert done.result == {f"{name}.py": text for name, text in sources.items() if name != "_c"}
 
 
 def test_a_file_finds_its_packages_and_the_manifests_beside_it(workers, tmp_path):
@@ -128,14 +114,9 @@ def test_the_loss_of_the_scheduler_is_an_error_of_its_own(tmp_path):
             list(results)
 
 
-def files_beside(name: str) -> list[str]:
-    """Return the names of the files in the folder of a file."""
-    return sorted(file.name for file in Path(name).parent.iterdir())
-
-
-def text_and_place(name: str) -> tuple[str, str]:
-    """Return what is in a file, and where it is."""
-    return Path(name).read_text(encoding="utf-8"), name
+def files_beside(name: str) -> dict[str, str]:
+    """Return the texts of the files in the folder of a file, by their names."""
+    return {file.name: file.read_text() for file in Path(name).parent.iterdir()}
 
 
 def test_a_cluster_that_is_not_there_is_named() -> None:

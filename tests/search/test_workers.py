@@ -6,7 +6,7 @@ import subprocess
 import sys
 import time  # noqa: TID251 - looks whether real processes are gone
 from collections.abc import Callable, Generator, Iterator, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
@@ -56,6 +56,14 @@ def linger(directory: str) -> None:
     Path(directory, "pid.new").write_text(str(os.getpid()))
     Path(directory, "pid.new").rename(Path(directory, "pid"))
     signal.pause()
+
+
+def wait_for_end(directory: Path) -> None:
+    """Wait until the process that lingers has ended, whether or not it was reaped."""
+    stat = Path("/proc", (directory / "pid").read_text(), "stat")
+    with suppress(FileNotFoundError, ProcessLookupError):
+        while ") Z " not in stat.read_text():
+            time.sleep(0.01)
 
 
 def linger_or_double(directory: str, number: int) -> int:
@@ -157,9 +165,7 @@ def test_copies_end_with_who_made_them(tmp_path: Path) -> None:
         while not (tmp_path / "pid").exists() or not (tmp_path / "pid").read_text():
             time.sleep(0.01)
 
-    copy = Path("/proc", (tmp_path / "pid").read_text(), "stat")
-    while copy.exists() and ") Z " not in copy.read_text():  # until it is reaped, or its parent is
-        time.sleep(0.01)
+    wait_for_end(tmp_path)
 
 
 #: Leaves copies and workers behind unless they end with it; its argument says what it starts.
@@ -199,6 +205,4 @@ def test_what_a_command_starts_ends_with_it(tmp_path: Path, what: str) -> None:
             time.sleep(0.01)
         parent.kill()
 
-    left = Path("/proc", (tmp_path / "pid").read_text(), "stat")
-    while left.exists() and ") Z " not in left.read_text():
-        time.sleep(0.01)
+    wait_for_end(tmp_path)

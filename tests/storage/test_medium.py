@@ -3,7 +3,7 @@
 import tracemalloc
 from unittest.mock import patch
 
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from kactors.runtime import stream
@@ -222,6 +222,7 @@ def do(content: Content, step: tuple[str, int, bytes]) -> None:
 
 
 @given(steps=STEPS, block=st.sampled_from([SECTOR_BYTES, medium.BLOCK_BYTES]), rests=st.booleans())
+@example([("write", 0, A + B + C), ("settle", 0, b"")], SECTOR_BYTES, True)
 def test_a_file_in_blocks_behaves_like_any_other(
     steps: list[tuple[str, int, bytes]], block: int, rests: bool
 ) -> None:
