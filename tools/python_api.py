@@ -106,22 +106,21 @@ def _default_as_source(default: object) -> str:
 
 def _signature(name: str, function: Any, types: dict[str, str]) -> tuple[str, list[str], str]:
     """Return the text before the parameters, the parameters, and the text after them."""
+    parameters = inspect.signature(function).parameters
     # The types are added afterwards, because commas in them would hide where parameters end.
     plain = inspect.Signature(
         [
             parameter.replace(annotation=parameter.empty, default=parameter.empty)
-            for parameter in inspect.signature(function).parameters.values()
+            for parameter in parameters.values()
             if parameter.name not in {"self", "cls"}
         ]
     )
-    parameters = inspect.signature(function).parameters
     words = []
     for word in filter(None, str(plain)[1:-1].split(", ")):
         key = word.lstrip("*")
-        annotation = f": {types[key]}" if types.get(key) else ""
         has_default = key in parameters and parameters[key].default is not inspect.Parameter.empty
         default = f" = {_default_as_source(parameters[key].default)}" if has_default else ""
-        words.append(word + annotation + default)
+        words.append(_typed(word, types.get(key)) + default)
     prefix = "async " if inspect.iscoroutinefunction(function) else ""
     result = types.get("return", "None")
     return f"{prefix}{name}(", words, ")" if result == "None" else f") -> {result}"
