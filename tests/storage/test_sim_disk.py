@@ -75,6 +75,15 @@ def test_a_write_takes_the_time_of_a_derived_latency() -> None:
     assert run_simulated(main, latency=SsdLatency()) == 0
 
 
+def test_the_sync_of_a_directory_transfers_no_data() -> None:
+    async def main(disk: SimDisk) -> float:
+        await disk.open("f", create=True)
+        await disk.sync_directory()
+        return current_time()
+
+    assert run_simulated(main, latency=attrs.evolve(STEADY, bytes_per_s=1)) == pytest.approx(0.001)
+
+
 def test_a_slow_disk_takes_longer() -> None:
     """A slowdown multiplies the latency of what comes after, and is felt."""
 
