@@ -6,7 +6,7 @@ import h2.config
 import h2.connection
 import h2.events
 import hpack
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from kactors.transport.http2.connection import Http2Connection
@@ -137,6 +137,7 @@ def test_a_client_reads_what_an_h2_server_writes(
 
 
 @given(st.lists(st.tuples(st.integers(0, 4096), st.dictionaries(names, values, max_size=5))))
+@example([(35, {"xa": "b"})])  # this entry fills the table
 def test_a_peer_may_resize_its_table_between_blocks(blocks) -> None:
     encoder, decoder = hpack.Encoder(), HeaderDecoder()
     for size, headers in blocks:
