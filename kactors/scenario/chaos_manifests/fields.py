@@ -288,6 +288,7 @@ def _leaves(
 def table() -> str:
     """Return the tables of all fields in Markdown, for the manual."""
     parts = {
+        "The selection of pods in Chaos Mesh, also below `target` in `NetworkChaos`": _SELECTOR,
         **{f"`{kind}`": uses for kind, uses in CHAOS_MESH.items()},
         "`ChaosEngine`": LITMUS,
         "Environment variables of Litmus' experiments": LITMUS_VARIABLES,
@@ -296,6 +297,10 @@ def table() -> str:
     lines = []
     for title, uses in parts.items():
         lines += [f"### {title}", "", "| field | here |", "|---|---|"]
-        lines += [f"| `{name}` | {use} |" for name, use in uses.items()]
+        rows: dict[str, list[str]] = {}
+        for name, use in uses.items():
+            if uses is _SELECTOR or _SELECTOR.get(name.removeprefix("target.")) is not use:
+                rows.setdefault(str(use), []).append(f"`{name}`")
+        lines += [f"| {', '.join(names)} | {text} |" for text, names in rows.items()]
         lines.append("")
     return "\n".join(lines)

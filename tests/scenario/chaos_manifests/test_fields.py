@@ -252,7 +252,8 @@ def test_litmus_waits_before_and_after_an_experiment() -> None:
 
 def test_the_tables_of_the_guide_have_all_fields() -> None:
     names = [*LITMUS_VARIABLES, *(name for uses in CHAOS_MESH.values() for name in uses)]
-    assert [name for name in names if f"| `{name}` |" not in table()] == []
+    text = table()
+    assert [name for name in names if f"`{name.removeprefix('target.')}`" not in text] == []
 
 
 def test_any_values_end_in_a_plan_or_in_a_clear_error() -> None:
