@@ -18,7 +18,7 @@ from importlib.util import find_spec, resolve_name
 from itertools import islice
 from pathlib import Path
 from types import CodeType, FunctionType, MemberDescriptorType, MethodType, ModuleType
-from typing import Any, ClassVar, Final
+from typing import Any, ClassVar, Final, NamedTuple
 from weakref import WeakKeyDictionary
 
 from kactors.runtime import Host, mocks  # noqa: F401 - `mocks` has to be loaded before tests run
@@ -267,7 +267,7 @@ def _use_of_package(module: object) -> Use | None:
         return _use_of_source(top)
     file = getattr(sys.modules.get(str(module)), "__file__", None) or ""
     installed = "site-packages" in file or "dist-packages" in file
-    return _use_of_source(top) if installed and not _scan(top)[1] else None
+    return _use_of_source(top) if installed and not _scan(top).is_built_on_kactors else None
 
 
 def _use_of_source(top: str) -> Use:
@@ -276,11 +276,18 @@ def _use_of_source(top: str) -> Use:
         return Use.ASYNCIO
     if top == "trio":
         return Use.TRIO
-    return Use.NOTHING if top in _NEUTRAL else _scan(top)[0]
+    return Use.NOTHING if top in _NEUTRAL else _scan(top).use
+
+
+class _Package(NamedTuple):
+    """The findings about a package's source."""
+
+    use: Use
+    is_built_on_kactors: bool
 
 
 @cache
-def _scan(top: str) -> tuple[Use, bool]:
+def _scan(top: str) -> _Package:
     """Read a package's source; return what it uses, and whether it is built on kactors."""
     words = {*_ASYNCIO_WORDS, b"async def ", b"import trio", b"kactors"}
     present: set[bytes] = set()
@@ -293,7 +300,7 @@ def _scan(top: str) -> tuple[Use, bool]:
         use |= Use.ASYNCIO
     if b"import trio" in present:
         use |= Use.TRIO
-    return use, b"kactors" in present
+    return _Package(use, b"kactors" in present)
 
 
 def _source_files(top: str) -> Iterator[Path]:

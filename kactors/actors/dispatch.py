@@ -76,7 +76,7 @@ class BoundHandler(ABC):
         if self._admit is None:
             return True
         try:
-            self.life.call(self._admit, message, envelope[1])
+            self.life.call(self._admit, message, envelope.source)
         except Exception as error:  # noqa: BLE001 - the supervisor gets it, unless it travels
             payload, declared = encode_failure(self.life.address, error)
             self._sender.fail(envelope, payload)
@@ -107,7 +107,7 @@ class PlainMessages(BoundHandler):
             life.queue(self, message, envelope)
             return
         try:
-            life.call(self.handle, message, envelope[1])
+            life.call(self.handle, message, envelope.source)
         except Exception as error:  # noqa: BLE001 - the supervisor gets it, whatever it is
             life.fail(error)
 
@@ -146,7 +146,7 @@ class PlainRequests(BoundHandler):
             return
         try:
             if self.wants_sender:
-                answer = call(self.method, message, envelope[1])
+                answer = call(self.method, message, envelope.source)
             else:
                 answer = call(self.method, message)
             self._sender.reply(envelope, answer)
@@ -207,10 +207,10 @@ class AsyncRequests(BoundHandler):
             return
         if not life.begin_serving(envelope):
             return
-        left_ns = envelope[7]
+        left_ns = envelope.deadline_ns
         deadline = math.inf if left_ns < 0 else life.system.now() + left_ns / NANOSECONDS
         scope = life.runtime.cancel_scope(deadline=deadline, shield=False)
-        peer.serving[envelope[5]] = scope
+        peer.serving[envelope.id] = scope
         life.nursery.start_soon(self._serve, message, envelope, peer, scope, name=self.name)
 
     async def _serve(
@@ -222,7 +222,7 @@ class AsyncRequests(BoundHandler):
         try:
             with scope:
                 if self.wants_sender:
-                    answer = await self.method(message, envelope[1])
+                    answer = await self.method(message, envelope.source)
                 else:
                     answer = await self.method(message)
             if not scope.cancelled_caught:
@@ -236,7 +236,7 @@ class AsyncRequests(BoundHandler):
                 raise
         finally:
             life.serving -= 1
-            peer.serving.pop(envelope[5], None)
+            peer.serving.pop(envelope.id, None)
             if not answered:
                 self._sender.fail(envelope, encode_stopped(life.address))
 

@@ -201,7 +201,8 @@ class Life:
         """Append a one-way message to the mailbox."""
         dropped = self.mailbox.put((bound, message, envelope.source))
         if dropped is not None:
-            self._drop(dropped[0], dropped[1], "mailbox full", "overloaded")
+            its_handler, its_message, _ = dropped
+            self._drop(its_handler, its_message, "mailbox full", "overloaded")
 
     def _drop(self, bound: Message, message: object, reason: str, state: str) -> None:
         if isinstance(bound, QueuedRequest):

@@ -186,7 +186,7 @@ class Outgoing:
             del self.pending[number]
         if answer is None:
             raise DeadlineExceededError(str(target), tag_of(kind), seconds)
-        result = decode_answer(answer, answer[8], DEFAULT_LIMITS)
+        result = decode_answer(answer, answer.payload, DEFAULT_LIMITS)
         if type(result) is LargeAnswer:
             result = await self._fetch(source, answer, seconds, tag_of(kind))
         return cast("AnswerT", result)
@@ -274,7 +274,8 @@ class Outgoing:
         """Stop waiting for the response to a `request_later`; harmless if it has arrived."""
         waiting = self.pending.pop(number, None)
         if waiting is not None:
-            self._sender.cancel(source, waiting[1], number)
+            _, target = waiting
+            self._sender.cancel(source, target, number)
 
     def open_stream(
         self, source: Address, target: Address, message: StreamRequest[EventT]
@@ -324,7 +325,7 @@ class _ReplyCallback:
         if answer is None or self._pending.pop(self._number, None) is None:
             return False
         try:
-            result = decode_answer(answer, answer[8], DEFAULT_LIMITS)
+            result = decode_answer(answer, answer.payload, DEFAULT_LIMITS)
         except Exception as error:  # noqa: BLE001 - it is the answer
             result = error
         if type(result) is LargeAnswer:
@@ -350,7 +351,7 @@ def decode_answer(answer: Envelope, payload: bytes, limits: Limits) -> object:
         result = decode_shared(payload, limits)
     except WireError as error:
         raise UnreadableAnswerError(f"{answer.source} has answered, but: {error}") from error
-    if answer[0] == _FAILURE:
+    if answer.kind == _FAILURE:
         if not isinstance(result, Exception):
             kind = type(result).__qualname__
             raise UnreadableAnswerError(

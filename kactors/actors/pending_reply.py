@@ -61,7 +61,7 @@ class PendingReply(Generic[AnswerT]):
     @property
     def payload(self) -> bytes | None:
         """The encoded request; None if it was never encoded."""
-        return self._request[8]
+        return self._request.payload
 
     def answer(self, answer: AnswerT) -> None:
         """Send the answer, or an error if there is no room for it.
@@ -160,7 +160,7 @@ class DirectReply(PendingReply[Any]):
     def wake(self, answer: Envelope | None, /) -> bool:
         """Accept an error that did not come from the serving actor."""
         if answer is not None:
-            self.answer(decode(answer[8]))
+            self.answer(decode(answer.payload))
         return answer is not None
 
 

@@ -61,13 +61,13 @@ class Receiver:
 
     def deliver(self, envelope: Envelope) -> None:
         """Dispatch one envelope; never waits, never raises."""
-        meant = envelope[4]
+        meant = envelope.target_incarnation
         if meant and meant != self._incarnation:
             self._dead_letters.add_envelope("for an earlier life", envelope)
             # The refusal has no number: this life reuses the numbers, and its own stream would end.
             self._system.streams.refuse_for_earlier_life(envelope)
             return
-        way = self._ways.get(envelope[0])
+        way = self._ways.get(envelope.kind)
         if way is None:
             self._dead_letters.add_envelope("of an unknown kind", envelope)
         else:
@@ -92,22 +92,22 @@ class Receiver:
         self._dispatch(envelope, _HANDLES, None)
 
     def _on_request(self, envelope: Envelope) -> None:
-        peer = self._find_peer(envelope[1][0], envelope[2])
+        peer = self._find_peer(envelope.source.host, envelope.source_incarnation)
         if peer is None:
             self._dead_letters.add_envelope("from an earlier life", envelope)
-        elif peer.seen.is_copy(envelope[5]):
+        elif peer.seen.is_copy(envelope.id):
             self._dead_letters.add_envelope("copy of a request", envelope)
-        elif envelope[7] == 0:
+        elif envelope.deadline_ns == 0:
             self._dead_letters.add_envelope("too late", envelope)
         else:
             self._dispatch(envelope, _SERVES, peer)
 
     def _on_answer(self, envelope: Envelope) -> None:
-        waiting = self._pending.get(envelope[5])
-        if waiting is None or waiting[1] != envelope[1]:
+        waiter, asked = self._pending.get(envelope.id, (None, None))
+        if waiter is None or asked != envelope.source:
             self._dead_letters.add_envelope("answer that nobody waits for", envelope)
         else:
-            waiting[0].wake(envelope)
+            waiter.wake(envelope)
 
     def _on_cancel(self, envelope: Envelope) -> None:
         peer = self._find_peer(envelope.source.host, envelope.source_incarnation)
@@ -131,11 +131,11 @@ class Receiver:
             self._system.streams.deliver(envelope)
 
     def _on_stream(self, envelope: Envelope) -> None:
-        peer = self._find_peer(envelope[1][0], envelope[2])
+        peer = self._find_peer(envelope.source.host, envelope.source_incarnation)
         if peer is None:
             self._dead_letters.add_envelope("from an earlier life", envelope)
             return
-        if envelope[0] == _LEAVE:
+        if envelope.kind == _LEAVE:
             peer.seen.is_copy(envelope.id)  # should it have overtaken the asking
             peer.early.pop(envelope.id, None)
         self._system.streams.deliver(envelope)
@@ -150,14 +150,14 @@ class Receiver:
         self, envelope: Envelope, kind: HandlerKind, peer: Peer | None
     ) -> RequestError | None:
         """Decode a message and give it to the handler of its actor, or return its refusal."""
-        address = envelope[3]
-        cell = self._cells.get(address[1])
+        address = envelope.target
+        cell = self._cells.get(address.name)
         if cell is None:
             return self._refuse(envelope, "no such actor", NoSuchActorError(str(address)))
         if cell.handlers is None:
             return self._postpone(envelope, cell, peer)
         try:
-            message = decode_shared(envelope[8])
+            message = decode_shared(envelope.payload)
         except WireError as error:
             return self._refuse(envelope, "unreadable", UnreadableError(str(address), str(error)))
         bound = cell.handlers.get(type(message))
@@ -183,8 +183,9 @@ class Receiver:
         """Deliver a message that has waited for its actor to start."""
         if envelope.kind == Kind.SEND:
             self._on_send(envelope)
-        elif request := self.after_waiting(envelope, since_ns):
-            self._dispatch(request[0], _HANDLER_KINDS[Kind(envelope.kind)], request[1])
+        elif still_wanted := self.after_waiting(envelope, since_ns):
+            request, peer = still_wanted
+            self._dispatch(request, _HANDLER_KINDS[Kind(envelope.kind)], peer)
 
     def after_waiting(self, envelope: Envelope, since_ns: int) -> tuple[Envelope, Peer] | None:
         """Return a waiting request with the time that it has left, unless it is not wanted now."""

@@ -112,7 +112,7 @@ class Sender:
         """Return whether ``target`` can be reached without the transport."""
         return (
             self._deliver is not None
-            and target[0] == self._host
+            and target.host == self._host
             and not (self._local or self.silent)
         )
 
@@ -136,7 +136,7 @@ class Sender:
 
     def fail(self, request: Envelope, payload: bytes) -> None:
         """Reply to a request, or to the opening of a stream, with an encoded error."""
-        self._send_reply(_FAILURE if request[0] == _REQUEST else _STREAM_BREAK, request, payload)
+        self._send_reply(_FAILURE if request.kind == _REQUEST else _STREAM_BREAK, request, payload)
 
     def _send_reply(self, kind: Kind, request: Envelope, payload: bytes) -> None:
         _, requester, requester_life, target, _, number, _, _, _ = request
@@ -174,7 +174,7 @@ class Sender:
         """
         if envelope.target.host != self._host:
             self._transport.send(envelope)
-        elif not self._local and envelope[0] in _ANSWERS and self._deliver is not None:
+        elif not self._local and envelope.kind in _ANSWERS and self._deliver is not None:
             self._deliver(envelope)
         elif len(self._local) >= LOCAL_MAX:
             self._dead_letters.add_envelope("too many to this host itself", envelope)
@@ -242,7 +242,7 @@ class DeadLetters:
 
     def add_envelope(self, reason: str, envelope: Envelope) -> None:
         """Record an undeliverable envelope."""
-        tag, is_silent = _name_of_kind(envelope), envelope[0] == _SEND
+        tag, is_silent = _name_of_kind(envelope), envelope.kind == _SEND
         if envelope.payload and not envelope.payload.startswith(PLAIN_ANSWER):
             try:
                 kind = type(decode(envelope.payload))

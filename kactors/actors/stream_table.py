@@ -162,7 +162,8 @@ class StreamTable:
             if grant is not None:
                 grants.append((number, grant))
         if grants:
-            source, target, incarnation = envelope[3], envelope[1], envelope[2]
+            source, target = envelope.target, envelope.source
+            incarnation = envelope.source_incarnation
             payload = payload_of(grants)
             self.emit(_CREDIT, source, target, incarnation, SEVERAL, 0, payload)
 

@@ -237,7 +237,7 @@ class System:
         """Return the local handler for unencoded requests of a type, if its actor is running."""
         if not self.sender.is_direct(target):
             return None
-        cell = self.cells.get(target[1])
+        cell = self.cells.get(target.name)
         if cell is None or cell.handlers is None:
             return None
         bound = cell.handlers.get(kind)

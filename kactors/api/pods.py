@@ -258,6 +258,7 @@ def host_ports(spec: Object) -> tuple[HostPort, ...]:
 
 def ports_conflict(port: HostPort, other: HostPort) -> bool:
     """Return whether pods with these host ports cannot run on the same node."""
-    if port[0] != other[0] or port[2] != other[2]:
+    (protocol, address, number), (other_protocol, other_address, other_number) = port, other
+    if protocol != other_protocol or number != other_number:
         return False
-    return port[1] == other[1] or ANY_ADDRESS in (port[1], other[1])
+    return address == other_address or ANY_ADDRESS in (address, other_address)

@@ -5,7 +5,7 @@ The larger the cluster, the longer the time, which limits the requests of all ku
 Source: kubernetes pkg/controller/ttl/ttl_controller.go.
 """
 
-from typing import Final
+from typing import Final, NamedTuple
 
 from kactors.api.errors import NotFound
 from kactors.api.meta import annotations_of, name_of
@@ -14,14 +14,24 @@ from kactors.client.informer import ResourceEventHandlerFuncs
 from kactors.controllers.object_controller import ObjectController
 
 TTL: Final = "node.alpha.kubernetes.io/ttl"
+
+
+class Step(NamedTuple):
+    """The TTL for a range of cluster sizes."""
+
+    nodes_min: int
+    nodes_max: int
+    seconds: int
+
+
 STEPS: Final = (
-    (0, 100, 0),
-    (90, 500, 15),
-    (450, 1000, 30),
-    (900, 2000, 60),
-    (1800, 2**31 - 1, 300),
+    Step(0, 100, 0),
+    Step(90, 500, 15),
+    Step(450, 1000, 30),
+    Step(900, 2000, 60),
+    Step(1800, 2**31 - 1, 300),
 )
-"""Least and most nodes, and seconds; they overlap, so that one node more or less changes little."""
+"""The ranges overlap, so that one node more or less changes little."""
 
 
 def next_step(step: int, nodes: int) -> int:
@@ -31,9 +41,9 @@ def next_step(step: int, nodes: int) -> int:
         >>> next_step(0, 100), next_step(0, 101), next_step(1, 95), next_step(1, 89)
         (0, 1, 1, 0)
     """
-    while nodes > STEPS[step][1]:
+    while nodes > STEPS[step].nodes_max:
         step += 1
-    while nodes < STEPS[step][0]:
+    while nodes < STEPS[step].nodes_min:
         step -= 1
     return step
 
@@ -61,7 +71,7 @@ class TTLController(ObjectController):
 
     @property
     def _wanted_ttl(self) -> str:
-        return str(STEPS[self._step][2])
+        return str(STEPS[self._step].seconds)
 
     async def reconcile(self, key: str) -> float | None:
         """Update the annotation of one node."""

@@ -175,7 +175,7 @@ class ClaimedVolumes:
     @property
     def in_use(self) -> tuple[str, ...]:
         """The attached volumes that must not be detached, for ``status.volumesInUse``."""
-        names = {mount.attached for pod in self._mounted.values() for mount in pod.values()}
+        names = {mount.attached for mounts in self._mounted.values() for mount in mounts.values()}
         return tuple(sorted(names - {""}))
 
     async def mount(self, pod: Object) -> dict[str, VolumeDir]:

@@ -409,5 +409,9 @@ class Uncommitted:
     def free_to(self, index: int) -> None:
         """Subtract the batches that end at or before ``index``."""
         batches = self._batches
-        while batches and batches[0][0] <= index:
-            self.bytes -= batches.popleft()[1]
+        while batches:
+            last_index, size_bytes = batches[0]
+            if last_index > index:
+                break
+            batches.popleft()
+            self.bytes -= size_bytes

@@ -325,5 +325,9 @@ class RaftLog:
             f"{index} is said to be applied, only {self.applying_index} was handed out"
         )
         self.applied_index = max(self.applied_index, index)
-        while self._applying and self._applying[0][0] <= index:
-            self._applying_bytes -= self._applying.popleft()[1]
+        while self._applying:
+            last_index, size_bytes = self._applying[0]
+            if last_index > index:
+                break
+            self._applying.popleft()
+            self._applying_bytes -= size_bytes

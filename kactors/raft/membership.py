@@ -63,7 +63,10 @@ class Membership:
 
     def forget_before(self, index: int) -> None:
         """Discard configurations that were replaced before ``index``."""
-        while len(self._history) > 1 and self._history[1][0] <= index:
+        while len(self._history) > 1:
+            replaced_at, _ = self._history[1]
+            if replaced_at > index:
+                break
             del self._history[0]
 
 

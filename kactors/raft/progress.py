@@ -59,8 +59,12 @@ class Inflights:
     def free_to(self, index: int) -> None:
         """Remove the appends that an acknowledgement of ``index`` covers."""
         window = self._window
-        while window and window[0][0] <= index:
-            self.bytes -= window.popleft()[1]
+        while window:
+            last_index, size_bytes = window[0]
+            if last_index > index:
+                break
+            window.popleft()
+            self.bytes -= size_bytes
 
     def clear(self) -> None:
         """Remove all appends, when they will be sent again or are no longer needed."""

@@ -211,12 +211,19 @@ def confirm(raft: "Raft") -> None:
     """Answer the reads whose round a quorum has confirmed, and extend the lease."""
     reads = raft.reads
     confirmed = confirmed_round(raft)
-    while reads.round_ticks and reads.round_ticks[0][0] <= confirmed:
+    while reads.round_ticks:
+        number, sent_tick = reads.round_ticks[0]
+        if number > confirmed:
+            break
+        reads.round_ticks.popleft()
         # The lease counts from the sending of the round, not from the answer: followers began to
         # protect the leader at some time in between.
-        reads.lease_tick = reads.round_ticks.popleft()[1]
-    while reads.rounds and reads.rounds[0][0] <= confirmed:
-        _, index, batch = reads.rounds.popleft()
+        reads.lease_tick = sent_tick
+    while reads.rounds:
+        number, index, batch = reads.rounds[0]
+        if number > confirmed:
+            break
+        reads.rounds.popleft()
         _answer_reads(raft, batch, index)
 
 

@@ -77,7 +77,8 @@ class ReadyBuilder:
         # them. If the write is torn between the two, the disk may hold other entries in their
         # place, and must not call them committed.
         if log.snapshot is not None:
-            commit, unwritten = saved[4], log.has_unwritten_snapshot
+            *_, commit = saved
+            unwritten = log.has_unwritten_snapshot
         else:
             commit, unwritten = log.commit_index, False
             if commit >= log.offset:

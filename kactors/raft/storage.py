@@ -5,7 +5,7 @@ this view. `MemoryLog` is such a view, with constant-time access.
 """
 
 from collections.abc import Sequence
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 import attrs
 
@@ -51,6 +51,17 @@ class LogStorage(Protocol):
         """Return the entries in ``[low, high)``, which must all exist."""
 
 
+class _Position(NamedTuple):
+    """The index and the term of the last entry that is compacted."""
+
+    last_index: int
+    term: int
+
+
+def _as_position(pair: tuple[int, int]) -> _Position:
+    return _Position(*pair)
+
+
 @attrs.define(eq=False)
 class MemoryLog:
     """A `LogStorage` in memory; the driver applies each `Ready` to it with `save`.
@@ -62,9 +73,9 @@ class MemoryLog:
 
     hard_state: HardState = _NO_STATE
     snapshot: SnapshotMetadata = _NO_SNAPSHOT
-    #: The position before the first entry: (index, term).
-    _base: tuple[int, int] = (0, 0)
-    #: ``_entries[i]`` has index ``_base[0] + 1 + i``.
+    #: The position before the first entry.
+    _base: _Position = attrs.field(default=_Position(0, 0), converter=_as_position)
+    #: ``_entries[i]`` has index ``_base.last_index + 1 + i``.
     _entries: list[Entry] = attrs.field(factory=list)
 
     @classmethod
@@ -84,19 +95,19 @@ class MemoryLog:
     @property
     def first_index(self) -> int:
         """The index of the first entry that is not compacted."""
-        return self._base[0] + 1
+        return self._base.last_index + 1
 
     @property
     def last_index(self) -> int:
         """The index of the last entry; ``first_index - 1`` if there is none."""
-        return self._base[0] + len(self._entries)
+        return self._base.last_index + len(self._entries)
 
     def term(self, index: int) -> int | None:
         """Return the term of the entry at ``index``, or ``None`` if it does not exist."""
-        position = index - self._base[0] - 1
+        position = index - self._base.last_index - 1
         if position >= 0:
             return self._entries[position].term if position < len(self._entries) else None
-        return self._base[1] if position == -1 else None
+        return self._base.term if position == -1 else None
 
     def entries(self, low: int, high: int) -> list[Entry]:
         """Return the entries in ``[low, high)``, which must all exist."""
@@ -128,7 +139,7 @@ class MemoryLog:
     def install(self, snapshot: SnapshotMetadata) -> None:
         """Replace the log with a leader's snapshot."""
         self.snapshot = snapshot
-        self._base = (snapshot.index, snapshot.term)
+        self._base = _Position(snapshot.index, snapshot.term)
         self._entries = []
 
     def note_snapshot(self, snapshot: SnapshotMetadata) -> None:
@@ -154,5 +165,5 @@ class MemoryLog:
             return
         term = self.term(index)
         assert term is not None, f"entry {index} is beyond the end of the log"
-        del self._entries[: index - self._base[0]]
-        self._base = (index, term)
+        del self._entries[: index - self._base.last_index]
+        self._base = _Position(index, term)

@@ -13,7 +13,7 @@ Source: ``state_trace.go`` and ``tla/Traceetcdraft.tla`` of etcd-io/raft.
 
 import json
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any, Final, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
 
 import attrs
 
@@ -72,15 +72,23 @@ _BECAME: Final = {
     Role.CANDIDATE: "BecomeCandidate",
     Role.LEADER: "BecomeLeader",
 }
-#: Message type -> (upstream's name, the specification's message).
-_TRACED: Final[dict[type[Message], tuple[str, str]]] = {
-    RequestVote: ("MsgVote", "RequestVoteRequest"),
-    RequestVoteReply: ("MsgVoteResp", "RequestVoteResponse"),
-    AppendEntries: ("MsgApp", "AppendEntriesRequest"),
-    Heartbeat: ("MsgHeartbeat", "AppendEntriesRequest"),
-    InstallSnapshot: ("MsgSnap", "AppendEntriesRequest"),
-    AppendEntriesReply: ("MsgAppResp", "AppendEntriesResponse"),
-    HeartbeatReply: ("MsgHeartbeatResp", "AppendEntriesResponse"),
+
+
+class _Names(NamedTuple):
+    """The names of a message in etcd/raft and in its specification."""
+
+    upstream: str
+    specification: str
+
+
+_TRACED: Final[dict[type[Message], _Names]] = {
+    RequestVote: _Names("MsgVote", "RequestVoteRequest"),
+    RequestVoteReply: _Names("MsgVoteResp", "RequestVoteResponse"),
+    AppendEntries: _Names("MsgApp", "AppendEntriesRequest"),
+    Heartbeat: _Names("MsgHeartbeat", "AppendEntriesRequest"),
+    InstallSnapshot: _Names("MsgSnap", "AppendEntriesRequest"),
+    AppendEntriesReply: _Names("MsgAppResp", "AppendEntriesResponse"),
+    HeartbeatReply: _Names("MsgHeartbeatResp", "AppendEntriesResponse"),
 }
 _ACTIONS: Final = {
     Action.ADD_VOTER: "AddNewServer",
@@ -169,14 +177,14 @@ def sent(raft: "Raft", to: int, message: Message) -> None:
         if isinstance(message, AppendEntries) and to in raft.progress:
             progress = raft.progress[to]
             details = {"match": progress.match_index, "next": progress.next_index}
-        name = "Send" + _TRACED[type(message)][1]
+        name = "Send" + _TRACED[type(message)].specification
         emit(raft, name, message, source=raft.member, target=to, details=details)
 
 
 def received(raft: "Raft", message: Message, sender: int) -> None:
     """Trace a received message before it is handled."""
     if is_traced(message):
-        name = "Receive" + _TRACED[type(message)][1]
+        name = "Receive" + _TRACED[type(message)].specification
         emit(raft, name, message, source=sender, target=raft.member)
 
 
@@ -221,7 +229,7 @@ def fields_of(event: TraceEvent) -> dict[str, Any]:
 
 def _trace_fields(message: Message, source: int, target: int) -> dict[str, Any]:
     fields: dict[str, Any] = {
-        "type": _TRACED[type(message)][0],
+        "type": _TRACED[type(message)].upstream,
         "term": message.term,
         "from": str(source),
         "to": str(target),

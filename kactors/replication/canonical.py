@@ -79,12 +79,14 @@ class Canonicalizer:
         if met is None:
             before = self.values
             self._met[id(value)] = ("a cycle", 0, value)
-            met = self._met[id(value)] = (self._container(value), self.values - before, value)
+            form = self._container(value)
+            self._met[id(value)] = (form, self.values - before, value)
         else:
-            self.values += met[1]  # the text repeats it
+            form, count, _ = met
+            self.values += count  # the text repeats it
             if self.values > self._values_max:
                 raise TooLargeError
-        return met[0]
+        return form
 
     def _text(self, value: object) -> str:
         form = self.form(value)

@@ -11,7 +11,7 @@ format of stored logs.
 """
 
 from collections.abc import Sequence
-from typing import Final, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 import attrs
 
@@ -91,6 +91,13 @@ class SnapshotAt:
     configuration: Configuration
 
 
+class BatchPlace(NamedTuple):
+    """The number of the record that contains the entries from ``first_index`` on."""
+
+    first_index: int
+    record: int
+
+
 @attrs.frozen
 class Replayed:
     """The content of a log.
@@ -98,12 +105,12 @@ class Replayed:
     Attributes:
         head: the metadata after the last record.
         entries: the entries after ``head.start``.
-        numbers: ``(index, record)`` pairs: the record that contains the entries from that index on.
+        numbers: the record that contains each batch of entries.
     """
 
     head: LogHead
     entries: list[Entry]
-    numbers: list[tuple[int, int]]
+    numbers: list[BatchPlace]
 
 
 def replay(recovery: Recovery) -> Replayed:
@@ -117,7 +124,7 @@ def replay(recovery: Recovery) -> Replayed:
     """
     first = head = _decode_record(recovery.metadata, LogHead)
     entries: list[Entry] = []
-    numbers: list[tuple[int, int]] = []
+    numbers: list[BatchPlace] = []
     for kind, payload in recovery.carried:
         head = _apply_record_to_head(head, kind, payload)
     for number, (kind, payload) in enumerate(recovery.records, recovery.first_number):
@@ -125,7 +132,7 @@ def replay(recovery: Recovery) -> Replayed:
             batch = _decode_record(payload, EntryBatch).entries
             _append_replacing(entries, batch)
             forget_after(numbers, batch[0].index)
-            numbers.append((batch[0].index, number))
+            numbers.append(BatchPlace(batch[0].index, number))
             continue
         head = _apply_record_to_head(head, kind, payload)
         if kind == POSITION and head.start.replaces:
@@ -158,9 +165,9 @@ def _apply_record_to_head(head: LogHead, kind: int, payload: bytes) -> LogHead:
             )
 
 
-def forget_after(numbers: list[tuple[int, int]], index: int) -> None:
+def forget_after(numbers: list[BatchPlace], index: int) -> None:
     """Remove the positions of entries that are replaced from ``index`` on."""
-    while numbers and numbers[-1][0] >= index:
+    while numbers and numbers[-1].first_index >= index:
         numbers.pop()
 
 

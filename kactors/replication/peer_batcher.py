@@ -91,8 +91,8 @@ class PeerBatcher:
     def _is_repeated(self, to: int, message: AppendEntriesReply) -> bool:
         """Return whether the same acknowledgement was sent to the member a moment ago."""
         now = current_time()
-        before = self._acknowledged.get(to)
-        if before is not None and before[0] == message and now - before[1] < REPEATED_SECONDS:
+        latest, sent_at = self._acknowledged.get(to, (None, now))
+        if latest == message and now - sent_at < REPEATED_SECONDS:
             return message.success
         self._acknowledged[to] = (message, now)
         return False

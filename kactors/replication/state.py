@@ -318,7 +318,8 @@ class ReplicatedState:
             for number, session in self.sessions.items()
         )
         try:
-            machine, addresses = self.snapshot()[1], tuple(self.addresses.items())
+            _, machine = self.snapshot()
+            addresses = tuple(self.addresses.items())
         except SnapshotFailed as error:
             if self.raises_assertions and self.failure is None:
                 raise ReplicasDiffer(str(error)) from error

@@ -244,9 +244,10 @@ class StateChecker:
     def _compare_results(self, result: bytes, originals: list[_Witness]) -> tuple[str, str] | None:
         """Give the command to the witnesses; return a difference of the results with its cause."""
         assert self._latest is not None, "a result has its command"
+        _, command = self._latest
         witnesses = [*filter(None, (self._twin, *originals))]
         with self._clock_ahead():
-            others = [_call(witness.state, "apply", self._latest[1]) for witness in witnesses]
+            others = [_call(witness.state, "apply", command) for witness in witnesses]
         for witness, other in zip(witnesses, others, strict=True):
             if difference := self._results_differ(result, other):
                 return self._against_witness(witness, difference), witness.cause

@@ -33,6 +33,7 @@ from kactors.replication.log_records import (
     CARRIED,
     HARD_STATE,
     POSITION,
+    BatchPlace,
     Boot,
     LogHead,
     Position,
@@ -98,7 +99,7 @@ class ReplicaStorage(ABC, Generic[ContentT]):
         head: LogHead,
         log: MemoryLog,
         store: ContentT,
-        numbers: list[tuple[int, int]],
+        numbers: list[BatchPlace],
     ) -> None:
         self.wal = wal
         self.log = log
@@ -291,7 +292,7 @@ class ReplicaStorage(ABC, Generic[ContentT]):
         first = self.wal.last_number + len(records) + 1
         for position, (index, record) in enumerate(entry_records(ready.entries, _RECORD_BYTES_MAX)):
             forget_after(self._numbers, index)
-            self._numbers.append((index, first + position))
+            self._numbers.append(BatchPlace(index, first + position))
             records.append(record)
 
     def _install_snapshot(self, snapshot: SnapshotMetadata) -> Record:
@@ -390,9 +391,9 @@ class ReplicaStorage(ABC, Generic[ContentT]):
         """Return the record that holds entry ``index``, or a marker if no entry is as late."""
         position = bisect_right(self._numbers, index, key=_log_index_of) - 1
         if position < 0:
-            return self._numbers[0][1] if self._numbers else otherwise
+            return self._numbers[0].record if self._numbers else otherwise
         del self._numbers[:position]
-        return min(self._numbers[0][1], otherwise)
+        return min(self._numbers[0].record, otherwise)
 
     async def read_snapshot(self, index: int, offset: int, size_bytes: int) -> bytes | None:
         """Return a part of a snapshot for another member; None if it was deleted.
@@ -494,5 +495,5 @@ def _file_metadata(snapshot: SnapshotMetadata) -> bytes:
     return encode(SnapshotAt(snapshot.index, snapshot.term, snapshot.configuration))
 
 
-def _log_index_of(number: tuple[int, int]) -> int:
-    return number[0]
+def _log_index_of(place: BatchPlace) -> int:
+    return place.first_index

@@ -1,7 +1,6 @@
 """The chain of events from the start of a run to its effect on a workload, from the records."""
 
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import groupby
 from typing import Final
 
 from kactors.api.meta import annotations_of, get_condition, is_true, name_of
@@ -121,9 +120,10 @@ def _turn(change: Change) -> str:
 
 def _merged(turns: Iterable[tuple[float, str, str]]) -> Iterator[Cause]:
     """Yield one cause for pods to which the same happened within a second or so."""
-    in_order = sorted(turns, key=lambda turn: (int(turn[0]), turn[2], turn[0]))
-    groups = [list(group) for _, group in groupby(in_order, lambda turn: (int(turn[0]), turn[2]))]
-    for group in sorted(groups):
+    alike: dict[tuple[int, str], list[tuple[float, str, str]]] = {}
+    for at_s, pod, text in sorted(turns, key=lambda turn: turn[0]):
+        alike.setdefault((int(at_s), text), []).append((at_s, pod, text))
+    for group in sorted(alike.values()):
         at_s, _, text = group[0]
         names = listed((name for _, name, _ in group), 2)
         yield Cause(

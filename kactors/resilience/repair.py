@@ -155,9 +155,11 @@ class Repair:
             finding.values, release = found
             # Charts often have one value for several workloads.
             for other in [f for f in self._pending.values() if f.cause is finding.cause]:
-                plan = self._plan(other)
-                if plan and plan[2] and all(goal.is_met(release) for goal in plan[2]):
-                    other.remedy, other.values = plan[0], finding.values
+                if (plan := self._plan(other)) is None:
+                    continue
+                remedy, _, its_goals = plan
+                if its_goals and all(goal.is_met(release) for goal in its_goals):
+                    other.remedy, other.values = remedy, finding.values
                     fixed.append(self._pending.pop(other.key))
         self._installation = self._installation.with_release(release)
         self.fixed += fixed

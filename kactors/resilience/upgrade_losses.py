@@ -89,17 +89,21 @@ def _still_needed(new: Release, gone: Objects, event: str) -> Iterator[Problem]:
         makers |= {word for job in new.jobs for word in re.split(r"[^\w.-]", new.settings_of(job))}
     for user in _lasting(new):
         keys = [key for key in _needs(user) if key in gone]
-        sure = [k for k in keys if k[0] not in {"Secret", "ConfigMap"} or k[2] not in makers]
+        sure = [
+            (kind, namespace, name)
+            for kind, namespace, name in keys
+            if kind not in {"Secret", "ConfigMap"} or name not in makers
+        ]
         if keys := sure or keys:
             names = listed(f"{kind} {name}" for kind, _, name in keys)
-            lost = gone[keys[0]]
+            lost, (lost_kind, _, lost_name) = gone[keys[0]], keys[0]
             yield Problem(
                 Severity.BROKEN if sure else Severity.ADVICE, Cause.DELETED,
                 f"the upgrade deletes {names}, which {user.label} still needs",
                 lost if phases_of(lost) else user.manifest,
                 workload=user.label, event=event, replaces=OF_ROLLOUTS,
                 effect=f"new pods cannot start{'' if sure else ' unless a program makes it again'}:"
-                f" {keys[0][0]} {keys[0][2]} {_why_deleted(lost)}",
+                f" {lost_kind} {lost_name} {_why_deleted(lost)}",
             )  # fmt: skip
 
 
@@ -149,7 +153,10 @@ def _abandoned_claims(old: Release, new: Release, gone: Objects, event: str) -> 
         is_alike = repository_of(heir.containers[0]) == repository_of(before.containers[0])
         is_successor = key in gone and is_alike and heir_key not in existing
         # The API server refuses other claim templates in the same StatefulSet.
-        is_same = key == heir_key and _templates_of(before).keys() == _templates_of(heir).keys()
+        is_same = (
+            key == heir_key
+            and _claim_templates_of(before).keys() == _claim_templates_of(heir).keys()
+        )
         if not (is_successor or is_same):
             continue
         unused = {v: claim for v, claim in _claims_of(before).items() if claim not in excused}
@@ -158,10 +165,11 @@ def _abandoned_claims(old: Release, new: Release, gone: Objects, event: str) -> 
         losses = []
         for path, volume, others in _common_mounts(before, heir):
             if volume in unused and others <= empty.keys():
-                text = f"gets a new volume at {path} in place of the PVC {unused[volume][2]}"
+                _, _, claim_name = unused[volume]
+                text = f"gets a new volume at {path} in place of the PVC {claim_name}"
                 losses.append((all(empty[other] for other in others), text))
         adds_only_empty_claims = added and added <= empty.keys()
-        if adds_only_empty_claims and unused.keys() & _templates_of(before):
+        if adds_only_empty_claims and unused.keys() & _claim_templates_of(before):
             text = f"replaces StatefulSet {before.label}, and gets other PVCs"
             losses.insert(0, (all(empty[volume] for volume in added), text))
         if losses:
@@ -174,7 +182,7 @@ def _abandoned_claims(old: Release, new: Release, gone: Objects, event: str) -> 
             )  # fmt: skip
 
 
-def _templates_of(user: Workload) -> dict[str, Object]:
+def _claim_templates_of(user: Workload) -> dict[str, Object]:
     return {name_of(c): c for c in user.manifest["spec"].get("volumeClaimTemplates") or ()}
 
 
@@ -184,7 +192,9 @@ def _claims_of(user: Workload) -> dict[str, Identity]:
         volume["name"]: field(volume, "persistentVolumeClaim", "claimName")
         for volume in user.spec.get("volumes") or ()
     }
-    names |= {volume: f"{volume}-{name_of(user.manifest)}-0" for volume in _templates_of(user)}
+    names |= {
+        volume: f"{volume}-{name_of(user.manifest)}-0" for volume in _claim_templates_of(user)
+    }
     return {v: ("PersistentVolumeClaim", user.namespace, name) for v, name in names.items() if name}
 
 
@@ -200,9 +210,10 @@ def _empty_volumes(
     claims = _claims_of(user)
     for name, key in claims.items():
         # A StatefulSet adopts a claim that has the name which it would give to one.
-        claim = own.get(key) or _templates_of(user).get(name)
+        claim = own.get(key) or _claim_templates_of(user).get(name)
         if claim and key not in existing and not any(map(claim["spec"].get, _DATA_SOURCES)):
-            yield name, not _is_static(key[2], claim["spec"], release)
+            _, _, claim_name = key
+            yield name, not _is_static(claim_name, claim["spec"], release)
     for volume in user.spec.get("volumes") or ():
         spec = field(volume, "ephemeral", "volumeClaimTemplate", "spec")
         is_empty = not any(map(spec.get, _DATA_SOURCES)) if spec else "emptyDir" in volume

@@ -74,19 +74,20 @@ class Token:
         # The name may have colons of its own.
         schema, _, rest = text.strip().partition(":")
         build, _, rest = rest.partition(":")
-        parts = [schema, build, *rest.rsplit(":", 2)]
-        if len(parts) != 5 or schema != _SCHEMA:
+        parts = rest.rsplit(":", 2)
+        if len(parts) != 3 or schema != _SCHEMA:
             raise UnknownToken(
                 f"{text!r} is not a replay token: give {_SCHEMA}:BUILD:SCENARIO:SEED:PLAN as "
                 "`kactors run` printed it, or a file"
             )
-        first, *later = parts[3].split("+")
+        name, seeds, plan_with_marks = parts
+        first, *later = seeds.split("+")
         try:
             seed = int(first)
             pairs = [(int(at_s), int(other)) for at_s, other in (pair.split(".") for pair in later)]
         except ValueError:
-            raise UnknownToken(f"{text!r} has the seed {parts[3]!r}: give a number") from None
-        plan, *marks = parts[4].split(".")
+            raise UnknownToken(f"{text!r} has the seed {seeds!r}: give a number") from None
+        plan, *marks = plan_with_marks.split(".")
         faults = tuple(mark.removeprefix(_ONLY) for mark in marks if mark.startswith(_ONLY))
         known = {FAST, _LEAN, *(_ONLY + name for name in STORM_FAULTS)}
         if unknown := [mark for mark in marks if mark not in known]:
@@ -95,7 +96,7 @@ class Token:
                 f"{FAST} and {_LEAN}"
             )
         detail = FAST if FAST in marks else EXACT
-        return cls(parts[1], parts[2], seed, plan, tuple(pairs), detail, _LEAN in marks, faults)
+        return cls(build, name, seed, plan, tuple(pairs), detail, _LEAN in marks, faults)
 
 
 def with_fault_names(token: str, names: tuple[str, ...]) -> str:

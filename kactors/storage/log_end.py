@@ -311,9 +311,9 @@ class LogEnd:
     def _carry(self, records: Iterable[Record]) -> None:
         """Remember the latest record of each type that the next header must carry."""
         if self._carried_types:
-            for record in records:
-                if record[0] in self._carried_types:
-                    self._carried[record[0]] = Record(*record)
+            for kind, payload in records:
+                if kind in self._carried_types:
+                    self._carried[kind] = Record(kind, payload)
 
 
 async def _mend_tail(file: File, log: FoundLog) -> None:

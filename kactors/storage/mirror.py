@@ -120,7 +120,11 @@ class Mirror:
 
     def move_directory(self, old: str, new: str) -> None:
         """Record the renaming of a directory, which is durable at once to be atomic."""
-        moved = [item for item in self.entries().items() if f"{item[0]}/".startswith(f"{old}/")]
+        moved = [
+            (path, content)
+            for path, content in self.entries().items()
+            if f"{path}/".startswith(f"{old}/")
+        ]
         for path, content in moved:
             self.change(removed=path, added=new + path.removeprefix(old), content=content)
         for path, _ in moved:
@@ -154,8 +158,11 @@ class Mirror:
         """Make the changes durable that are old enough."""
         until_ns = self._now_ns() - (0 if everything else _WRITE_BACK_NS)
         due: dict[Content | str, int] = {}
-        while self._unsynced and self._unsynced[0][0] <= until_ns:
-            _, changed, number = self._unsynced.popleft()
+        while self._unsynced:
+            changed_ns, changed, number = self._unsynced[0]
+            if changed_ns > until_ns:
+                break
+            self._unsynced.popleft()
             due[changed] = number
         for changed, number in due.items():
             if isinstance(changed, str):
@@ -181,7 +188,8 @@ class Mirror:
         """Queue a change of a file, or of a name in a directory, for `write_back`."""
         now_ns = self._now_ns()
         self._unsynced.append((now_ns, changed, number))
-        if self._unsynced[0][0] < now_ns - 2 * _WRITE_BACK_NS:  # in batches, to bound the memory
+        oldest_ns, _, _ = self._unsynced[0]
+        if oldest_ns < now_ns - 2 * _WRITE_BACK_NS:  # in batches, to bound the memory
             self.write_back()
 
     def _settle_names(self, path: str, number: int) -> None:

@@ -301,9 +301,10 @@ def decode_header(path: str, data: bytes) -> tuple[SegmentHeader, int]:
     """
     named = parse_name(path.rpartition("/")[2])
     assert named is not None, f"{path!r} was taken for a segment"
+    named_sequence, named_first = named
 
     def corruption_error(offset: int, expected: str, actual: str) -> WalCorruptError:
-        return WalCorruptError(path, offset, number=named[1], expected=expected, found=actual)
+        return WalCorruptError(path, offset, number=named_first, expected=expected, found=actual)
 
     if len(data) < _HEAD.size:
         raise corruption_error(
@@ -326,7 +327,7 @@ def decode_header(path: str, data: bytes) -> tuple[SegmentHeader, int]:
         raise corruption_error(8, f"version {VERSION}", f"version {version}")
     if named != (sequence, first):
         raise corruption_error(
-            16, f"segment {named[0]} from record {named[1]}", f"{sequence}, {first}"
+            16, f"segment {named_sequence} from record {named_first}", f"{sequence}, {first}"
         )
     header = SegmentHeader(
         sequence=sequence,

@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Set
 from functools import partial
 from heapq import heappop, heappush
+from typing import NamedTuple
 
 from kactors.runtime import (
     Event,
@@ -46,6 +47,14 @@ def _ignore_envelope(envelope: Envelope) -> None:
     raise AssertionError(f"{envelope!r} arrived at a transport that was not started")
 
 
+class _Delayed(NamedTuple):
+    """An envelope in the heap of those that wait for their time."""
+
+    due_ns: int
+    sequence: int
+    envelope: Envelope
+
+
 class FaultyTransport:
     """A transport that wraps ``inner``, and delays, repeats or drops envelopes by rules.
 
@@ -72,7 +81,7 @@ class FaultyTransport:
         self._host = host
         self._hooks = hooks or MessageHooks(current_time_ns)
         self._waiting_max = waiting_max
-        self._delayed: list[tuple[int, int, Envelope]] = []
+        self._delayed: list[_Delayed] = []
         # How many delayed messages each target has: nothing may overtake them by accident.
         self._on_their_way: Counter[str] = Counter()
         self._sequence = 0
@@ -138,7 +147,7 @@ class FaultyTransport:
         self._rules.on_change.remove(self._hooks.release_clogged)
         with move_on_after(drain_seconds):
             while self._delayed and drain_seconds:
-                await sleep(max(_NOW_NS, self._delayed[-1][0] - current_time_ns()) / _NS)
+                await sleep(max(_NOW_NS, self._delayed[-1].due_ns - current_time_ns()) / _NS)
         self._closed = True
         self._dropped["closed"] += len(self._delayed)
         self._delayed.clear()
@@ -167,7 +176,7 @@ class FaultyTransport:
                 self._inner.send(envelope)
             elif self._has_room():
                 self._sequence += 1
-                heappush(self._delayed, (now_ns + delay_ns, self._sequence, envelope))
+                heappush(self._delayed, _Delayed(now_ns + delay_ns, self._sequence, envelope))
                 self._on_their_way[link.target] += 1
                 self._signal_change()
 
@@ -229,7 +238,7 @@ class FaultyTransport:
                 while True:
                     await self._wait_for_the_next()
                     now_ns = current_time_ns()
-                    while self._delayed and self._delayed[0][0] <= now_ns:
+                    while self._delayed and self._delayed[0].due_ns <= now_ns:
                         _, _, envelope = heappop(self._delayed)
                         self._on_their_way[envelope.target.host] -= 1
                         self._inner.send(envelope)
@@ -240,7 +249,7 @@ class FaultyTransport:
         """Return when the earliest delayed message is due, or when an earlier one was added."""
         self._changed = changed = waiter()
         if self._delayed:
-            due_in = (self._delayed[0][0] - current_time_ns()) / _NS
+            due_in = (self._delayed[0].due_ns - current_time_ns()) / _NS
             await changed.wait_for(max(0.0, due_in), None)
         else:
             await changed.wait()

@@ -119,16 +119,17 @@ def _scalars_fit(fields: Sequence[Any]) -> bool:
 
 def _scalar_fault(fields: Sequence[Any]) -> str:
     """Return the error of the field, other than an address, that is out of range."""
-    names = Envelope._fields
-    kind, payload = fields[0], fields[8]
+    envelope = Envelope(*fields)
+    kind, payload = envelope.kind, envelope.payload
     if not (type(kind) in (int, Kind) and 0 <= kind <= _KIND_MAX):
         return f"kind is 0 to {_KIND_MAX}, not {kind!r:.80}"
     if type(payload) is not bytes:
         return f"payload is bytes, not {payload!r:.80}"
-    for index in (2, 4, 5, 6):
-        if not (type(fields[index]) is int and 0 <= fields[index] <= _INTEGER_MAX):
-            return f"{names[index]} is 0 to {_INTEGER_MAX}, not {fields[index]!r:.80}"
-    return f"deadline_ns is -1 to {_INTEGER_MAX}, not {fields[7]!r:.80}"
+    for name in ("source_incarnation", "target_incarnation", "id", "number"):
+        value = getattr(envelope, name)
+        if not (type(value) is int and 0 <= value <= _INTEGER_MAX):
+            return f"{name} is 0 to {_INTEGER_MAX}, not {value!r:.80}"
+    return f"deadline_ns is -1 to {_INTEGER_MAX}, not {envelope.deadline_ns!r:.80}"
 
 
 class FrameEncoder:

@@ -131,8 +131,10 @@ class Route:
 
     def has_room(self, envelope: Envelope) -> bool:
         """Count a further message of the present turn; return whether a live queue takes it."""
-        turn, count, size = self._burst if self._burst[0] == self.turn else (self.turn, 1, 0)
-        size += len(envelope[8])
+        turn, count, size = self._burst
+        if turn != self.turn:
+            turn, count, size = self.turn, 1, 0
+        size += len(envelope.payload)
         if count >= BURST_MAX or size > BURST_BYTES_MAX:
             self._drop_envelope("queue full", envelope, 0)
             return False
@@ -383,14 +385,14 @@ class SimTransport:
 
     def send(self, envelope: Envelope) -> None:
         """Queue an envelope for delivery."""
-        route = self._open_routes.get(envelope[3][0])
+        route = self._open_routes.get(envelope.target.host)
         if route is None:
             if self._closed:
                 self._dropped["closed"] += 1
                 return
             route = self._open_route(envelope.target.host)
         route.sent += 1
-        kind = envelope[0]
+        kind = envelope.kind
         if kind <= _REQUEST:  # answers and events are limited by what was asked for
             turn = self._scheduler.now_ns + self._scheduler.steps
             if turn != route.turn:

@@ -49,17 +49,15 @@ def _control_plane(
         if value is not None and not 0 < value < 10**6:
             raise WhatIfError(f"{name} is {value!r}: give a number above 0")
     nodes = [node for node in dump.nodes if _ROLES & labels_of(node).keys()]
-    measured = (
-        len(nodes),
-        _smallest_capacity(nodes, "cpu"),
-        _smallest_capacity(nodes, "memory") / _GIB,
-    )
+    least_cores = _smallest_capacity(nodes, "cpu")
+    least_gib = _smallest_capacity(nodes, "memory") / _GIB
     usual = Machine()
     plane = _ControlPlane(
-        masters or measured[0] or 3,
-        cores or measured[1] or usual.cores,
-        memory_gib or round(measured[2], 1) or usual.memory_gib,
+        masters or len(nodes) or 3,
+        cores or least_cores or usual.cores,
+        memory_gib or round(least_gib, 1) or usual.memory_gib,
     )
+    measured = (len(nodes), least_cores, least_gib)
     if all(
         requested or seen
         for requested, seen in zip((masters, cores, memory_gib), measured, strict=True)

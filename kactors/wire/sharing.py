@@ -98,9 +98,9 @@ def encode_shared(message: object, limits: Limits = DEFAULT_LIMITS) -> bytes:
     """Encode a message as `Registry.encode` does, and cache it if its class permits sharing."""
     if not _Messages.shareable[type(message)] or _Messages.apart:
         return REGISTRY.encode(message, limits)
-    latest = _Messages.latest
-    if message is latest[0] and limits is latest[1]:
-        return latest[2]
+    latest_message, latest_limits, latest_data = _Messages.latest
+    if message is latest_message and limits is latest_limits:
+        return latest_data
     data = REGISTRY.encode(message, limits)
     if len(data) <= _MESSAGE_BYTES_MAX:
         _Messages.latest = (message, limits, data)

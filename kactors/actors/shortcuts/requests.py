@@ -77,18 +77,18 @@ class Call:
             now = task.host.clock.monotonic_ns() / NANOSECONDS
             self.waiter.move_deadline(self.timeout_at - now)
         if self.scope is not None:
-            self.scope.deadline = self.scope.deadline
+            self.scope.start_timer()
 
     def arrive(self) -> None:
         """Give the request to its handler, or to the host's receiver if anything is unusual."""
         way, header = self.way, self.header
         if way.is_received():
             system = way.world_host.system
-            cell = system.cells.get(header[3][1])
+            cell = system.cells.get(header.target.name)
             bound = cell and cell.handlers and cell.handlers.get(type(self.message))
             if bound:
                 server = bound.shortcut or _server_of(bound)
-                peer = system.receiver.peers.find(header[1][0], header[2])
+                peer = system.receiver.peers.find(header.source.host, header.source_incarnation)
                 if server is not None and peer is not None and server.life.overloaded() is None:
                     self.peer = peer
                     self.message = way.hand_over(header, self.message, self.flow)
@@ -191,14 +191,16 @@ class _AsyncServer:
         with SimCancelScope(kernel) as scope:
             while True:
                 header, serving = call.header, call.peer.serving
-                if header[7] >= 0:
-                    scope.announce_deadline(kernel.current_time() + header[7] / NANOSECONDS)
+                if header.deadline_ns >= 0:
+                    scope.announce_deadline(
+                        kernel.current_time() + header.deadline_ns / NANOSECONDS
+                    )
                     if call.is_timed:
-                        scope.deadline = scope.deadline
-                call.scope = serving[header[5]] = scope
+                        scope.start_timer()
+                call.scope = serving[header.id] = scope
                 try:
                     if wants_sender:
-                        call.answer(system, await handle(call.message, header[1]))
+                        call.answer(system, await handle(call.message, header.source))
                     else:
                         call.answer(system, await handle(call.message))
                 except Exception as error:
@@ -213,7 +215,7 @@ class _AsyncServer:
                 finally:
                     call.scope = None
                     life.serving -= 1
-                    serving.pop(header[5], None)
+                    serving.pop(header.id, None)
                 if scope.cancelled or len(self._idle) >= _IDLE_MAX:
                     return
                 if clean is not None and copy_context() != clean:
@@ -261,7 +263,7 @@ class ShortOutgoing(Outgoing):
         seconds = REQUEST_TIMEOUT if timeout is None else timeout
         now = kernel.current_time()
         allowed = min(seconds, kernel.current_effective_deadline() - now)
-        way = self._ways.get(target[0]) or shortcuts.way(source[0], target[0])
+        way = self._ways.get(target.host) or shortcuts.way(source.host, target.host)
         if (
             way is None
             or not allowed >= _SECONDS_MIN
@@ -292,7 +294,7 @@ class ShortOutgoing(Outgoing):
             return answer.message
         if answer is None:
             raise DeadlineExceededError(str(target), tag_of(type(message)), seconds)
-        result = decode_answer(answer, answer[8], DEFAULT_LIMITS)
+        result = decode_answer(answer, answer.payload, DEFAULT_LIMITS)
         if type(result) is LargeAnswer:
             return await self._fetch(source, answer, seconds, tag_of(type(message)))
         return result

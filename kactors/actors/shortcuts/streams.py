@@ -111,11 +111,12 @@ class ShortWriter(StreamWriter[Any]):
     def is_connected(self) -> bool:
         """Return whether both ends live, and nothing but latency lies between them."""
         way = self._way
+        _, readers_life, _ = self.key
         return (
             self._broken is None
             and self._last_word is None
             and way.is_open()
-            and way.machine.incarnation == self.key[1]
+            and way.machine.incarnation == readers_life
             and not (self._system.sender.silent or way.back.machine.paused)
         )
 
@@ -148,8 +149,12 @@ class ShortWriter(StreamWriter[Any]):
 
     def _arrive(self, unencoded: _Unencoded) -> None:
         way, header = self._way, unencoded.header
-        is_same_life = way.machine.incarnation == header[4]
-        if is_same_life and way.is_received() and self._other_end.take_short(header[6], unencoded):
+        is_same_life = way.machine.incarnation == header.target_incarnation
+        if (
+            is_same_life
+            and way.is_received()
+            and self._other_end.take_short(header.number, unencoded)
+        ):
             unencoded.event = way.hand_over(header, unencoded.event, unencoded.flow)
             return
         if self._broken is None and not self._system.sender.silent:

@@ -90,7 +90,7 @@ class Way:
         Args:
             header: the envelope of the message, without a payload.
         """
-        link, kernel, kind = self.link, self._kernel, header[0]
+        link, kernel, kind = self.link, self._kernel, header.kind
         # This must draw exactly as `SimTransport.send` does, so that both take the same time.
         ahead = link.ahead.get(kind)
         arrival_ns = kernel.now_ns + (ahead.pop() if ahead else link.draw(kind))
@@ -109,7 +109,9 @@ class Way:
         """
         kernel, network = self._kernel, self._network
         body = getattr(message, "body", b"")
-        network.digest.add(kernel.now_ns, kernel.sequence, header[1], header[3], body, brief=True)
+        network.digest.add(
+            kernel.now_ns, kernel.sequence, header.source, header.target, body, brief=True
+        )
         if flow:
             self.route.trace_delivery(sealed(header, message), flow)
         if is_separate():

@@ -88,7 +88,9 @@ class Mvcc:
         value = shared(value)
         revision = self.revision + 1
         before = self.index.newest(key)
-        created, version = (revision, 1) if before is None else (before[1], before[3] + 1)
+        created, version = (
+            (revision, 1) if before is None else (before.create_revision, before.version + 1)
+        )
         return self._append_version(_new(KeyValue, (key, created, revision, version, value, lease)))
 
     def delete(self, keys: KeyRange) -> list[Change]:
@@ -101,7 +103,7 @@ class Mvcc:
         kv = first_equal(kv)  # the members of one process apply the same, one soon after the other
         change: Change = first_equal(_new(Change, (kv, self.index.append(kv))))
         self.log.append(change)
-        self.size_bytes += VERSION_OVERHEAD_BYTES + len(kv[0]) + len(kv[4])
+        self.size_bytes += VERSION_OVERHEAD_BYTES + len(kv.key) + len(kv.value)
         return change
 
     def commit(self) -> Sequence[Change]:

@@ -153,12 +153,18 @@ def past_containers(pod: Object, view: PodRuntime, status: Object) -> tuple[Cont
     return known or tuple(_reported(pod, status))
 
 
+def _container_statuses(status: Object) -> Iterator[Object]:
+    """Yield the statuses of all kinds of containers in a pod's status."""
+    for field in _STATUSES:
+        yield from status.get(field) or ()
+
+
 def _reported(pod: Object, status: Object) -> Iterator[ContainerStatus]:
     """Yield the instances in a status; inverse of `container_status.terminated_state`."""
-    for container in (entry for name in _STATUSES for entry in status.get(name) or ()):
-        count = container.get("restartCount") or 0
+    for entry in _container_statuses(status):
+        count = entry.get("restartCount") or 0
         for field, attempt in (("lastState", count - 1), ("state", count)):
-            ended = (container.get(field) or {}).get("terminated") or {}
+            ended = (entry.get(field) or {}).get("terminated") or {}
             runtime, _, container_id = (ended.get("containerID") or "").partition("://")
             if not container_id or not ended.get("startedAt"):
                 continue
@@ -166,8 +172,8 @@ def _reported(pod: Object, status: Object) -> Iterator[ContainerStatus]:
                 id=container_id,
                 sandbox_id="",
                 pod_uid=uid_of(pod),
-                name=container["name"],
-                image=container.get("image") or "",
+                name=entry["name"],
+                image=entry.get("image") or "",
                 attempt=max(0, attempt),
                 state=ContainerState.EXITED,
                 started_ns=parse_time(ended["startedAt"]),
@@ -183,11 +189,8 @@ def why_no_log(pod: Object, name: str, *, previous: bool) -> str:
     subject = f'container "{name}" in pod "{name_of(pod)}"'
     if previous:
         return f"previous terminated {subject} not found"
-    status = pod.get("status") or {}
-    statuses = (container for field in _STATUSES for container in status.get(field) or ())
-    state = next(
-        (container.get("state") or {} for container in statuses if container["name"] == name), None
-    )
+    statuses = _container_statuses(pod.get("status") or {})
+    state = next((entry.get("state") or {} for entry in statuses if entry["name"] == name), None)
     if state is None:
         return f"{subject} is not available"
     if "waiting" not in state:

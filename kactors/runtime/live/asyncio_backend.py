@@ -253,7 +253,7 @@ class AsyncioBackend:
             entries = socket.getaddrinfo(host, port, type=kind, flags=flags | socket.AI_NUMERICHOST)
         except socket.gaierror:
             entries = await self._machine.loop.getaddrinfo(host, port, type=kind, flags=flags)
-        return list(dict.fromkeys((entry[0], entry[4]) for entry in entries))
+        return list(dict.fromkeys((family, address) for family, *_, address in entries))
 
 
 def backend_of(loop: asyncio.AbstractEventLoop) -> AsyncioBackend:

@@ -178,6 +178,10 @@ class SimCancelScope:
     @deadline.setter
     def deadline(self, value: float) -> None:
         self._deadline = _require_not_nan(value)
+        self.start_timer()
+
+    def start_timer(self) -> None:
+        """Let the present deadline take effect, in place of any earlier one."""
         self._cancel_timer()
         if self.task is not None and not self._left:
             self._arm()
@@ -186,7 +190,7 @@ class SimCancelScope:
     def announce_deadline(self, value: float) -> None:
         """Set the deadline without a timer, for work that will most probably end before it.
 
-        Assigning `deadline` later starts the timer.
+        `start_timer` can make up for it later.
         """
         self._deadline = value
         if self._entry is not None:

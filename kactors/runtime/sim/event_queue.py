@@ -15,7 +15,16 @@ from typing import TYPE_CHECKING, Any, Final
 from kactors.runtime.random import derive_seed
 from kactors.runtime.sim.cancel import NEVER, SimCancelScope
 from kactors.runtime.sim.huge_pages import use_huge_pages
-from kactors.runtime.sim.task import TIE_MASK, Entry, Task
+from kactors.runtime.sim.task import (
+    ARGUMENT,
+    CALLBACK,
+    SEQUENCE,
+    TIE,
+    TIE_MASK,
+    TRUE_NS,
+    Entry,
+    Task,
+)
 
 if TYPE_CHECKING:
     from kactors.runtime.sim.host import SimHost
@@ -80,7 +89,7 @@ class EventQueue:
         self.sequence = sequence = self.sequence + 1
         entry = [true_ns, true_ns ^ (self.task or self).tie_key, sequence, callback, argument]
         if self.discarding:
-            entry[3] = entry[4] = None
+            entry[CALLBACK] = entry[ARGUMENT] = None
         elif true_ns < self.horizon_ns:
             heappush(self._heap, entry)
         else:
@@ -90,8 +99,8 @@ class EventQueue:
     def call_off(self, entry: Entry) -> None:
         """Cancel an event."""
         # The entry stays in the heap, from which only the first can be removed cheaply.
-        if entry[3] is not None:
-            entry[3] = entry[4] = None
+        if entry[CALLBACK] is not None:
+            entry[CALLBACK] = entry[ARGUMENT] = None
             self.called_off = called_off = self.called_off + 1
             # Only when they are the majority, so that the cost for each cancelled event stays
             # constant.
@@ -100,9 +109,10 @@ class EventQueue:
 
     def call_off_since(self, sequence: int) -> None:
         """Cancel all events that were scheduled after the number ``sequence``."""
+        # Nothing in kactors calls this, but `Kernel` is exported, and its users may.
         self._merge()
         for entry in tuple(self._heap):
-            if entry[2] > sequence:
+            if entry[SEQUENCE] > sequence:
                 self.call_off(entry)
 
     def at_local(
@@ -116,23 +126,23 @@ class EventQueue:
         self._merge()
         clock = host.clock
         timers = [
-            (entry, clock.local_ns(entry[0]))
+            (entry, clock.local_ns(entry[TRUE_NS]))
             for entry in self._heap
             # Only timers move. Messages under way keep their arrival, which is in true time.
-            if isinstance(entry[4], (Task, SimCancelScope)) and entry[4].host is host
+            if isinstance(entry[ARGUMENT], (Task, SimCancelScope)) and entry[ARGUMENT].host is host
         ]
         change()
         self.skewed = True
         for entry, local_ns in timers:
-            before_ns, true_ns = entry[0], max(self.now_ns, clock.true_ns_of(local_ns))
-            entry[0] = true_ns
+            before_ns, true_ns = entry[TRUE_NS], max(self.now_ns, clock.true_ns_of(local_ns))
+            entry[TRUE_NS] = true_ns
             # The tie is the time XOR the task's key, which the entry does not store.
-            entry[1] ^= before_ns ^ true_ns
+            entry[TIE] ^= before_ns ^ true_ns
         heapify(self._heap)
 
     def _postpone(self, entry: Entry) -> None:
         """Add an event at or after the horizon to its time slot."""
-        number = entry[0] >> _SLOT_BITS
+        number = entry[TRUE_NS] >> _SLOT_BITS
         slot = self._slots.get(number)
         if slot is None:
             self._slots[number] = [entry]
@@ -145,10 +155,10 @@ class EventQueue:
         """Set the horizon to the end of the present time slot."""
         self.horizon_ns = horizon_ns = (self.now_ns >> _SLOT_BITS) + 1 << _SLOT_BITS
         for entry in self._heap:
-            if entry[0] >= horizon_ns:
+            if entry[TRUE_NS] >= horizon_ns:
                 self._postpone(entry)
         # In place: the kernel's loop holds this list in a local variable.
-        self._heap[:] = [entry for entry in self._heap if entry[0] < horizon_ns]
+        self._heap[:] = [entry for entry in self._heap if entry[TRUE_NS] < horizon_ns]
         heapify(self._heap)
 
     def _merge(self) -> None:
@@ -176,7 +186,7 @@ class EventQueue:
                 return False
             number = heappop(self._slot_numbers)
             slot = self._slots.pop(number)
-            heap += [entry for entry in slot if entry[3] is not None]
+            heap += [entry for entry in slot if entry[CALLBACK] is not None]
             self._postponed -= len(slot)
             self.called_off -= len(slot) - len(heap)
             self.horizon_ns = number + 1 << _SLOT_BITS
@@ -186,7 +196,7 @@ class EventQueue:
     def _compact(self) -> None:
         """Remove cancelled events, which are the majority in the queue."""
         for entries in (self._heap, *self._slots.values()):
-            entries[:] = [entry for entry in entries if entry[3] is not None]
+            entries[:] = [entry for entry in entries if entry[CALLBACK] is not None]
         heapify(self._heap)
         self._postponed = sum(map(len, self._slots.values()))
         self.called_off = 0

@@ -34,6 +34,7 @@ import attrs
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.hardware import UNLIMITED_PROCESS, Hardware, Process
 from kactors.runtime.interface import current
+from kactors.runtime.sim.task import CALLBACK, TRUE_NS
 
 if TYPE_CHECKING:
     from kactors.runtime.interface import Waiter
@@ -150,7 +151,8 @@ class SimProcess(Process):
         runtime = current.runtime  # not the kernel itself: the caller may be an asyncio task
         seconds /= hardware.speed
         hardware.demand[purpose] = hardware.demand.get(purpose, 0.0) + seconds
-        if queued_s := hardware.prospect(self)[0]:
+        queued_s, _ = hardware.prospect(self)
+        if queued_s:
             await runtime.sleep(queued_s)
         if self.ended:  # the actor is about to be cancelled, and must not answer before
             await runtime.sleep_forever()
@@ -366,10 +368,11 @@ class SimHardware(Hardware):
         if not self._waiters:
             return
         kernel = self.host.kernel
+        soonest_s, _ = self._next_end()
         # Rounded up and one more, so that the job has ended by then in spite of rounding errors.
-        due_ns = kernel.now_ns + ceil(self._next_end()[0] * NANOSECONDS) + 1
-        if self._timer is not None and self._timer[3] is not None:  # else it was called off
-            if self._timer[0] <= due_ns:
+        due_ns = kernel.now_ns + ceil(soonest_s * NANOSECONDS) + 1
+        if self._timer is not None and self._timer[CALLBACK] is not None:  # else it was called off
+            if self._timer[TRUE_NS] <= due_ns:
                 return
             kernel.call_off(self._timer)
         self._timer = kernel.call_at(due_ns, self._on_timer, None)

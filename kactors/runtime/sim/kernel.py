@@ -33,7 +33,7 @@ from kactors.runtime.sim.event_queue import SPLIT_FROM, EventQueue
 from kactors.runtime.sim.garbage import rare_collections
 from kactors.runtime.sim.nursery import RUN_ENDS, Owner, SimNursery
 from kactors.runtime.sim.one_core import leave_core
-from kactors.runtime.sim.task import TIE_FACTOR, TIE_MASK, Entry, Task
+from kactors.runtime.sim.task import ARGUMENT, CALLBACK, TIE_FACTOR, TIE_MASK, TRUE_NS, Entry, Task
 from kactors.runtime.sim.user_tasks import USER_HOST, UserNursery
 from kactors.runtime.sim.waiter import SimWaiter
 from kactors.runtime.sim.watchdog import watchdog
@@ -310,17 +310,17 @@ class Kernel(EventQueue):
         if self.ready or not (last is None or last is self.task):
             return self.now_ns
         heap = self._heap
-        while (heap or self._refill()) and heap[0][3] is None:  # it was called off
+        while (heap or self._refill()) and heap[0][CALLBACK] is None:  # it was called off
             heappop(heap)
             self.called_off -= 1
-        return min(heap[0][0] if heap else NEVER, self._until_ns)
+        return min(heap[0][TRUE_NS] if heap else NEVER, self._until_ns)
 
     def work_done(self) -> int:
         """Return a counter that increases with every task step and every event."""
         return self.steps + self.sequence
 
     def _raise_livelock(self, repeated: int, due: object = None) -> None:
-        due_now = (entry[4] for entry in self._heap if entry[0] == self.now_ns)
+        due_now = (entry[ARGUMENT] for entry in self._heap if entry[TRUE_NS] == self.now_ns)
         tasks = [task for task in (*self.ready, due, *due_now) if isinstance(task, Task)]
         tasks.sort(key=lambda task: not any(map(is_users, awaiting(task.coroutine))))
         name = f"{tasks[0]!r} at {tasks[0].where()}" if tasks else "a task"

@@ -19,6 +19,10 @@ The callback is None once the event was called off. The first three order the he
 events at one instant the seed decides through ``tie``.
 """
 
+#: The positions in an `Entry`. It is a list, because the heap compares lists without calling Python
+#: code, and because an event is called off in place.
+TRUE_NS, TIE, SEQUENCE, CALLBACK, ARGUMENT = range(5)
+
 TIE_MASK = (1 << 20) - 1
 TIE_FACTOR = 0x9E3779B97F4A7C15
 """Ties between timers are compared by ``instant ^ key``, the key of 20 bits being the task's own.

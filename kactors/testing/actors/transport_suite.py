@@ -52,8 +52,8 @@ class _Station:
 
     def deliver(self, envelope: Envelope) -> None:
         """Keep an envelope that has arrived."""
-        if envelope[3][1] == _PROBE:
-            self.probed_by.add(envelope[1][0])
+        if envelope.target.name == _PROBE:
+            self.probed_by.add(envelope.source.host)
         else:
             self.received.append(envelope)
 
@@ -67,7 +67,7 @@ class _Station:
     @property
     def numbers(self) -> list[int]:
         """The numbers of the messages that have arrived."""
-        return [envelope[6] for envelope in self.received]
+        return [envelope.number for envelope in self.received]
 
 
 class _Network:
@@ -210,9 +210,9 @@ class TransportSuite:
         for envelope in sent:
             a.transport.send(envelope)
         await network.expect(b, [kind.value for kind in Kind])
-        for original, copy in zip(sent, sorted(b.received, key=lambda e: e[6]), strict=True):
+        for original, copy in zip(sent, sorted(b.received, key=lambda e: e.number), strict=True):
             assert copy == original, f"{original} was sent, but {copy} has arrived"
-            types = (type(copy), type(copy[1]), type(copy[3]), type(copy[8]))
+            types = (type(copy), type(copy.source), type(copy.target), type(copy.payload))
             assert types == (Envelope, Address, Address, bytes), f"{copy} has the types {types}"
 
     @_conformance

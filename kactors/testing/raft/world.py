@@ -186,12 +186,15 @@ class World:
 
     def drop_messages(self, source: int | None = None) -> int:
         """Lose the messages under way, of one member or of all; return their number."""
+
+        def is_dropped(_due_ns: int, _sequence: int, action: object, arguments: Any) -> bool:
+            if action != self._deliver:
+                return False
+            sender, *_ = arguments
+            return source in (None, sender)
+
         count = len(self._heap)
-        self._heap[:] = [
-            event
-            for event in self._heap
-            if event[2] != self._deliver or source not in (None, event[3][0])
-        ]
+        self._heap[:] = [event for event in self._heap if not is_dropped(*event)]
         heapq.heapify(self._heap)
         return count - len(self._heap)
 

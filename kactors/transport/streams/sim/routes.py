@@ -140,7 +140,9 @@ class DatagramRoutes:
         self._tracked[reply_key] = Delivery(source, source_port, address, port), until_ns
         if len(self._tracked) >= self._sweep_at:
             self._tracked = {
-                key: tracked for key, tracked in self._tracked.items() if tracked[1] >= now_ns
+                key: (delivery, ends_ns)
+                for key, (delivery, ends_ns) in self._tracked.items()
+                if ends_ns >= now_ns
             }
             self._sweep_at = max(_SWEEP_AT_LEAST, 2 * len(self._tracked))
         return delivery
