@@ -1,17 +1,22 @@
 """Nurseries on asyncio, equivalent to ``trio.Nursery`` with strict groups.
 
-Cancellations alone are not put into a group, because asyncio recognises only a bare
-`CancelledError`.
+A nursery is left in three steps. If its body has raised, the children are cancelled. Then it waits
+for all of them. Finally `EXITS` says what it raises, and its cancel scope removes the cancellation
+that is its own.
+
+A *foreign* cancellation is one that no cancel scope has caused, such as that of `asyncio.timeout`.
+No scope may remove it, and it takes precedence over a scope's cancellation of the body.
 """
 
 from __future__ import annotations
 
 import asyncio
 from asyncio import CancelledError
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextvars import copy_context
+from enum import Enum, auto
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
 
 from kactors.runtime.aio.scope import AsyncioCancelScope, raise_as_it_was
 from kactors.runtime.aio.task import MESSAGE, UNINTERRUPTIBLE, TaskState, stray_cancellation
@@ -23,6 +28,42 @@ if TYPE_CHECKING:
     from kactors.runtime.aio.runtime import AsyncioRuntime
 
 T = TypeVar("T")
+
+_GROUP_MESSAGE: Final = "exceptions from a nursery"
+
+
+class Ending(Enum):
+    """How the tasks of a nursery have ended, apart from their errors."""
+
+    #: No cancellation has to be passed on.
+    FINISHED = auto()
+    #: A scope has cancelled a child, and the nursery's own task has not noticed anything.
+    CHILD_CANCELLED = auto()
+    #: The nursery's own task was cancelled, in the body or while it waited for the children.
+    PARENT_CANCELLED = auto()
+
+
+class Exit(Enum):
+    """What a nursery raises, before its cancel scope has removed its own cancellation."""
+
+    NOTHING = auto()
+    NEW_CANCELLATION = auto()
+    SAME_CANCELLATION = auto()
+    GROUP = auto()
+    GROUP_WITH_CANCELLATION = auto()
+
+
+#: (whether the body or a child has raised an error, the ending) -> the exit.
+EXITS: Final[Mapping[tuple[bool, Ending], Exit]] = {
+    (False, Ending.FINISHED): Exit.NOTHING,
+    # A cancellation alone is not put into a group, because asyncio recognises only a bare one.
+    (False, Ending.CHILD_CANCELLED): Exit.NEW_CANCELLATION,
+    (False, Ending.PARENT_CANCELLED): Exit.SAME_CANCELLATION,
+    (True, Ending.FINISHED): Exit.GROUP,
+    # As in trio, an outer scope has to find its cancellation in the group.
+    (True, Ending.CHILD_CANCELLED): Exit.GROUP_WITH_CANCELLATION,
+    (True, Ending.PARENT_CANCELLED): Exit.GROUP_WITH_CANCELLATION,
+}
 
 
 class AsyncioNursery:
@@ -67,33 +108,50 @@ class AsyncioNursery:
             self._open = False
             scope.leave(None)
             return False
-        cancellation = exc if isinstance(exc, CancelledError) else None
         if exc is not None:
-            if cancellation is None:
-                self._errors.append(exc)
-            if cancellation is None or not scope.cancelled:
-                scope.cancel("the body of the nursery raised")
+            self._body_raised(exc)
         state = runtime.state()
-        # A cancellation that no scope has caused must survive that of this nursery's own scope.
-        foreign = None if state.notified else cancellation
+        foreign = exc if isinstance(exc, CancelledError) and not state.notified else None
         foreign = await self._wait_for_children(state) or foreign
-        cancellation = foreign or cancellation
-        error: BaseException | None = cancellation
-        if self._errors:
-            if scope.cancelled and (self._child_cancelled or cancellation is not None):
-                self._errors.append(state.cancellation())
-            error = BaseExceptionGroup("exceptions from a nursery", self._errors)
-            self._errors = []
-        elif error is None and self._child_cancelled and scope.cancelled:
-            error = state.cancellation()
-        remaining = scope.leave(error) or foreign
+        remaining = scope.leave(self._exception_at_exit(state, foreign or exc)) or foreign
         await runtime.until_resumed()
         if remaining is None or remaining is exc:
             return remaining is not exc
         try:
             raise_as_it_was(remaining)
         finally:
-            del remaining, error, exc, cancellation, foreign  # they refer to this frame
+            del remaining, exc, foreign  # they refer to this frame
+
+    def _body_raised(self, exc: BaseException) -> None:
+        """Record an error of the body, and cancel the children."""
+        if not isinstance(exc, CancelledError):
+            self._errors.append(exc)
+        elif self.cancel_scope.cancelled:
+            return
+        self.cancel_scope.cancel("the body of the nursery raised")
+
+    def _exception_at_exit(
+        self, state: TaskState, of_parent: BaseException | None
+    ) -> BaseException | None:
+        """Return the exception that `EXITS` prescribes, given that of the nursery's own task."""
+        if isinstance(of_parent, CancelledError):
+            ending = Ending.PARENT_CANCELLED
+        elif self._child_cancelled and self.cancel_scope.cancelled:
+            ending = Ending.CHILD_CANCELLED
+        else:
+            ending = Ending.FINISHED
+        errors, self._errors = self._errors, []
+        match EXITS[bool(errors), ending]:
+            case Exit.NOTHING:
+                return None
+            case Exit.NEW_CANCELLATION:
+                return state.cancellation()
+            case Exit.SAME_CANCELLATION:
+                return of_parent
+            case Exit.GROUP:
+                return BaseExceptionGroup(_GROUP_MESSAGE, errors)
+            case Exit.GROUP_WITH_CANCELLATION:
+                return BaseExceptionGroup(_GROUP_MESSAGE, [*errors, state.cancellation()])
 
     async def _wait_for_children(self, state: TaskState) -> CancelledError | None:
         """Wait until no child is left; return a native cancellation that came meanwhile."""
