@@ -94,7 +94,7 @@ class LiveWorld:
         self._shutdown_seconds = shutdown_seconds
         self._on_give_up = on_give_up
         self._observer = observer
-        self.live = live.LiveWorld(seed)
+        self.live = live.LiveHostGroup(seed)
         self.rules = LinkRules(self.live.seed, no_latency()) if faults else None
         self.hooks = MessageHooks(current_time_ns)
         self.recorder = recorder

@@ -57,6 +57,8 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
     "cluster.live.access": {"connect": "connect_to_cluster"},
     "cluster.traffic": {"Outcome": "CallOutcome", "Target": "TrafficTarget"},
     "runtime": {"RuntimeFaceError": "RuntimeInterfaceError"},
+    "runtime.live": {"LiveWorld": "LiveHostGroup"},
+    "runtime.live.world": {"LiveWorld": "LiveHostGroup"},
     "search": {"Outcome": "SubjectOutcome", "shrink": "shrink_schedule"},
     "search.subject": {"shrink": "shrink_schedule"},
     "testing": {

@@ -9,5 +9,5 @@ from kactors.runtime.live.guest import start_guest_run as start_guest_run
 from kactors.runtime.live.host import LiveHost as LiveHost
 from kactors.runtime.live.host import LiveTask as LiveTask
 from kactors.runtime.live.runtime import LiveRuntime as LiveRuntime
-from kactors.runtime.live.world import LiveWorld as LiveWorld
+from kactors.runtime.live.world import LiveHostGroup as LiveHostGroup
 from kactors.runtime.live.world import run as run

@@ -13,7 +13,7 @@ from kactors.runtime.live.clock import LiveClock
 if TYPE_CHECKING:
     from kactors.runtime.disk import Disk
     from kactors.runtime.interface import AsyncFunction
-    from kactors.runtime.live.world import LiveWorld
+    from kactors.runtime.live.world import LiveHostGroup
 
 T = TypeVar("T")
 
@@ -50,7 +50,7 @@ class LiveTask:
 
 
 class LiveHost(HostState):
-    """A `kactors.runtime.Host` in real time; created by `LiveWorld.add_host`.
+    """A `kactors.runtime.Host` in real time; created by `LiveHostGroup.add_host`.
 
     A crash cancels the host's tasks. Their cleanup code still runs, unlike in the simulated world,
     but it cannot wait. A pause suspends each task at the next call of `kactors.runtime` that waits;
@@ -60,7 +60,7 @@ class LiveHost(HostState):
         tasks: the root tasks of this incarnation.
     """
 
-    def __init__(self, world: LiveWorld, name: str, zone: str, clock: LiveClock, disk: Disk):
+    def __init__(self, world: LiveHostGroup, name: str, zone: str, clock: LiveClock, disk: Disk):
         super().__init__(name, zone, disk)
         self.world = world
         self.clock = clock

@@ -63,7 +63,7 @@ class _BackendsInUse:
 IN_USE: Final = _BackendsInUse()
 
 
-class LiveWorld:
+class LiveHostGroup:
     """A group of hosts in real time; an async context manager on asyncio or trio.
 
     When its body ends, all tasks are cancelled. If a root task of a host fails, the
@@ -161,5 +161,5 @@ async def run_on_first_host(
     seed: int | None,
 ) -> Any:
     """Do the same as `run`, but on the running event loop, of asyncio or of trio."""
-    async with LiveWorld(seed) as world:
+    async with LiveHostGroup(seed) as world:
         return await world.add_host(host, disk=disk).spawn(async_fn, *args).wait()

@@ -21,7 +21,7 @@ from kactors.apiserver.audit.policy import read_policy
 from kactors.apiserver.audit.webhook import AuditWebhook
 from kactors.apiserver.errors import BadServerConfig
 from kactors.runtime import current_time, open_nursery, sleep, stream
-from kactors.runtime.live import LiveWorld
+from kactors.runtime.live import LiveHostGroup
 from kactors.transport.http.messages import Response
 from kactors.transport.http.server import Exchange, HttpConnection, HttpLimits
 from kactors.transport.streams import listen
@@ -280,7 +280,7 @@ def test_real_servers_get_lists_too(tmp_path: Path) -> None:
             return problem
 
     async def main() -> str:
-        async with LiveWorld(seed=1) as world:
+        async with LiveHostGroup(seed=1) as world:
             answer: str = await world.add_host("client").spawn(story).wait()
             return answer
 

@@ -23,7 +23,7 @@ def _world_sim(async_fn: AsyncFunction) -> Any:
 
 def _world_live(loop: str, async_fn: AsyncFunction) -> Any:
     async def main() -> Any:
-        async with live.LiveWorld(seed=1) as world:
+        async with live.LiveHostGroup(seed=1) as world:
             return await world.add_host("main").spawn(async_fn, world).wait()
 
     return run_on_loop(loop, main, jumping=True)

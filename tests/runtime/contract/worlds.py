@@ -3,13 +3,13 @@
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from kactors.runtime.live import LiveWorld
+from kactors.runtime.live import LiveHostGroup
 from kactors.runtime.sim import Simulation
 
 Run = Callable[..., Any]
 """Runs ``async_fn(*args)`` in one of the worlds."""
 
-World = Simulation | LiveWorld
+World = Simulation | LiveHostGroup
 """Has ``add_host`` and ``hosts``, whichever it is."""
 
 RunWorld = Callable[[Callable[[World], Awaitable[Any]]], Any]

@@ -23,7 +23,7 @@ from kactors.runtime import (
     waiter,
 )
 from kactors.runtime.interface import AsyncFunction, current
-from kactors.runtime.live import LiveHost, LiveWorld, run
+from kactors.runtime.live import LiveHost, LiveHostGroup, run
 from kactors.runtime.sim import run as run_simulated
 
 
@@ -149,13 +149,13 @@ def test_two_worlds_share_a_trio_run() -> None:
     seen: list[str] = []
 
     async def short(other: Event) -> None:
-        async with LiveWorld() as world:
+        async with LiveHostGroup() as world:
             await world.add_host("short").spawn(sleep, 1.0).wait()
         seen.append("short left")
         other.set()
 
     async def main() -> None:
-        async with trio.open_nursery() as nursery, LiveWorld() as world:
+        async with trio.open_nursery() as nursery, LiveHostGroup() as world:
             left = Event()
             nursery.start_soon(short, left)
             await world.add_host("long").spawn(left.wait).wait()
@@ -169,7 +169,7 @@ def test_two_worlds_share_a_trio_run() -> None:
 
 def test_trios_own_tasks_may_use_the_face() -> None:
     async def main() -> None:
-        async with LiveWorld(), open_nursery() as nursery:
+        async with LiveHostGroup(), open_nursery() as nursery:
             nursery.start_soon(sleep, 1.0)
             with cancel_scope(deadline=current_time() + 0.5) as scope:
                 await sleep_forever()
@@ -207,7 +207,7 @@ def test_leaving_the_world_cancels_its_tasks() -> None:
             cleaned.append(True)
 
     async def main() -> None:
-        async with LiveWorld() as world:
+        async with LiveHostGroup() as world:
             world.add_host("a").spawn(serve)
             await sleep(1.0)
         assert cleaned == [True]
@@ -217,7 +217,7 @@ def test_leaving_the_world_cancels_its_tasks() -> None:
 
 def test_an_error_of_the_body_comes_out_as_it_is() -> None:
     async def main() -> None:
-        async with LiveWorld() as world:
+        async with LiveHostGroup() as world:
             world.add_host("a").spawn(sleep_forever)
             await sleep(1.0)
             raise KeyError("body")
@@ -236,7 +236,7 @@ def test_several_errors_come_out_in_a_group() -> None:
             raise ValueError("on the way out")
 
     async def main() -> None:
-        async with LiveWorld() as world:
+        async with LiveHostGroup() as world:
             world.add_host("a").spawn(fail)
             await sleep(1.0)
             raise KeyError("body")
@@ -252,7 +252,7 @@ def test_a_cancellation_from_outside_passes_the_world() -> None:
 
     async def main() -> None:
         with trio.move_on_after(1.0) as scope:
-            async with LiveWorld() as world:
+            async with LiveHostGroup() as world:
                 await world.add_host("a").spawn(sleep_forever).wait()
         assert scope.cancelled_caught
 
@@ -277,7 +277,7 @@ def test_the_next_life_waits_for_the_end_of_the_last() -> None:
             steps.append(f"end {life}")
 
     async def main() -> None:
-        async with LiveWorld() as world:
+        async with LiveHostGroup() as world:
             host = world.add_host("a")
             host.boot = boot
             host.start()
@@ -302,7 +302,7 @@ def test_a_dead_hosts_last_words_are_not_heard() -> None:
             raise ValueError("last words")
 
     async def main() -> None:
-        async with LiveWorld() as world:
+        async with LiveHostGroup() as world:
             host = world.add_host("a")
             task = host.spawn(fail)
             await sleep(1.0)
@@ -321,7 +321,7 @@ def test_a_task_spawned_just_before_a_crash_does_not_begin() -> None:
         began.append(True)
 
     async def main() -> None:
-        async with LiveWorld() as world:
+        async with LiveHostGroup() as world:
             host = world.add_host("a")
             task = host.spawn(begin)
             host.crash()
@@ -334,7 +334,7 @@ def test_a_task_spawned_just_before_a_crash_does_not_begin() -> None:
 
 def test_things_have_names() -> None:
     async def main() -> None:
-        async with LiveWorld() as world:
+        async with LiveHostGroup() as world:
             host = world.add_host("a")
             task = host.spawn(sleep_forever, name="server")
             assert repr(task) == "<task 'server' on a>"

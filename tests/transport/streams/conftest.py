@@ -47,7 +47,7 @@ def _simulated(test: Test) -> Any:
 
 def _live(test: Test) -> Any:
     async def main() -> Any:
-        async with live.LiveWorld(seed=1) as world:
+        async with live.LiveHostGroup(seed=1) as world:
             hosts = [world.add_host(name) for name in ("server", "client")]
             two = Two(network_of(hosts[0]), network_of(hosts[1]), "127.0.0.1")
             return await hosts[1].spawn(test, two).wait()

@@ -19,7 +19,7 @@ from kactors.node.errors import ConnectionRefused, ProbeErrored
 from kactors.node.proxy.table import ServiceTable
 from kactors.node.runtime.cri import ContainerStatus, ProbeKind, VolumeDir
 from kactors.node.runtime.shell import CommandNotFound
-from kactors.runtime.live import LiveHost, LiveWorld
+from kactors.runtime.live import LiveHost, LiveHostGroup
 from tests.node.objects import container, pod
 
 pytestmark = pytest.mark.live
@@ -89,7 +89,7 @@ def on_node(tmp_path: Path, story: Callable[[Node], Awaitable[None]]) -> None:
     file.write_text(json.dumps({"images": images}))
 
     async def main() -> None:
-        async with LiveWorld() as world:
+        async with LiveHostGroup() as world:
             host = world.add_host("n1")
             assert isinstance(host, LiveHost)
             runtime = ProcessRuntime(

@@ -279,7 +279,7 @@ def test_a_stream_that_is_opened_here_is_accepted_there() -> None:
     from kactors.runtime import live
 
     async def main() -> bytes:
-        async with live.LiveWorld() as world:
+        async with live.LiveHostGroup() as world:
             found: bytes = await world.add_host("a").spawn(_both_ends).wait()
             return found
 
