@@ -11,7 +11,7 @@ back), section 5.5 and Figure 2 (persist before answering), thesis 6.4 (reads).
 
 from collections.abc import Sequence
 from enum import StrEnum
-from typing import Any, NamedTuple
+from typing import Any
 
 import attrs
 
@@ -85,14 +85,6 @@ class _Seen:
         self.terms: dict[int, int] = {}
 
 
-class _Saved(NamedTuple):
-    """The hard state that a member has saved last."""
-
-    term: int
-    vote: int | None
-    commit_index: int
-
-
 class RaftObserver:
     """Monitors a cluster; only the first violation, ``broken``, is reliable.
 
@@ -112,7 +104,7 @@ class RaftObserver:
         self._disks: dict[int, DurableState] = {}
         #: Wiped disks, whose entries counted towards quorums while they existed.
         self._graves: dict[int, list[DurableState]] = {}
-        self._durable: dict[int, _Saved] = {}
+        self._durable: dict[int, tuple[int, int | None, int]] = {}
         #: ``{(index, term): (term before, payload)}`` of every entry in any log ever.
         self._entries: dict[tuple[int, int], tuple[int | None, Any]] = {}
         self._decided: dict[int, _Decided] = {}
@@ -149,26 +141,25 @@ class RaftObserver:
         """Record that a member has started with the state on ``disk``."""
         self._disks[member] = disk
         self.unseen.discard(member)
-        durable = self._durable.get(member)
-        floor = view.term if durable is None else durable.term
+        floor, *_ = self._durable.get(member, (view.term,))
         if view.term < floor:
             self.note(
                 Invariant.MONOTONE_TERM,
                 f"Member {member} restarted in term {view.term}, but had saved term {floor}.",
                 member,
             )
+        durable = self._durable.get(member)
         if durable is not None:
+            saved_term, saved_vote, saved_commit = durable
             # The commit index on disk may cover entries that the crash has lost.
-            if view.commit_index < min(durable.commit_index, view.last_index):
+            if view.commit_index < min(saved_commit, view.last_index):
                 self.note(
                     Invariant.MONOTONE_COMMIT,
                     f"Member {member} restarted with commit index {view.commit_index}, although it "
-                    f"had saved {durable.commit_index}.",
+                    f"had saved {saved_commit}.",
                     member,
                 )
-            self._durable[member] = durable._replace(
-                commit_index=min(durable.commit_index, view.commit_index)
-            )
+            self._durable[member] = (saved_term, saved_vote, min(saved_commit, view.commit_index))
         # From here on all is news: the log is read again whole.
         self._seen[member] = _Seen(view._replace(commit_index=0, last_index=0, last_term=0))
         self.stepped(member, view, log)
@@ -413,26 +404,26 @@ class RaftObserver:
         term, vote, commit_index = disk.term, disk.vote, disk.commit_index
         before = self._durable.get(member)
         if before is not None:
-            if term < before.term:
+            saved_term, saved_vote, saved_commit = before
+            if term < saved_term:
                 self.note(
                     Invariant.MONOTONE_TERM,
-                    f"Member {member} saved term {term} after term {before.term}.",
+                    f"Member {member} saved term {term} after term {saved_term}.",
                     member,
                 )
-            elif term == before.term and self._breaks_vote(term, before.vote, vote):
+            elif term == saved_term and self._breaks_vote(term, saved_vote, vote):
                 self.note(
                     Invariant.VOTE_ONCE,
-                    _double_vote_message(member, term, before.vote, vote),
+                    _double_vote_message(member, term, saved_vote, vote),
                     member,
                 )
-            if commit_index < before.commit_index:
+            if commit_index < saved_commit:
                 self.note(
                     Invariant.MONOTONE_COMMIT,
-                    f"Member {member} saved commit index {commit_index} "
-                    f"after {before.commit_index}.",
+                    f"Member {member} saved commit index {commit_index} after {saved_commit}.",
                     member,
                 )
-        self._durable[member] = _Saved(term, vote, commit_index)
+        self._durable[member] = (term, vote, commit_index)
 
     def sent(self, member: int, promises: Sequence[Promise], disk: DurableState) -> None:
         """Check that a member's disk supports the ``promises`` in a message that it sends."""

@@ -112,8 +112,8 @@ FLOW = (
             Edit(
                 "kactors.raft.core",
                 "Uncommitted.free_to",
-                "self.bytes -= batches.popleft()[1]",
-                "batches.popleft()",
+                "self.bytes -= size_bytes",
+                "pass",
             )
         ),
     ),
@@ -409,8 +409,8 @@ READS = (
             Edit(
                 _READ,
                 "confirm",
-                "reads.lease_tick = reads.round_ticks.popleft()[1]",
-                "reads.round_ticks.popleft()\n        reads.lease_tick = raft.now",
+                "reads.lease_tick = sent_tick",
+                "reads.lease_tick = raft.now",
             )
         ),
     ),

@@ -84,7 +84,12 @@ MISTAKES = {
     ),
     Rule.NO_WASTE: ("progress", "Progress.back_off", "min(rejected, hint + 1)", "rejected"),
     Rule.CONFIRMS_READS: ("read_index", "flush", "is_alone(raft) or", "True or"),
-    Rule.SERVES_READS: ("read_index", "confirm", "reads.rounds[0][0] <=", "reads.rounds[0][0] <"),
+    Rule.SERVES_READS: (
+        "read_index",
+        "confirm",
+        "rounds[0]\n        if number >",
+        "rounds[0]\n        if number >=",
+    ),
     Rule.DROPS_READS: ("read_index", "drop_all", "dropped.extend(reads.asked.values())", ""),
     Rule.TRANSFERS: ("transfer", "begin", "proceed(raft, to)", "pass"),
     Rule.CONFIGURATION: ("configuration", "leave_joint", ", *configuration.learners_next", ","),
