@@ -104,6 +104,7 @@ class RaftObserver:
         self._disks: dict[int, DurableState] = {}
         #: Wiped disks, whose entries counted towards quorums while they existed.
         self._graves: dict[int, list[DurableState]] = {}
+        # The saved term, vote and commit index.
         self._durable: dict[int, tuple[int, int | None, int]] = {}
         #: ``{(index, term): (term before, payload)}`` of every entry in any log ever.
         self._entries: dict[tuple[int, int], tuple[int | None, Any]] = {}
