@@ -97,6 +97,17 @@ def test_every_alias_leads_somewhere() -> None:
         assert set(arguments.values()) <= set(code.co_varnames[: code.co_argcount + 30]), path
 
 
+@pytest.mark.parametrize(
+    ("module", "old", "new"),
+    [("actors", "Restart", "RestartCondition"), ("checking", "Delete", "DeleteKey")],
+)
+def test_a_star_import_brings_earlier_names_too(module: str, old: str, new: str) -> None:
+    names: dict[str, object] = {}
+    exec(f"from kactors.{module} import *", names)
+
+    assert names[old] is names[new]
+
+
 def test_no_private_name_has_an_alias() -> None:
     tables = (*NAMES.values(), *ATTRIBUTES.values(), *ARGUMENTS.values())
 

@@ -113,6 +113,9 @@ def _alias_of(module: ModuleType, names: Mapping[str, str]) -> Callable[[str], A
         if name in names:
             module_name, _, today = names[name].rpartition(":")
             return getattr(import_module(_ROOT + module_name) if module_name else module, today)
+        if name == "__all__" and names:  # `import *` has brought the deprecated names, too
+            present = own(name) if own else [key for key in vars(module) if key[0] != "_"]
+            return [*present, *names]
         path = f"{module.__name__.removeprefix(_ROOT)}.{name}"
         if path in MODULES:
             return import_module(_ROOT + MODULES[path])
