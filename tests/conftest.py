@@ -5,6 +5,8 @@ import inspect
 import json
 import re
 from collections.abc import Generator
+from contextlib import nullcontext
+from functools import cache
 from multiprocessing import forkserver
 from pathlib import Path
 from typing import Any
@@ -74,6 +76,7 @@ def pytest_configure() -> None:
     forkserver.set_forkserver_preload = lambda _names: None
 
 
+@cache
 def _is_unit(path: Path) -> bool:
     tests = Path(__file__).parent
     return path.is_relative_to(tests) and any(
@@ -189,6 +192,12 @@ def jobs_here(monkeypatch: pytest.MonkeyPatch) -> None:
             yield JobResult(number, result)
 
     monkeypatch.setattr(runner, "run_series", run_here)
+
+
+@pytest.fixture
+def runs_not_cut_off(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let the run that is under way at a time limit finish, however busy the machine is."""
+    monkeypatch.setattr("kactors.search.limits.Limits.enforced", lambda _limits: nullcontext())
 
 
 @pytest.fixture

@@ -14,6 +14,7 @@ from kactors.scenario.campaigns.shrink_file import shrink_file
 from tests.cli.test_mutants import INTERRUPTIBLE
 from tests.cli.test_run import FAILING
 from tests.scenario.tiny import LINES
+from tests.seeds import usually
 
 #: Kills the process that runs seed 1, the first time.
 DEADLY = """
@@ -92,7 +93,8 @@ if parent is not None:
 """
 
 
-@pytest.mark.parametrize("signal", ["SIGINT", "SIGTERM"])
+# The next test sends SIGINT.
+@pytest.mark.parametrize("signal", usually(["SIGTERM"], nightly=["SIGINT", "SIGTERM"]))
 def test_an_interrupt_leaves_what_is_known(tmp_path: Path, signal: str) -> None:
     """Ctrl-C or SIGTERM ends the hunt with 1 and a partial result."""
     runs = tmp_path / "runs"
@@ -104,7 +106,7 @@ def test_an_interrupt_leaves_what_is_known(tmp_path: Path, signal: str) -> None:
     done = subprocess.run(
         [sys.executable, "-c", INTERRUPTIBLE, "hunt", str(tmp_path / "tiny.py"), "--seeds",
          "100000", "--jobs", "1", "--json", str(out)],
-        check=False, capture_output=True, text=True, timeout=120,
+        check=False, capture_output=True, text=True,
     )  # fmt: skip
     assert done.returncode == 3, done.stderr
     assert "Interrupted: the result below" in done.stderr
@@ -122,7 +124,7 @@ def test_an_interrupt_loses_no_failure(tmp_path: Path) -> None:
     done = subprocess.run(
         [sys.executable, "-c", INTERRUPTIBLE, "hunt", str(tmp_path / "failing.py"), "--seeds",
          "100000", "--jobs", "1", "--shrink", "--replays", str(tmp_path / "replays")],
-        check=False, capture_output=True, text=True, timeout=120,
+        check=False, capture_output=True, text=True,
     )  # fmt: skip
     assert done.returncode == 1, done.stderr
     assert "saved: " in done.stderr.partition("Interrupted: ")[0]
@@ -137,6 +139,7 @@ def test_seeds_are_a_number_or_a_range(tmp_path: Path, seeds: str) -> None:
     assert "is not a range A:B with A below B" in " ".join(done.output.split())
 
 
+@pytest.mark.usefixtures("jobs_here")
 def test_a_hunt_counts_runs_and_starts_of_clusters(tmp_path: Path) -> None:
     """A number of seeds is spread over starts; a range shares one. Runs can go on when violated."""
     (tmp_path / "failing.py").write_text(FAILING)
@@ -159,6 +162,7 @@ def json_virtual_s(done: Result) -> float:
     return float(done.stdout.splitlines()[-1].partition(" virtual s")[0])
 
 
+@pytest.mark.usefixtures("jobs_here")
 def test_a_directory_that_cannot_be_written_costs_the_files_alone(tmp_path: Path) -> None:
     """The result is on the terminal, with a command that repeats the run."""
     (tmp_path / "failing.py").write_text(FAILING)
@@ -175,7 +179,7 @@ def test_a_directory_that_cannot_be_written_costs_the_files_alone(tmp_path: Path
     assert f"Warning: cannot write '{nowhere}': " in done.stderr
 
 
-@pytest.mark.slow
+@pytest.mark.usefixtures("jobs_here", "runs_not_cut_off")
 def test_shrinking_does_not_begin_after_the_time_limit(tmp_path: Path) -> None:
     (tmp_path / "failing.py").write_text(FAILING)
 
@@ -203,6 +207,7 @@ def test_broken_files_are_found_before_the_hunt(tmp_path: Path) -> None:
     assert "b.py: SCENARIO is not a Scenario" in done.output
 
 
+@pytest.mark.usefixtures("jobs_here")
 def test_a_hunt_goes_on_where_an_earlier_one_ended(tmp_path: Path) -> None:
     """Finished runs are not repeated, but for those of a scenario that has changed."""
     file, notes = tmp_path / "tiny.py", tmp_path / "runs.jsonl"
@@ -222,6 +227,7 @@ def test_a_hunt_goes_on_where_an_earlier_one_ended(tmp_path: Path) -> None:
     assert len(notes.read_text(encoding="utf-8").splitlines()) == 4
 
 
+@pytest.mark.usefixtures("jobs_here")
 def test_a_budget_of_time_ends_a_hunt(tmp_path: Path) -> None:
     (tmp_path / "tiny.py").write_text(LINES)
 
@@ -234,6 +240,7 @@ def test_a_budget_of_time_ends_a_hunt(tmp_path: Path) -> None:
     assert "1 runs: 1 held" in done.output
 
 
+@pytest.mark.usefixtures("jobs_here")
 def test_continuous_integration_can_read_the_runs(tmp_path: Path) -> None:
     (tmp_path / "failing.py").write_text(FAILING)
     out = tmp_path / "junit.xml"

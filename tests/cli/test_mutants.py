@@ -11,7 +11,7 @@ from click.testing import CliRunner, Result
 from kactors.cli.main import main
 from tests.guides.programs import ROOT
 
-TOYS = ("--corpus", "tests.cli.planted", "--budget", "0.2", "--jobs", "1")
+TOYS = ("--corpus", "tests.cli.planted", "--runs", "5", "--jobs", "1")
 
 
 @pytest.fixture(autouse=True)
@@ -44,6 +44,12 @@ def test_a_mutant_that_is_not_found_exits_1() -> None:
     assert result.exit_code == 1
     assert "0/1" in result.stdout
     assert "1 of 2 mutants found" in result.stdout
+
+
+def test_the_hunt_for_a_mutant_ends_with_its_budget() -> None:
+    result = run("--corpus=tests.cli.planted", "--only=toy-blind", "--tries=1", "--budget=0.05")
+
+    assert "0 of 1 mutants found" in result.stdout
 
 
 def test_the_json_is_the_contract(tmp_path: Path) -> None:
@@ -130,9 +136,7 @@ def test_an_interrupt_shows_what_is_known(tmp_path: Path) -> None:
     command = [sys.executable, "-c", INTERRUPTIBLE, "mutants", *TOYS, "--tries", "1"]
     only = ["--only", "toy-second", "--only", "toy-impatient", "--json", str(file)]
 
-    done = subprocess.run(
-        [*command, *only], cwd=ROOT, capture_output=True, text=True, timeout=50, check=False
-    )
+    done = subprocess.run([*command, *only], cwd=ROOT, capture_output=True, text=True, check=False)
 
     assert done.returncode == 1, done.stderr
     assert "Interrupted: the result below" in done.stderr

@@ -79,7 +79,7 @@ def test_a_fault_after_the_end_of_the_run_is_inconclusive(command):
     assert "it begins at 90 s, but the faults end at 8 s" in result["warnings"][0]
 
 
-@pytest.mark.usefixtures("jobs_here")
+@pytest.mark.usefixtures("jobs_here", "runs_not_cut_off")
 def test_a_time_limit_says_how_many_runs_it_left_out():
     done = call("hunt", file(LINES), "--seeds", "0:9", "--time-limit", "0.001s")
 

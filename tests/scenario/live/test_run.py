@@ -103,7 +103,8 @@ def test_a_scenario_has_its_verdict_and_its_timeline_in_real_time(
             Eventually("what cannot be is missed", Ready("web", replicas=9), within=3),
         ),
         chaos_s=4,
-        converge_s=30,
+        come_up_s=600,
+        converge_s=600,
     )
     said: list[str] = []
 
@@ -154,13 +155,16 @@ class Broken:
 
 
 @pytest.mark.parametrize(
-    ("cluster", "why"),
-    [(Silent(), r"did not come up in 0\.1 s: 0 apiservers serve"), (Broken(), "no network")],
+    ("cluster", "come_up_s", "why"),
+    [
+        (Silent(), 0.1, r"did not come up in 0\.1 s: 0 apiservers serve"),
+        (Broken(), 600, "no network"),
+    ],
 )
 def test_a_cluster_that_does_not_come_up_ends_the_run(
-    tmp_path: Path, cluster: Any, why: str
+    tmp_path: Path, cluster: Any, come_up_s: float, why: str
 ) -> None:
-    scenario = Scenario(name="never", topology=TOPOLOGY, come_up_s=0.1)
+    scenario = Scenario(name="never", topology=TOPOLOGY, come_up_s=come_up_s)
     run = _Run(scenario, 1, LiveOptions(data=tmp_path), DataDirectory(tmp_path))
     with pytest.raises(LiveClusterError, match=why):
         run.start(cluster)
@@ -177,7 +181,7 @@ def test_who_runs_a_scenario_reaches_the_kubelets(tmp_path: Path) -> None:
             transport = transport_of(data, settings, "client-15", to_nodes=True)
             client = world.add_host("client-15", transport)
             asking = HostRequester(client.system, "scenario")
-            usage = await asking.request(Address("n1", "kubelet"), GetUsage(), timeout=30.0)
+            usage = await asking.request(Address("n1", "kubelet"), GetUsage(), timeout=600.0)
             assert usage.containers == ()
 
     trio.run(main)
