@@ -10,6 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.seeds import usually
+
 pytestmark = pytest.mark.live
 
 ROOT = Path(__file__).parents[1]
@@ -51,10 +53,11 @@ def test_the_imitation_objects_to_what_only_linux_has(code, error):
     assert error in python(f"__name__ = 'kactors.probe'; {code}", status=1)
 
 
-def test_the_first_command_of_the_readme():
-    kactors(f"run {ROOT}/scenarios/master_loss.py --seed 7 --report report.html")
+def test_a_scenario_is_run_and_drawn():
+    name = usually("ipv6-alone", nightly="master-loss")  # that of the README, and much longer
+    kactors(f"run {name} --seed 7 --report report.html")
 
-    assert "master-loss" in Path("report.html").read_text()
+    assert name in Path("report.html").read_text()
 
 
 def test_hunt():
@@ -98,7 +101,7 @@ def test_up_serves_its_nodes_and_stops_in_order():
 def test_the_pytest_plugin_finds_the_bug_of_a_python_operator():
     shutil.copytree(ROOT / "docs/guides/operators/asyncio", ".", dirs_exist_ok=True)
 
-    output = run(sys.executable, "-m", "pytest", "-p", "no:randomly", status=1)
+    output = run(sys.executable, "-m", "pytest", "-p", "no:randomly", "--kactors-seed=3", status=1)
 
     assert "--kactors-replay" in output
 

@@ -21,8 +21,8 @@ def customer(history):
 BODY
 
 SCENARIO = Scenario(
-    name="shop", topology=Topology.of(masters=1, nodes=1), clients=[Clients(customer)],
-    faults=FaultPlan(()), chaos_s=1,
+    name="shop", topology=Topology.of(masters=1, nodes=0, detail="fast"),
+    clients=[Clients(customer)], faults=FaultPlan(()), chaos_s=1,
 )
 """
 ALWAYS_LOST_AND_SELDOM_DOUBLE = """

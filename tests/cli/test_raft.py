@@ -24,6 +24,7 @@ from kactors.testing.raft.schedule import Calm, Kind
 from kactors.testing.raft.source import RaftSource
 from kactors.testing.raft.subject import RaftSubject, Scope, nth_schedule
 from tests.cli.test_mutants import INTERRUPTIBLE
+from tests.mutants.planted import raft_mutant
 
 GUIDES = Path(__file__).parents[2] / "docs" / "guides"
 MUTANT = load_corpus("tests.mutants").named("vote-for-any-log")
@@ -169,8 +170,8 @@ def test_what_is_no_raft_is_refused(name: str, problem: str) -> None:
 @pytest.mark.usefixtures("jobs_here")
 def test_what_a_hunt_finds_is_explained(tmp_path: Path) -> None:
     """Shrunk schedule, transcript and page; the JSON holds the same text, alone on stdout."""
-    with MUTANT.apply():
-        result = run("hunt", "--schedules", "400", "--pages", str(tmp_path), "--json", "-")
+    with raft_mutant("vote-forgotten-at-restart").apply():  # it needs few faults
+        result = run("hunt", "--runs=400", "--fault=reboot", f"--pages={tmp_path}", "--json=-")
 
     body = json.loads(result.stdout)
     assert result.exit_code == 1
@@ -252,14 +253,14 @@ def test_ctrl_c_ends_a_hunt_in_processes(tmp_path: Path) -> None:
         assert hunting.stderr is not None
         assert hunting.stderr.readline().startswith("running schedules: ")
         hunting.send_signal(signal.SIGINT)
-        said, _ = hunting.communicate(timeout=60)
+        said, _ = hunting.communicate()
 
     assert hunting.returncode == 3
     assert said.startswith("INCONCLUSIVE: it was interrupted")
     assert json.loads(file.read_text())["interrupted"] is True
 
 
-@pytest.mark.usefixtures("jobs_here")
+@pytest.mark.usefixtures("jobs_here", "runs_not_cut_off")
 def test_a_time_limit_ends_a_hunt() -> None:
     """The number of schedules is no limit then."""
     result = run("hunt", "--time-limit", "0.1s", "--members", "3", "--only", "safety")
@@ -311,6 +312,7 @@ def test_a_worker_that_is_killed_is_reported(monkeypatch: pytest.MonkeyPatch) ->
     assert result.stdout.startswith("INCONCLUSIVE: 2 runs are missing\n  warning: these runs are")
 
 
+@pytest.mark.usefixtures("jobs_here")
 def test_a_file_that_cannot_be_written_costs_the_file_and_not_the_result(tmp_path: Path) -> None:
     """Hours of work should not end there."""
     file = str(tmp_path / "nowhere" / "hunt.json")

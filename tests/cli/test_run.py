@@ -8,6 +8,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from kactors.cli.main import main
+from kactors.scenario.campaigns import verify
 from kactors.scenario.campaigns.verify import Fingerprint
 from tests.scenario.tiny import LINES
 
@@ -207,8 +208,11 @@ def test_a_run_that_repeats_is_verified(folder: Path, monkeypatch: pytest.Monkey
 
 
 @pytest.mark.slow
-@pytest.mark.slow
-def test_a_run_that_depends_on_hashes_is_found_out(folder: Path) -> None:
+def test_a_run_that_depends_on_hashes_is_found_out(
+    folder: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # The further run that every program gets has another hash seed than this one.
+    monkeypatch.setattr(verify, "_WAYS", verify._WAYS[1:])
     program = folder / "shuffled.py"
     program.write_text(
         "import asyncio\n"
@@ -221,7 +225,8 @@ def test_a_run_that_depends_on_hashes_is_found_out(folder: Path) -> None:
     )
     (folder / "tiny.py").write_text(
         "from kactors.scenario import Scenario, Topology\n"
-        "SCENARIO = Scenario(name='tiny', topology=Topology.of(masters=1, nodes=0), chaos_s=1)\n"
+        "TOPOLOGY = Topology.of(masters=1, nodes=0, dns_replicas=0, detail='fast')\n"
+        "SCENARIO = Scenario(name='tiny', topology=TOPOLOGY, chaos_s=1)\n"
     )
     done = call("verify", folder / "tiny.py", "--program", f"python {program}", "--json", "-")
     assert done.exit_code == 1

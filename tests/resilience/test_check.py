@@ -28,6 +28,11 @@ def single():
     return check(SINGLE, events=("drain", "node-loss", "control-plane"))
 
 
+@pytest.fixture(scope="module")
+def drained():
+    return check(SINGLE)
+
+
 def test_a_single_pod_is_away_for_its_start_in_a_drain_and_six_minutes_after_a_loss(single):
     row = single.trial.row("web")
     assert 5 <= row["drain"].outage_s <= 15  # 10 s to start and a pull, less the 5 s of its hook
@@ -56,7 +61,8 @@ def test_the_same_seed_gives_the_same_result_in_any_number_of_processes():
     ("limit", "verdict"),
     [("1m", "held"), ("2s", "violated"), ("web:drain=any", "held"), ("rollout=1m", "violated")],
 )
-def test_an_outage_within_its_limit_is_no_finding(limit, verdict):
+def test_an_outage_within_its_limit_is_no_finding(drained, monkeypatch, limit, verdict):
+    monkeypatch.setattr("kactors.resilience.check.run_trial", lambda *_, **__: drained.trial)
     assert check(SINGLE, max_outage=[limit]).judgement.verdict == verdict
 
 

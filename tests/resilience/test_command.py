@@ -54,9 +54,11 @@ def test_the_example_of_the_guide_has_its_findings_in_every_format():
 
 
 @pytest.mark.skipif(not shutil.which("kubectl"), reason="needs kubectl")
-@pytest.mark.parametrize("name", ["bare_pod", "two_budgets", "misspelt_port"])
-def test_the_written_patches_remove_the_findings_when_kustomize_applies_them(name):
-    Path("web.yaml").write_text(as_yaml(MISTAKES[name].objects()))
+def test_the_written_patches_remove_the_findings_when_kustomize_applies_them():
+    """They create, delete and change objects."""
+    names = ("bare_pod", "two_budgets", "misspelt_port")
+    objects = [obj for name in names for obj in MISTAKES[name].objects(name=name.replace("_", "-"))]
+    Path("web.yaml").write_text(as_yaml(objects))
     assert kactors("run web.yaml --event drain --patches fixed").exit_code == 1
     assert kactors("run fixed --event drain").exit_code == 0
 

@@ -14,6 +14,13 @@ PATIENT = {
     "election.renew_deadline": 300,
     "node-lifecycle.grace.monitor": 600,
 }
+#: These runs last three minutes, for which a cluster only has to idle.
+IDLE = {
+    "topology": Topology.of(1, 1, dns_replicas=0, detail="fast"),
+    "workload": (),
+    "goals": (),
+    "faults": FaultPlan(),
+}
 
 
 def test_a_run_waits_beyond_converge_s_for_proxies_that_have_backed_off():
@@ -45,7 +52,7 @@ class NeverCaughtUp(Oracle):
 
 
 def test_a_client_that_stays_outdated_is_reported_after_the_longest_back_off():
-    outcome, _ = run(tiny(converge_s=30), 0, Options(oracles=(NeverCaughtUp,)))
+    outcome, _ = run(tiny(**IDLE, converge_s=30), 0, Options(oracles=(NeverCaughtUp,)))
     assert [(one.text, one.at_s) for one in outcome.violations] == [("converged: True", 8 + 180)]
 
 
@@ -56,7 +63,7 @@ def final_reader(history):
 
 
 def test_the_users_clients_wait_for_outdated_proxies_before_their_final_reads():
-    scenario = tiny(clients=(Clients(final_reader),))
+    scenario = tiny(**IDLE, clients=(Clients(final_reader),))
 
     def has_read(*oracles):
         outcome, _ = run(scenario, 0, Options(oracles=oracles))
@@ -84,7 +91,7 @@ class CatchesUpLate(NeverCaughtUp):
     ("oracle", "texts"), [(CatchesUpLate, []), (NeverCaughtUp, ["converged: True"])]
 )
 def test_a_client_that_has_waited_for_outdated_proxies_is_not_blamed(oracle, texts):
-    scenario = tiny(clients=(Clients(patient_client),), converge_s=30)
+    scenario = tiny(**IDLE, clients=(Clients(patient_client),), converge_s=30)
     outcome, _ = run(scenario, 0, Options(oracles=(oracle,)))
     assert [violation.text for violation in outcome.violations] == texts
 

@@ -1,5 +1,6 @@
 """Load in scenarios: the outages that ship, the clients of a load, and what reports say."""
 
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -42,6 +43,11 @@ def shipped(name: str):
     return load(shipped_scenarios()[name]).scenario
 
 
+@cache
+def outcome_of(name: str):
+    return shipped(name).run()
+
+
 def calm(**fields):
     return tiny(**{"faults": kactors.scenario.FaultPlan(), "goals": (), **fields})
 
@@ -57,7 +63,7 @@ def test_every_outage_has_a_remedy_and_both_are_values() -> None:
 
 @pytest.mark.parametrize("name", OUTAGES)
 def test_an_outage_violates_a_goal_and_its_remedy_holds(name: str) -> None:
-    violation = shipped(name).run().violations[0]
+    violation = outcome_of(name).violations[0]
     lines = [violation.text, *(line for why in violation.why for line in why.lines())]
 
     assert violation.by == "goal"
@@ -66,7 +72,7 @@ def test_an_outage_violates_a_goal_and_its_remedy_holds(name: str) -> None:
 
 
 def test_a_kill_is_in_the_report_and_repeats() -> None:
-    outcome = shipped("million-events").run()
+    outcome = outcome_of("million-events")
     page = draw(outcome)
 
     assert [overload.kind for overload in outcome.timeline.overloads] == ["memory"]

@@ -44,7 +44,7 @@ NEWS: Mapping[str, object] = {
 }
 SCENARIO = Scenario(
     name="news",
-    topology=Topology.of(masters=1, nodes=0),
+    topology=Topology.of(masters=1, nodes=0, dns_replicas=0, detail="fast"),
     controllers=(Announcer,),
     script=(Apply((dict(NEWS),), at_s=2),),
     chaos_s=8,
@@ -92,7 +92,8 @@ def secret(name: str) -> Object:
 
 def test_a_controller_that_relies_on_the_order_of_lists_ends_in_another_way() -> None:
     script = (Apply((secret("guard"),), at_s=0), Apply((dict(NEWS),), at_s=0.5))
-    scenario = attrs.evolve(SCENARIO, controllers=(Alarm,), script=script)
+    topology = Topology.of(masters=1, nodes=0)
+    scenario = attrs.evolve(SCENARIO, topology=topology, controllers=(Alarm,), script=script)
 
     (failure,) = perturb(scenario, "alarm", patterns=("reordered",)).found
 

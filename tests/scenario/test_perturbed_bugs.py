@@ -47,7 +47,7 @@ SCENARIO = """
     }
     SCENARIO = Scenario(
         name="news",
-        topology=Topology.of(masters=1, nodes=0),
+        topology=Topology.of(masters=1, nodes=0, dns_replicas=0, detail="fast"),
         controllers=(Announcer,),
         script=(Apply((NEWS,), at_s=2),),
         faults=FaultPlan(),

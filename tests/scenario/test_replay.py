@@ -1,6 +1,7 @@
 """Replays: tokens and files that make the same run again; verification; shrinking; campaigns."""
 
 from pathlib import Path
+from typing import Any
 
 import attrs
 import pytest
@@ -18,10 +19,12 @@ from kactors.scenario import (
     Pause,
     Running,
     Scale,
+    Scenario,
     Topology,
 )
 from kactors.scenario.build import build_id
 from kactors.scenario.campaigns import verify
+from kactors.scenario.campaigns.branches import Branches
 from kactors.scenario.campaigns.seed_runs import run_file
 from kactors.scenario.campaigns.shrink import shrink
 from kactors.scenario.campaigns.verify import Fingerprint, RunConditions
@@ -112,9 +115,13 @@ def test_a_failing_run_is_shrunk_to_what_it_needs() -> None:
         goals=(Always("all pods run", Running("web", 2)),),
         chaos_s=16,
     )
-    seed = next(seed for seed in range(0, 20 * SHARED, SHARED) if run(scenario, seed)[0].violations)
+    with Branches() as branches:  # most of the smaller runs then share their start
 
-    found = shrink(scenario, seed, ddmin, runs_max=60)
+        def attempt(candidate: Scenario, seed: int) -> Any:
+            return branches.run(candidate, seed, lambda outcome: outcome)
+
+        seed = next(s for s in range(0, 20 * SHARED, SHARED) if attempt(scenario, s).violations)
+        found = shrink(scenario, seed, ddmin, runs_max=60, attempt=attempt)
 
     assert found is not None
     small = found.scenario
