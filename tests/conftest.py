@@ -3,6 +3,7 @@
 import gc
 import inspect
 import json
+import os
 import re
 from collections.abc import Generator
 from contextlib import nullcontext
@@ -10,6 +11,7 @@ from functools import cache
 from multiprocessing import forkserver
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -61,11 +63,16 @@ def pytest_cmdline_main(config: pytest.Config) -> None:
         config.option.randomly_seed = 1
 
 
-def pytest_configure() -> None:
+def pytest_collection_finish() -> None:
     """Let the workers of all hunts start from one process that has imported what they need.
 
     Else the first hunt would decide what is imported, and workers of others would take seconds.
+    All workers would also keep the environment variables of that hunt's test.
     """
+    server = forkserver._forkserver
+    server.ensure_running = patch.dict(os.environ, dict(os.environ), clear=True)(
+        server.ensure_running
+    )
     forkserver.set_forkserver_preload(
         [
             "kactors.scenario.campaigns.shrink_file",
