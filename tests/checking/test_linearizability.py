@@ -23,7 +23,7 @@ from tests.checking.histories import (
     respects_real_time,
     small_history,
 )
-from tests.seeds import for_seeds
+from tests.seeds import for_seeds, usually
 
 
 def agree(history: Sequence[Operation]) -> Verdict:
@@ -49,7 +49,7 @@ def test_agreement_with_brute_force() -> None:
     assert 500 < verdicts.count(Verdict.LINEARIZABLE) < 2500
 
 
-@settings(max_examples=100, deadline=None)
+@settings(max_examples=usually(100, nightly=2000), deadline=None)
 @given(st.randoms(use_true_random=False))
 def test_agreement_with_brute_force_as_hypothesis_draws(chance: Random) -> None:
     """Hypothesis, which shrinks, finds no history on which the two disagree."""

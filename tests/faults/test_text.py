@@ -18,6 +18,7 @@ from kactors.faults import (
 from kactors.faults.fault import Fault
 from kactors.faults.text import from_plain, to_plain
 from tests.faults import strategies
+from tests.seeds import usually
 
 
 @given(strategies.plans)
@@ -31,7 +32,7 @@ def test_json_there_and_back(plan: FaultPlan) -> None:
 
 
 @pytest.mark.parametrize("kind", FAULTS, ids=lambda kind: kind.__name__)
-@settings(max_examples=15)
+@settings(max_examples=usually(6, nightly=100))
 @given(data=st.data())
 def test_every_kind_there_and_back(kind: type[Fault], data: st.DataObject) -> None:
     """No kind of fault is forgotten."""

@@ -10,6 +10,7 @@ from kactors.testing.mutants import Edit, edited
 from kactors.testing.mutants.corpus import load_corpus
 from kactors.testing.raft import AIMED, Fault, Kind, Knobs, Schedule, Target, hunt, survives
 from kactors.testing.raft.rules import Rule
+from tests.seeds import usually
 
 TIMER = Edit(
     "kactors.raft.election",
@@ -35,7 +36,7 @@ ACKNOWLEDGE = Edit(
 def test_what_is_equivalent_survives(edit: Edit) -> None:
     """Storms with their calms find nothing."""
     with edited(edit)():
-        result = hunt(21, range(16))
+        result = hunt(21, range(usually(6, nightly=16)))
 
     assert result.found is None, result.found
 

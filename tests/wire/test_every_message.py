@@ -9,6 +9,7 @@ from hypothesis import HealthCheck, given, settings
 
 import kactors
 from kactors.wire import REGISTRY
+from tests.seeds import usually
 from tests.wire.strategies import as_data, instances
 
 pytestmark = pytest.mark.thorough
@@ -23,7 +24,9 @@ def _declared() -> list[type]:
 
 
 def _round_trips(cls: type) -> None:
-    @settings(max_examples=3, database=None, suppress_health_check=list(HealthCheck))
+    @settings(
+        max_examples=usually(3, nightly=30), database=None, suppress_health_check=list(HealthCheck)
+    )
     @given(instances(REGISTRY, cls))
     def round_trip(message: object) -> None:
         encoded = REGISTRY.encode(message)

@@ -7,13 +7,14 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from kactors.wire import decode_value, encode_value
+from tests.seeds import usually
 from tests.wire.strategies import as_data, instances, plain_values
 from tests.wire.zoo import ZOO
 
 
 @pytest.mark.parametrize("tag", ZOO.registered())
 @settings(
-    max_examples=40,
+    max_examples=usually(20, nightly=400),
     deadline=None,
     suppress_health_check=[HealthCheck.too_slow, HealthCheck.filter_too_much],
 )

@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 from kactors.wire.block_yaml import BlockReader, UnusualYaml
 from kactors.wire.documents import read_documents
 from kactors.wire.yaml_writer import yaml_text
+from tests.seeds import usually
 
 LAYOUTS = ("block", "short", "readable")
 LOOKALIKES = [
@@ -43,7 +44,7 @@ def in_every_position(text):
     return {"mapping": {text: text}, "list": [text, {text: [text]}], text: text}
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=usually(80, nightly=2000), deadline=None)
 @given(texts)
 def test_every_string_survives_our_readers_and_that_of_pyyaml(text):
     assert_survives(in_every_position(text))
