@@ -88,7 +88,7 @@ def test_a_story_from_the_shell(processes: Processes, tmp_path: Path) -> None:
     swap = ("txn", "--if", "mod", "fruit", "=", str(revision), "--put", "fruit", "pear")
     assert control(processes, *swap).output == "SUCCESS\nOK\n"
     assert as_json(processes, *swap, "--else-get", "fruit")["succeeded"] is False
-    assert as_json(processes, "lease", "grant", "60", "--id", "7")["ttl"] == 60
+    assert as_json(processes, "lease", "grant", "600", "--id", "7")["ttl"] == 600
     control(processes, "put", "mayfly", "x", "--lease", "7")
     assert as_json(processes, "lease", "timetolive", "7")["keys"] == ["mayfly"]
     assert control(processes, "lease", "list").output == "7\n"

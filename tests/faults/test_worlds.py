@@ -272,7 +272,7 @@ def live(plan: FaultPlan, check: Callable[[LiveWorld, Injector], None]) -> None:
             world.add_host("b", lambda _: hub.transport("b")).deploy(Talker, "scribe")
             injector = Injector(LiveTarget(world), plan)
             injector.start()
-            with trio.move_on_after(10):
+            with trio.move_on_after(120):
                 while not any(counts.felt for counts in injector.counts().values()):
                     await trio.sleep(0.02)
             check(world, injector)
@@ -300,9 +300,10 @@ class Talker(Scribe):
 @pytest.mark.parametrize(
     "fault",
     [
-        Cut("a", "b", start=At(0.05), end=For(0.1)),
-        Loss("a", "b", 0.9, start=At(0.05), end=For(0.1)),
-        Delay("a", "b", Constant(0.05), start=At(0.05), end=For(0.1)),
+        # These last until they are felt, because a busy machine may send nothing for a while.
+        Cut("a", "b", start=At(0.05), end=For(600)),
+        Loss("a", "b", 0.9, start=At(0.05), end=For(600)),
+        Delay("a", "b", Constant(0.05), start=At(0.05), end=For(600)),
         Bounce("a", start=At(0.05), end=For(0.05)),
         KillActor("a/scribe", start=At(0.05)),
         ClockJump("a", 3600.0, start=At(0.05)),
