@@ -12,6 +12,8 @@ import pytest
 
 from kactors.deprecated_names import ARGUMENTS, ATTRIBUTES, MODULES, NAMES
 from kactors.etcd.server.member import EtcdMember
+from kactors.raft import Config
+from kactors.runtime import stream
 from kactors.scenario import Storm
 from tests.released_api import broken_promises
 
@@ -68,6 +70,26 @@ def test_the_modules_of_a_moved_package_move_with_it() -> None:
     assert earlier is importlib.import_module("kactors.search.subject")
     with pytest.raises(ModuleNotFoundError, match="nonsense"):
         importlib.import_module("kactors.testing.engine.nonsense")
+
+
+@pytest.mark.parametrize(
+    ("module", "name"),
+    [
+        ("api.schema.written", "fill_written"),
+        ("api.service_ranges", "AddressRange"),
+        ("cluster.ingress", "ingress_manifests"),
+        ("etcd.peer_batcher", "PeerBatcher"),
+        ("etcd.recording", "History"),
+        ("storage.scan", "scan"),
+        ("storage.sync_executor", "SyncExecutor"),
+    ],
+)
+def test_a_module_that_a_manual_named_in_prose_keeps_its_contents(module: str, name: str) -> None:
+    assert callable(getattr(importlib.import_module(f"kactors.{module}"), name))
+
+
+def test_a_raft_driver_may_still_number_its_disk() -> None:
+    assert Config(member=1, boot=1, chance=lambda term, _: stream(term), disk=7).disk == 7
 
 
 def test_a_name_that_never_was_is_missed() -> None:
