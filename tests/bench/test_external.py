@@ -1,6 +1,7 @@
 """Schedulers that are not ours: their commands, their pods, and their replays in virtual time."""
 
 import json
+import os
 import shlex
 import shutil
 import sys
@@ -9,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from kactors.api.times import parse_time
+from kactors.bench import process_usage
 from kactors.bench.adapting import PodAdapter
 from kactors.bench.errors import BenchError
 from kactors.bench.external import read_scheduler
@@ -216,7 +218,7 @@ def test_all_timestamps_in_the_api_are_those_of_the_trace(monkeypatch):
     monkeypatch.setattr(ExternalReplay, "_on_delete", lambda _self, pod: bound.append(pod))
     trace = "arrival,duration,cpu\n0,1h,1\n30d,2h,1\n40d,1h,1\n"
 
-    _, (theirs,) = replay(trace, "--nodes=1", f"--scheduler={POLLING}")
+    replay(trace, "--nodes=1", f"--scheduler={POLLING}")
 
     _probe, first, second, *_ = bound
     (scheduled,) = second["status"]["conditions"]
@@ -229,4 +231,17 @@ def test_all_timestamps_in_the_api_are_those_of_the_trace(monkeypatch):
     origin_ns = parse_time(first["metadata"]["creationTimestamp"])
     seconds = [(parse_time(time) - origin_ns) / 1e9 - 30 * 86400 for time in times]
     assert seconds == pytest.approx([0, 0, 0, 7200], abs=1)  # it polls once a second
-    assert theirs["scheduler_cpu_seconds"] < theirs["cpu_seconds"] / 2
+
+
+def test_the_own_cpu_time_of_a_scheduler_is_without_its_start_and_the_simulation(monkeypatch):
+    def user_seconds(processes):
+        assert os.getpid() not in processes
+        return next(readings)
+
+    readings = iter([3.0, 4.0, 4.5])  # after the probe, before the first pod, and at the end
+    monkeypatch.setattr(process_usage, "user_seconds", user_seconds)
+
+    _, (theirs,) = replay("arrival,cpu\n0,1\n", "--nodes=1", f"--scheduler={POLLING}")
+
+    assert theirs["scheduler_cpu_seconds"] == 0.5
+    assert theirs["cpu_seconds"] > 0

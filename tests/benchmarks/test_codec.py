@@ -1,21 +1,17 @@
 """The codec benchmark runs, compares like with like, and keeps its contract."""
 
-import json
 from typing import Any
 
 import pytest
-from click.testing import CliRunner
 
-from benchmarks.codec import main
-from tests.benchmarks.ratios import follows
+from benchmarks import codec
+from tests.benchmarks.quick_runs import follows, quick_report
 
 
 @pytest.fixture(scope="module")
 def report() -> Any:
     """Return the JSON of one quick run."""
-    result = CliRunner().invoke(main, ["--quick", "--json"])
-    assert result.exit_code == 0, result.output
-    return json.loads(result.output)
+    return quick_report(codec)
 
 
 def test_every_case_is_measured_both_ways_against_every_baseline(report: Any) -> None:

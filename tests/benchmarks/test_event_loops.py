@@ -6,7 +6,7 @@ import pytest
 from click.testing import CliRunner
 
 from benchmarks import event_loops
-from tests.benchmarks.ratios import follows
+from tests.benchmarks.quick_runs import follows
 
 
 @pytest.mark.live

@@ -6,7 +6,7 @@ from collections import Counter
 import pytest
 from click.testing import CliRunner
 
-from benchmarks.hostile_frames import Attack, Findings, main
+from benchmarks.hostile_frames import HONEST, Attack, Findings, main
 from benchmarks.hostile_sessions import Ending, draw_session
 from kactors.runtime import live
 from kactors.runtime.random import stream
@@ -30,7 +30,7 @@ class TestAttack:
         """Nothing crashed or leaked, and honest peers were served throughout."""
         assert findings.problems == []
         assert findings.frames >= FRAMES
-        assert len(findings.latencies_ms) > 30
+        assert len(findings.latencies_ms) >= HONEST
 
     def test_nothing_leaked(self, findings: Findings) -> None:
         """Tasks and descriptors are what they were before."""

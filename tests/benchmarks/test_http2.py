@@ -1,11 +1,8 @@
 """The benchmark of HTTP/2 serves the same calls with both, and keeps its contract."""
 
-import json
-
-from click.testing import CliRunner
-
-from benchmarks.http2 import main, ours, theirs, traffic
-from tests.benchmarks.ratios import follows
+from benchmarks import http2
+from benchmarks.http2 import ours, theirs, traffic
+from tests.benchmarks.quick_runs import follows, quick_report
 
 
 def test_both_answer_every_call() -> None:
@@ -16,9 +13,7 @@ def test_both_answer_every_call() -> None:
 
 def test_every_row_has_a_ratio_that_follows_from_its_numbers() -> None:
     """Above one is better: fewer nanoseconds."""
-    result = CliRunner().invoke(main, ["--quick", "--json"])
-    assert result.exit_code == 0, result.output
-    report = json.loads(result.output)
+    report = quick_report(http2)
     assert (report["benchmark"], len(report["rows"])) == ("http2", 4)
     for row in report["rows"]:
         assert (row["unit"], row["baseline_name"]) == ("ns/call", "h2")

@@ -1,25 +1,22 @@
 """The kernel benchmark runs, compares like with like, and keeps its contract."""
 
-import json
 from typing import Any
 
 import pytest
 import simpy
 import trio  # noqa: TID251 - the baseline
 import trio.testing  # noqa: TID251 - the baseline
-from click.testing import CliRunner
 
 from benchmarks import kernel
 from kactors.runtime import current_time, sim
-from tests.benchmarks.ratios import follows
+from tests.benchmarks.quick_runs import follows, quick_report
+from tests.work import lines_executed
 
 
 @pytest.fixture(scope="module")
 def report() -> Any:
     """Return the JSON of one quick run."""
-    result = CliRunner().invoke(kernel.main, ["--quick", "--json"])
-    assert result.exit_code == 0, result.output
-    return json.loads(result.output)
+    return quick_report(kernel)
 
 
 def test_every_case_stands_beside_its_baseline(report: Any) -> None:
@@ -35,11 +32,13 @@ def test_every_row_has_a_ratio_that_follows_from_its_numbers(report: Any) -> Non
         assert follows(row, "higher" if row["unit"] == "events/s" else "lower")
 
 
-def test_sleeping_and_waking_is_ten_times_as_fast_as_trio(report: Any) -> None:
-    """The bound leaves room for a noisy machine, for the ratio is about forty."""
-    row = report["rows"][0]
-    assert row["what"].startswith("sleep and wake")
-    assert row["ratio"] > 10
+def test_sleeping_and_waking_is_a_tenth_of_the_work_that_it_is_in_trio() -> None:
+    clock = trio.testing.MockClock(autojump_threshold=0)
+
+    ours = lines_executed(lambda: sim.run(kernel.our_sleeper, 500))
+    trios = lines_executed(lambda: trio.run(kernel.trio_sleeper, 500, clock=clock))
+
+    assert trios > 10 * ours
 
 
 def test_all_three_sleep_the_same() -> None:

@@ -1,21 +1,18 @@
 """The benchmark of the store runs, compares like with like, and keeps its contract."""
 
-import json
 from typing import Any
 
 import pytest
-from click.testing import CliRunner
 
 from benchmarks import mvcc
 from benchmarks.mvcc import Bare, Load
+from tests.benchmarks.quick_runs import quick_report
 
 
 @pytest.fixture(scope="module")
 def report() -> Any:
     """Return the JSON of one quick run."""
-    result = CliRunner().invoke(mvcc.main, ["--quick", "--json"])
-    assert result.exit_code == 0, result.output
-    return json.loads(result.output)
+    return quick_report(mvcc)
 
 
 def test_everything_a_store_does_is_measured(report: Any) -> None:

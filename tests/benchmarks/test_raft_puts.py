@@ -1,14 +1,18 @@
 """The parts of the benchmark of replicated puts that need no cluster of others."""
 
 import json
+from itertools import count
+from types import SimpleNamespace
 
 import pytest
 from click.testing import CliRunner
 
 from benchmarks import watch_member
-from benchmarks.raft_load import grpc_wire
+from benchmarks.raft_load import grpc_wire, loop
 from benchmarks.raft_load.loop import Result, closed_loop
 from benchmarks.raft_puts import compared
+from tests.benchmarks.quick_runs import follows
+from tests.work import lines_executed
 
 
 class Echo:
@@ -23,11 +27,13 @@ class Echo:
         return [int.from_bytes(data[at : at + 4], "big") for at in range(0, len(data), 4)]
 
 
-def test_a_closed_loop_counts_what_was_answered() -> None:
+def test_a_closed_loop_counts_what_was_answered(monkeypatch: pytest.MonkeyPatch) -> None:
     """Every request is answered once, and the rate and the latencies follow."""
-    result = closed_loop(Echo(), in_flight=5, seconds=0.05, warm_up=0.01)
-    assert result.per_second > 1000
-    assert 0 < result.p50_ms <= result.p99_ms
+    monkeypatch.setattr(loop, "time", SimpleNamespace(perf_counter=count(step=0.125).__next__))
+
+    result = closed_loop(Echo(), in_flight=5, seconds=2, warm_up=1)
+
+    assert result == Result(per_second=40, p50_ms=125, p99_ms=125)
 
 
 def test_ratios_are_above_one_where_ours_is_better() -> None:
@@ -52,4 +58,10 @@ def test_fan_out_of_a_member_is_measured() -> None:
     assert result.exit_code == 0, result.output
     report = json.loads(result.output)
     assert [row["unit"] for row in report["rows"]] == ["events/s"] * 2
-    assert all(0 < row["ratio"] < 1 for row in report["rows"])
+    assert all(row["ours"] > 0 and follows(row, "higher") for row in report["rows"])
+
+
+def test_a_store_alone_has_less_work_with_its_watchers_than_a_member() -> None:
+    alone = lines_executed(lambda: watch_member.matching(5, 5))
+
+    assert 0 < alone < lines_executed(lambda: watch_member.fan_out(5, 5))

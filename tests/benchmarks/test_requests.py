@@ -1,21 +1,18 @@
 """The benchmark of requests runs, has a baseline for every row, and keeps its contract."""
 
-import json
 from typing import Any
 
 import pytest
-from click.testing import CliRunner
 
-from benchmarks.requests import FLOOR, bare_notes, bare_requests, main
-from tests.benchmarks.ratios import follows
+from benchmarks import requests
+from benchmarks.requests import FLOOR, bare_notes, bare_requests
+from tests.benchmarks.quick_runs import follows, quick_report
 
 
 @pytest.fixture(scope="module")
 def report() -> Any:
     """Return the JSON of one quick run."""
-    result = CliRunner().invoke(main, ["--quick", "--json"])
-    assert result.exit_code == 0, result.output
-    return json.loads(result.output)
+    return quick_report(requests)
 
 
 def test_every_way_of_talking_is_measured(report: Any) -> None:

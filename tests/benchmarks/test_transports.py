@@ -1,13 +1,12 @@
 """The transports benchmark runs, compares like with like, and keeps its contract."""
 
-import json
 from typing import Any
 
 import pytest
-from click.testing import CliRunner
 
-from benchmarks.transports import KINDS, main
-from tests.benchmarks.ratios import follows
+from benchmarks import transport_requests, transports
+from benchmarks.transports import KINDS
+from tests.benchmarks.quick_runs import follows, quick_report
 
 pytestmark = pytest.mark.live
 
@@ -15,9 +14,7 @@ pytestmark = pytest.mark.live
 @pytest.fixture(scope="module")
 def report() -> Any:
     """Return the JSON of one quick run."""
-    result = CliRunner().invoke(main, ["--quick", "--json"])
-    assert result.exit_code == 0, result.output
-    return json.loads(result.output)
+    return quick_report(transports, transport_requests)
 
 
 WAYS = ("round trip", "one way", "request", "request, 64 askers")

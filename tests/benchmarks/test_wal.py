@@ -1,20 +1,17 @@
 """The benchmark of the log runs, compares like with like, and keeps its contract."""
 
-import json
 from typing import Any
 
 import pytest
-from click.testing import CliRunner
 
-from benchmarks.wal import main
+from benchmarks import wal
+from tests.benchmarks.quick_runs import quick_report
 
 
 @pytest.fixture(scope="module")
 def report() -> Any:
     """Return the JSON of one quick run."""
-    result = CliRunner().invoke(main, ["--quick", "--json"])
-    assert result.exit_code == 0, result.output
-    return json.loads(result.output)
+    return quick_report(wal)
 
 
 def test_every_way_of_appending_is_measured(report: Any) -> None:

@@ -1,15 +1,16 @@
 """The benchmark of watches runs, compares like with like, and keeps its contract."""
 
-import json
+from collections.abc import Callable
 from typing import Any
 
 import pytest
-from click.testing import CliRunner
 
 from benchmarks import watch
 from benchmarks.watch import KINDS, Kind, Load, Loop
 from kactors.etcd.messages import Put
 from kactors.etcd.server.store import Store
+from tests.benchmarks.quick_runs import quick_report
+from tests.work import lines_executed
 
 
 @pytest.fixture(scope="module")
@@ -17,9 +18,7 @@ def report() -> Any:
     """Return the JSON of one quick run, with a tenth of its work."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(watch, "WORK_MAX", watch.WORK_MAX // 10)
-        result = CliRunner().invoke(watch.main, ["--quick", "--json"])
-    assert result.exit_code == 0, result.output
-    return json.loads(result.output)
+        return quick_report(watch)
 
 
 def test_every_fan_out_is_measured_in_both_ways(report: Any) -> None:
@@ -43,12 +42,14 @@ def test_every_row_has_a_ratio(report: Any) -> None:
         assert min(row["ours"], row["baseline"], row["ratio"]) > 0
 
 
-def test_a_loop_over_ten_thousand_prefixes_is_left_far_behind(report: Any) -> None:
-    """It asks all of them for each put; fifty times as slow when measured with care."""
-    row = report["rows"][-1]
+def test_a_loop_over_ten_thousand_prefixes_is_left_far_behind() -> None:
+    """It asks all of them for each put."""
 
-    assert row["what"] == "put and deliver, 10,000 watchers of distinct prefixes"
-    assert row["ratio"] > 5
+    def lines_of_ten_puts(deliver: Callable[[Load], float]) -> int:
+        few, many = (Load(KINDS[2], 10_000, puts) for puts in (2, 12))
+        return lines_executed(lambda: deliver(many)) - lines_executed(lambda: deliver(few))
+
+    assert lines_of_ten_puts(watch.deliver_by_loop) > 50 * lines_of_ten_puts(watch.deliver) > 0
 
 
 @pytest.mark.parametrize("kind", KINDS, ids=lambda kind: kind.name)

@@ -18,6 +18,7 @@ import trio  # noqa: TID251 - processes are live
 
 from kactors.actors import RequestError
 from kactors.etcd.client import EtcdClient
+from kactors.etcd.client_errors import ClusterUnavailable, OutcomeUnknown
 from kactors.etcd.errors import EtcdError
 from kactors.etcd.process import connect
 from kactors.transport.ca import Authority
@@ -118,7 +119,7 @@ class Processes:
         """Send a signal to a member's process."""
         os.kill(self._running[name].pid, number)
 
-    def wait(self, name: str, seconds: float = 10) -> int:
+    def wait(self, name: str, seconds: float = 120) -> int:
         """Wait for a member's process to end; return its exit status."""
         return self._running[name].wait(seconds)
 
@@ -143,6 +144,20 @@ class Processes:
         endpoints = {name: self.endpoints[name] for name in self.names}
         async with connect(endpoints, host="client-0", tls=tls, timeout=timeout) as client:
             yield client
+
+    async def until_all_serve(self, client: EtcdClient) -> None:
+        """Wait until every member has applied a write, and so has started and knows the leader."""
+        revision = 0
+        with trio.fail_after(120):
+            for name in self.names:
+                while True:
+                    with contextlib.suppress(
+                        RequestError, EtcdError, OutcomeUnknown, ClusterUnavailable
+                    ):
+                        revision = revision or (await client.put(b"mark", b"")).header.revision
+                        if (await client.status(Address(name, "etcd"))).header.revision >= revision:
+                            break
+                    await trio.sleep(0.02)
 
     async def leader(
         self, client: EtcdClient, *, among: list[str] | None = None, seconds: float = 120

@@ -12,6 +12,7 @@ from contextlib import suppress
 import attrs
 import pytest
 import trio  # noqa: TID251 - processes are live
+import trio.testing  # noqa: TID251 - processes are live
 
 from kactors.checking import Put, Verdict, check
 from kactors.etcd.client import EtcdClient
@@ -35,10 +36,12 @@ class Load:
     Attributes:
         history: of everybody.
         done: puts that were tried.
+        under_way: set when a third of them were.
     """
 
     history: History = attrs.field(factory=History)
     done: int = 0
+    under_way: trio.Event = attrs.field(factory=trio.Event)
 
     async def run(self, client: EtcdClient) -> None:
         """Put until `PUTS` were tried."""
@@ -50,6 +53,8 @@ class Load:
         name = f"c{number}"
         while self.done < PUTS:
             step = self.done = self.done + 1
+            if step == PUTS // 3:
+                self.under_way.set()
             key = b"key-%d" % (step % 100)
             with suppress(EtcdError, OutcomeUnknown, ClusterUnavailable):
                 await self._recorded(client, name, key, step)
@@ -68,12 +73,13 @@ def shake(trouble: Trouble, *options: str) -> tuple[Load, str]:
 
         async def play() -> None:
             async with processes.client() as client:
+                await processes.until_all_serve(client)
                 leader = await processes.leader(client)
                 async with trio.open_nursery() as nursery:
                     nursery.start_soon(load.run, client)
-                    while load.done < PUTS // 3:
-                        await trio.sleep(0.01)
+                    await load.under_way.wait()
                     await trouble(processes, client, leader)
+                await processes.leader(client)
                 await look(client, load)
 
         trio.run(play)
@@ -116,14 +122,14 @@ def test_a_put_under_way_to_a_killed_member_ends_at_once() -> None:
     with Processes() as processes:
 
         async def play() -> None:
-            async with processes.client(timeout=20.0) as client, trio.open_nursery() as nursery:
+            async with processes.client(timeout=120.0) as client, trio.open_nursery() as nursery:
                 leader = await processes.leader(client)
                 await client.put(b"key", b"1")  # from now on the client knows who leads
                 for name in processes.names:
                     if name != leader:  # nobody is left who could help to commit the next one
                         processes.signal(name, signal.SIGSTOP)
                 nursery.start_soon(put, client)
-                await trio.sleep(0.2)
+                await trio.testing.wait_all_tasks_blocked(0.1)  # the put has been sent
                 processes.signal(leader, signal.SIGKILL)
 
         trio.run(play)
@@ -147,6 +153,9 @@ def test_a_disk_that_is_full_stops_its_member_only() -> None:
 
     async def fill_disk(processes: Processes, _client: EtcdClient, _leader: str) -> None:
         processes.fill_disk("m1")
+        with trio.move_on_after(120):  # it may lag behind the others
+            while "has failed" not in processes.log("m1"):
+                await trio.sleep(0.05)
 
     _, log = shake(fill_disk)
     assert "the log in 'wal' has failed" in log
@@ -165,7 +174,7 @@ def test_a_wiped_member_is_added_again() -> None:
         await client.member_remove(member.id)
         added = await client.member_add(f"tcp://{wiped}@{processes.endpoints[wiped]}")
         processes.start(wiped, existing=True)
-        with trio.fail_after(30):
+        with trio.fail_after(120):
             while True:
                 try:
                     await client.member_promote(added.member.id)

@@ -9,7 +9,7 @@ from pathlib import Path
 import attrs
 import pytest
 
-from tests.kubectl.programs import Program, unpacked
+from tests.kubectl.programs import PATIENCE, Program, unpacked
 from tests.kubectl.shared import shared_cluster
 
 _NUMBERS = count(1)
@@ -48,11 +48,12 @@ def environment(cluster: Path, programs: Path) -> dict[str, str]:
 @pytest.fixture
 def namespace(request: pytest.FixtureRequest, environment: dict[str, str], programs: Path) -> str:
     """Make a namespace for one test, and return its name."""
-    name = re.sub(r"[^a-z0-9]+", "-", request.node.name.lower()).strip("-")[:50].strip("-")
+    name = re.sub(r"[^a-z0-9]+", "-", request.node.name.lower()).strip("-")[:45].strip("-")
     kubectl = Program(programs / "kubectl" / "kubectl", environment)
-    name = f"{name}-{next(_NUMBERS)}"  # a test that is tried again gets another one
+    name = f"{name}-{os.getpid()}-{next(_NUMBERS)}"  # workers share the cluster
     kubectl("create", "namespace", name)
-    kubectl("wait", "--for=create", "serviceaccount/default", "--namespace", name)  # pods need it
+    account = ("serviceaccount/default", "--namespace", name)  # pods need it
+    kubectl("wait", "--for=create", *account, f"--timeout={PATIENCE}s")
     return name
 
 

@@ -64,7 +64,9 @@ def gardens(environment: dict[str, str], programs: Path) -> None:
     """Have a custom resource."""
     kubectl = Program(programs / "kubectl" / "kubectl", environment)
     kubectl("apply", "-f", "-", given=KIND)
-    kubectl("wait", "crd/gardens.example.org", "--for=condition=Established")
+    kubectl(
+        "wait", "crd/gardens.example.org", "--for=condition=Established", f"--timeout={PATIENCE}s"
+    )
 
 
 @pytest.mark.filterwarnings(

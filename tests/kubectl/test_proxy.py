@@ -18,7 +18,14 @@ def test_pods_and_services_answer_through_the_apiserver(kubectl: Program, namesp
     kubectl("apply", "-f", "-", given=POD.replace("name: p\n", "name: p\n  labels: {app: p}\n"))
     kubectl("wait", "pod/p", "--for=condition=Ready", f"--timeout={PATIENCE}s")
     kubectl("expose", "pod", "p", "--port=8080", "--target-port=80")
-    kubectl("wait", "endpointslice", "-l", "kubernetes.io/service-name=p", "--for=create")
+    kubectl(
+        "wait",
+        "endpointslice",
+        "-l",
+        "kubernetes.io/service-name=p",
+        "--for=create",
+        f"--timeout={PATIENCE}s",
+    )
     here = f"/api/v1/namespaces/{namespace}"
     for path in ("pods/p/proxy/", "pods/p:80/proxy/a?b=c", "services/p:8080/proxy/"):
         assert kubectl("get", "--raw", f"{here}/{path}") == "it works\n"

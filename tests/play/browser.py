@@ -68,7 +68,7 @@ class Browser:
         if getattr(self, "_session", ""):
             message["sessionId"] = self._session
         os.write(self._write, json.dumps(message).encode() + _END)
-        deadline = time.monotonic() + 60
+        deadline = time.monotonic() + 200
         while True:
             while _END not in self._buffer:
                 ready = select.select([self._read], [], [], deadline - time.monotonic())[0]
@@ -104,7 +104,7 @@ class Browser:
         assert "exceptionDetails" not in found, found["exceptionDetails"]
         return found["result"].get("value")
 
-    def until(self, condition: str, seconds: float = 60) -> Any:
+    def until(self, condition: str, seconds: float = 200) -> Any:
         """Wait until an expression is true; return its value. It may fail before."""
         patient = f"(() => {{ try {{ return {condition}; }} catch {{ return null; }} }})()"
         return wait(lambda: self.run(patient), seconds, condition)

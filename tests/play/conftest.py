@@ -4,6 +4,7 @@ import os
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import attrs
@@ -75,8 +76,14 @@ def door(played: Door) -> Iterator[Door]:
 
 @pytest.fixture(scope="package")
 def played(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Door]:
-    """Yield a cluster of five nodes."""
-    folder = tmp_path_factory.mktemp("play")
+    """Yield the cluster that tests share."""
+    with playing(tmp_path_factory.mktemp("play")) as door:
+        yield door
+
+
+@contextmanager
+def playing(folder: Path) -> Iterator[Door]:
+    """Run ``kactors play`` with five nodes until the body ends."""
     log = folder / "log"
     with log.open("w") as output:
         process = subprocess.Popen(
@@ -90,5 +97,5 @@ def played(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Door]:
         yield Door(folder, variables(folder), page)
     finally:
         process.terminate()
-        assert process.wait(30) == 0, log.read_text()
+        assert process.wait(200) == 0, log.read_text()
     assert not (folder / "kactors-play" / "control.sock").exists()

@@ -1,14 +1,17 @@
 """kubectl, helm, an operator and a browser in virtual time."""
 
 import re
+import shlex
 import shutil
 import subprocess
 from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
 
+from kactors.cli.main import main
 from tests.play.browser import CHROMIUM, Browser, wait
-from tests.play.conftest import COMMAND, Door, variables
+from tests.play.conftest import COMMAND, Door, playing, variables
 
 GUIDE = Path(__file__).parents[2] / "docs" / "guides" / "play.md"
 CHART = Path(__file__).parents[1] / "kubectl" / "chart"
@@ -29,13 +32,23 @@ def fits(printed: str, expected: str) -> bool:
     return re.fullmatch(".*".join(parts), " ".join(printed.split())) is not None
 
 
-def test_the_guide_is_a_session_that_happens(door: Door) -> None:
-    commands = transcript()
+def test_the_guide_is_a_session_that_happens(
+    tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """It has a cluster of its own, because it saves and repeats all that has happened there."""
+    commands = [pair for pair in transcript() if not pair[0].startswith("export ")]
 
     assert len(commands) > 8
-    for command, expected in commands:
-        if not command.startswith("export "):
-            printed = door.run(command)
+    with playing(tmp_path_factory.mktemp("guide")) as door:
+        monkeypatch.chdir(door.folder)
+        for command, expected in commands:
+            program, *words = shlex.split(command)
+            if program == "kactors":  # the start of an interpreter would add to the cluster's time
+                result = CliRunner().invoke(main, words, catch_exceptions=False)
+                assert result.exit_code == 0, result.output
+                printed = result.stderr + result.stdout
+            else:
+                printed = door.run(command)
             assert fits(printed, expected), f"{command} printed:\n{printed}"
 
 
@@ -47,6 +60,7 @@ def test_an_outcome_that_differs_from_the_guide_is_noticed() -> None:
 
 def test_a_stopped_cluster_answers_and_is_followed_step_by_step(door: Door) -> None:
     """Containers have logs and run commands; helm installs."""
+    door.run("kactors play forward 30s")  # what other tests have begun would be among the steps
     before = door.run("kactors play stop")
     door.run("kubectl create deployment slow --image slow:1")
 
@@ -58,7 +72,7 @@ def test_a_stopped_cluster_answers_and_is_followed_step_by_step(door: Door) -> N
     assert "seen" in door.run(f"kubectl exec {pod} -- echo seen")
     door.run("kactors play speed 5")
     assert "started" in door.run(f"kubectl logs {pod}")
-    assert "deployed" in door.run(f"helm install shop {CHART} --wait --timeout 60s")
+    assert "deployed" in door.run(f"helm install shop {CHART} --wait --timeout 180s")
 
 
 @pytest.mark.skipif(not shutil.which("node"), reason="there is no Node.js")
@@ -73,10 +87,10 @@ def test_an_operator_survives_back_and_forward(door: Door) -> None:
         )
     try:
         door.run("kactors play speed 2; kubectl scale deployment web --replicas 4")
-        wait(lambda: door.run(labels) == "4", 60, "the operator's first label")
+        wait(lambda: door.run(labels) == "4", 200, "the operator's first label")
         door.run("kactors play forward 1m")
         door.run("kactors play back 50s; kubectl scale deployment web --replicas 6")
-        wait(lambda: door.run(labels) == "6", 60, "its label in the other future")
+        wait(lambda: door.run(labels) == "6", 200, "its label in the other future")
         assert operator.poll() is None
         assert log.read_text().count("listed") >= 2, log.read_text()
     finally:

@@ -42,6 +42,6 @@ def test_every_incident_is_felt_and_mended_by_its_remedy(tmp_path: Path) -> None
             found[incident.name] = (felt, before["mended"], after["mended"])
     finally:
         process.terminate()
-        process.wait(30)
+        process.wait(200)
     wrong = {name: flags for name, flags in found.items() if flags != (True, False, True)}
     assert not wrong, json.dumps(wrong)

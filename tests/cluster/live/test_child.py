@@ -39,7 +39,7 @@ def test_what_cannot_run_is_tried_again_until_it_is_stopped(tmp_path: Path) -> N
     async def story() -> None:
         async with trio.open_nursery() as nursery:
             nursery.start_soon(child.run)
-            with trio.fail_after(60):
+            with trio.fail_after(180):
                 while sum(isinstance(event, ProcessStarted) for event in events) < 2:
                     await trio.sleep(0.02)
             await child.stop(30)

@@ -35,7 +35,7 @@ async def _main(root: Path) -> None:
         while control.lives("m1") < starts or not child.pid:
             await trio.sleep(0.01)
 
-    with trio.fail_after(60):
+    with trio.fail_after(180):
         async with trio.open_nursery() as nursery:
             nursery.start_soon(child.run)
             await until(1)

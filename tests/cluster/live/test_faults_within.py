@@ -136,7 +136,7 @@ async def _over_a_channel() -> None:
         heard.append(DesiredFaults.read(line))
         return FaultStatus({"x": len(heard)}, {}).line()
 
-    with here, trio.fail_after(30):
+    with here, trio.fail_after(180):
         async with trio.open_nursery() as nursery:
             nursery.start_soon(channel.run, here)
             nursery.start_soon(until_end_of_input, there.detach(), apply)

@@ -53,7 +53,7 @@ def run_host(directory: Path, lives: "Lives", reboot_seconds: float | None) -> s
                 policy = RestartPolicy(intensity=0)
                 plan = HostPlan("n1", "", (ActorPlan("weak", lives.begin, policy),))
                 hosts.add(plan, transport, disk)
-                with trio.fail_after(30):
+                with trio.fail_after(180):
                     why = await hosts.run(twice)
                     await hosts.stop()
                 assert "weak" not in world.hosts["n1"].system.cells

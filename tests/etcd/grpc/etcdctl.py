@@ -55,6 +55,7 @@ def run_session(endpoint: str, typed: list[str], directory: Path) -> str:
 def _run(endpoint: str, typed: list[str], directory: Path) -> Iterator[str]:
     environment = {**os.environ, "ETCDCTL_API": "3", "ETCDCTL_ENDPOINTS": endpoint}
     environment |= {"D": str(directory), "LEASE": "", "LEARNER": ""}
+    environment |= {"ETCDCTL_DIAL_TIMEOUT": "60s", "ETCDCTL_COMMAND_TIMEOUT": "60s"}
     for command in typed:
         done = subprocess.run(
             ["bash", "-c", command],
@@ -62,7 +63,7 @@ def _run(endpoint: str, typed: list[str], directory: Path) -> Iterator[str]:
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
-            timeout=60,
+            timeout=200,
             check=False,
         )
         granted = re.search(r"lease (\w+) granted with TTL\(60s\)\n", done.stdout)

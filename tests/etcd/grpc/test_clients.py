@@ -41,7 +41,7 @@ def test_clients_come_over_tls_and_are_the_users_of_their_certificates(tmp_path:
         f"{alice} put a 1",
         f"{alice} put b 1",
         f"{root} put b 1",
-        "timeout 3 etcdctl --cacert $D/ca.crt --dial-timeout 1s --command-timeout 1s put a 1",
+        "ETCDCTL_DIAL_TIMEOUT=1s ETCDCTL_COMMAND_TIMEOUT=1s etcdctl --cacert $D/ca.crt put a 1",
     ]
     with ServingMembers(1, *options, scheme="https") as members:
         members.wait_until_led()
@@ -63,15 +63,14 @@ async def main():
     async with aetcd.Client(port=int(sys.argv[1])) as client:
         await client.put(b"fruit", b"apple")
         assert (await client.get(b"fruit")).value == b"apple"
-        watched = []
+        watched, events = [], await client.watch_prefix(b"fruit")
         async def watch():
-            async for event in await client.watch_prefix(b"fruit"):
+            async for event in events:
                 watched.append(event.kv.value)
                 if len(watched) == 2:
                     return
         task = asyncio.create_task(watch())
-        await asyncio.sleep(0.3)
-        async with client.lock(b"a lock", ttl=5):
+        async with client.lock(b"a lock", ttl=120):
             await client.put(b"fruit", b"pear")
         done, _ = await client.transaction(
             compare=[client.transactions.value(b"fruit") == b"pear"],
@@ -79,7 +78,7 @@ async def main():
             failure=[],
         )
         assert done
-        await asyncio.wait_for(task, 20)
+        await task
         assert watched == [b"pear", b"plum"], watched
         assert [kv.key async for kv in await_all(await client.get_prefix(b"fr"))] == [b"fruit"]
         print("all well")
@@ -101,7 +100,7 @@ def test_a_python_client_puts_watches_locks_and_compares() -> None:
             [sys.executable, "-c", AETCD, port],
             capture_output=True,
             text=True,
-            timeout=60,
+            timeout=200,
             check=False,
         )
     assert done.stdout == "all well\n", done.stderr

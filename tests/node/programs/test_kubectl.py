@@ -17,7 +17,7 @@ POD = """{apiVersion: v1, kind: Pod, metadata: {name: web}, spec: {
                 command: [sh, -c, 'echo up; read line; echo got $line; sleep 99999']}]}}"""
 SESSION = r"""set -e
 kubectl apply -f pod.yaml > /dev/null
-kubectl wait --for condition=Ready pod/web > /dev/null
+kubectl wait --for condition=Ready pod/web --timeout 180s > /dev/null
 echo typed | kubectl exec -i web -- sh -c 'cat; echo error >&2; exit 3' 2> errors || echo $?
 head -n 1 errors
 head -c 300000 /dev/urandom > sent

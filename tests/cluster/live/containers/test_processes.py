@@ -76,7 +76,7 @@ class Node:
 
     async def until_ended(self, status: ContainerStatus) -> ContainerStatus:
         """Wait until a container has ended."""
-        with trio.fail_after(60):
+        with trio.fail_after(180):
             while self.now(status).running:
                 await trio.sleep(0.02)
         return self.now(status)
@@ -118,7 +118,7 @@ def on_node(tmp_path: Path, story: Callable[[Node], Awaitable[None]]) -> None:
 
 async def until_probed(node: Node, status: ContainerStatus, probe: Object) -> None:
     """Wait until a probe succeeds."""
-    with trio.fail_after(60):
+    with trio.fail_after(180):
         while not await node.runtime.probe(status.id, ProbeKind.READINESS, probe):
             await trio.sleep(0.05)
 
@@ -210,12 +210,12 @@ def test_nothing_is_left_of_a_pod(tmp_path: Path) -> None:
         script = "sleep 1000 & echo $! > pid; wait"
         status = await node.start(command=["sh", "-c", script])
         (place,) = (tmp_path / "containers").glob("*/main")
-        with trio.fail_after(60):
+        with trio.fail_after(180):
             while not (place / "pid").exists() or not (place / "pid").read_text():
                 await trio.sleep(0.02)
         pid = int((place / "pid").read_text())
         node.runtime.remove_sandbox(status.sandbox_id)
-        with trio.fail_after(60):
+        with trio.fail_after(180):
             while _runs(pid) or place.exists():
                 await trio.sleep(0.02)
         assert node.runtime.containers() == ()

@@ -46,12 +46,12 @@ def state_of_machine(root: Path) -> dict[str, Any]:
 def state_after(root: Path, before: dict[str, Any]) -> dict[str, Any]:
     """Return the state of the machine, as soon as it is what it was before.
 
-    The kernel removes the networks and mounts of ended processes when it has time. After half a
-    minute what is still there was left behind.
+    The kernel removes the networks and mounts of ended processes when it has time. After two
+    minutes what is still there was left behind.
     """
 
     async def look() -> dict[str, Any]:
-        with trio.move_on_after(30):
+        with trio.move_on_after(120):
             while state_of_machine(root) != before:
                 await trio.sleep(0.1)
         return state_of_machine(root)

@@ -396,7 +396,7 @@ async def datagrams(tracker: ServiceTracker, table: ServiceTable, view: NodeView
                 await server.bind(("172.16.0.1", port))
                 for word in (b"one", b"two"):
                     await client.sendto(word, ("10.96.0.30", 53))
-                    with trio.move_on_after(5):
+                    with trio.move_on_after(60):
                         got.append(f"{port} {(await server.recv(99)).decode()}")
     return got
 

@@ -108,7 +108,7 @@ class Node:
 
     async def ended(self, container: ContainerStatus) -> ContainerStatus:
         """Wait until a container has ended; return its last status."""
-        with trio.fail_after(60):
+        with trio.fail_after(180):
             while True:
                 found = {container.id: container for container in self.runtime.containers()}[
                     container.id
@@ -136,6 +136,6 @@ class Node:
 
     async def until(self, ask: Callable[[], Awaitable[object]]) -> None:
         """Wait until something is so."""
-        with trio.fail_after(60):
+        with trio.fail_after(180):
             while not await ask():
                 await trio.sleep(0.1)

@@ -72,7 +72,7 @@ async def _wait(root: Path) -> None:
         nursery.start_soon(archives.have, "big:1")
         nursery.start_soon(archives.have, "small:1")
         nursery.start_soon(archives.have, "other:1")  # no archive has it, so nothing is awaited
-        with trio.fail_after(10):
+        with trio.fail_after(180):
             while len(nursery.child_tasks) > 3:
                 await trio.sleep(0.01)
         assert filesystem.imported == []

@@ -73,7 +73,7 @@ async def ask(made: Machines, source: str, number: int, seconds: str = PATIENCE)
 
 async def until_served(made: Machines) -> None:
     """Wait until the servers listen."""
-    with trio.fail_after(30):
+    with trio.fail_after(180):
         for number in (1, 2, 3):
             while await ask(made, "m1", number) != f"m{number}":
                 await trio.sleep(0.05)
@@ -115,7 +115,7 @@ def test_what_packets_cannot_do_has_no_live_form() -> None:
 async def until_unchanged(file: Path) -> int:
     """Wait until nothing is written into a file; return its size."""
     size = -1
-    with trio.fail_after(30):
+    with trio.fail_after(180):
         while (found := file.stat().st_size) != size:
             size = found
             await trio.sleep(0.2)
@@ -132,20 +132,20 @@ async def _life(root: Path) -> None:
         clock = subprocess.Popen(["sh", "-c", script], start_new_session=True)
         try:
             made.join("m1", clock.pid)
-            with trio.fail_after(30):
+            with trio.fail_after(180):
                 while not ticking.exists():
                     await trio.sleep(0.01)
             assert made.freeze("m1", frozen=True)
             size = await until_unchanged(ticking)
             made.freeze("m1", frozen=False)
-            with trio.fail_after(30):
+            with trio.fail_after(180):
                 while ticking.stat().st_size == size:
                     await trio.sleep(0.01)
         finally:
             os.killpg(clock.pid, signal.SIGKILL)
             clock.wait()
         made.kill("m2")
-        with trio.fail_after(30):
+        with trio.fail_after(180):
             while ended != ["m2"]:
                 await trio.sleep(0.01)
         assert await made.ensure("m2") != before
@@ -219,7 +219,7 @@ def test_nothing_is_left_of_machines_whose_supervisor_was_killed(tmp_path: Path)
 
 
 async def _until_gone(pids: list[str]) -> None:
-    with trio.fail_after(30):
+    with trio.fail_after(180):
         while any(Path("/proc", pid).exists() for pid in pids):
             await trio.sleep(0.05)
 

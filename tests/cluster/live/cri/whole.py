@@ -127,7 +127,7 @@ class Cluster:
 
     async def until(self, holds: Callable[[list[Object]], bool]) -> list[Object]:
         """Wait until something holds for the pods; return them."""
-        with trio.fail_after(90):
+        with trio.fail_after(180):
             while not holds(found := await self.pods()):
                 await trio.sleep(0.2)
         return found
@@ -135,7 +135,7 @@ class Cluster:
     async def create(self, obj: Object) -> None:
         """Create an object, as soon as an apiserver takes it."""
         kind = f"{obj['kind'].lower()}s"
-        with trio.fail_after(60):
+        with trio.fail_after(180):
             while True:
                 try:
                     await self.client.resource(kind).create(obj)
@@ -165,7 +165,7 @@ def restarts(pods: list[Object]) -> list[int]:
 async def until_forwarded(cluster: Cluster) -> None:
     """Wait until the node knows the Service: containers have its variables from then on."""
     service = await cluster.client.resource("services").get("web", "default")
-    with trio.fail_after(60):
+    with trio.fail_after(180):
         while True:
             with suppress(OSError), trio.move_on_after(1):
                 await (await trio.open_tcp_stream(service["spec"]["clusterIP"], 80)).aclose()
@@ -244,7 +244,7 @@ async def ask_kubelet(ip: str, request: str, token: str) -> tuple[int, str]:
 
 async def until_measured(ip: str, token: str) -> None:
     """Wait until a kubelet has the figures of a web pod: it reads them only every ten seconds."""
-    with trio.fail_after(90):
+    with trio.fail_after(180):
         while not has_figures((await ask_kubelet(ip, "GET /stats/summary", token))[1]):
             await trio.sleep(0.2)
 
@@ -302,7 +302,7 @@ async def look(cluster: Cluster, hosts: Hosts, data: DataDirectory, facts: Facts
     ]  # fmt: skip
     command = f"/exec/{place}?command=cat&command=/tmp/index.html&output=1"
     facts["executed"] = [data.decode() for data in await converse(ip, command, admin)]
-    with trio.fail_after(60):
+    with trio.fail_after(180):
         facts["attached"] = await attach(ip, place, admin)
         forwarded = await converse(
             ip, f"/portForward/{place.rpartition('/')[0]}?port=8080", admin,

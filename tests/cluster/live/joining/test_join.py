@@ -63,7 +63,7 @@ def test_a_node_of_another_machine_joins_and_reaches_the_master(tmp_path: Path) 
             )  # fmt: skip
             assert second.returncode == 0, second.stderr
         finally:
-            first.communicate(timeout=60)
+            first.communicate(timeout=180)
     facts = json.loads(second.stdout)
     assert "the token is not this cluster's" in facts["secret"]
     assert "is not the one that the token is for" in facts["digest"]
