@@ -12,6 +12,7 @@ from kactors.apiserver.authentication.user import node_user
 from kactors.runtime import open_nursery
 from tests.apiserver.cluster import Api, Cluster, config_map, pod, service_account
 from tests.apiserver.subresources.test_subresources import deployment
+from tests.seeds import usually
 
 PROGRAM = """
 from tests.apiserver.test_determinism import digest
@@ -51,7 +52,7 @@ def test_nobody_changes_what_others_see() -> None:
     assert digest() == digest(separately=True)
 
 
-@pytest.mark.parametrize("hash_seed", ["0", "4242"])
+@pytest.mark.parametrize("hash_seed", usually(["4242"], nightly=["0", "4242"]))
 def test_hashes_of_strings_do_not_matter(hash_seed: str) -> None:
     done = subprocess.run(
         [sys.executable, "-c", PROGRAM],

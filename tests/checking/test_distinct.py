@@ -11,6 +11,7 @@ from kactors.checking.operation import Operation
 from kactors.checking.search import SearchBudget, search
 from kactors.runtime.random import Random, stream
 from tests.checking.histories import explains, op, respects_real_time
+from tests.seeds import usually
 
 
 def draw(rng: Random) -> list[Operation]:
@@ -49,10 +50,12 @@ def agree(history: list[Operation]) -> bool:
 
 
 def test_the_shortcut_agrees_with_the_search() -> None:
-    """On four thousand drawn histories the two block at the same operation, or not at all."""
-    verdicts = [agree(draw(stream(seed, "distinct"))) for seed in range(4000)]
+    """On drawn histories the two block at the same operation, or not at all."""
+    verdicts = [
+        agree(draw(stream(seed, "distinct"))) for seed in range(usually(1500, nightly=20_000))
+    ]
 
-    assert 1000 < sum(verdicts) < 3000
+    assert 1 / 4 < sum(verdicts) / len(verdicts) < 3 / 4
 
 
 @settings(max_examples=100, deadline=None)

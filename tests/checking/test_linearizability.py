@@ -43,10 +43,11 @@ def agree(history: Sequence[Operation]) -> Verdict:
 
 
 def test_agreement_with_brute_force() -> None:
-    """On three thousand small histories the checker says what all permutations say."""
-    verdicts = [agree(small_history(stream(seed, "history"))) for seed in range(3000)]
+    """On small histories the checker says what all permutations say."""
+    seeds = range(usually(1000, nightly=10_000))
+    verdicts = [agree(small_history(stream(seed, "history"))) for seed in seeds]
 
-    assert 500 < verdicts.count(Verdict.LINEARIZABLE) < 2500
+    assert 1 / 6 < verdicts.count(Verdict.LINEARIZABLE) / len(verdicts) < 5 / 6
 
 
 @settings(max_examples=usually(100, nightly=2000), deadline=None)

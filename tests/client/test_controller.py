@@ -26,7 +26,7 @@ from kactors.transport.link import ANY, LinkRule
 from tests.client.fake import FakeCluster
 from tests.client.objects import config_map
 from tests.client.replica_sets import ReplicaSets, replica_set
-from tests.seeds import for_seeds
+from tests.seeds import for_seeds, usually
 
 SETS = ("apps", "replicasets", "default")
 
@@ -86,7 +86,7 @@ def test_a_controller_makes_the_world_like_the_objects() -> None:
     assert report.failing == {}
 
 
-@for_seeds(range(15))
+@for_seeds(range(usually(5, nightly=15)))
 def test_a_controller_gets_there_whatever_happens(seed: int) -> None:
     """Apiservers and controllers crash, links are cut, answers lost, history compacted."""
     chance = stream(seed, "test")

@@ -17,7 +17,7 @@ from kactors.runtime import current_time, open_nursery, sleep, stream
 from kactors.transport.link import LinkRule
 from tests.client.fake import FakeCluster, until
 from tests.client.objects import pod
-from tests.seeds import for_seeds
+from tests.seeds import for_seeds, usually
 
 CUT = LinkRule(cut=True)
 
@@ -297,7 +297,7 @@ def test_a_resync_tells_of_everything_again() -> None:
     assert often.told == ["initial default/a"] + ["resync default/a"] * 12
 
 
-@for_seeds(range(100))
+@for_seeds(range(usually(25, nightly=100)))
 def test_a_copy_that_is_cut_off_at_random_equals_the_store_when_all_is_quiet(seed: int) -> None:
     """Replicas crash, lag and restart, links are cut, watches end, history is compacted."""
     chance = stream(seed, "test")

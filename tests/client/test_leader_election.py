@@ -20,7 +20,7 @@ from kactors.runtime.random import Random
 from kactors.transport.link import ANY, LinkRule
 from tests.client.fake import FakeCluster
 from tests.client.objects import config_map
-from tests.seeds import for_seeds
+from tests.seeds import for_seeds, usually
 
 CUT = LinkRule(cut=True)
 ELECTION = LeaderElectionConfig(name="acting")
@@ -266,7 +266,7 @@ def disturb(cluster: FakeCluster, witness: Witness, chance: Random) -> None:
 
 
 @pytest.mark.thorough
-@for_seeds(range(20))
+@for_seeds(range(usually(4, nightly=20)))
 def test_never_two_leaders(seed: int) -> None:
     """Clocks that are up to 15 % wrong (a ratio of 1.35 of 1.5 allowed), and everything else.
 

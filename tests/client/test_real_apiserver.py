@@ -22,6 +22,7 @@ from kactors.etcd.errors import Compacted
 from kactors.runtime import current_time, open_nursery, sleep, stream
 from tests.apiserver.cluster import ADMIN, Api, Cluster, config_map, pod, service_account
 from tests.client.replica_sets import ReplicaSets, replica_set
+from tests.seeds import usually
 
 pytestmark = pytest.mark.thorough
 
@@ -98,7 +99,7 @@ def test_events_are_told_and_counted() -> None:
         assert cluster.run(story) == [3]
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", range(usually(2, nightly=6)))
 def test_a_copy_follows_through_crashes_and_compaction(seed: int) -> None:
     """Replicas and members of etcd bounce, etcd compacts; at rest the copy is what etcd holds."""
     chance = stream(seed, "test")

@@ -15,6 +15,7 @@ from kactors.cluster.errors import InvalidTopology
 from kactors.cluster.knobs import COMPONENTS, KNOBS
 from kactors.cluster.plan import Blueprint, RequestLimit
 from kactors.cluster.topology import Topology
+from tests.seeds import usually
 
 
 def built(knobs: dict[str, Any]) -> int:
@@ -37,7 +38,7 @@ def test_storms_turn_knobs_of_every_component_but_endpoints_and_timing() -> None
     assert set(COMPONENTS) - {"endpoints", "timing"} == {name.partition(".")[0] for name in KNOBS}
 
 
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=usually(25, nightly=60), deadline=None)
 @given(st.fixed_dictionaries({}, optional={
     name: st.sampled_from((knob.default, *knob.extremes)) for name, knob in KNOBS.items()
 }))  # fmt: skip

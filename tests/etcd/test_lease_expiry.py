@@ -271,4 +271,4 @@ def test_leases_do_end() -> None:
 @pytest.mark.parametrize("broken", ["drift", "confirmed answers", "checkpoints", "terms"])
 def test_each_rule_is_needed(broken: str) -> None:
     """A driver that does not keep one of them ends some lease early."""
-    assert min(lateness(seed, broken) for seed in range(100)) < 0
+    assert any(lateness(seed, broken) < 0 for seed in range(100))

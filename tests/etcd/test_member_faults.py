@@ -31,7 +31,7 @@ from kactors.storage.disk_faults import DiskLatency, NoLatency, SsdLatency
 from kactors.storage.segment import Record
 from kactors.storage.wal import Wal
 from tests.etcd.cluster import CLIENT, Cluster
-from tests.seeds import for_seeds
+from tests.seeds import for_seeds, usually
 
 SMALL: dict[str, Any] = {
     "snapshot_entries": 50,
@@ -218,7 +218,7 @@ def test_a_failed_sync_stops_the_member(disk_latency: DiskLatency) -> None:
         assert cluster.leader() not in (None, leader)
 
 
-@for_seeds(range(5))
+@for_seeds(range(usually(2, nightly=5)))
 def test_a_crashed_leader_is_followed_within_two_election_timeouts(seed: int) -> None:
     """A timeout is between one and two seconds."""
     with Cluster(seed=seed) as cluster:

@@ -14,7 +14,7 @@ from kactors.etcd.server.store import Store
 from kactors.runtime.random import Random, stream
 from tests.etcd.commands import Drawer, outcome, read
 from tests.etcd.model import ModelStore
-from tests.seeds import for_seeds
+from tests.seeds import for_seeds, usually
 
 ALL = KeyRange.of(b"\0", b"\0")
 
@@ -57,7 +57,7 @@ def check_every_revision(store: Store, model: ModelStore) -> None:
     assert {lease.id for lease in store.lessor} == model.leases
 
 
-@for_seeds(range(150))
+@for_seeds(range(usually(50, nightly=150)))
 def test_the_store_does_what_the_model_does(seed: int) -> None:
     """Puts, deletions, nested transactions, leases, compactions and reads, at random."""
     run(stream(seed, "mvcc"), 40)

@@ -27,7 +27,7 @@ from kactors.etcd.server.store import Command, Store
 from kactors.runtime.random import Random, stream
 from tests.etcd.commands import Drawer
 from tests.etcd.model import ModelStore, in_range
-from tests.seeds import for_seeds
+from tests.seeds import for_seeds, usually
 from tests.work import lines_executed
 
 LIMITS = WatchLimits()
@@ -217,7 +217,7 @@ def record(recorded: Recorded) -> checking.Watch:
     )
 
 
-@for_seeds(range(150))
+@for_seeds(range(usually(40, nightly=150)))
 def test_every_watch_keeps_every_guarantee(seed: int) -> None:
     """Ordered, unique, atomic, reliable, resumable, bookmarkable, right in every detail."""
     storm = Storm(stream(seed, "watchers"))

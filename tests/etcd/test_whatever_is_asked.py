@@ -13,6 +13,7 @@ from kactors.etcd.messages import Alarm, DeleteRange, LeaseGrant, Put, Range, Tx
 from kactors.runtime import Random, move_on_after, stream
 from kactors.wire import registered, tag_of
 from tests.etcd.cluster import CLIENT, Cluster
+from tests.seeds import usually
 
 INTEGERS = (0, 1, 2, 3, 5, 7, 40, -1, -7, 2**31, 2**53, 2**63 - 1, 2**63, 2**64 - 1, -(2**63))
 TEXTS = ("", "m1", "actor://m9/etcd", "actor://", "127.0.0.1:1", "\N{SNOWMAN}", "x" * 3000)
@@ -57,7 +58,7 @@ def questions() -> list[type]:
     ]
 
 
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", range(usually(3, nightly=8)))
 def test_no_request_ends_a_member(seed: int) -> None:
     """Every entry of the log can be read again after a restart, too."""
     kinds = questions()

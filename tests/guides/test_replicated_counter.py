@@ -8,7 +8,7 @@ from click.testing import CliRunner
 from kactors.cli.main import main
 from kactors.cli.subjects import hunt_command
 from tests.guides.programs import load
-from tests.seeds import for_seeds
+from tests.seeds import for_seeds, usually
 
 guide = load("replicated_counter")
 hunt = load("counter_hunt")
@@ -18,7 +18,7 @@ async def _skip(*_: object) -> None:
     """Leave a sync out."""
 
 
-@for_seeds(range(12))
+@for_seeds(range(usually(4, nightly=12)))
 def test_replicas_agree_on_every_acknowledged_increment(seed: int) -> None:
     """After the storm all replicas say the same, and nothing acknowledged is missing."""
     report, _ = guide.simulate(seed, increments=150)
@@ -29,16 +29,16 @@ def test_replicas_agree_on_every_acknowledged_increment(seed: int) -> None:
 
 def test_the_same_seed_gives_the_same_run() -> None:
     """The digest covers every delivery."""
-    assert guide.simulate(5) == guide.simulate(5)
-    assert guide.simulate(5)[1] != guide.simulate(6)[1]
+    first = guide.simulate(5)
+
+    assert guide.simulate(5) == first
+    assert guide.simulate(6)[1] != first[1]
 
 
 def test_the_report_finds_an_increment_that_was_not_durable() -> None:
     """A replica that answers before its disk has the increment loses some in a power failure."""
     with patch.object(guide.Wal, "sync", _skip):
-        found = [guide.simulate(seed, increments=150)[0].problems for seed in range(6)]
-
-    assert any(found)
+        assert any(guide.simulate(seed, increments=150)[0].problems for seed in range(6))
 
 
 @pytest.mark.usefixtures("jobs_here")

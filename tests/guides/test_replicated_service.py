@@ -22,15 +22,16 @@ from kactors.actors import LiveWorld
 from kactors.replication import ReplicaClient
 from kactors.transport import TcpTransport
 from tests.guides.programs import GUIDES
+from tests.seeds import usually
 
 GUIDE = (GUIDES / "replicated_service.md").read_text(encoding="utf-8")
 SERVICE, TEST = re.findall(r"```python\n(.*?)```", GUIDE, re.DOTALL)
 
 
-def run_the_test(folder: Path, service: str, *options: str) -> subprocess.CompletedProcess[str]:
+def run_the_test(folder: Path, service: str, examples: int) -> subprocess.CompletedProcess[str]:
     (folder / "outbox.py").write_text(service)
-    (folder / "test_outbox.py").write_text(TEST)
-    command = [sys.executable, "-m", "pytest", "-q", "--hypothesis-seed=0", *options]
+    (folder / "test_outbox.py").write_text(TEST.replace("examples=25", f"examples={examples}"))
+    command = [sys.executable, "-m", "pytest", "-q", "--hypothesis-seed=0"]
     return subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
 
 
@@ -40,7 +41,7 @@ def test_the_service_has_less_than_a_hundred_lines() -> None:
 
 @pytest.mark.slow
 def test_hypothesis_finds_nothing_under_partitions_and_crashes(tmp_path: Path) -> None:
-    done = run_the_test(tmp_path, SERVICE)
+    done = run_the_test(tmp_path, SERVICE, usually(8, nightly=100))
     assert done.returncode == 0, done.stdout[-3000:]
 
 
@@ -53,7 +54,7 @@ def test_hypothesis_finds_a_snapshot_that_forgets_the_counter(tmp_path: Path) ->
     )
     assert "`_, self.pending = snapshot`" in GUIDE
     forgetful = SERVICE.replace("self.count, self.pending = snapshot", "_, self.pending = snapshot")
-    done = run_the_test(tmp_path, forgetful)
+    done = run_the_test(tmp_path, forgetful, 25)
     assert re.search(r"ReplicasDiffer: .* self.count is 1 on \w, but 0", done.stdout), done.stdout
 
 

@@ -8,12 +8,12 @@ from unittest.mock import patch
 import pytest
 
 from tests.guides.programs import GUIDES, load
-from tests.seeds import for_seeds
+from tests.seeds import for_seeds, usually
 
 guide = load("two_phase_commit")
 
 
-@for_seeds(range(12))
+@for_seeds(range(usually(4, nightly=12)))
 def test_no_money_is_made_or_lost(seed: int) -> None:
     """The banks agree and the sum stays, after any crashes."""
     report, _ = guide.simulate(seed, transfers=40)
@@ -42,9 +42,9 @@ def test_the_audit_finds_a_decision_that_was_not_durable() -> None:
 
 
 def test_other_hash_seeds_give_the_same_digest() -> None:
-    """Three interpreters with different string hashes replay one run bit for bit."""
+    """Interpreters with different string hashes replay one run bit for bit."""
     digests = set()
-    for hash_seed in ("0", "1", "4242"):
+    for hash_seed in usually(("0", "4242"), nightly=("0", "1", "4242")):
         done = subprocess.run(
             [sys.executable, str(GUIDES / "two_phase_commit.py"), "--seed", "3"],
             env={**os.environ, "PYTHONHASHSEED": hash_seed},

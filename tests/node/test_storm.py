@@ -7,7 +7,7 @@ from kactors.api.errors import ServiceUnavailable
 from kactors.api.objects import Object
 from kactors.runtime.random import stream
 from tests.node.cluster import NodeCluster
-from tests.seeds import for_seeds
+from tests.seeds import for_seeds, usually
 
 QUICK = {"pull-seconds": "uniform(0.1,2)", "stop-seconds": "uniform(0.1,3)"}
 BEHAVIOURS: list[tuple[dict[str, str], str]] = [
@@ -65,7 +65,7 @@ def check_history(cluster: NodeCluster) -> None:
                 assert new["restartCount"] >= old["restartCount"], name
 
 
-@for_seeds(range(12))
+@for_seeds(range(usually(4, nightly=12)))
 def test_a_storm_passes(seed: int) -> None:
     """Deleted pods go, jobs end, the others run; nothing of the rest is left on the node."""
     with NodeCluster(seed=seed) as cluster:

@@ -3,8 +3,11 @@
 import os
 import subprocess
 import sys
+from functools import cache
 
 import pytest
+
+from tests.seeds import usually
 
 pytestmark = pytest.mark.thorough
 
@@ -28,6 +31,7 @@ print(digest.hexdigest())
 """
 
 
+@cache
 def digest(seed: int, hash_seed: str) -> str:
     """Return a digest over all effects of a run in an interpreter of its own."""
     done = subprocess.run(
@@ -40,13 +44,13 @@ def digest(seed: int, hash_seed: str) -> str:
     return done.stdout
 
 
-@pytest.mark.slow
 def test_hash_randomisation_does_not_leak() -> None:
     """Interpreters that order sets differently place the same pods on the same nodes."""
-    assert len({digest(1, hash_seed) for hash_seed in ("0", "1", "4242")}) == 1
+    hash_seeds = usually(("0", "4242"), nightly=("0", "1", "4242"))
+
+    assert len({digest(1, hash_seed) for hash_seed in hash_seeds}) == 1
 
 
-@pytest.mark.slow
 def test_another_seed_is_another_run() -> None:
     """The digest is one of what happens."""
     assert digest(1, "0") != digest(2, "0")

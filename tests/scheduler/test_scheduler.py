@@ -26,6 +26,7 @@ from kactors.scheduler.scheduler import (
 from tests.apiserver.cluster import AUTHORITY, Api, Cluster, service_account
 from tests.apiserver.policy.rules import cluster_role_binding, user_subject
 from tests.scheduler import making
+from tests.seeds import usually
 
 
 def with_schedulers(
@@ -266,7 +267,7 @@ def test_a_scheduler_that_was_stopped_does_not_lead() -> None:
         cluster.run(story)
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", range(usually(1, nightly=4)))
 def test_everything_fails_once(seed: int) -> None:
     """While replicas of everything crash, every pod is bound in the end, and no node too full."""
 

@@ -13,10 +13,11 @@ from kactors.api.rest import before_create, before_update, fill_namespace, fill_
 from kactors.api.schema import conform
 from kactors.runtime.random import stream
 from tests.api.kinds.drawn import drawn
-from tests.seeds import for_seeds
+from tests.seeds import for_seeds, usually
 
 pytestmark = pytest.mark.thorough
 
+SEEDS = range(usually(15, nightly=200))
 EVERY = pytest.mark.parametrize("resource", tuple(REGISTRY), ids=lambda resource: resource.plural)
 
 
@@ -33,7 +34,7 @@ def _prepared(resource: Resource, sent: Object) -> Object:
 
 
 @EVERY
-@for_seeds(range(50))
+@for_seeds(SEEDS)
 def test_anything_is_accepted_or_refused(resource: Resource, seed: int) -> None:
     """Creation ends well or in an error with causes; what is accepted keeps its form."""
     random = stream(seed, resource.plural)
@@ -53,7 +54,7 @@ def _causes(resource: Resource, obj: Object) -> tuple[Cause, ...]:
 
 
 @EVERY
-@for_seeds(range(50))
+@for_seeds(SEEDS)
 def test_any_change_is_accepted_or_refused(resource: Resource, seed: int) -> None:
     """So are updates, of the object and of its status; the old object is left alone."""
     random = stream(seed, resource.plural)
@@ -67,7 +68,7 @@ def test_any_change_is_accepted_or_refused(resource: Resource, seed: int) -> Non
 
 
 @EVERY
-@for_seeds(range(50))
+@for_seeds(SEEDS)
 def test_form_and_defaults_are_final(resource: Resource, seed: int) -> None:
     """A normalised object keeps its form, and defaults stay as they are."""
     random = stream(seed, resource.plural)
@@ -80,7 +81,7 @@ def test_form_and_defaults_are_final(resource: Resource, seed: int) -> None:
 
 
 @EVERY
-@for_seeds(range(50))
+@for_seeds(SEEDS)
 def test_patches_lead_from_any_object_to_any(resource: Resource, seed: int) -> None:
     """The strategic merge patch made of two objects makes the second of the first."""
     random = stream(seed, resource.plural)

@@ -28,6 +28,7 @@ from kactors.scheduler.framework.plugin import (
     Wait,
 )
 from tests.bench.traces.helpers import GIB, NODE, facts, read, replayed, written
+from tests.seeds import usually
 
 NODES = [
     make_node(f"n{number}", (("cpu", 8000), ("memory", 64 * GIB), ("nvidia.com/gpu", 4)))
@@ -216,7 +217,7 @@ def decisions(trace, *, backlog):
 @pytest.mark.parametrize(
     "more", ["", "priority=choice(0,5)", "gang=choice(1,3),priority=choice(0,5)"]
 )
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", range(usually(1, nightly=3)))
 def test_the_backlog_saves_attempts_and_changes_no_result(more, seed):
     settings = f"rate=1/m,duration=exponential(30m),cpu=choice(1,3),gpu=choice(0,1,4),{more}"
     trace = generate(settings, 60, initial_nodes(NODES[:1]), seed)

@@ -10,6 +10,7 @@ from kactors.runtime.random import stream as chance_of
 from kactors.transport.streams import StreamError, connect
 from tests.etcd.grpc.hostile import connections
 from tests.etcd.grpc.store import Store
+from tests.seeds import usually
 
 
 async def send(data: bytes) -> None:
@@ -26,7 +27,7 @@ async def send(data: bytes) -> None:
         await wire.aclose()
 
 
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("seed", range(usually(1, nightly=2)))
 def test_hostile_clients_end_neither_front_nor_member_nor_others(seed: int) -> None:
     """An honest client's connection and watch go on through all of it."""
 

@@ -9,6 +9,7 @@ from kactors.etcd.grpc.watch_hub import WatchHub
 from kactors.runtime import move_on_after, open_nursery, sleep
 from kactors.runtime.random import Random, stream
 from tests.etcd.grpc.store import Store
+from tests.seeds import usually
 
 RequestOp, PutRequest = MESSAGES["RequestOp"], MESSAGES["PutRequest"]
 
@@ -77,7 +78,7 @@ async def write(client: GrpcEtcdClient, rng: Random, steps: int) -> list[Seen]:
     return log
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", range(usually(2, nightly=6)))
 def test_every_watch_gets_its_events_once_and_in_order(seed: int) -> None:
     """Whether it begins in the past, at once or later, and however slowly its client reads."""
     rng = stream(seed, "watches")

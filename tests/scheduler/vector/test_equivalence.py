@@ -13,11 +13,11 @@ from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.vector.signature import Signature
 from tests.scheduler import making
 from tests.scheduler.vector.twins import ALL_STEPS, STEPS, Twins
-from tests.seeds import for_seeds
+from tests.seeds import for_seeds, usually
 
 
 @pytest.mark.thorough
-@for_seeds(range(12))
+@for_seeds(range(usually(6, nightly=12)))
 def test_storms(seed: int) -> None:
     """Hundreds of pods of all shapes go to the same nodes, while nodes and pods come and go."""
     twins = Twins(seed, nodes=10 + 3 * seed, ties=seed % 3 > 0)
@@ -280,7 +280,7 @@ def test_a_scan_that_stops_early() -> None:
 
 
 @pytest.mark.thorough
-@for_seeds(range(10))
+@for_seeds(range(usually(4, nightly=10)))
 def test_storms_with_volumes_and_devices(seed: int) -> None:
     """Claims, volumes, limits and devices mean the same to both forms, as they come and go."""
     twins = Twins(seed, nodes=6 + seed, storage=True)
@@ -291,7 +291,7 @@ def test_storms_with_volumes_and_devices(seed: int) -> None:
     assert twins.placed
 
 
-@settings(max_examples=40)
+@settings(max_examples=usually(20, nightly=40))
 @given(
     seed=st.integers(0, 2**32),
     nodes=st.integers(0, 12),

@@ -9,13 +9,14 @@ import os
 import pytest
 
 from tests.scheduler.vector.twins import ALL_STEPS, Twins
+from tests.seeds import usually
 
-DECISIONS = 4_000
-PARTS = int(os.environ.get("KACTORS_DECISIONS", "4000")) // DECISIONS
+DECISIONS = 1_000
+PARTS = int(os.environ.get("KACTORS_DECISIONS", usually("1000", nightly="20000"))) // DECISIONS
 STEPS = 150
 
 
-@pytest.mark.slow
+@pytest.mark.thorough
 @pytest.mark.parametrize("part", range(PARTS))
 def test_all_forms_agree(part: int) -> None:
     """Nodes, pods, volumes and devices come, change and go between the decisions."""

@@ -18,6 +18,7 @@ from kactors.testing.actors import (
     simulation_settings,
 )
 from tests.actors.cast import Answer, Ask, ask, later, serve, small_world
+from tests.seeds import usually
 
 # The hosts of these tests are mostly idle.
 pytestmark = pytest.mark.filterwarnings("ignore::kactors.faults.UntestedWarning")
@@ -61,7 +62,7 @@ def test_a_plan_shrinks_to_the_one_fault_that_loses_a_memory() -> None:
     assert round(fault.start.seconds + fault.end.seconds, 3) == 4.1
 
 
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("seed", range(usually(1, nightly=2)))
 def test_a_plan_shrinks_to_the_two_faults_that_are_needed(seed: int) -> None:
     def has_both(plan: FaultPlan) -> bool:
         bounced = any(isinstance(fault, Bounce) for fault in plan)
@@ -95,7 +96,7 @@ def test_impossible_arguments_are_refused(hosts: Any, options: Any, remedy: str)
         fault_plans(hosts, **options)
 
 
-@pytest.mark.parametrize("number", range(3))
+@pytest.mark.parametrize("number", range(usually(1, nightly=3)))
 def test_few_of_the_first_plans_are_empty(number: int) -> None:
     sizes = []
 
@@ -112,7 +113,13 @@ def test_few_of_the_first_plans_are_empty(number: int) -> None:
 
 def test_a_failure_that_needs_no_fault_shrinks_to_the_least_number() -> None:
     assert smallest(lambda _: True, 0) == FaultPlan()
-    assert len(find(fault_plans(HOSTS, min_faults=9), lambda _: True)) == 9
+    assert len(find(fault_plans(HOSTS, min_faults=2), lambda _: True)) == 2
+
+
+@given(fault_plans(HOSTS, min_faults=9))
+@settings(max_examples=5)
+def test_a_least_number_above_the_usual_largest_one_is_kept(plan: FaultPlan) -> None:
+    assert len(plan) == 9
 
 
 def test_the_settings_for_simulations_leave_out_what_is_slow_and_take_changes() -> None:

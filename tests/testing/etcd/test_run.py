@@ -24,6 +24,7 @@ from kactors.testing.etcd import (
 )
 from kactors.testing.mutants import Edit, edited
 from kactors.testing.mutants.corpus import load_corpus
+from tests.seeds import usually
 
 #: The module, whose name the package gives to its function.
 MODULE = sys.modules["kactors.testing.etcd.run"]
@@ -79,17 +80,18 @@ def test_a_run_repeats_in_another_process(busy: EtcdOutcome) -> None:
     assert done.stdout.strip() == busy.digest
 
 
-@pytest.mark.slow
 def test_seeded_storms() -> None:
     """A hunt on the real code finds nothing, and sums up what it did."""
-    result = hunt(7, range(30))
+    storms = usually(20, nightly=100)
+
+    result = hunt(7, range(storms))
 
     assert result.found is None, result.found
-    assert result.schedules == 30
-    assert result.virtual_s > 250
-    assert result.answered > 500
-    assert result.responses > 150
-    assert result.leases > 30
+    assert result.schedules == storms
+    assert result.virtual_s > 8 * storms
+    assert result.answered > 17 * storms
+    assert result.responses > 5 * storms
+    assert result.leases > storms
     assert sum(count.felt > 0 for count in result.counts.values()) > 15
 
 

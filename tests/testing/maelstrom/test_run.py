@@ -163,18 +163,19 @@ def test_a_message_that_is_sent_once_is_lost_in_a_partition(tmp_path: Path) -> N
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("name", "nemesis", "problem"),
+    ("name", "nemesis", "first", "problem"),
     [
-        ("counter", "packet", "after the recovery, instead of"),
-        ("ids", "clock", "both got the id"),
-        ("store", "partition", "not linearizable"),
-        ("logs", "partition", "inconsistent offsets"),
+        ("counter", "packet", 0, "after the recovery, instead of"),
+        ("ids", "clock", 9, "both got the id"),
+        ("store", "partition", 0, "not linearizable"),
+        ("logs", "partition", 1, "inconsistent offsets"),
     ],
 )
 def test_the_bugs_of_the_examples_are_found(
-    tmp_path: Path, name: str, nemesis: str, problem: str
+    tmp_path: Path, name: str, nemesis: str, first: int, problem: str
 ) -> None:
-    for seed in range(20):
+    """The seeds before the ``first`` do not show it."""
+    for seed in range(first, 20):
         changes = {"nemesis": (nemesis,), "nemesis_interval": 3.0, "time_limit": 15.0}
         changes["latency_ms"] = 20.0
         outcome = run_test(settings(tmp_path / str(seed), name, seed=seed, **changes))

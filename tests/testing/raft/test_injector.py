@@ -46,16 +46,16 @@ def test_every_kind_is_felt_and_survived(kind: Kind) -> None:
     assert count.felt >= 1
 
 
-@pytest.mark.parametrize("target", list(Target), ids=lambda target: target.name.lower())
-def test_every_target_finds_somebody(target: Target) -> None:
+def test_every_target_finds_somebody() -> None:
     world = world_of()
     injector = Injector(world)
 
-    victim = injector.victim(Fault(Kind.REBOOT, target, pick=3))
+    for target in Target:
+        victim = injector.victim(Fault(Kind.REBOOT, target, pick=3))
 
-    assert victim is not None
-    leader = world.leader()
-    assert (victim is leader) == (target is Target.LEADER) or target is Target.ANY
+        assert victim is not None, target
+        leader = world.leader()
+        assert (victim is leader) == (target is Target.LEADER) or target is Target.ANY, target
 
 
 def test_nobody_is_meant_when_nobody_runs() -> None:

@@ -12,11 +12,12 @@ from kactors.testing.raft import OURS, Implementation, PropertyBroken, Schedule,
 from kactors.testing.raft.stateful import RaftMachine
 from kactors.testing.raft.strategies import PROFILES, raft_schedules
 from tests.guides.programs import load
+from tests.seeds import usually
 
 FOREIGN: Implementation = load("minimal_raft").MinimalRaft()
 
 
-@PROFILES["quick"]
+@settings(PROFILES["quick"], max_examples=usually(20, nightly=200))
 @given(raft_schedules())
 def test_any_storm(schedule: Schedule) -> None:
     """The narrow search: what it finds, it shows at its smallest."""
@@ -32,13 +33,15 @@ def test_step_by_step() -> None:
 
 
 def test_seeded_storms() -> None:
-    """The broad search: forty storms, nothing shrunk."""
-    result = hunt(2026, range(40))
+    """The broad search: many storms, nothing shrunk."""
+    storms = usually(15, nightly=200)
+
+    result = hunt(2026, range(storms))
 
     assert result.found is None, result.found
-    assert result.schedules == 40
-    assert result.acknowledged > 400
-    assert result.served > 200
+    assert result.schedules == storms
+    assert result.acknowledged > 10 * storms
+    assert result.served > 5 * storms
 
 
 def test_a_foreign_raft_survives() -> None:

@@ -9,6 +9,7 @@ import pytest
 
 from kactors.checking import Verdict, check
 from kactors.testing.raft import Calm, Fault, Kind, Knobs, Schedule, Target, nth_schedule, run
+from tests.seeds import usually
 
 CHAOS = Schedule(
     Knobs(members=5, latency_ms=20, sync_ms=5, loss=10),
@@ -45,7 +46,7 @@ def test_another_seed_is_another_run() -> None:
     assert run(CHAOS).digest != run(attrs.evolve(CHAOS, seed=8)).digest
 
 
-@pytest.mark.parametrize("hash_seed", ["0", "4242"])
+@pytest.mark.parametrize("hash_seed", usually(["4242"], nightly=["0", "4242"]))
 def test_hash_randomisation_does_not_leak(hash_seed: str) -> None:
     """Another interpreter with other string hashes makes the same run."""
     done = subprocess.run(
@@ -79,7 +80,7 @@ def test_every_kind_of_calm_is_reached(calm: Calm) -> None:
 
 def test_histories_are_linearizable() -> None:
     """The clients' history has an order that explains it; commands are not repeated here."""
-    for number in range(12):
+    for number in range(usually(4, nightly=40)):
         schedule = nth_schedule(11, number)
         knobs = attrs.evolve(schedule.knobs, forward=False)
         outcome = run(attrs.evolve(schedule, knobs=knobs), with_history=True)

@@ -54,14 +54,15 @@ def bounces_several(plan):
 
 
 @pytest.mark.parametrize(
-    ("mistake", "is_promising"), [("local-reads", stops_the_leader), ("no-sync", bounces_several)]
+    ("mistake", "first", "is_promising"),
+    [("local-reads", 1, stops_the_leader), ("no-sync", 0, bounces_several)],
 )
 def test_a_mistake_is_found_in_twenty_schedules_which_the_correct_store_survives(
-    mistake, is_promising
+    mistake, first, is_promising
 ):
-    """Only to save time, schedules without the fault that finds the mistake are left out."""
+    """To save time, schedules before the ``first``, or without the needed fault, are left out."""
     wrong = subject(mistake)
-    schedules = (wrong.draw(SEED, number) for number in range(20))
+    schedules = (wrong.draw(SEED, number) for number in range(first, 20))
     outcomes = (wrong.run(schedule) for schedule in schedules if is_promising(schedule.plan))
 
     failure = next(outcome for outcome in outcomes if outcome.violation)

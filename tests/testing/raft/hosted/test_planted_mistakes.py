@@ -7,6 +7,7 @@ import sys
 import pytest
 
 from kactors.testing.raft import Fault, Kind, Knobs, Schedule, Scope, explain, hunt, run, shrink
+from tests.seeds import usually
 from tests.testing.raft.hosted.variants import MEASURED, MISTAKES, load_variant, write_variant
 
 pytestmark = [
@@ -52,11 +53,13 @@ def test_a_rename_without_a_sync_of_the_folder_loses_committed_entries(tmp_path,
 def test_the_raft_without_a_mistake_passes_and_answers(tmp_path, monkeypatch):
     raft = load_variant(tmp_path, monkeypatch)
 
-    result = hunt(0, range(6), raft, THREE)
+    storms = usually(3, nightly=20)
+
+    result = hunt(0, range(storms), raft, THREE)
 
     assert result.found is None
-    assert result.acknowledged > 20
-    assert result.served > 10
+    assert result.acknowledged > 4 * storms
+    assert result.served > 2 * storms
     assert raft.limits == []
 
 
