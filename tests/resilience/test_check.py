@@ -9,6 +9,7 @@ from kactors.api.dumps.dump import Dump
 from kactors.api.objects import deep_copy
 from kactors.resilience import wording
 from kactors.resilience.check import Check
+from kactors.resilience.impact import Impact, Second
 from kactors.resilience.limits import Baseline
 from kactors.resilience.patches import patch_of
 from kactors.resilience.problems import Remedy
@@ -31,6 +32,13 @@ def single():
 @pytest.fixture(scope="module")
 def drained():
     return check(SINGLE)
+
+
+@pytest.mark.parametrize(("unending", "share"), [(False, 0.5), (True, 1)])
+def test_only_an_outage_that_ends_leaves_a_quiet_rest_of_its_minute(unending, share):
+    seconds = (Second(1, False, calls=10),) * 5 + (Second(0, True, calls=10, lost=10),) * 30
+
+    assert Impact(event="drain", seconds=seconds, unending=unending).lost_share() == share
 
 
 def test_a_single_pod_is_away_for_its_start_in_a_drain_and_six_minutes_after_a_loss(single):
