@@ -162,7 +162,7 @@ def _help_of(reference: str) -> click.Command:
 @click.command(cls=LazyGroup, options_metavar="[--version] [--help]")
 @click.version_option(__version__, prog_name="kactors")
 def main() -> None:
-    """Deterministic simulation testing for Kubernetes."""
+    """Deterministic simulation testing for Kubernetes, and for actors in Python."""
 
 
 if __name__ == "__main__":
