@@ -34,7 +34,7 @@ def cluster() -> Iterator[SimulatedCluster]:
         yield made
 
 
-@pytest.fixture
+@pytest.fixture(scope="module")
 def small() -> Iterator[SimulatedCluster]:
     """Give one master and two instances, on which four pods run."""
     with in_the_cloud(1, 2, 4) as made:
@@ -68,6 +68,7 @@ def test_a_vanished_instance_is_forgotten_and_its_pods_run_elsewhere(
     assert not [pair for pair in cluster.world.given_up if pair[0] != "n1"]
 
 
+@pytest.mark.own_copy
 def test_an_instance_that_is_off_keeps_its_node(small: SimulatedCluster) -> None:
     """It is marked, so that no pods go there, and is a node like others when it is on again."""
     small.stop_instance("n1")
@@ -85,6 +86,7 @@ def taints(cluster: SimulatedCluster, name: str) -> set[str]:
     return {taint["key"].rpartition("/")[2] for taint in field(node, "spec", "taints", default=())}
 
 
+@pytest.mark.own_copy
 def test_a_load_balancer_lets_in_who_is_outside(small: SimulatedCluster) -> None:
     """Calls to its address are served by the Service's pods; it goes when the Service goes."""
     ports = [{"port": 80, "targetPort": 8080, "nodePort": 30080}]
@@ -136,6 +138,7 @@ def ingress(cluster: SimulatedCluster) -> str:
     return ingresses[0]["ip"] if ingresses else ""
 
 
+@pytest.mark.own_copy
 def test_another_instance_joins(small: SimulatedCluster) -> None:
     """A node that is launched later is initialised, gets a range and a route, and becomes ready."""
     name = small.add_node()

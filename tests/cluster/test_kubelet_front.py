@@ -14,6 +14,8 @@ from kactors.transport.http.client import HttpClient
 from kactors.transport.http.messages import MalformedMessage
 from kactors.transport.streams import StreamError, network_of
 
+pytestmark = pytest.mark.own_copy
+
 RBAC = "rbac.authorization.k8s.io"
 PAGES = {
     "/metrics": "kubelet_running_pods",
@@ -34,7 +36,7 @@ def grant(name, resource):
     )
 
 
-@pytest.fixture
+@pytest.fixture(scope="module")
 def cluster():
     with SimulatedCluster(Topology.of(1, 1), seed=1) as cluster:
         serve_http(cluster.world, cluster.blueprint)

@@ -20,6 +20,8 @@ from kactors.scenario import deployment
 from kactors.transport.http.client import client_context
 from kactors.transport.streams import StreamError, TlsHandshakeFailed, network_of
 
+pytestmark = pytest.mark.own_copy
+
 ZONE = "topology.kubernetes.io/zone"
 TWO_ZONES = {"key": ZONE, "values": ["b", "x"]}
 NOT_ZONAL = {"behaviour.kactors.dev/zonal": "false"}
@@ -30,7 +32,7 @@ CONFIG_MAP = {
 }
 
 
-@pytest.fixture
+@pytest.fixture(scope="module")
 def cluster():
     with SimulatedCluster(Topology.of(masters=1, nodes=3, dns_replicas=0), seed=1) as cluster:
         cluster.wait_until_ready()

@@ -10,8 +10,10 @@ from kactors.cluster.topology import Topology
 from kactors.faults import At, DeletePods, FaultPlan, For, KillContainers, KillProcess, OutOfMemory
 from kactors.scenario.workload import deployment
 
+pytestmark = pytest.mark.own_copy
 
-@pytest.fixture
+
+@pytest.fixture(scope="module")
 def cluster() -> Iterator[SimulatedCluster]:
     """Yield a cluster with two pods of one Deployment."""
     with SimulatedCluster(Topology.of(1, 1, dns_replicas=0), seed=1) as cluster:

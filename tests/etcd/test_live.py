@@ -34,11 +34,13 @@ class Load:
     """Puts and reads of many clients, recorded.
 
     Attributes:
+        prefix: of the keys.
         history: of everybody.
         done: puts that were tried.
         under_way: set when a third of them were.
     """
 
+    prefix: bytes
     history: History = attrs.field(factory=History)
     done: int = 0
     under_way: trio.Event = attrs.field(factory=trio.Event)
@@ -55,7 +57,7 @@ class Load:
             step = self.done = self.done + 1
             if step == PUTS // 3:
                 self.under_way.set()
-            key = b"key-%d" % (step % 100)
+            key = b"%s-%d" % (self.prefix, step % 100)
             with suppress(EtcdError, OutcomeUnknown, ClusterUnavailable):
                 await self._recorded(client, name, key, step)
 
@@ -66,12 +68,11 @@ class Load:
             await recorded.get(key)
 
 
-def shake(trouble: Trouble, *options: str) -> tuple[Load, str]:
-    """Run a load while there is trouble; then check everything. Return the load and m1's log."""
-    load = Load()
-    with Processes(options=options) as processes:
+def shake(*troubles: Trouble) -> str:
+    """Run a load during each trouble in turn, and check it. Return m1's log."""
+    with Processes() as processes:
 
-        async def play() -> None:
+        async def play(trouble: Trouble, load: Load) -> None:
             async with processes.client() as client:
                 await processes.until_all_serve(client)
                 leader = await processes.leader(client)
@@ -82,12 +83,14 @@ def shake(trouble: Trouble, *options: str) -> tuple[Load, str]:
                 await processes.leader(client)
                 await look(client, load)
 
-        trio.run(play)
-        verdict = check(load.history.operations)
-        assert verdict.verdict is Verdict.LINEARIZABLE, verdict.failure
-        acknowledged = [op for op in load.history.operations if op.return_ns and not op.error]
-        assert len(acknowledged) > PUTS // 2
-        return load, processes.log("m1")
+        for trouble in troubles:
+            load = Load(trouble.__name__.encode())
+            trio.run(play, trouble, load)
+            verdict = check(load.history.operations)
+            assert verdict.verdict is Verdict.LINEARIZABLE, (trouble.__name__, verdict.failure)
+            acknowledged = [op for op in load.history.operations if op.return_ns and not op.error]
+            assert len(acknowledged) > PUTS // 2, trouble.__name__
+        return processes.log("m1")
 
 
 async def look(client: EtcdClient, load: Load) -> None:
@@ -99,17 +102,45 @@ async def look(client: EtcdClient, load: Load) -> None:
         await reader.get(key)
 
 
-def test_kill_of_the_leader() -> None:
+async def kill(processes: Processes, client: EtcdClient, leader: str) -> None:
     """``kill -9`` of the leader loses nothing, and another member leads."""
+    processes.signal(leader, signal.SIGKILL)
+    others = [name for name in processes.names if name != leader]
+    await processes.leader(client, among=others)
+    processes.wait(leader)
+    processes.start(leader)
 
-    async def kill(processes: Processes, client: EtcdClient, leader: str) -> None:
-        processes.signal(leader, signal.SIGKILL)
-        others = [name for name in processes.names if name != leader]
-        await processes.leader(client, among=others)
-        processes.wait(leader)
-        processes.start(leader)
 
-    shake(kill)
+async def stop(processes: Processes, client: EtcdClient, leader: str) -> None:
+    """A leader that stands still for a while is replaced, and does no harm when it goes on."""
+    processes.signal(leader, signal.SIGSTOP)
+    others = [name for name in processes.names if name != leader]
+    await processes.leader(client, among=others)
+    await trio.sleep(0.5)
+    processes.signal(leader, signal.SIGCONT)
+
+
+async def replace(processes: Processes, client: EtcdClient, leader: str) -> None:
+    """Killed, wiped, removed, added, promoted: the member is as good as before."""
+    wiped = next(name for name in processes.names if name != leader)
+    processes.signal(wiped, signal.SIGKILL)
+    processes.wait(wiped)
+    shutil.rmtree(processes.directory / wiped)
+    member = next(m for m in await client.members() if m.name == wiped)
+    await client.member_remove(member.id)
+    added = await client.member_add(f"tcp://{wiped}@{processes.endpoints[wiped]}")
+    processes.start(wiped, existing=True)
+    with trio.fail_after(120):
+        while True:
+            try:
+                await client.member_promote(added.member.id)
+                break
+            except (LearnerNotReady, ClusterUnavailable):
+                await trio.sleep(0.1)
+
+
+def test_nothing_is_lost_when_a_leader_is_killed_or_stopped_or_a_member_is_wiped() -> None:
+    shake(kill, stop, replace)
 
 
 def test_a_put_under_way_to_a_killed_member_ends_at_once() -> None:
@@ -135,19 +166,6 @@ def test_a_put_under_way_to_a_killed_member_ends_at_once() -> None:
         trio.run(play)
 
 
-def test_stop_of_the_leader() -> None:
-    """A leader that stands still for a while is replaced, and does no harm when it goes on."""
-
-    async def stop(processes: Processes, client: EtcdClient, leader: str) -> None:
-        processes.signal(leader, signal.SIGSTOP)
-        others = [name for name in processes.names if name != leader]
-        await processes.leader(client, among=others)
-        await trio.sleep(0.5)
-        processes.signal(leader, signal.SIGCONT)
-
-    shake(stop)
-
-
 def test_a_disk_that_is_full_stops_its_member_only() -> None:
     """A member whose log cannot grow ends and says why; the others go on."""
 
@@ -157,32 +175,8 @@ def test_a_disk_that_is_full_stops_its_member_only() -> None:
             while "has failed" not in processes.log("m1"):
                 await trio.sleep(0.05)
 
-    _, log = shake(fill_disk)
+    log = shake(fill_disk)
     assert "the log in 'wal' has failed" in log
-
-
-@pytest.mark.slow
-def test_a_wiped_member_is_added_again() -> None:
-    """Killed, wiped, removed, added, promoted: the member is as good as before."""
-
-    async def replace(processes: Processes, client: EtcdClient, leader: str) -> None:
-        wiped = next(name for name in processes.names if name != leader)
-        processes.signal(wiped, signal.SIGKILL)
-        processes.wait(wiped)
-        shutil.rmtree(processes.directory / wiped)
-        member = next(m for m in await client.members() if m.name == wiped)
-        await client.member_remove(member.id)
-        added = await client.member_add(f"tcp://{wiped}@{processes.endpoints[wiped]}")
-        processes.start(wiped, existing=True)
-        with trio.fail_after(120):
-            while True:
-                try:
-                    await client.member_promote(added.member.id)
-                    break
-                except (LearnerNotReady, ClusterUnavailable):
-                    await trio.sleep(0.1)
-
-    shake(replace)
 
 
 def test_the_quota_is_kept_live() -> None:
