@@ -18,7 +18,7 @@ from kactors.checking import Put, Verdict, check
 from kactors.etcd.client import EtcdClient
 from kactors.etcd.client.recording import History
 from kactors.etcd.client_errors import ClusterUnavailable, OutcomeUnknown
-from kactors.etcd.errors import EtcdError, LearnerNotReady, NoSpace
+from kactors.etcd.errors import EtcdError, LearnerNotReady, NoSpace, NotEnoughStarted
 from tests.etcd.processes import Processes
 
 pytestmark = [pytest.mark.live, pytest.mark.slow]
@@ -127,7 +127,13 @@ async def replace(processes: Processes, client: EtcdClient, leader: str) -> None
     processes.wait(wiped)
     shutil.rmtree(processes.directory / wiped)
     member = next(m for m in await client.members() if m.name == wiped)
-    await client.member_remove(member.id)
+    with trio.fail_after(120):
+        while True:
+            try:
+                await client.member_remove(member.id)
+                break
+            except NotEnoughStarted:  # the leader has not heard from the third member lately
+                await trio.sleep(0.1)
     added = await client.member_add(f"tcp://{wiped}@{processes.endpoints[wiped]}")
     processes.start(wiped, existing=True)
     with trio.fail_after(120):
