@@ -245,3 +245,11 @@ def test_the_own_cpu_time_of_a_scheduler_is_without_its_start_and_the_simulation
 
     assert theirs["scheduler_cpu_seconds"] == 0.5
     assert theirs["cpu_seconds"] > 0
+
+
+def test_a_scheduler_without_a_process_is_said_not_to_be_measured(monkeypatch):
+    monkeypatch.setattr("kactors.bench.traces.external_replay._traced_processes", set)
+
+    _, (theirs,) = replay("arrival,cpu\n0,1\n", "--nodes=1", f"--scheduler={POLLING}")
+
+    assert "its own CPU time and memory are not measured" in "".join(theirs["notes"])

@@ -50,6 +50,10 @@ _START_SECONDS: Final = 120.0
 #: Clocks count nanoseconds in 64 bits, and so end in the year 2262.
 _YEARS_MAX: Final = 200
 _CLOCK_MAX_NS: Final = _YEARS_MAX * 365 * 86_400 * SECOND
+_NOT_MEASURED: Final = (
+    "its own CPU time and memory are not measured, because it has no process: a Python program "
+    "runs inside of the simulation; --meter live measures it"
+)
 
 
 @attrs.frozen
@@ -126,6 +130,8 @@ class ExternalReplay:
                 if self._player is not None:
                     used = process_usage.user_seconds(traced) - self._start_up_seconds
                     self.meter.scheduler_cpu_seconds = max(used, 0.0)  # it may have exited
+                    if not traced:
+                        self.meter.notes.append(_NOT_MEASURED)
                     self._finish(self._player)
             self.meter.notes += world.simulation.limits_met
 
