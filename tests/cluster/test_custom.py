@@ -18,6 +18,7 @@ from kactors.cluster import (
     SimulatedCluster,
     Topology,
 )
+from kactors.exports import exported_names
 from kactors.faults import At, Bounce, For
 from kactors.faults.errors import UnknownHostError
 from kactors.scenario import deployment
@@ -194,7 +195,7 @@ def test_what_is_added_prints_as_it_is_written() -> None:
 
 def test_the_package_offers_what_users_need_and_loads_it_only_then() -> None:
     """Every name that it lists is there."""
-    for name in kactors.cluster.__all__:
+    for name in exported_names("kactors.cluster"):
         assert hasattr(kactors.cluster, name)
         assert name in dir(kactors.cluster)
     program = "import sys, kactors.cluster; print('numpy' in sys.modules, len(sys.modules) < 300)"

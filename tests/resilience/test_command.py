@@ -38,7 +38,8 @@ def test_the_example_of_the_guide_has_its_findings_in_every_format():
     files = "--json r.json --junit r.xml --markdown r.md --report r.html --write-events events.yaml"
     result = kactors(f"run web.yaml {files}")
     assert result.exit_code == 1
-    headings = re.findall(r"^\d\. .*", GUIDE, re.MULTILINE)
+    shown = "".join(re.findall(r"```console\n(.*?)```", GUIDE, re.DOTALL))
+    headings = re.findall(r"^\d\. .*", shown, re.MULTILINE)
     assert headings == re.findall(r"^\d\. .*", result.stdout, re.MULTILINE)
     findings = json.loads(Path("r.json").read_text())["findings"]
     assert [(f["cause"], f["verified"]) for f in findings] == [

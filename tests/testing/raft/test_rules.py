@@ -68,7 +68,7 @@ MISTAKES = {
         "False and raft.leader not in",
     ),
     Rule.STEPS_DOWN: ("replication", "tick", "check_quorum.check_quorum(raft)", "pass"),
-    Rule.SENDS: ("progress", "Inflights.free_to", "<= index", "< index"),
+    Rule.SENDS: ("progress", "Inflights.free_to", "> index", ">= index"),
     Rule.APPLIES: (
         "log",
         "RaftLog.take_committed",
