@@ -43,7 +43,7 @@ class Binder:
         """Bind a pod, together with others that are bound at the same moment.
 
         Raises:
-            ApiError, Unavailable, OutcomeUnknown: as for a request of its own.
+            ApiError, Unavailable, WriteOutcomeUnknown: as for a request of its own.
         """
         namespace = namespace_of(binding)
         gathered = self._gathering.get(namespace)

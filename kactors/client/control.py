@@ -271,7 +271,7 @@ class PodControl:
 
         Raises:
             ApiError: the request was refused.
-            OutcomeUnknown: the pod may exist, or may still be created.
+            WriteOutcomeUnknown: the pod may exist, or may still be created.
             Unavailable: the pod was not created.
         """
         pod = pod_from_template(template, owner, prefix)

@@ -66,10 +66,10 @@ class ResourceClient:
     """One resource; made by `kactors.client.rest.Client.resource`.
 
     Every method raises an `ApiError` if an apiserver refuses the request, and `Unavailable` if it
-    was certainly not executed. Writes raise `OutcomeUnknown` if that is unknown. ``namespace`` is
-    empty for all namespaces and for cluster-scoped resources. The ``revision`` of a read is
-    ``None`` for the most recent state, or the least revision of the response (0: any that this
-    client has not passed yet).
+    was certainly not executed. Writes raise `WriteOutcomeUnknown` if that is unknown.
+    ``namespace`` is empty for all namespaces and for cluster-scoped resources. The ``revision`` of
+    a read is ``None`` for the most recent state, or the least revision of the response (0: any
+    that this client has not passed yet).
     """
 
     def __init__(
@@ -276,7 +276,7 @@ class ResourceClient:
             for each object the error with which it was refused; None if it was created.
 
         Raises:
-            Unavailable, OutcomeUnknown: as `create`; it is the outcome of all.
+            Unavailable, WriteOutcomeUnknown: as `create`; it is the outcome of all.
             ApiError: the request was refused as a whole.
         """
         first, *others = objects

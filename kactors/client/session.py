@@ -151,7 +151,7 @@ class Session:
 
         Raises:
             ApiError: the request was refused.
-            OutcomeUnknown: the request is a write that may have been executed.
+            WriteOutcomeUnknown: the request is a write that may have been executed.
             Unavailable: no replica has responded in time; the request was not executed.
         """
         config, reads = self.config, request.verb in READS
@@ -305,7 +305,7 @@ class Session:
 
         Raises:
             _Again: the request can be repeated.
-            ApiError, OutcomeUnknown: the request cannot be repeated.
+            ApiError, WriteOutcomeUnknown: the request cannot be repeated.
         """
         try:
             response = await self.requester.request(attempt.address, request, timeout=patience)

@@ -5,7 +5,6 @@ import signal
 from collections.abc import Generator
 from contextlib import contextmanager
 from functools import partial
-from math import inf
 from threading import current_thread, main_thread  # noqa: TID251 - pytest's own process is real
 from time import perf_counter  # noqa: TID251 - how long a test takes, which nothing in it sees
 from typing import Any, Final
@@ -171,7 +170,7 @@ class _MarkedTest:
         self._interim = interim
         self._settings = settings = SearchSettings.of(item.config)
         runner, is_limited = Runner(), settings.max_time_s is not None
-        runner.limit(inf if settings.max_time_s is None else settings.max_time_s)
+        runner.limit(settings.max_time_s)
         self._search = SeedSearch(
             self._run_in_copy,
             runner,

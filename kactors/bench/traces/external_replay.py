@@ -130,7 +130,7 @@ class ExternalReplay:
                 if self._player is not None:
                     used = process_usage.user_seconds(traced) - self._start_up_seconds
                     self.meter.scheduler_cpu_seconds = max(used, 0.0)  # it may have exited
-                    if not traced:
+                    if self.meter.complete and not traced:
                         self.meter.notes.append(_NOT_MEASURED)
                     self._finish(self._player)
             self.meter.notes += world.simulation.limits_met
