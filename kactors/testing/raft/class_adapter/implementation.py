@@ -143,7 +143,7 @@ class ClassRaft(Adapter):
         self.always_leases = True
         self.monotonic_leases = self.pace.source is TimeSource.CLOCK
 
-    def random(self, seat: Seat) -> random.Random:
+    def random(self, seat: Seat) -> "random.Random":
         """Return the random generator for a member."""
         seed = seat.chance(0, seat.boot).below(1 << 32)
         if seat.member == 1 and seat.boot == 1:
