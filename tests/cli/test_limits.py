@@ -36,6 +36,11 @@ def clock():
                     os.makedirs("loops/program", exist_ok=True)
     return time.monotonic() + 3600 * len(os.listdir("loops"))
 
+def begin(self, name, *more, original=runner.Runner.begin, **options):
+    original(self, name, *more, **options)
+    os.makedirs(f"begun/{name}", exist_ok=True)
+
+runner.Runner.begin = begin
 limits.monotonic = runner.monotonic = clock
 stack_probe._ALL_S = stack_probe._ANSWER_S = 100
 overruns._STUCK_S = float(os.environ["STUCK_S"])
@@ -54,6 +59,10 @@ def spin():
 
 def in_c():
     begin(); sum(itertools.repeat(0))
+
+def awaited(name):  # a worker is ahead of the command, which may not have read its last result
+    while not os.path.exists(f"begun/{name}"): pass
+    return True
 
 def catching():
     begin()
@@ -185,7 +194,7 @@ CASES = [
     ),
     case(
         "a call of C after other runs", "hunt user.py -j1",
-        SUBJECT.format("in_c() if schedule.names[0] == 2 else None"),
+        SUBJECT.format("schedule.names[0] == 2 and awaited('toy (schedule 2)') and in_c() or None"),
         rf"cut off toy \(schedule 2\) after \d+ s{AT_ITS_LINE}", runs=2,
     ),
     case(
