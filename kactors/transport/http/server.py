@@ -90,9 +90,8 @@ class RequestParser:
             unparsed = data
             while unparsed:
                 unparsed = self._parse(unparsed)
-        except httptools.HttpParserCallbackError as problem:
-            if isinstance(problem.__context__, _TooLarge):
-                self._over = True
+        except httptools.HttpParserCallbackError:
+            if self._over:  # its context is not `_TooLarge` while another exception is handled
                 return
             raise
         except httptools.HttpParserError as problem:
@@ -150,6 +149,7 @@ class RequestParser:
         self._size += len(body)
         if self._size > self._limits.body_bytes:
             self._add_request(b"", too_large=True)
+            self._over = True
             raise _TooLarge
         self._body.append(body)
 

@@ -52,3 +52,13 @@ def test_any_bytes_end_in_requests_or_in_a_refusal(pieces: list[bytes]) -> None:
         for piece in pieces:
             parser.feed(piece)
     assert all(len(request.body) <= 50 for request in parser.requests)
+
+
+def test_a_large_body_is_refused_while_another_exception_is_handled() -> None:
+    parser = RequestParser(HttpLimits(body_bytes=1))
+    try:
+        raise ValueError  # noqa: TRY301 - the server runs in a program's except clause
+    except ValueError:
+        parser.feed(b"POST / HTTP/1.1\r\ncontent-length: 2\r\n\r\nab")
+
+    assert [request.too_large for request in parser.requests] == [True]
