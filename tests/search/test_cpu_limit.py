@@ -6,6 +6,9 @@ import pytest
 
 from kactors.search.cpu_limit import TookTooLong, cpu_limit
 
+# An error that is raised at the start of an except clause stays Python's current exception.
+pytestmark = pytest.mark.own_copy
+
 
 def spin() -> None:
     for _ in itertools.count():
