@@ -91,7 +91,8 @@ class RequestParser:
             while unparsed:
                 unparsed = self._parse(unparsed)
         except httptools.HttpParserCallbackError:
-            if self._over:  # its context is not `_TooLarge` while another exception is handled
+            # Its context is not `_TooLarge` while another exception is handled.
+            if self.requests and self.requests[-1].too_large:
                 return
             raise
         except httptools.HttpParserError as problem:
