@@ -8,7 +8,7 @@ contains the manifests themselves, so that it can be run on another machine.
 import ast
 import hashlib
 import pickle
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -16,6 +16,7 @@ from typing import Any, Final
 import attrs
 
 import kactors.scenario
+from kactors.cluster.custom_components import CustomProgram
 from kactors.cluster.topology import Topology
 from kactors.safe_output import printable
 from kactors.scenario.build import build_id
@@ -47,15 +48,18 @@ def replay_source(
         why: the description of the failure.
         reference: whether the run was compared with that without faults.
     """
+    before = loaded.scenario
+    has_partial = any(isinstance(one.program, partial) for one in before.programs)
     if loaded.description is None:
         original, _, earlier_end = loaded.source.partition(MARK)
+        if has_partial and "\n    programs=" in earlier_end:
+            original, earlier_end = loaded.source, ""  # the new end refers to its programs
         original = _with_import_path(original.rstrip(), loaded.path.resolve().parent)
     elif text := _yaml_replay(loaded, scenario, seed, why, reference=reference):
         return text
     else:
         path = str(original_path(loaded.path.absolute()))
         original, earlier_end = _LOADS_YAML.format(about=loaded.about, path=path), ""
-    before = loaded.scenario
     changes = {
         field.name: getattr(scenario, field.name)
         for field in attrs.fields(Scenario)
@@ -73,14 +77,8 @@ def replay_source(
     ):
         # An operator's definitions are megabytes long.
         shown["workload"] = f"SCENARIO.workload + {scenario.workload[known_objects:]!r}"
-    if (
-        "programs" in shown
-        and any(isinstance(one.program, partial) for one in scenario.programs)
-        and set(map(repr, scenario.programs)) <= set(map(repr, before.programs))
-    ):
-        # The arguments of a partial can be objects that have no source code.
-        kept = [one.name for one in scenario.programs]
-        shown["programs"] = f"[one for one in SCENARIO.programs if one.name in {kept!r}]"
+    if has_partial and "programs" in shown:
+        shown["programs"] = f"[{', '.join(_program_sources(scenario.programs, before.programs))}]"
     known = vars(kactors.scenario)  # other names are the file's own
     names = sorted({name for text in shown.values() for name in names_in(text) if name in known})
     comment = [f"# {line}".rstrip() for line in why.splitlines()]
@@ -166,6 +164,29 @@ def _with_import_path(source: str, folder: Path) -> str:
     path = str(original_path(folder))
     lines.insert(first.lineno - 1, f"import sys\n\nsys.path.append({path!r})\n")
     return "\n".join(lines)
+
+
+def _program_sources(
+    programs: Sequence[CustomProgram], known: Sequence[CustomProgram]
+) -> Iterator[str]:
+    """Yield the source code of each program, given the programs of ``SCENARIO``.
+
+    A partial is taken from ``SCENARIO``, because its arguments can be objects without source code.
+    It is found by name, as it may be a copy from another process.
+    """
+    indexes = {one.name: index for index, one in enumerate(known)}
+    for one in programs:
+        if not isinstance(one.program, partial):
+            yield repr(one)
+            continue
+        replicas = (other for other in programs if other.program is one.program)
+        index = next(indexes[other.name] for other in replicas if other.name in indexes)
+        changes = [
+            f", {name}={value!r}"
+            for name, value in attrs.asdict(one, recurse=False).items()
+            if name != "program" and value != getattr(known[index], name)
+        ]
+        yield f"attrs.evolve(SCENARIO.programs[{index}]{''.join(changes)})"
 
 
 def _shown(value: Any) -> str:

@@ -1,5 +1,6 @@
 """Replays: tokens and files that make the same run again; verification; shrinking; campaigns."""
 
+import copy
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +14,7 @@ from kactors.scenario import (
     At,
     Bounce,
     ClockJump,
+    CustomProgram,
     FaultPlan,
     For,
     NodePool,
@@ -89,17 +91,25 @@ def test_a_replay_file_has_what_is_not_usual_of_a_topology(tmp_path: Path) -> No
     assert load(tmp_path / "replay.py").scenario.topology == small.topology
 
 
-def test_a_replay_file_keeps_the_arguments_of_a_program(tmp_path: Path) -> None:
-    programs = "    programs=(partial(print, pathlib.Path('a')), 'sleep 1'),\n    chaos_s"
-    source = "import pathlib\nfrom functools import partial\n" + LINES
-    (tmp_path / "tiny.py").write_text(source.replace("    chaos_s", programs))
+@pytest.mark.parametrize(
+    "kept", [["print"], ["print", "print-2"], ["print-2", "operator"], ["sleep", "operator"]]
+)
+def test_replay_files_keep_the_arguments_of_programs(tmp_path: Path, kept: list[str]) -> None:
+    """One file adds a replica and an operator, and the next ones keep some of the programs."""
+    programs = "    programs=('sleep 1', functools.partial(print, pathlib.Path('a'))),\n    chaos_s"
+    source = "import functools, pathlib\n" + LINES.replace("    chaos_s", programs)
+    (tmp_path / "tiny.py").write_text(source)
     loaded = load(tmp_path / "tiny.py")
-    fewer = attrs.evolve(loaded.scenario, programs=loaded.scenario.programs[:1])
+    replica = attrs.evolve(loaded.scenario.programs[1], name="print-2", restart_after=None)
+    more = (*loaded.scenario.programs, replica, CustomProgram("sleep 2", name="operator"))
+    fewer = tuple(one for one in more if one.name in kept)
 
-    (tmp_path / "replay.py").write_text(replay_source(loaded, fewer, 1))
+    for number, wanted in enumerate((more, fewer, fewer)):
+        changed = attrs.evolve(loaded.scenario, programs=copy.deepcopy(wanted))
+        (tmp_path / f"replay_{number}.py").write_text(replay_source(loaded, changed, 1))
+        loaded = load(tmp_path / f"replay_{number}.py")
 
-    (replayed,) = load(tmp_path / "replay.py").scenario.programs
-    assert replayed.program.args == (Path("a"),)
+        assert repr(loaded.scenario.programs) == repr(wanted)
 
 
 def test_a_scenario_with_a_lambda_is_not_shrunk_but_gets_a_remedy(tmp_path: Path) -> None:
