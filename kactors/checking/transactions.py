@@ -221,7 +221,7 @@ def _invalid_reads(
 
     for name, key, value in transaction.steps:
         items = _items_of(value) if name == "r" else ()
-        if items and isinstance(value, tuple) != of_lists:
+        if (items or (writers and value == ())) and isinstance(value, tuple) != of_lists:
             yield anomaly("garbage read", key, value, ", which nobody wrote")
         for item in items:
             writer = writers.get((key, item))
@@ -252,11 +252,26 @@ def _external_reads(transactions: Sequence[Transaction]) -> Iterator[tuple[Trans
                 yield transaction, key, value
 
 
+def _committed(transactions: Sequence[Transaction], writers: Writers) -> set[int]:
+    """Return the numbers of the transactions that succeeded, or of which a write was read."""
+    succeeded = [transaction for transaction in transactions if transaction.outcome == "ok"]
+    read = {
+        (key, item)
+        for transaction in succeeded
+        for name, key, value in transaction.steps
+        if name == "r"
+        for item in _items_of(value)
+    }
+    seen = (writer for pair, writer in writers.items() if writer.outcome == "info" and pair in read)
+    return {transaction.number for transaction in (*succeeded, *seen)}
+
+
 def _add_list_dependencies(transactions: Sequence[Transaction], graph: Graph) -> None:
     writers, longest = graph.writers, _longest_lists(transactions, graph)
     unseen: defaultdict[Any, list[tuple[Any, Transaction]]] = defaultdict(list)
+    committed = _committed(transactions, writers)
     for (key, item), writer in writers.items():
-        if writer.outcome == "ok" and item not in longest[key]:
+        if writer.number in committed and item not in longest[key]:
             unseen[key].append((item, writer))
     for key, items in longest.items():
         repeated = [item for item, count in Counter(items).items() if count > 1]
@@ -302,6 +317,7 @@ def _longest_lists(
 
 def _add_register_dependencies(transactions: Sequence[Transaction], graph: Graph) -> None:
     writers, readers = graph.writers, _readers_of(transactions)
+    committed = _committed(transactions, writers)
     for (key, value), users in readers.items():
         if writer := writers.get((key, value)):
             for user in users:
@@ -320,8 +336,8 @@ def _add_register_dependencies(transactions: Sequence[Transaction], graph: Graph
         if value is None:  # every write comes after the initial state
             later = [
                 writer
-                for (at, held), writer in writers.items()
-                if at == key and (writer.outcome == "ok" or (at, held) in readers)
+                for (at, _), writer in writers.items()
+                if at == key and writer.number in committed
             ]
         for other in later:
             _add_replacement(key, value, users, other, graph)

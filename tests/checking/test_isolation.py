@@ -56,6 +56,8 @@ def judged(
         ([[[R, "x", [1]], [A, "x", 1]]], "future read", "read-uncommitted"),
         ([[[R, "x", 1], [W, "x", 1]]], "future read", "read-uncommitted"),
         ([[[W, "x", 1]], [[R, "x", [1]]]], "garbage", "read-uncommitted"),
+        ([[[W, "x", 1]], [[R, "x", []]]], "garbage", "read-uncommitted"),
+        ([[[R, "x", []]]], "", "strict-serializable"),
         ([[[A, "x", 1]], [[R, "x", 1]]], "garbage", "read-uncommitted"),
         ([[[W, "x", 0], [R, "x", None]]], "internal", "read-uncommitted"),
         ([[[A, "x", 1]], [[R, "x", []], [R, "x", [1]]]], "non-repeatable", "read-committed"),
@@ -97,6 +99,16 @@ def test_a_write_of_unknown_outcome_that_was_read_has_happened() -> None:
     found = judged([[W, "x", 1]], [[R, "x", 1]], [[R, "x", None]], at_once=False, unknown=0)
 
     assert found.strongest == "serializable"
+
+
+@pytest.mark.parametrize(("write", "seen"), [(W, 1), (A, [1])])
+def test_a_transaction_of_unknown_outcome_happens_whole_or_not_at_all(write, seen):
+    both = [[write, "x", 1], [write, "y", 1]]
+
+    half = judged(both, [[R, "x", seen], [R, "y", None]], unknown=0)
+    nothing = judged(both, [[R, "x", None], [R, "y", None]], unknown=0, at_once=False)
+
+    assert (half.strongest, nothing.strongest) == ("read-committed", "strict-serializable")
 
 
 @pytest.mark.parametrize(
