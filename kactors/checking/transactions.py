@@ -221,6 +221,7 @@ def _invalid_reads(
 
     for name, key, value in transaction.steps:
         items = _items_of(value) if name == "r" else ()
+        # Without any write, an empty list may well belong to a history of lists.
         if (items or (writers and value == ())) and isinstance(value, tuple) != of_lists:
             yield anomaly("garbage read", key, value, ", which nobody wrote")
         for item in items:

@@ -8,8 +8,8 @@ contains the manifests themselves, so that it can be run on another machine.
 import ast
 import hashlib
 import pickle
+import re
 from collections.abc import Iterator, Sequence
-from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -49,11 +49,13 @@ def replay_source(
         reference: whether the run was compared with that without faults.
     """
     before = loaded.scenario
-    has_partial = any(isinstance(one.program, partial) for one in before.programs)
+    has_function = any(callable(one.program) for one in before.programs)
     if loaded.description is None:
         original, _, earlier_end = loaded.source.partition(MARK)
-        if has_partial and "\n    programs=" in earlier_end:
-            original, earlier_end = loaded.source, ""  # the new end refers to its programs
+        if has_function and "\n    programs=" in earlier_end:
+            # The new end refers to these programs. Only the mark and the earlier failure go.
+            original += re.sub(r"\A(#.*\n)+", "", MARK + earlier_end)
+            earlier_end = ""
         original = _with_import_path(original.rstrip(), loaded.path.resolve().parent)
     elif text := _yaml_replay(loaded, scenario, seed, why, reference=reference):
         return text
@@ -77,7 +79,7 @@ def replay_source(
     ):
         # An operator's definitions are megabytes long.
         shown["workload"] = f"SCENARIO.workload + {scenario.workload[known_objects:]!r}"
-    if has_partial and "programs" in shown:
+    if has_function and "programs" in shown:
         shown["programs"] = f"[{', '.join(_program_sources(scenario.programs, before.programs))}]"
     known = vars(kactors.scenario)  # other names are the file's own
     names = sorted({name for text in shown.values() for name in names_in(text) if name in known})
@@ -171,16 +173,16 @@ def _program_sources(
 ) -> Iterator[str]:
     """Yield the source code of each program, given the programs of ``SCENARIO``.
 
-    A partial is taken from ``SCENARIO``, because its arguments can be objects without source code.
-    It is found by name, as it may be a copy from another process.
+    A function is taken from ``SCENARIO``, because it can be an object without source code, such as
+    a partial. It is found by the program's name, as it may be a copy from another process.
     """
     indexes = {one.name: index for index, one in enumerate(known)}
     for one in programs:
-        if not isinstance(one.program, partial):
+        replicas = (other.name for other in programs if other.program is one.program)
+        index = next((indexes[name] for name in (one.name, *replicas) if name in indexes), None)
+        if isinstance(one.program, str) or index is None:
             yield repr(one)
             continue
-        replicas = (other for other in programs if other.program is one.program)
-        index = next(indexes[other.name] for other in replicas if other.name in indexes)
         changes = [
             f", {name}={value!r}"
             for name, value in attrs.asdict(one, recurse=False).items()

@@ -1,6 +1,7 @@
 """Replays: tokens and files that make the same run again; verification; shrinking; campaigns."""
 
 import copy
+import re
 from pathlib import Path
 from typing import Any
 
@@ -92,13 +93,13 @@ def test_a_replay_file_has_what_is_not_usual_of_a_topology(tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize(
-    "kept", [["print"], ["print", "print-2"], ["print-2", "operator"], ["sleep", "operator"]]
+    "kept", [["print"], ["print", "print-2"], ["print-2", "operator"], ["sleep", "getcwd"]]
 )
 def test_replay_files_keep_the_arguments_of_programs(tmp_path: Path, kept: list[str]) -> None:
     """One file adds a replica and an operator, and the next ones keep some of the programs."""
-    programs = "    programs=('sleep 1', functools.partial(print, pathlib.Path('a'))),\n    chaos_s"
-    source = "import functools, pathlib\n" + LINES.replace("    chaos_s", programs)
-    (tmp_path / "tiny.py").write_text(source)
+    programs = "'sleep 1', functools.partial(print, pathlib.Path('a')), os.getcwd"
+    source = LINES.replace("    chaos_s", f"    programs=({programs}),\n    chaos_s")
+    (tmp_path / "tiny.py").write_text("import functools, os, pathlib\n" + source)
     loaded = load(tmp_path / "tiny.py")
     replica = attrs.evolve(loaded.scenario.programs[1], name="print-2", restart_after=None)
     more = (*loaded.scenario.programs, replica, CustomProgram("sleep 2", name="operator"))
@@ -106,10 +107,12 @@ def test_replay_files_keep_the_arguments_of_programs(tmp_path: Path, kept: list[
 
     for number, wanted in enumerate((more, fewer, fewer)):
         changed = attrs.evolve(loaded.scenario, programs=copy.deepcopy(wanted))
-        (tmp_path / f"replay_{number}.py").write_text(replay_source(loaded, changed, 1))
+        text = replay_source(loaded, changed, 1, f"failure {number}")
+        (tmp_path / f"replay_{number}.py").write_text(text)
         loaded = load(tmp_path / f"replay_{number}.py")
 
         assert repr(loaded.scenario.programs) == repr(wanted)
+        assert re.findall(r"# failure (\d)", text) == [str(number)]
 
 
 def test_a_scenario_with_a_lambda_is_not_shrunk_but_gets_a_remedy(tmp_path: Path) -> None:
