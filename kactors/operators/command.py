@@ -174,12 +174,8 @@ def _scenario_of(target: Target) -> tuple[Scenario, str, dict[str, LoadedScenari
     if target.program is not None:
         tested = attrs.evolve(tested, programs=(*tested.programs, target.program))
         name = tested.programs[-1].name
-    # A replay file has to spell out a changed program, which it cannot do for every function.
     programs = tuple(
-        attrs.evolve(one, must_pause=True)
-        if one.name == name and isinstance(one.program, str)
-        else one
-        for one in tested.programs
+        attrs.evolve(one, must_pause=True) if one.name == name else one for one in tested.programs
     )
     tested = attrs.evolve(tested, programs=programs)
     if target.kubernetes:

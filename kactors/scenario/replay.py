@@ -54,7 +54,8 @@ def replay_source(
         original, _, earlier_end = loaded.source.partition(MARK)
         if has_function and "\n    programs=" in earlier_end:
             # The new end refers to these programs. Only the mark and the earlier failure go.
-            original += re.sub(r"\A(#.*\n)+", "", MARK + earlier_end)
+            label = "# An earlier run. The end of this file replaces its seed and faults.\n"
+            original += re.sub(r"\A(#.*\n)+", label, MARK + earlier_end)
             earlier_end = ""
         original = _with_import_path(original.rstrip(), loaded.path.resolve().parent)
     elif text := _yaml_replay(loaded, scenario, seed, why, reference=reference):
@@ -174,7 +175,8 @@ def _program_sources(
     """Yield the source code of each program, given the programs of ``SCENARIO``.
 
     A function is taken from ``SCENARIO``, because it can be an object without source code, such as
-    a partial. It is found by the program's name, as it may be a copy from another process.
+    a partial. It may be a copy from another process, so it is found by the program's name, which
+    must still name the same function.
     """
     indexes = {one.name: index for index, one in enumerate(known)}
     for one in programs:

@@ -1,6 +1,7 @@
 """The command that misleads a controller."""
 
 import json
+import os
 from pathlib import Path
 
 import pytest
@@ -45,18 +46,24 @@ def test_workers_elsewhere_are_refused_at_once(tmp_path: Path) -> None:
     assert "continue from one cluster on this machine" in done.stderr
 
 
+@pytest.mark.parametrize(
+    ("options", "tested"),
+    [(["--program", "python -m this"], "python -m this"), (["--controller", "getcwd"], os.getcwd)],
+)
 def test_a_replay_file_has_the_program_that_was_tested(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, options: list[str], tested: object
 ) -> None:
-    sources = []
+    """Whether it is a command line or a function, it alone must not enter a busy loop."""
 
     def keep(scenario: Scenario, *_: object, **__: object) -> None:
-        sources.append(replay_source(load(path), scenario, 0))
+        (tmp_path / "replay.py").write_text(replay_source(load(path), scenario, 0))
         raise InvalidScenario("seen")
 
     monkeypatch.setattr("kactors.operators.command.perturb", keep)
     path = tmp_path / "tiny.py"
-    path.write_text(LINES)
-    CliRunner().invoke(main, ["perturb", str(path), "--program", "python -m this"])
+    programs = "    programs=(os.getcwd,),\n    chaos_s"
+    path.write_text("import os\n" + LINES.replace("    chaos_s", programs))
+    CliRunner().invoke(main, ["perturb", str(path), *options])
 
-    assert "CustomProgram('python -m this'" in sources[0]
+    replayed = load(tmp_path / "replay.py").scenario
+    assert [one.program for one in replayed.programs if one.must_pause] == [tested]

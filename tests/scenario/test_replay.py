@@ -93,7 +93,8 @@ def test_a_replay_file_has_what_is_not_usual_of_a_topology(tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize(
-    "kept", [["print"], ["print", "print-2"], ["print-2", "operator"], ["sleep", "getcwd"]]
+    "kept",
+    [["print"], ["print", "print-2"], ["print-2", "operator"], ["sleep", "getcwd"], ["sleep"]],
 )
 def test_replay_files_keep_the_arguments_of_programs(tmp_path: Path, kept: list[str]) -> None:
     """One file adds a replica and an operator, and the next ones keep some of the programs."""
