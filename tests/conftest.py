@@ -81,7 +81,7 @@ def pytest_collection_finish() -> None:
             "kactors.operators.planted_bugs",
         ]
     )
-    forkserver.set_forkserver_preload = lambda _names: None
+    forkserver.set_forkserver_preload = lambda *_, **__: None
 
 
 @cache
