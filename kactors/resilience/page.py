@@ -145,7 +145,8 @@ def _table_row(result: Result, label: str) -> str:
 
 def _timelines(result: Result) -> Iterator[str]:
     """Yield the timeline of the worst run, and those of the others folded away."""
-    runs = result.trial.runs
+    # The rollback after a failed upgrade is a run that has measured nothing.
+    runs = [(event, impacts) for event, impacts in result.trial.runs if impacts]
     if not runs:
         return
     worst = max(
