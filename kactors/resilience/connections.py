@@ -23,13 +23,15 @@ _ADDRESS: Final = re.compile(
     r"|(?i:host(?:name)?)\"?[=:] ?\"?(?P<host>[a-z][a-z0-9-]*)\"?$",
     re.MULTILINE,
 )
+#: A login before a host, whose password would be taken for a port in ``shop:1234@db``.
+_LOGIN: Final = re.compile(r"""(?<=://)[^\s/"']*@|:[^\s/"',;:@]*@""")
 
 
 def failing_connections(release: Release) -> Iterator[Problem]:
     """Yield the unknown names and ports of Services, and the NetworkPolicies in between."""
     policies = release.of_kind("NetworkPolicy")
     for caller in release.workloads:
-        for match in _ADDRESS.finditer(release.settings_of(caller)):
+        for match in _ADDRESS.finditer(_LOGIN.sub("@", release.settings_of(caller))):
             name, namespace = match["name"] or match["host"], match["namespace"] or caller.namespace
             yield from _of_address(release, caller, namespace, name, int(match["port"] or 0))
         if policy := blocker_of_dns(policies, _pod_of(caller)):
