@@ -7,6 +7,7 @@ import attrs
 
 from kactors.api.dumps.dump import Dump
 from kactors.api.objects import Object, field
+from kactors.api.redaction import Redactor
 from kactors.api.releases import DEFAULT_RELEASE, minor_of
 from kactors.cluster.topology import FAST
 from kactors.evidence.verdict import accepted_warnings
@@ -18,6 +19,7 @@ from kactors.resilience.installation import Installation
 from kactors.resilience.intake import Intake, InvalidObjects, take_in
 from kactors.resilience.lifecycle import Lifecycle
 from kactors.resilience.limits import Baseline, Limits, parse_accepted
+from kactors.resilience.masking import learn, mask_finding, mask_trial
 from kactors.resilience.near_misses import budget_miss, meant_budget
 from kactors.resilience.problems import Severity
 from kactors.resilience.release import Release, template_of
@@ -92,6 +94,18 @@ class Check:
         Raises:
             InvalidScenario: an object or a setting is invalid, or there is no workload.
         """
+        objects, redactor = list(objects), Redactor()
+        for version in (objects, self.lifecycle.previous or (), *self.lifecycle.upgrades.values()):
+            learn(redactor, version)
+        try:
+            check, intake = self._prepared(objects)
+            return check._run(intake, redactor, progress, on_table)
+        except InvalidScenario as problem:  # it may quote a value that another object keeps secret
+            problem.args = (redactor.mask(str(problem)),)
+            raise
+
+    def _prepared(self, objects: Iterable[Object]) -> tuple["Check", Intake]:
+        """Return the settings that apply to some objects, and their release."""
         try:
             intake = self._take_in(objects)
         except InvalidObjects as problem:
@@ -106,7 +120,7 @@ class Check:
             check = attrs.evolve(
                 self, lifecycle=Lifecycle(), assume=(), max_outage=(), max_lost=(), accept=()
             )
-            return check._run(intake, progress, on_table)
+            return check, intake
         if not any(workload.replicas for workload in intake.release.workloads):
             kinds = [
                 obj["kind"] + " with 0 replicas" * (field(obj, "spec", "replicas") == 0)
@@ -117,7 +131,7 @@ class Check:
                 + (f", only {listed(kinds)}" if kinds else ": it is empty")
                 + "".join(f"; {sentence}" for sentence in self.ignored)
             )
-        return self._run(intake, progress, on_table)
+        return self, intake
 
     def _take_in(self, objects: Iterable[Object]) -> Intake:
         return take_in(
@@ -126,7 +140,11 @@ class Check:
         )  # fmt: skip
 
     def _run(
-        self, intake: Intake, progress: Progress, on_table: Callable[[Result], None]
+        self,
+        intake: Intake,
+        redactor: Redactor,
+        progress: Progress,
+        on_table: Callable[[Result], None],
     ) -> Result:
         installation = self._installation(intake)
         limits = Limits.parse(self.max_outage, self.max_lost, intake.release)
@@ -136,17 +154,21 @@ class Check:
 
         def run(version: Installation, kinds: Collection[str]) -> Trial:
             phase = next(phases, "verifying fixes")
+            if self.chart and self.chart.found:  # each rendering may have new random passwords
+                learn(redactor, self.chart.source.objects)
             trial = run_trial(
                 version, kinds, seed=self.seed, processes=self.processes,
                 progress=lambda activity: progress(f"{phase}: {activity}"),
             )  # fmt: skip
             cut_off.extend(f"{phase}: {text}" for text in trial.cut_off)
+            mask_trial(redactor, trial)
             return trial
 
         def diagnose(trial: Trial) -> list[Finding]:
             found = findings_of(trial, limits, has_operator=intake.release.has_operator)
             baseline = self.baseline
             for key, finding in found.items():
+                mask_finding(redactor, finding)
                 finding.is_known = bool(
                     baseline and baseline.knows(key, finding.severity, len(finding.also))
                 )
@@ -170,7 +192,7 @@ class Check:
             for text, scope in accepted.items()
             if trial.is_complete and not any(finding.is_in(scope) for finding in findings)
         ]
-        result = self._result(intake, trial, findings, repair, unused)
+        result = self._result(intake, trial, findings, repair, unused, redactor=redactor)
         warnings = result.warnings
         on_table(
             attrs.evolve(
@@ -195,14 +217,17 @@ class Check:
         findings: list[Finding],
         repair: Repair,
         unused: list[str],
+        *,
+        redactor: Redactor,
     ) -> Result:
         installation = trial.installation
         simulated = filter(installation.is_simulated, intake.release.workloads)
-        warnings = dict.fromkeys(
-            (*self.ignored, *intake.warnings, *self._untested(trial, findings), *unused)
-        )
-        accepted, unmatched = accepted_warnings(warnings, self.accept_warning)
-        warnings |= dict.fromkeys(unmatched if trial.is_complete else ())
+        texts = (*self.ignored, *intake.warnings, *self._untested(trial, findings), *unused)
+        warnings = dict.fromkeys(map(redactor.mask, texts))
+        # A warning that was accepted stays so when a new variable has one of its words as a value.
+        matched, unmatched = accepted_warnings((*texts, *warnings), self.accept_warning)
+        accepted = dict.fromkeys(map(redactor.mask, matched))
+        warnings |= dict.fromkeys(map(redactor.mask, unmatched) if trial.is_complete else ())
         return Result(
             name=self.name,
             seed=self.seed,
@@ -219,6 +244,7 @@ class Check:
                 *intake.assumptions,
             ),
             origins=self.origins,
+            redactor=redactor,
             fail_on=self.fail_on,
             strict=self.strict,
         )

@@ -35,6 +35,10 @@ from kactors.scenario.manifest_files import Source, chart_at, parse_source, read
 from kactors.scenario.manifest_rendering import ChartOptions, is_chart
 from kactors.scenario.path_kinds import STDIN
 
+#: The formats other than JSON, by the names of their options.
+WRITERS: Final[Mapping[str, Callable[[Result], str]]] = {
+    "report": page.draw, "junit": text.junit, "markdown": text.markdown, "sarif": sarif,
+}  # fmt: skip
 _OF_CHARTS: Final = ("values", "settings", "release")
 #: Reports show what was found until an interruption, but inputs of later commands must be whole.
 _INCOMPLETE: Final = "the check was interrupted, so the earlier result is kept"
@@ -147,10 +151,7 @@ def _chart_options(options: Mapping[str, Any]) -> ChartOptions:
 
 def write_files(result: Result, options: Mapping[str, Any]) -> None:
     """Write every file that the options ask for."""
-    writers: Mapping[str, Callable[[Result], str]] = {
-        "report": page.draw, "junit": text.junit, "markdown": text.markdown, "sarif": sarif,
-    }  # fmt: skip
-    for name, writer in writers.items():
+    for name, writer in WRITERS.items():
         file: IO[str] | None = options[name]
         if file is not None:
             write_text(writer(result), file)

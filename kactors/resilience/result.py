@@ -2,20 +2,26 @@
 
 from collections.abc import Mapping
 from functools import cached_property
-from typing import Any
+from typing import Any, Final
 
 import attrs
 
 from kactors.api.meta import name_of
 from kactors.api.objects import Object
+from kactors.api.redaction import Redactor, redacted
 from kactors.evidence.verdict import Coverage, Judgement, judge
 from kactors.resilience.findings import Finding
+from kactors.resilience.masking import without_copies
 from kactors.resilience.patches import as_yaml, kustomization
 from kactors.resilience.problems import Severity
 from kactors.resilience.release import Workload
 from kactors.resilience.repair import Repair
 from kactors.resilience.trial import Trial
 from kactors.scenario.manifest_files import Origin, Origins, origin_in
+
+PLACEHOLDERS: Final = (
+    "Do not apply this as shown: some values are redacted. --patches DIR writes the real ones."
+)
 
 
 @attrs.frozen(kw_only=True, eq=False, slots=False)
@@ -32,6 +38,7 @@ class Result:
         accepted_warnings: those that the user has accepted, which ``warnings`` lacks.
         assumptions: a sentence for each property of the application that was assumed.
         origins: the file of each object.
+        redactor: knows the values that no report may show.
         fail_on: the mildest severity that violates.
         strict: whether warnings make the result inconclusive.
     """
@@ -47,6 +54,7 @@ class Result:
     assumptions: tuple[str, ...]
     accepted_warnings: tuple[str, ...]
     origins: Origins = attrs.field(repr=False)
+    redactor: Redactor = attrs.field(repr=False)
     fail_on: Severity
     interrupted: bool = False
     strict: bool = False
@@ -68,7 +76,7 @@ class Result:
             idle = "not all events were run"
         elif trial.runs and not any(impacts for _, impacts in trial.runs):
             idle = "no event applied to any workload"
-        elif any(doubt in self.warnings for doubt in trial.doubts):
+        elif any(self.redactor.mask(doubt) in self.warnings for doubt in trial.doubts):
             idle = "Helm has failed, perhaps only in the simulation"
         coverage = Coverage(runs=len(trial.runs), idle=idle)
         return judge(
@@ -132,6 +140,16 @@ class Result:
         """Return the position of a finding's group, from 1."""
         return next(number for number, group in enumerate(self.groups, 1) if finding in group)
 
+    def shown(self, fix: Object) -> Object:
+        """Return a patch or a chart's values as a report may show them."""
+        return dict(without_copies(self.redactor, redacted(fix)))
+
+    def caveats_of(self, finding: Finding) -> list[str]:
+        """Return what somebody has to know before applying the fix that a report shows."""
+        caveats = [finding.remedy.caveat] if finding.remedy and finding.remedy.caveat else []
+        fixes = (finding.values, *(change.document for change in finding.changes))
+        return caveats + [PLACEHOLDERS] * any(self.shown(fix) != fix for fix in fixes)
+
     def patched_files(self) -> dict[str, str]:
         """Return the files of a kustomization of the release with all fixes, by their names."""
         patches = [
@@ -162,7 +180,7 @@ class Result:
             "workloads": [self._workload_json(workload) for workload in self.workloads],
             "findings": [self._finding_json(finding) for finding in self.findings],
             "remaining": None if final is None else [f.title for f in self.repair.remaining],
-            "values": self.repair.chart and self.repair.chart.found,
+            "values": self.repair.chart and self.shown(self.repair.chart.found),
             "regressions": [
                 {"workload": label, "event": event, "text": text}
                 for (label, event), text in (self.regressions or {}).items()
@@ -200,9 +218,12 @@ class Result:
                 {"at_s": cause.at_s, "text": cause.text} for cause in finding.impacts[0].chain
             ],
             "fix": [remedy.summary for remedy in remedies],
-            "caveats": [remedy.caveat for remedy in remedies if remedy.caveat],
-            "patch": [attrs.asdict(change) for change in finding.changes],
-            "values": finding.values or None,
+            "caveats": self.caveats_of(finding),
+            "patch": [
+                {"action": change.action, "document": self.shown(change.document)}
+                for change in finding.changes
+            ],
+            "values": self.shown(finding.values) or None,
             "verified": finding.verified,
             "fixed_by": finding.fixed_by and self.number_of(finding.fixed_by),
             "hidden": finding.was_hidden,

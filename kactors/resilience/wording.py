@@ -12,7 +12,7 @@ from kactors.resilience.findings import Finding
 from kactors.resilience.impact import Impact
 from kactors.resilience.patches import as_yaml
 from kactors.resilience.problems import INSTALL, Cause, Severity
-from kactors.resilience.result import Result
+from kactors.resilience.result import PLACEHOLDERS, Result
 from kactors.resilience.trial import Trial
 from kactors.scenario.manifest_files import texts_in
 
@@ -194,7 +194,7 @@ def caveats(result: Result, group: Sequence[Finding]) -> str:
     order = (
         [f"It was applied after the fix of finding {listed(sorted(earlier))}."] if earlier else []
     )
-    conditions = dict.fromkeys(finding.remedy.caveat for finding in group if finding.remedy)
+    conditions = dict.fromkeys(text for finding in group for text in result.caveats_of(finding))
     fixed = [f.workload for f in group if f.remedy and not f.values]
     if result.repair.chart and fixed and group[0].cause is Cause.TOO_FEW_REPLICAS:
         doubt = (
@@ -208,13 +208,13 @@ def patch_text(result: Result, group: Sequence[Finding]) -> str:
     """Return the fixes of a mistake as YAML: a chart's values, and patches where it has none."""
     texts = []
     if values := reduce(joined, (finding.values for finding in group)):
-        texts.append(f"# values\n{as_yaml([values])}")
+        texts.append(f"# values\n{as_yaml([result.shown(values)])}")
     for change in (change for f in group if not f.values for change in f.changes):
         origin, note = result.origin_of(change.document), ""
         if result.repair.chart is not None:
             place = f"change {' '.join(str(origin.file).split())}" if origin else "add a template"
             note = f"# No value was found for this, so {place}:\n"
-        texts.append(note + as_yaml([change.document], short=True))
+        texts.append(note + as_yaml([result.shown(change.document)], short=True))
     return "---\n".join(texts)
 
 
@@ -229,7 +229,9 @@ def values_file(result: Result) -> str:
     )
     if any(f"{text}-".startswith(f"{release}-") for text in texts_in(chart.found)):
         note += f"# It fits only a release with the name {release}; give yours with --release.\n"
-    return f"# Pass this with --values, after your own files.\n{note}{as_yaml([chart.found])}"
+    if (shown := result.shown(chart.found)) != chart.found:
+        note += f"# {PLACEHOLDERS}\n"
+    return f"# Pass this with --values, after your own files.\n{note}{as_yaml([shown])}"
 
 
 def regressions(result: Result) -> Iterator[str]:

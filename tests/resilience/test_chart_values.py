@@ -149,7 +149,7 @@ def test_a_list_is_found_although_its_default_is_an_empty_map(chart):
 
 def test_values_that_contain_the_name_of_the_release_say_so(chart):
     search, _ = search_in(chart)
-    result = SimpleNamespace(repair=SimpleNamespace(chart=search))
+    result = SimpleNamespace(repair=SimpleNamespace(chart=search), shown=dict)
     search.found = {"labels": {"app": "web"}}
     assert "--release" not in values_file(result)
     search.found = {"labels": {"app": "release-web"}}

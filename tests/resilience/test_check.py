@@ -14,6 +14,7 @@ from kactors.resilience.limits import Baseline
 from kactors.resilience.patches import patch_of
 from kactors.resilience.problems import Remedy
 from kactors.scenario.errors import InvalidScenario
+from tests.resilience.passwords import with_passwords
 from tests.resilience.releases import HOSTNAME, MISTAKES, ZONE, Web
 
 SINGLE = MISTAKES["single_replica"].objects()
@@ -86,6 +87,7 @@ def test_an_application_that_outlives_sigterm_needs_no_hook():
     assert check(objects, events=("rollout",), assume=["web.stop=5s"]).findings == ()
 
 
+@with_passwords("lost-node-called")
 def test_calls_to_a_lost_node_are_a_finding_only_with_a_limit():
     (finding,) = check(Web().objects, events=("node-loss",), max_lost=["1%"], fixes=True).findings
     assert (finding.cause, finding.remedy, finding.verified) == ("lost-node-called", None, False)
@@ -167,6 +169,7 @@ def dump_of(zones, cpu):
     return dump
 
 
+@with_passwords("no-room-for-surge")
 def test_a_given_cluster_without_room_for_a_surge_stops_the_rollout():
     web = Web()
     web.container["resources"] = {"requests": {"cpu": "1500m"}}

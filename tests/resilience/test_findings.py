@@ -16,6 +16,7 @@ from kactors.resilience.patches import as_yaml
 from kactors.resilience.problems import Severity
 from kactors.resilience.sarif import sarif
 from kactors.scenario.manifest_files import Origin, origin_in, read_source
+from tests.resilience.passwords import with_passwords
 from tests.resilience.releases import MISTAKES, ZONE, Web
 
 ROLLOUT = Check(events=("rollout",), fixes=False)
@@ -89,6 +90,7 @@ def test_the_table_comes_before_the_search_and_does_not_change():
     assert seen.index(list(text.table_lines(result))) < seen.index("verifying fixes")
 
 
+@with_passwords("no-budget")
 def test_a_budget_that_selects_nothing_is_named_and_its_selector_is_the_one_fix():
     web = Web()
     web.budget["selector"]["matchLabels"]["instance"] = "shop"

@@ -3,6 +3,7 @@
 import pytest
 
 from kactors.resilience.check import Check
+from tests.resilience.passwords import with_passwords
 from tests.resilience.releases import MISTAKES
 from tests.seeds import usually
 
@@ -17,6 +18,7 @@ FURTHER = {
 @pytest.mark.parametrize(
     "name", usually([name for name in MISTAKES if name not in FURTHER], nightly=MISTAKES)
 )
+@with_passwords()
 def test_a_mistake_is_found_in_its_event_and_its_patch_removes_it(name):
     mistake = MISTAKES[name]
     events = () if mistake.event == "install" else (mistake.event,)

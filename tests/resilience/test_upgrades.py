@@ -25,6 +25,7 @@ from kactors.scenario.manifest_files import read_source
 from kactors.scenario.manifest_rendering import ChartOptions, helm_major
 from kactors.scenario.script.helm import Failure, phases_of
 from kactors.wire.yaml_writer import yaml_text
+from tests.resilience.passwords import with_passwords
 from tests.resilience.releases import Web
 from tests.resilience.test_contradictions import add_binding
 from tests.scenario.test_helm import CHART, DEFINITION, needs_helm, plain
@@ -76,6 +77,7 @@ def versioned(version, key="version"):
     return web
 
 
+@with_passwords("hook-order", "hook-fails")
 def test_hooks_fail_without_later_objects_and_in_their_own_way_and_deleted_ones_are_no_rows():
     web, setup = Web(), Web("setup").workload
     policy = {"hook": "pre-install", "hook_delete_policy": "hook-succeeded"}
@@ -93,6 +95,7 @@ def test_hooks_fail_without_later_objects_and_in_their_own_way_and_deleted_ones_
     assert [workload.label for workload in result.workloads] == ["web"]
 
 
+@with_passwords("immutable-field")
 def test_a_changed_selector_is_a_finding_and_the_old_one_can_be_upgraded_and_rolled_back():
     old, new = versioned("1"), versioned("2")
     for web, version in ((old, "a"), (new, "b")):
@@ -113,12 +116,14 @@ def test_a_changed_selector_is_a_finding_and_the_old_one_can_be_upgraded_and_rol
         assert any("marked as ready" in cause.text for cause in impact.chain)
 
 
+@with_passwords("no-overlap")
 def test_a_renamed_workload_is_down_in_the_upgrade():
     old, new = Web(), Web()
     new.workload["metadata"]["name"] = "site"
     assert found(check(new, "helm-upgrade", old=old)) == [("outage", "no-overlap", "helm-upgrade")]
 
 
+@with_passwords("immutable-field", "old-release")
 def test_a_job_cannot_change_its_command_and_calls_that_old_pods_lose_are_not_the_new_ones_fault():
     old, new = Web(), Web()
     del old.container["lifecycle"]
@@ -131,6 +136,7 @@ def test_a_job_cannot_change_its_command_and_calls_that_old_pods_lose_are_not_th
     assert (calls.severity, calls.cause) == ("advice", "old-release")
 
 
+@with_passwords("replicas-reset")
 def test_an_upgrade_resets_the_replicas_of_an_autoscaled_workload():
     web = Web()
     web.autoscale(3)
@@ -144,6 +150,7 @@ def test_an_upgrade_resets_the_replicas_of_an_autoscaled_workload():
     assert "from 3 to 1" in result.findings[0].problem.effect
 
 
+@with_passwords("no-recovery")
 def test_only_a_parallel_stateful_set_recovers_from_a_bad_rollout():
     web = Web()
     web.as_kind("StatefulSet")
@@ -322,6 +329,7 @@ def test_the_fix_of_a_service_removes_all_its_version_labels():
     assert problem.remedy.changes[0].document["spec"]["selector"] == dict.fromkeys(versions)
 
 
+@with_passwords("refused")
 def test_each_invalid_object_of_a_chart_is_a_finding_in_every_format():
     web = Web()
     web.spec["replicas"], web.service["ports"][0]["port"] = -1, 0
@@ -515,6 +523,7 @@ def test_an_upgrade_without_a_common_workload_is_inconclusive():
     assert any("the upgrade removes web" in warning for warning in result.warnings)
 
 
+@with_passwords("duplicate-key")
 def test_a_disk_may_grow_and_a_new_protocol_loses_no_calls_but_confuses_helm(monkeypatch):
     monkeypatch.setattr("kactors.resilience.problems.helm_major", lambda: 3)
     old, new = Web(), Web()
@@ -661,6 +670,7 @@ def test_a_hook_gets_no_key_that_its_upgrade_adds_and_a_shared_claim_no_other_cl
 def test_a_failure_of_helm_without_a_cause_is_inconclusive_unless_it_is_accepted():
     web = Web()
     add_job(web, "migrate", pod={"activeDeadlineSeconds": 1}, hook="post-install")
+    web.container["env"] = [{"name": "PHASE", "value": "post-install"}]  # masked in the warning
     result = check(web, "rollout")
     assert result.judgement.verdict == "inconclusive"
     assert attrs.evolve(result, warnings=()).judgement.verdict == "held"
@@ -730,6 +740,7 @@ def in_shop(**annotations):
     return web
 
 
+@with_passwords("deleted-object")
 def test_an_upgrade_deletes_a_namespace_that_has_left_the_release_or_is_one_of_its_hooks():
     new = in_shop()
     new.objects.pop()
@@ -758,6 +769,7 @@ def test_a_hook_needs_its_namespace_to_come_first(tmp_path, annotations, namespa
     assert without_a_run(source.objects, lifecycle) == problems
 
 
+@with_passwords("refused")
 def test_the_events_go_on_without_a_service_that_the_cluster_refuses():
     web = Web()
     web.service |= {"type": "NodePort", "ports": [{"port": 8080, "nodePort": 30080}]}

@@ -13,6 +13,7 @@ from kactors.resilience.repair import changed
 from kactors.resilience.services import broken_services, untested_services
 from kactors.resilience.sizing import sized_for
 from kactors.resilience.trial import Trial
+from tests.resilience.passwords import with_passwords
 from tests.resilience.releases import Web
 
 UNREACHABLE = "node.kubernetes.io/unreachable"
@@ -93,21 +94,21 @@ def autoscaler_without_target(web):
     web.objects[-1]["spec"]["scaleTargetRef"]["name"] = web.workload["metadata"]["name"] = "w" * 20
 
 
-@pytest.mark.parametrize(
-    ("edit", "severity", "cause"),
-    [
-        (add_policy, "outage", "network-policy"),
-        (job_behind_the_service, "outage", "service-selects-others"),
-        (worker_behind_the_service, "outage", "service-selects-others"),
-        (undeclared_second_port, "advice", "service-port"),
-        (missing_key, "broken", "container-config"),
-        (root_user, "broken", "container-config"),
-        (autoscaler_without_request, "advice", "autoscaler-idle"),
-        (autoscaler_without_target, "advice", "autoscaler-idle"),
-        (add_webhook, "advice", "webhook-blocks-itself"),
-        (lambda web: add_webhook(web, 443), "broken", "webhook-service"),
-    ],
-)
+IN_MANIFESTS = [
+    (add_policy, "outage", "network-policy"),
+    (job_behind_the_service, "outage", "service-selects-others"),
+    (worker_behind_the_service, "outage", "service-selects-others"),
+    (undeclared_second_port, "advice", "service-port"),
+    (missing_key, "broken", "container-config"),
+    (root_user, "broken", "container-config"),
+    (autoscaler_without_request, "advice", "autoscaler-idle"),
+    (autoscaler_without_target, "advice", "autoscaler-idle"),
+    (add_webhook, "advice", "webhook-blocks-itself"),
+    (lambda web: add_webhook(web, 443), "broken", "webhook-service"),
+]
+
+
+@pytest.mark.parametrize(("edit", "severity", "cause"), IN_MANIFESTS)
 def test_a_mistake_in_the_manifests_is_named_and_its_remedy_removes_it(edit, severity, cause):
     web = Web()
     edit(web)
@@ -191,17 +192,23 @@ def tolerant(web):
     web.pod["tolerations"] = [{"operator": "Exists"}]
 
 
+IN_RUNS = [
+    (unknown_probe_port, "", "broken", "probe-port"),
+    (add_cron_job, "drain", "broken", "budget-selects-job"),
+    (tolerant, "drain", "advice", "tolerates-cordon"),
+]
+
+
 @pytest.mark.parametrize(
     ("edit", "event", "severity", "cause"),
     [
-        (unknown_probe_port, "", "broken", "probe-port"),
-        (add_cron_job, "drain", "broken", "budget-selects-job"),
+        *IN_RUNS,
         pytest.param(
             lone_webhook, "node-loss", "broken", "webhook-blocks-itself", marks=pytest.mark.nightly
         ),
-        (tolerant, "drain", "advice", "tolerates-cordon"),
     ],
 )
+@with_passwords()
 def test_a_mistake_shows_in_a_run_and_is_gone_with_its_patch(edit, event, severity, cause):
     web = Web()
     edit(web)
