@@ -26,6 +26,7 @@ from kactors.runtime.contexts import OWNER, Owner
 from kactors.runtime.interface import AsyncFunction, current
 from kactors.runtime.sim import SimHost
 from kactors.runtime.sim.user_tasks import as_users_task
+from kactors.runtime.user_modules import resolved
 
 _OBJECTS_MAX: Final = 5_000
 """The search looks at no more objects than this, so that large data do not slow down a start."""
@@ -219,7 +220,7 @@ def _of_function(function: FunctionType) -> Iterator[object]:
         yield use
         return
     names, imports = _names_in(function.__code__)
-    values = [namespace[name] for name in names if name in namespace]
+    values = [resolved(namespace[name]) for name in names if name in namespace]
     values += _closure_of(function)
     values += (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values())
     for name in imports:
@@ -232,7 +233,7 @@ def _of_function(function: FunctionType) -> Iterator[object]:
         is_own_module = type(value) is ModuleType and _use_of_package(value.__name__) is None
         if is_own_module and id(value) not in modules:
             modules.add(id(value))
-            values += [vars(value)[name] for name in names if name in vars(value)]
+            values += [resolved(vars(value)[name]) for name in names if name in vars(value)]
 
 
 def _closure_of(function: FunctionType) -> Iterator[object]:

@@ -1,7 +1,6 @@
 """Stand-ins: Python classes that answer for the simulated containers of an image."""
 
 import json
-import runpy
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, ClassVar, Final, Self
@@ -11,6 +10,7 @@ import attrs
 
 from kactors.images.errors import ImageError
 from kactors.images.names import invalid_reference
+from kactors.runtime.user_modules import run_file
 from kactors.transport.streams import ByteStream
 
 _METHODS: Final = ("answer", "serve", "execute")
@@ -107,7 +107,7 @@ def read_stand_ins(path: Path) -> list[type[StandIn]]:
         ImageError: the file fails, or has no usable stand-in.
     """
     try:
-        values = runpy.run_path(str(path)).values()
+        values = run_file("<run_path>", path).values()
     except Exception as problem:
         raise ImageError(f"{path} fails with {type(problem).__name__}: {problem}") from problem
     classes = (value for value in values if isinstance(value, type) and issubclass(value, StandIn))

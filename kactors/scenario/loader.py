@@ -17,12 +17,12 @@ from contextlib import contextmanager
 from difflib import get_close_matches
 from importlib.util import decode_source
 from pathlib import Path
-from types import ModuleType
 
 import attrs
 
 from kactors.api.manifest_folders import is_hidden, warn_ignored
 from kactors.errors import KactorsError
+from kactors.runtime.user_modules import empty_module
 from kactors.scenario.errors import BrokenFile
 from kactors.scenario.manifest_files import UnrepeatableChart
 from kactors.scenario.scenario import Scenario
@@ -189,8 +189,7 @@ def _load(path: Path, images: Sequence[str], text: str | None) -> LoadedScenario
         raise BrokenFile(path, problem.lineno or 0, f"{problem.msg}{hint}") from problem
     except ValueError as problem:  # null bytes, before Python 3.12
         raise BrokenFile(path, 0, "this text is not UTF-8: save it as UTF-8") from problem
-    module = ModuleType(f"kactors_scenario_{path.stem}")
-    module.__file__ = str(path)
+    module = empty_module(f"kactors_scenario_{path.stem}", path)
     sys.modules[module.__name__] = module  # classes that are defined there are looked up by module
     _allow_imports_from(path.resolve().parent)
     with located(path, source):

@@ -1,7 +1,6 @@
 """The description of a store: commands, client and consistency model."""
 
 import inspect
-import runpy
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
@@ -12,6 +11,7 @@ import attrs
 from kactors.errors import KactorsError
 from kactors.faults.names import present_name
 from kactors.faults.vocabulary import VOCABULARY
+from kactors.runtime.user_modules import run_file
 from kactors.search.user_code import located
 
 #: The properties that a store can promise.
@@ -180,7 +180,7 @@ def load_store(path: Path) -> Store:
     if (folder := str(path.resolve().parent)) not in sys.path:
         sys.path.append(folder)  # for modules beside the file, such as a shared client
     try:
-        namespace = runpy.run_path(str(path), run_name=path.stem)
+        namespace = run_file(path.stem, path)
     except StoreError as problem:
         raise StoreError(f"{path}: {problem}") from problem
     except SyntaxError as problem:

@@ -16,6 +16,7 @@ from typing import Any, Final, Protocol
 
 import attrs
 
+from kactors.runtime.user_modules import resolved
 from kactors.testing.raft.class_adapter.arguments import required
 from kactors.testing.raft.class_adapter.names import UnknownShape, snake_case
 from kactors.testing.raft.knobs import Knobs
@@ -149,7 +150,8 @@ def replace_clocks(owner: Any) -> None:
         module = sys.modules.get(getattr(kind, "__module__", ""))
         if module is None or module.__name__.partition(".")[0] in sys.stdlib_module_names:
             continue
-        for name, value in list(vars(module).items()):
+        for name, variable in list(vars(module).items()):
+            value = resolved(variable)
             if value is time or value is threading:
                 setattr(module, name, _copy_of(value))
             else:

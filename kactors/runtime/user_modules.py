@@ -1,0 +1,39 @@
+"""Runs users' files as modules, and reads their variables."""
+
+import sys
+import types
+from importlib.machinery import ModuleSpec, SourceFileLoader
+from importlib.util import module_from_spec
+from pathlib import Path
+from typing import Any, Final
+
+_LAZY_IMPORT: Final = getattr(types, "LazyImportType", None)
+
+
+def empty_module(name: str, path: Path) -> types.ModuleType:
+    """Return a module for a file; without a loader, Python 3.15 would warn in each traceback."""
+    module = module_from_spec(ModuleSpec(name, SourceFileLoader(name, str(path))))
+    module.__file__ = str(path)
+    return module
+
+
+def run_file(name: str, path: Path) -> dict[str, Any]:
+    """Run a file and return its variables, like `runpy.run_path`, whose module has no loader."""
+    code = compile(path.read_bytes(), str(path), "exec")
+    before, module = sys.modules.get(name), empty_module(name, path)
+    sys.modules[name] = module  # dataclasses look there
+    try:
+        exec(code, vars(module))  # noqa: S102 - the file is the user's own program
+    finally:
+        sys.modules.pop(name, None)
+        if before is not None:
+            sys.modules[name] = before
+    return vars(module)
+
+
+def resolved(value: Any) -> Any:
+    """Return the value of a module's variable, which may stand for a ``lazy import``."""
+    try:
+        return value.resolve() if type(value) is _LAZY_IMPORT else value
+    except Exception:  # noqa: BLE001 - the code that uses the variable will get this error
+        return value
