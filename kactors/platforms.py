@@ -11,11 +11,13 @@ Each command imports this module, also on Windows, so it imports slow and Unix-o
 import errno
 import math
 import os
+import re
 import signal
 import socket
 import struct
 import sys
 import time  # noqa: TID251 - it measures real processes, which no run can see
+import warnings
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from functools import cache
@@ -56,6 +58,7 @@ _LOCAL_PEERCRED: Final = (0, 1, 76)
 _OPEN_FILES: Final = 10_240
 #: A process whose other threads use less CPU time than this between two checks is asleep.
 _ASLEEP_SECONDS: Final = 0.001
+_YIELDS_MAX: Final = 100_000
 #: Stored in a dict, where the patches for simulated programs do not find them.
 _ORIGINALS: Final[dict[str, Any]] = {
     "kill": os.kill,
@@ -297,6 +300,30 @@ def sleep_detector(native_id: int) -> Callable[[], bool]:
         return is_asleep
 
     return has_sleeping_state if IS_LINUX else has_used_no_time
+
+
+def wait_for_end_of_thread(native_id: int) -> None:
+    """Wait until Linux no longer counts a thread that is returning; macOS does not tell."""
+    for _ in range(_YIELDS_MAX if IS_LINUX else 0):
+        if not (_PROC / f"self/task/{native_id}").exists():
+            return
+        os.sched_yield()
+
+
+@contextmanager
+def forking() -> Iterator[None]:
+    """Hide Python's warning about a fork beside threads, such as that of each worker of xdist.
+
+    If warnings are errors, Python 3.15 would raise it after the fork, and so lose the child.
+    """
+    # Not `catch_warnings`, after which all warnings that are shown only once would come again.
+    filters: Any = warnings.filters
+    entry = ("ignore", re.compile("This process .* is multi-threaded"), DeprecationWarning, None, 0)
+    filters.insert(0, entry)
+    try:
+        yield
+    finally:
+        filters.remove(entry)
 
 
 def kill_on_input(descriptor: int, owner: int) -> None:

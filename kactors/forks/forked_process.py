@@ -56,7 +56,7 @@ class Copy(Generic[T]):
             send(child_end, lambda: (function(),))
 
         self._process = context.Process(target=work)
-        with child_end, silent:
+        with child_end, silent, platforms.forking():
             self._process.start()
         self.pid = self._process.pid
 

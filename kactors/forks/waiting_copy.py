@@ -147,7 +147,8 @@ def leave_copy(address: str, about: Any, function: Callable[[Any], Any]) -> None
     connected = socket.socket(socket.AF_UNIX)
     connected.connect(address)  # before the fork: the server finds it when the original has ended
     pipe = Connection(connected.detach())
-    pid = os.fork()
+    with platforms.forking():
+        pid = os.fork()
     if pid:
         pipe.send((about, pid))
         pipe.close()

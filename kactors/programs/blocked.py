@@ -23,7 +23,10 @@ _LOOKS: Final = 20
 """Consecutive checks that must find the program asleep; together they take five seconds."""
 
 _SIGNAL: Final = signal.SIGURG
-_ORIGINALS: Final[dict[str, Any]] = {"kill": signal.pthread_kill}
+_ORIGINALS: Final[dict[str, Any]] = {
+    "kill": signal.pthread_kill,
+    "native_id": _thread.get_native_id,
+}
 """Stored in a dict, where the patches do not find them."""
 
 
@@ -33,11 +36,13 @@ class _Watch:
     def __init__(self) -> None:
         self.running = False
         self.blocked = -1
+        self.native_id = 0
         self.stop = _thread.allocate_lock()
         self.ended = _thread.allocate_lock()
 
     def look_on(self, is_asleep: Callable[[], bool], main: int, running: Mapping[str, Any]) -> None:
         """Watch the main thread for blocking calls until the lock `stop` is released."""
+        self.native_id = _ORIGINALS["native_id"]()
         turn, asleep = -1, 0
         while not self.stop.acquire(True, _LOOK_SECONDS):
             if running.get("thread") is None or running["turn"] != turn:
@@ -54,6 +59,7 @@ class _Watch:
         if self.running:
             self.stop.release()
             self.ended.acquire()
+            platforms.wait_for_end_of_thread(self.native_id)
             self.running = False
 
 

@@ -236,7 +236,9 @@ def as_root(function: Callable[[], object]) -> None:
         return
     namespace = f"/proc/{keeper().pid}/ns/user"
     reader, writer = os.pipe()
-    if not (child := os.fork()):
+    with platforms.forking():
+        child = os.fork()
+    if not child:
         try:
             if refusal := _join_user_namespace(namespace):
                 os.write(writer, refusal.encode())
