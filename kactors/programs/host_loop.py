@@ -20,6 +20,7 @@ import gc
 import os
 import sys
 from collections.abc import Callable, Coroutine, Iterator
+from concurrent import futures
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from contextvars import Context
@@ -49,6 +50,11 @@ _NAME: Final = "actors"
 _LIFE: Final = 99
 """Part of the process ID, which must differ from those of the host's programs."""
 
+_INITIALIZER: Final = (
+    ("_create_worker_context",) if sys.version_info >= (3, 14) else ("_initializer", "_initargs")
+)
+"""The attributes in which a pool of threads keeps its initializer."""
+
 
 async def run_on_host_loop(host: SimHost, async_fn: AsyncFunction, *args: Any) -> Any:
     """Run ``async_fn(*args)`` on the host's asyncio loop, which starts at its first use."""
@@ -63,6 +69,15 @@ async def run_on_host_loop(host: SimHost, async_fn: AsyncFunction, *args: Any) -
     except GeneratorExit:  # the host has crashed, perhaps before the loop's first turn
         process.kill()
         raise
+
+
+def _has_real_threads(executor: object) -> bool:
+    """Return whether an executor is a pool of plain threads from outside of the simulation."""
+    return (
+        isinstance(executor, ThreadPoolExecutor)
+        and not isinstance(executor, getattr(futures, "InterpreterPoolExecutor", ()))
+        and is_real_queue(executor._work_queue)
+    )
 
 
 class _HostLoop(ProgramLoop):
@@ -94,13 +109,11 @@ class _HostLoop(ProgramLoop):
     def run_in_executor(self, executor: Any, func: Callable[..., Any], *args: Any) -> Any:  # type: ignore[override]  # any arguments
         """Run a blocking function in a simulated thread."""
         # A pool that was created outside, such as a module's global, would block for real.
-        if isinstance(executor, ThreadPoolExecutor) and is_real_queue(executor._work_queue):
+        if _has_real_threads(executor):
             if executor not in self._executors:
-                self._executors[executor] = ThreadPoolExecutor(
-                    executor._max_workers,
-                    initializer=getattr(executor, "_initializer", None),
-                    initargs=getattr(executor, "_initargs", ()),
-                )
+                own = self._executors[executor] = ThreadPoolExecutor(executor._max_workers)
+                for name in _INITIALIZER:
+                    setattr(own, name, getattr(executor, name))
             executor = self._executors[executor]
         return super().run_in_executor(executor, func, *args)
 
@@ -155,6 +168,10 @@ class _HostRuntime(AsyncioRuntime):
             return function(*args)
         with self._process.entered():
             return function(*args)
+
+    def forget_tasks(self) -> None:
+        """Drop the tasks of a killed process, whose exceptions would keep its objects alive."""
+        self._outermost.children.clear()
 
     def current_host(self) -> SimHost:
         """Return the host of the loop."""
@@ -267,8 +284,8 @@ class _ActorProcess(Process):
 
     def kill(self) -> None:
         """Kill the process, without any effect of its cleanup code."""
-        if self._own.depth:  # its own code has caused the crash, and has to return first
-            self.close()
+        if self._own.depth:
+            self._kill_later()
         elif not self._killed:
             self._killed = True
             self._until_killed.callback(self._forget)
@@ -281,6 +298,7 @@ class _ActorProcess(Process):
         """Close the tasks within the process, or their cleanup would use the caller's loop."""
         with self.entered():
             super().close_loops()
+        self.runtime.forget_tasks()
 
     def _forget(self) -> None:
         if self.host.asyncio_process is self:

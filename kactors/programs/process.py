@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, Final, NoReturn, Protocol
 
 from greenlet import GreenletExit
 
+from kactors.programs.current import current
 from kactors.programs.module_space import ModuleSpace, leave
 from kactors.programs.modules import ModuleGlobals
 from kactors.programs.open_files import OpenFiles
@@ -160,6 +161,7 @@ class Process:
         self._main: ProgramThread | None = None
         self._threads: dict[ProgramThread, None] = {}
         self.own_threads: dict[Any, ProgramThread] = {}
+        self._kill_is_due = False
         self._numbers = 0
         self._endpoints: dict[Endpoint, None] = {}
         self.backlogs: dict[Backlog, None] = {}
@@ -219,7 +221,10 @@ class Process:
         try:
             await thread.run()
         finally:
-            self._threads.pop(thread, None)
+            if thread.ended:  # or else `kill` has yet to unwind it
+                self._threads.pop(thread, None)
+            if self._kill_is_due:
+                self.kill()
         return thread
 
     def start_thread(
@@ -333,11 +338,16 @@ class Process:
 
     def kill(self) -> None:
         """Kill the process, without any effect of its cleanup code."""
+        if current.thread in self._threads:
+            self._kill_later()
+            return
+        self._kill_is_due = False
         if not self.dead:
             self.close()
         with _silence(), self.files.ending():
             for thread in tuple(self._threads):
                 thread.kill()
+            self._threads.clear()
             self.close_loops()
             self.handlers.clear()
             self.at_exit.clear()
@@ -347,6 +357,11 @@ class Process:
             # Now, while its effects are ignored: later, finalizers of the dead program would run at
             # a moment that the seed does not decide.
             gc.collect()
+
+    def _kill_later(self) -> None:
+        """Close the process, and kill it once its own code, which is the caller, has returned."""
+        self._kill_is_due = True
+        self.close()
 
     def close_loops(self) -> None:
         """Close the remaining tasks of the killed process."""

@@ -316,6 +316,8 @@ def test_an_actor_on_the_loop_can_crash_its_own_host_or_another() -> None:
             world.hosts[name].deploy(lambda: Ticker(ticks), "ticker")
         world.call("a", crash_both)
 
+    world = None
+    gc.collect()  # the databases would warn now if they had outlived their processes
     assert ticks == []
     assert gc.isenabled()
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import errno
+import gc
 import os
 import queue
 import select
@@ -18,7 +19,7 @@ import anyio.to_thread
 import psutil
 import pytest
 
-from kactors.actors import World
+from kactors.actors import Actor, World
 from kactors.programs import Program
 
 
@@ -299,3 +300,38 @@ def test_a_loop_that_polls_the_clock_takes_ever_longer_steps(world):
     world.run_for(1)
 
     assert 100_000 < readings[0] < 200_000
+
+
+@pytest.mark.parametrize("as_program", [False, True])
+@pytest.mark.parametrize("in_thread", [False, True])
+def test_code_that_crashes_its_own_host_leaves_no_thread_behind(world, as_program, in_thread):
+    ended = []
+
+    def wait():
+        try:
+            time.sleep(100)
+        finally:
+            ended.append("thread")
+
+    async def main(*_):
+        threading.Thread(target=wait).start()
+        try:
+            await asyncio.sleep(1)
+            if in_thread:
+                await asyncio.to_thread(world.crash, "a")
+            else:
+                world.crash("a")
+            await asyncio.sleep(100)
+        finally:
+            ended.append("main")
+
+    class Crasher(Actor):
+        on_start = main
+
+    if as_program:
+        world.hosts["a"].run_program(main)
+    else:
+        world.hosts["a"].deploy(Crasher, "crasher")
+    world.run_for(5)
+    assert sorted(ended) == ["main", "thread"]
+    assert gc.isenabled()
