@@ -7,7 +7,7 @@ import socket
 import ssl
 from collections.abc import Callable
 from contextvars import copy_context
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.resolver import socket_address
 from kactors.programs.sockets import SimulatedSocket
@@ -16,6 +16,11 @@ from kactors.programs.transport import AsyncioTransport
 if TYPE_CHECKING:
     from kactors.programs.loop import ProgramLoop
     from kactors.transport.streams.sim.endpoint import Backlog
+
+# Not by the version of Python, because patch releases have changed this.
+_CANCELLING_CLOSES_CLIENTS: Final = (
+    "close_clients" in asyncio.Server.serve_forever.__code__.co_names
+)
 
 
 class ProgramServer(asyncio.AbstractServer):
@@ -44,7 +49,7 @@ class ProgramServer(asyncio.AbstractServer):
         self._timeouts = timeouts
         self._given = given
         self._serving = False
-        self._open = 0
+        self._open: dict[AsyncioTransport, None] = {}
         self._waiters: list[asyncio.Future[None]] = []
         self._forever: asyncio.Future[None] | None = None
         stack = backlog.stack
@@ -84,13 +89,13 @@ class ProgramServer(asyncio.AbstractServer):
                 )
             AsyncioTransport(self._loop, endpoint, protocol, server=self)
 
-    def attach(self) -> None:
-        """Count a new connection."""
-        self._open += 1
+    def attach(self, transport: AsyncioTransport) -> None:
+        """Remember a new connection."""
+        self._open[transport] = None
 
-    def detach(self) -> None:
-        """Count the end of a connection."""
-        self._open -= 1
+    def detach(self, transport: AsyncioTransport) -> None:
+        """Forget a connection that has ended."""
+        del self._open[transport]
         self._wake_close_waiters()
 
     def _wake_close_waiters(self) -> None:
@@ -112,6 +117,18 @@ class ProgramServer(asyncio.AbstractServer):
                 self._forever.cancel()
             self._wake_close_waiters()
 
+    if hasattr(asyncio.Server, "close_clients"):  # libraries test for it
+
+        def close_clients(self) -> None:
+            """Close all connections, once what was written to them has been sent."""
+            for transport in self._open:
+                transport.close()
+
+        def abort_clients(self) -> None:
+            """Close all connections immediately."""
+            for transport in self._open:
+                transport.abort()
+
     async def wait_closed(self) -> None:
         """Wait until the server is closed and all connections have ended."""
         if self._backlog is not None or self._open:
@@ -127,6 +144,9 @@ class ProgramServer(asyncio.AbstractServer):
             await self._forever
         except asyncio.CancelledError:
             self.close()
+            if _CANCELLING_CLOSES_CLIENTS:
+                self.close_clients()
+                await self.wait_closed()
             raise
         finally:
             self._forever = None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import errno
-from contextvars import copy_context
+from contextvars import Context, copy_context
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.resolver import peer_address, socket_address
@@ -49,6 +49,7 @@ class AsyncioTransport(asyncio.Transport):
         waiter: a future to be completed once the protocol knows its transport.
         extra: further answers of `get_extra_info`.
         server: the server that has accepted the connection, if one has.
+        context: the context in which the network calls the protocol; by default the caller's.
     """
 
     _start_tls_compatible = True
@@ -61,6 +62,7 @@ class AsyncioTransport(asyncio.Transport):
         waiter: Any = None,
         extra: dict[str, Any] | None = None,
         server: ProgramServer | None = None,
+        context: Context | None = None,
     ) -> None:
         names = endpoint.stack.network.names
         local = socket_address(names.address(endpoint.stack.name), endpoint.port)
@@ -71,7 +73,7 @@ class AsyncioTransport(asyncio.Transport):
         self._loop = loop
         self._endpoint = endpoint
         self._server = server
-        self._context = copy_context()
+        self._context = copy_context() if context is None else context
         self._buffer = bytearray()
         self._high, self._low = HIGH_WATER, HIGH_WATER // 4
         self._reading = True
@@ -79,7 +81,7 @@ class AsyncioTransport(asyncio.Transport):
         self._seen_end = self._pumping = False
         self.set_protocol(protocol)
         if server is not None:
-            server.attach()
+            server.attach(self)
         endpoint.changed = self._schedule_pump
         loop.call_soon(protocol.connection_made, self)
         loop.call_soon(self._pump)
@@ -158,12 +160,12 @@ class AsyncioTransport(asyncio.Transport):
         if not self._loop.is_closed():  # else it is garbage that closes
             self._loop.call_soon(self._call_connection_lost, error)
 
-    def _call_connection_lost(self, error: BaseException | None) -> None:
+    def _call_connection_lost(self, exc: BaseException | None) -> None:
         try:
-            self._protocol.connection_lost(error)
+            self._protocol.connection_lost(exc)
         finally:
             if self._server is not None:
-                self._server.detach()
+                self._server.detach(self)
 
     # -- methods for protocols -----------------------------------------------------------
 
@@ -246,8 +248,8 @@ class AsyncioTransport(asyncio.Transport):
         """Close immediately, and drop the buffer; as on Linux, that alone causes no reset."""
         self._force_close(None)
 
-    def _force_close(self, error: BaseException | None) -> None:
+    def _force_close(self, exc: BaseException | None) -> None:
         """Abort, and tell the protocol why; asyncio's TLS calls this method by its name."""
         if not self._lost:
             self._buffer.clear()
-            self._close_connection(error)
+            self._close_connection(exc)

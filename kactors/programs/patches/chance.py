@@ -4,8 +4,11 @@ import os
 import random
 import uuid
 from collections.abc import Callable, Iterator
-from types import ModuleType
+from functools import partial
+from inspect import unwrap
+from types import FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any, Final
+from weakref import WeakKeyDictionary
 
 from kactors.programs.current import current
 from kactors.programs.patches.importing import when_imported
@@ -17,7 +20,6 @@ if TYPE_CHECKING:
 
 
 _random_module: Any = random
-_uuid_module: Any = uuid
 
 
 _for_modules: Final = random.Random(0)  # noqa: S311 - no secrets
@@ -55,15 +57,33 @@ def _simulated_seed(
 
 
 _original_seed = random.Random.seed
-_original_uuid1 = uuid.uuid1
+_uuid_variables: Final[WeakKeyDictionary[random.Random, dict[str, Any]]] = WeakKeyDictionary()
+_UUID_CODE: Final = {
+    name: unwrap(getattr(uuid, name)).__code__
+    for name in ("uuid1", "uuid6", "uuid7")
+    if hasattr(uuid, name)
+}
 
 
-def _simulated_uuid1(
-    thread: "ProgramThread", node: int | None = None, clock_seq: int | None = None
-) -> uuid.UUID:
-    _uuid_module._last_timestamp = None  # kept by the module, over all runs
+def _own_uuid(name: str, thread: "ProgramThread", *arguments: int) -> Any:
+    """Call a function of `uuid` with the process's own copy of the module's variables.
+
+    They hold the latest timestamp, which must not be that of another host or run.
+    """
     chance = _chance_of(thread)
-    return _original_uuid1(
+    if chance not in _uuid_variables:
+        fresh = {key: None for key in vars(uuid) if key.startswith("_last_timestamp")}
+        _uuid_variables[chance] = vars(uuid) | fresh
+    return FunctionType(_UUID_CODE[name], _uuid_variables[chance])(*arguments)
+
+
+def _uuid_of_node(
+    name: str, thread: "ProgramThread", node: int | None = None, clock_seq: int | None = None
+) -> Any:
+    chance = _chance_of(thread)
+    return _own_uuid(
+        name,
+        thread,
         chance.getrandbits(48) if node is None else node,
         chance.getrandbits(14) if clock_seq is None else clock_seq,
     )
@@ -115,4 +135,6 @@ def replacements() -> Iterator[Replacement]:
         os, dict.fromkeys(("urandom", "getrandom"), _simulated_urandom), for_all_code
     )
     yield from replacements_in(random.Random, {"seed": _simulated_seed}, for_all_code)
-    yield from replacements_in(uuid, {"uuid1": _simulated_uuid1}, for_all_code)
+    for name in _UUID_CODE:
+        simulated = partial(_own_uuid if name == "uuid7" else _uuid_of_node, name)
+        yield from replacements_in(uuid, {name: simulated}, for_all_code)

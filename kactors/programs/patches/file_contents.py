@@ -6,6 +6,7 @@ import errno
 import fcntl
 import io
 import os
+import shutil
 import stat
 import weakref
 from collections.abc import Callable
@@ -128,10 +129,10 @@ def _observe(host: HostFiles, raw: Any) -> None:
         setattr(raw, name, partial(read, name))
 
 
-def close(call: Call, number: int) -> None:
+def close(call: Call, fd: int) -> None:
     """Implement `os.close`."""
-    call.files.descriptors.pop(number, None)
-    call.original(number)
+    call.files.descriptors.pop(fd, None)
+    call.original(fd)
 
 
 def lock(call: Call, fd: Any, operation: int) -> None:
@@ -181,6 +182,11 @@ def copy_in_kernel(call: Call, *arguments: Any, **options: Any) -> Any:
     if any(_content(call, number) for number in arguments[:2]):
         raise os_error(errno.EINVAL, "")
     return call.original(*arguments, **options)
+
+
+def copy_by_writing(_: Call, source_f: Any, target_f: Any) -> None:
+    """Copy for `Path.copy`, which would clone the file, or give up after `copy_in_kernel`."""
+    shutil.copyfileobj(source_f, target_f)
 
 
 def _content(call: Call, number: Any) -> Content | None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import os
 import stat
+from collections.abc import Callable
 from functools import partial
 from typing import Any, Final, Self
 
@@ -15,6 +16,16 @@ from kactors.programs.patches.file_calls import OF_LINKS, Call
 def look(call: Call, path: Any, *rest: Any, **options: Any) -> Any:
     """Implement functions such as `os.stat`."""
     return call.pass_on(path, *rest, **options)
+
+
+def list_attributes(call: Call, path: Any = None, **options: Any) -> Any:
+    """Implement `os.listxattr`."""
+    return call.pass_on("." if path is None else path, **options)
+
+
+def of_descriptor(function: Callable[..., Any]) -> Callable[..., Any]:
+    """Return an implementation whose first parameter is called ``fd``, as in `os.fchmod`."""
+    return lambda call, fd, *rest, **options: function(call, fd, *rest, **options)  # noqa: PLW0108 - renames
 
 
 def change_status(call: Call, path: Any, *rest: Any, **options: Any) -> Any:

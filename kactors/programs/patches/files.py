@@ -10,7 +10,7 @@ import os
 import ssl
 import tempfile
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import cache, wraps
 from importlib import import_module
@@ -43,24 +43,28 @@ _OF_OS: Final[dict[Callable[..., Any], str]] = {
     file_contents.close: "close",
     file_contents.write_descriptor: "write pwrite",
     file_contents.write_vector: "writev",
-    file_contents.copy_in_kernel: "sendfile copy_file_range",
+    file_contents.copy_in_kernel: "sendfile copy_file_range splice",
     file_contents.truncate: "truncate ftruncate",
     file_contents.sync: "fsync fdatasync",
     file_contents.sync_everything: "sync",
-    file_names.look: "stat lstat access readlink statvfs pathconf getxattr listxattr",
-    file_names.change_status: "chmod fchmod lchmod chown fchown lchown utime setxattr removexattr",
+    file_names.look: "stat statx lstat access readlink statvfs pathconf getxattr",
+    file_names.list_attributes: "listxattr",
+    file_names.of_descriptor(file_names.change_status): "fchmod fchown",
+    file_names.change_status: "chmod lchmod chown lchown utime setxattr removexattr",
     file_names.create: "mkdir mkfifo mknod",
     file_names.symlink: "symlink",
     file_names.link: "link",
     file_names.remove: "remove unlink rmdir",
     file_names.rename: "rename replace",
     file_names.scan: "listdir scandir",
-    file_names.change_directory: "chdir fchdir",
+    file_names.change_directory: "chdir",
+    file_names.of_descriptor(file_names.change_directory): "fchdir",
     file_names.working_directory: "getcwd",
 }
 _OF_OTHERS: Final[dict[str, dict[str, Callable[..., Any]]]] = {
     "io": {"open": file_contents.open_file},
     "posix": {"_fcopyfile": file_contents.copy_in_kernel},
+    "pathlib._os": {"copyfileobj": file_contents.copy_by_writing},
     "fcntl": {"flock": file_contents.lock},
     "_dbm": {"open": file_databases.open_database},
     "_gdbm": {"open": file_databases.open_database},
@@ -96,26 +100,30 @@ def _temporary_name(thread: ProgramThread, names: Any) -> Any:
     return _next_name(names)
 
 
-@cache
-def install() -> None:
-    """Install the replacements, once."""
-    tempfile.gettempdir()  # its first call creates a file, which only one run would do
+def replacements() -> Iterator[Replacement]:
+    """Yield replacements for the functions that take paths or descriptors."""
     of_os = {name: function for function, names in _OF_OS.items() for name in names.split()}
     of_ssl = dict.fromkeys(("load_cert_chain", "load_verify_locations"), _load_certificates)
-    replacements: list[Replacement] = [
+    yield from (
         *replacements_in(os, of_os, _for_programs),
         *replacements_in(ssl.SSLContext, {**of_ssl}, _for_programs),
         *replacements_in(SourceFileLoader, {"_cache_bytecode": _cache_bytecode}, _for_programs),
         *replacements_in(_NAMES, {"__next__": _temporary_name}),
-    ]
+    )
     with suppress(ImportError):
         connection = import_module("sqlite3").Connection
         allow_changes(connection)
-        replacements += replacements_in(connection, _OF_CONNECTIONS, _for_programs)
+        yield from replacements_in(connection, _OF_CONNECTIONS, _for_programs)
     for module, functions in _OF_OTHERS.items():
         with suppress(ImportError):  # Python was built without it
-            replacements += replacements_in(import_module(module), functions, _for_programs)
-    replace(replacements, in_place=True)
+            yield from replacements_in(import_module(module), functions, _for_programs)
+
+
+@cache
+def install() -> None:
+    """Install the replacements, once."""
+    tempfile.gettempdir()  # its first call creates a file, which only one run would do
+    replace(list(replacements()), in_place=True)
     # That has changed the hashes of the functions, which `shutil` looks up in these sets.
     for name in ("dir_fd", "effective_ids", "fd", "follow_symlinks"):
         supporting = getattr(os, f"supports_{name}")

@@ -26,7 +26,7 @@ def _getppid(_: "ProgramThread") -> int:
 
 
 def _ignore_environment_change(_strand: "ProgramThread", *_arguments: Any) -> None:
-    """Do nothing to the real environment, because `os.environ` belongs to the program."""
+    """Leave the real environment alone, because `os.environ` belongs to the program."""
 
 
 def _gethostname(thread: "ProgramThread") -> str:
@@ -115,6 +115,7 @@ def replacements() -> Iterator[Replacement]:
             "getppid": _getppid,
             "uname": _uname,
             "putenv": _ignore_environment_change,
+            "reload_environ": _ignore_environment_change,
             "unsetenv": _ignore_environment_change,
         },
     )

@@ -13,6 +13,7 @@ import selectors
 import socket
 import subprocess
 import threading
+import time
 from collections.abc import Callable, Iterator
 from functools import partial
 from types import ModuleType
@@ -24,6 +25,7 @@ from kactors.programs.patches.replacing import (
     Replacement,
     for_all_code,
     for_plain_code,
+    replace,
     replacements_in,
 )
 from kactors.programs.plain_code import NEEDS_LOOP
@@ -34,6 +36,10 @@ if TYPE_CHECKING:
 
 _NO_RECVMSG: Final = "ancillary data is not simulated: use `recv` or `recvfrom`"
 _THREADS: Final = "a real thread would run outside of the simulated world: use `threading.Thread`"
+_INTERPRETERS: Final = "another interpreter would run outside of the simulated world: use threads"
+_TIMERS: Final = "a timer of the kernel would run in real time: use `loop.call_later`"
+_CLOCK: Final = "that would set the clock of the real machine: use the fault `ClockJump`"
+_ROOT: Final = "all hosts share one real process: leave this call out in simulations"
 _PROCESSES: Final = (
     "a real process would run outside of the simulated world: use threads or a single worker, or "
     "run the other program on the host, too, with `run_program`"
@@ -62,6 +68,9 @@ def replacements() -> Iterator[Replacement]:
     yield from _refuse_functions(os, "os.", processes, _PROCESSES)
     yield from _refuse_functions(_posixsubprocess, "", ("fork_exec",), _PROCESSES)
     yield from _refuse_functions(_thread, "_thread.", ("start_joinable_thread",), _THREADS)
+    yield from _refuse_functions(os, "os.", ("timerfd_create",), _TIMERS)
+    yield from _refuse_functions(os, "os.", ("chroot", "setns", "unshare"), _ROOT)
+    yield from _refuse_functions(time, "time.", ("clock_settime", "clock_settime_ns"), _CLOCK)
     # Programs have simulated forms of these.
     lookups = ("getaddrinfo", "getnameinfo", "gethostbyname", "gethostbyname_ex", "gethostbyaddr")
     for owner, functions in (
@@ -121,16 +130,31 @@ def _refuse_method(kind: str, method: str, instead: str, dispatch: Any, module: 
         setattr(owner, method, refusing)
 
 
+def _refuse_interpreters(module: ModuleType) -> None:
+    refusing = _refuse_functions(module, "interpreters.", ("create",), _INTERPRETERS)
+    replace(list(refusing), in_place=False)
+    for method in ("exec", "call", "call_in_thread"):
+        _refuse_method("Interpreter", method, _INTERPRETERS, for_all_code, module)
+
+
 def refuse_in_libraries() -> None:
     """Change the modules that would leave the simulation: now, or when they are imported."""
     for name in _INSTEAD:
         when_imported(name, _refuse_connections)
+    when_imported("concurrent.interpreters", _refuse_interpreters)
     # The workers of a pool that was created outside of the simulation may be running already.
     for name, kind, method, instead, dispatch in (
         ("multiprocessing.process", "BaseProcess", "start", _PROCESSES, for_all_code),
         ("multiprocessing.pool", "Pool", "_check_running", _PROCESSES, for_all_code),
         ("concurrent.futures.process", "ProcessPoolExecutor", "submit", _PROCESSES, for_all_code),
         ("concurrent.futures.thread", "ThreadPoolExecutor", "submit", NEEDS_LOOP, for_plain_code),
+        (
+            "concurrent.futures.interpreter",
+            "InterpreterPoolExecutor",
+            "submit",
+            _INTERPRETERS,
+            for_all_code,
+        ),
         ("zmq.sugar.context", "Context", "socket", "use sockets or asyncio", for_all_code),
     ):
         when_imported(name, partial(_refuse_method, kind, method, instead, dispatch))

@@ -19,15 +19,15 @@ if TYPE_CHECKING:
     from kactors.programs.thread import ProgramThread
 
 
-def _set_signal_handler(thread: "ProgramThread", number: int, handler: Any) -> Any:
-    before = _get_signal_handler(thread, number)
-    thread.process.handlers[number] = handler
+def _set_signal_handler(thread: "ProgramThread", signalnum: int, handler: Any) -> Any:
+    before = _get_signal_handler(thread, signalnum)
+    thread.process.handlers[signalnum] = handler
     return before
 
 
-def _get_signal_handler(thread: "ProgramThread", number: int) -> Any:
-    default = signal.default_int_handler if number == signal.SIGINT else signal.SIG_DFL
-    return thread.process.handlers.get(number, default)
+def _get_signal_handler(thread: "ProgramThread", signalnum: int) -> Any:
+    default = signal.default_int_handler if signalnum == signal.SIGINT else signal.SIG_DFL
+    return thread.process.handlers.get(signalnum, default)
 
 
 def _simulated_kill(thread: "ProgramThread", target: int, number: int) -> None:

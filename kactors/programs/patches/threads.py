@@ -6,6 +6,7 @@ import sys
 import threading
 from collections.abc import Iterator
 from concurrent.futures import thread as executors
+from contextvars import Context, copy_context
 from typing import TYPE_CHECKING, Any, Final
 
 from greenlet import GreenletExit
@@ -27,10 +28,15 @@ def _start_thread(thread: "ProgramThread", new: Any) -> None:
         raise RuntimeError("thread.__init__() not called")
     if new in process.own_threads or new._started.is_set():
         raise RuntimeError("threads can only be started once")
+    # Only since Python 3.14 can a thread be given a context, or inherit one.
+    inherits = getattr(sys.flags, "thread_inherit_context", None)
+    context = None if inherits is None else new._context
+    if context is None:
+        context = copy_context() if inherits else Context()
 
     def run_thread() -> None:
         try:
-            new.run()
+            context.run(new.run)
         except GreenletExit:
             raise
         except SystemExit:
