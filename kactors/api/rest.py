@@ -69,8 +69,11 @@ def fill_system_fields(obj: Object, *, uid: str, now_ns: int) -> None:
     meta["creationTimestamp"] = format_time(now_ns)
 
 
-def before_create(resource: Resource, obj: Object) -> list[str]:
+def before_create(resource: Resource, obj: Object, *, is_valid: bool = False) -> list[str]:
     """Prepare ``obj``, which the caller may change, for storage; return the warnings.
+
+    Args:
+        is_valid: whether the object is known to be valid, and so is not validated.
 
     Raises:
         Invalid: the object violates the rules of its kind.
@@ -78,7 +81,8 @@ def before_create(resource: Resource, obj: Object) -> list[str]:
     early = resource.strategy.early_warnings(obj)
     resource.strategy.prepare_for_create(obj)
     try:
-        _raise_if_invalid(resource, obj, resource.strategy.validate)
+        if not is_valid:
+            _raise_if_invalid(resource, obj, resource.strategy.validate)
     except Invalid as refusal:
         refusal.warnings = tuple(early)
         raise

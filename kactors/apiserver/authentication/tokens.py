@@ -13,18 +13,12 @@ Source: ``pkg/serviceaccount/claims.go`` and ``jwt.go`` of Kubernetes.
 
 import hashlib
 import json
+from base64 import urlsafe_b64encode
 from typing import Any, Final
 
 import attrs
-import jwt
 from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, EllipticCurvePrivateKey
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
-from cryptography.hazmat.primitives.serialization import (
-    Encoding,
-    PublicFormat,
-    load_pem_private_key,
-)
-from jwt.algorithms import ECAlgorithm, OKPAlgorithm
 
 from kactors.api.objects import Object
 from kactors.apiserver.authentication.user import User
@@ -32,8 +26,7 @@ from kactors.apiserver.errors import BadServerConfig, TokenRefused
 
 DEFAULT_ISSUER: Final = "https://kubernetes.default.svc.cluster.local"
 _PRIVATE: Final = "kubernetes.io"
-#: Checks signatures only. Claims are checked here, by the host's clock, not the machine's.
-_SIGNATURES: Final = jwt.PyJWS()
+_ISSUED_MAX: Final = 1000
 
 
 @attrs.frozen
@@ -87,13 +80,15 @@ class TokenAuthority:
         self._public = key.public_key()
         if isinstance(key, Ed25519PrivateKey):
             self._algorithm = "EdDSA"
-            raw = self._public.public_bytes(Encoding.Raw, PublicFormat.Raw)
-            self._jwk = OKPAlgorithm.to_jwk(key.public_key(), as_dict=True)
+            raw = key.public_key().public_bytes_raw()
         else:
+            from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
+
             self._algorithm = "ES256"
             raw = self._public.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
-            self._jwk = ECAlgorithm.to_jwk(key.public_key(), as_dict=True)
         self._headers = {"kid": hashlib.sha256(raw).hexdigest()[:16]}
+        #: The payloads of the first tokens that were signed here, which need no verification.
+        self._issued: dict[str, bytes] = {}
 
     @classmethod
     def from_seed(cls, seed: int, issuer: str = DEFAULT_ISSUER) -> "TokenAuthority":
@@ -109,6 +104,8 @@ class TokenAuthority:
         Raises:
             BadServerConfig: the text contains no key for ES256 or Ed25519.
         """
+        from cryptography.hazmat.primitives.serialization import load_pem_private_key
+
         try:
             key = load_pem_private_key(pem, password=None)
         except (ValueError, TypeError) as problem:
@@ -151,11 +148,25 @@ class TokenAuthority:
         return self._sign_token({**signed, "jti": claims.id} if claims.id else signed)
 
     def _sign_token(self, claims: dict[str, Any]) -> str:
-        return jwt.encode(claims, self._key, algorithm=self._algorithm, headers=self._headers)
+        if not isinstance(self._key, Ed25519PrivateKey):
+            import jwt
+
+            return jwt.encode(claims, self._key, algorithm=self._algorithm, headers=self._headers)
+        # PyJWT gives the same token, but loading it takes longer than all tokens of a simulation.
+        header = {"alg": self._algorithm, **self._headers, "typ": "JWT"}
+        parts = [json.dumps(part, separators=(",", ":")).encode() for part in (header, claims)]
+        signed = ".".join(map(_base64, parts))
+        token = f"{signed}.{_base64(self._key.sign(signed.encode()))}"
+        if len(self._issued) < _ISSUED_MAX:
+            self._issued[token] = parts[1]
+        return token
 
     def public_keys(self) -> Object:
         """Return the keys that verify the tokens, as a JSON Web Key Set."""
-        return {"keys": [{"use": "sig", **self._jwk, **self._headers, "alg": self._algorithm}]}
+        import jwt
+
+        jwk = jwt.get_algorithm_by_name(self._algorithm).to_jwk(self._public, as_dict=True)
+        return {"keys": [{"use": "sig", **jwk, **self._headers, "alg": self._algorithm}]}
 
     # Reading ----------------------------------------------------------------------------------
 
@@ -165,16 +176,26 @@ class TokenAuthority:
         Raises:
             TokenRefused: the signature is invalid.
         """
-        try:
-            payload = _SIGNATURES.decode(token, self._public, algorithms=[self._algorithm])
-        except jwt.PyJWTError as problem:
-            raise TokenRefused(f"the token is not valid: {problem}") from problem
+        payload = self._issued.get(token) or self._verified_payload(token)
         claims = json.loads(payload)  # the cluster has signed it, so it is one of its own
         if claims["iss"] != self.issuer:
             raise TokenRefused(f"the token was issued by {claims['iss']!r}, not {self.issuer!r}")
         if _PRIVATE in claims:
             return _parse_account_claims(claims)
         return User(claims["sub"], tuple(claims["groups"]))
+
+    def _verified_payload(self, token: str) -> bytes:
+        import jwt
+
+        try:  # Only the signature is checked: times count by the host's clock, not the machine's.
+            payload: bytes = jwt.api_jws.decode(token, self._public, algorithms=[self._algorithm])
+        except jwt.PyJWTError as problem:
+            raise TokenRefused(f"the token is not valid: {problem}") from problem
+        return payload
+
+
+def _base64(data: bytes) -> str:
+    return urlsafe_b64encode(data).rstrip(b"=").decode()
 
 
 def _parse_account_claims(claims: dict[str, Any]) -> ServiceAccountClaims:

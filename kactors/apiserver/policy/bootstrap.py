@@ -115,7 +115,8 @@ class Bootstrap:
     async def _create_or_restore(self, obj: Object) -> None:
         backend = self._store.backend
         resource = backend.registry.of_object(obj)
-        write = Write(LOOPBACK, resource, namespace_of(obj), name_of(obj))
+        # The objects are the same at every start, so a test validates them.
+        write = Write(LOOPBACK, resource, namespace_of(obj), name_of(obj), known_valid=obj)
         # The cache began with all that there was. A creation looks for the object itself.
         existing = backend.cached(resource, write.namespace, write.name)
         if existing is None:

@@ -248,6 +248,7 @@ class ObjectStore:
         await self._admit(write, request)
         write.drop_repeated_owners(obj, admitted=True)
         await self._escalation.check(write.user, resource, write.namespace, obj, None)
+        is_valid = obj == write.known_valid
         # After mutating admission, as upstream: a webhook sees no generated name, and may still
         # change the prefix.
         generated = fill_name(obj, backend.chance.below)
@@ -257,7 +258,7 @@ class ObjectStore:
             obj, {"username": user.name, "uid": user.uid, "groups": list(user.groups)}
         )
         await self._hooks_of(write).check(write, obj, None)
-        write.warnings += before_create(resource, obj)
+        write.warnings += before_create(resource, obj, is_valid=is_valid)
         request.name = name_of(obj)
         return request, generated
 

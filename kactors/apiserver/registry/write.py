@@ -44,6 +44,8 @@ class Write:
         notes: the annotations of its audit events; None if it is not audited.
         converted: a cache of objects converted by webhooks.
         ends_at: the time limit of the request, on the monotonic clock.
+        known_valid: an object that needs no validation when it is created, unless admission has
+            changed it.
     """
 
     user: User
@@ -63,6 +65,7 @@ class Write:
     notes: Notes | None = None
     converted: Converted = attrs.field(factory=dict)
     ends_at: float = math.inf
+    known_valid: Object | None = None
 
     @property
     def key(self) -> bytes:

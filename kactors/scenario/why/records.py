@@ -240,7 +240,9 @@ class Records:
         if after is not None and (
             before is None or resource == "secrets" or generation_of(before) != generation_of(after)
         ):
-            self.redactor.add(after)
+            # The redactor learns nothing from rules, of which the default roles have hundreds.
+            is_role = after.get("apiVersion") == "rbac.authorization.k8s.io/v1"
+            self.redactor.add({**after, "rules": None} if is_role else after)
         if (
             before is not None
             and after is not None

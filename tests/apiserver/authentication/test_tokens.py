@@ -208,3 +208,12 @@ def test_nodes_are_known_by_name_and_group() -> None:
     assert node_of(node_user("n1")) == "n1"
     assert node_of(User("system:node:n1")) == ""
     assert node_of(User("n1", ("system:nodes",))) == ""
+
+
+def test_a_simulated_token_is_that_of_pyjwt_and_another_replica_reads_it():
+    key, user = Ed25519PrivateKey.from_private_bytes(bytes(32)), User("zoë", ("a", "b"))
+    token = TokenAuthority(key).for_user(user)
+    signed = jwt.decode(token, key.public_key(), ["EdDSA"])
+
+    assert token == jwt.encode(signed, key, "EdDSA", jwt.get_unverified_header(token))
+    assert TokenAuthority(key).read(token) == user

@@ -2,8 +2,14 @@
 
 from collections.abc import Iterator
 
+import pytest
+
+from kactors.api.features import PATCHES
 from kactors.api.meta import name_of
+from kactors.api.objects import deep_copy
 from kactors.api.registry import REGISTRY
+from kactors.api.releases import OLDEST_MINOR, internal_registry
+from kactors.api.rest import before_create
 from kactors.api.schema import conform
 from kactors.apiserver.authentication.user import (
     KUBE_SCHEDULER,
@@ -127,3 +133,12 @@ def test_no_component_may_do_everything() -> None:
     for role in default_objects("ClusterRole"):
         for rule in role["rules"] if name_of(role).startswith("system:") else ():
             assert rule["verbs"] != ["*"] or rule.get("resources") != ["*"], name_of(role)
+
+
+@pytest.mark.parametrize("minor", [OLDEST_MINOR, *PATCHES])
+def test_the_initial_objects_are_valid(minor):
+    """An apiserver relies on this, and does not validate them."""
+    for obj in map(deep_copy, bootstrap_objects(minor)):
+        resource = internal_registry(minor).of_object(obj)
+        resource.strategy.default(obj)
+        assert before_create(resource, obj) == []
