@@ -325,13 +325,13 @@ def test_code_that_crashes_its_own_host_leaves_no_thread_behind(world, as_progra
         finally:
             ended.append("main")
 
-    class Crasher(Actor):
+    class Crashing(Actor):
         on_start = main
 
     if as_program:
         world.hosts["a"].run_program(main)
     else:
-        world.hosts["a"].deploy(Crasher, "crasher")
+        world.hosts["a"].deploy(Crashing, "crashing")
     world.run_for(5)
     assert sorted(ended) == ["main", "thread"]
     assert gc.isenabled()
