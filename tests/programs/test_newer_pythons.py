@@ -1,4 +1,4 @@
-"""What Python has added since 3.11 works on simulated hosts, or is refused with advice."""
+"""Features of Python after 3.11 work on simulated hosts, or are refused with advice."""
 
 import asyncio
 import importlib

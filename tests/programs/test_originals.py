@@ -1,4 +1,4 @@
-"""What kactors imitates or patches has the members and parameters of this Python's original.
+"""Imitations and patches have the members and parameters of this Python's originals.
 
 On a new version of Python, these tests list what has to be added.
 """
