@@ -76,6 +76,7 @@ class LiveHostGroup:
         nursery: contains the hosts' root tasks.
         backend: the event loop that the world runs on.
         guest_loop: the asyncio loop, if the world runs on trio as its guest.
+        on_exit: called when the world and all its tasks have ended.
     """
 
     def __init__(self, seed: int | None = None) -> None:
@@ -84,6 +85,7 @@ class LiveHostGroup:
         self.nursery: Any
         self.backend: Backend
         self.guest_loop: asyncio.AbstractEventLoop | None = None
+        self.on_exit: list[Callable[[], None]] = []
         self._manager: AbstractAsyncContextManager[Any]
 
     def add_host(
@@ -127,6 +129,8 @@ class LiveHostGroup:
             finally:
                 only.__context__ = context
         finally:
+            for hook in self.on_exit:
+                hook()
             IN_USE.remove(self.backend)
 
 

@@ -12,7 +12,7 @@ Example:
 import ssl
 from collections import deque
 from collections.abc import AsyncIterator, Sequence
-from contextlib import asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from functools import lru_cache
 from typing import Final
 
@@ -206,36 +206,34 @@ class HttpClient:
         """Send a request, over an idle connection if one still works; return the answer's head."""
         while self._idle:
             stream = self._idle.pop()
-            try:
+            with suppress(StreamBroken):  # the server has ended it meanwhile
                 return stream, await self._send_and_read_head(stream, message, head=head)
-            except StreamBroken:
-                await stream.aclose()  # the server has ended it meanwhile
         stream = await self._network.connect(
             self._host, self._port, tls=self._tls, server_name=self._server_name
         )
-        try:
-            return stream, await self._send_and_read_head(stream, message, head=head)
-        except BaseException:
-            await stream.aclose()
-            raise
+        return stream, await self._send_and_read_head(stream, message, head=head)
 
     @staticmethod
     async def _send_and_read_head(
         stream: ByteStream, message: bytes, *, head: bool
     ) -> _ResponseParser:
         parser = _ResponseParser(head=head)
-        await stream.send_all(message)
-        while not parser.begun:
-            data = await stream.receive_some()
-            if not data:
-                raise _NoAnswer(f"{stream.peer} has closed the connection instead of answering")
-            parser.feed(data)
+        async with AsyncExitStack() as unless_answered:
+            unless_answered.push_async_callback(stream.aclose)
+            await stream.send_all(message)
+            while not parser.begun:
+                data = await stream.receive_some()
+                if not data:
+                    raise _NoAnswer(f"{stream.peer} has closed the connection instead of answering")
+                parser.feed(data)
+            unless_answered.pop_all()
         return parser
 
     async def aclose(self) -> None:
-        """Close the idle connections."""
-        while self._idle:
-            await self._idle.pop().aclose()
+        """Close the idle connections, even if the task is cancelled."""
+        async with AsyncExitStack() as stack:
+            while self._idle:
+                stack.push_async_callback(self._idle.pop(0).aclose)
 
 
 class _NoAnswer(StreamBroken):

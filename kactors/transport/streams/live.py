@@ -41,12 +41,13 @@ _OUT_OF_RESOURCES: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOBUFS,
 class LiveStreamNetwork:
     """The `StreamNetwork` of one live host: this machine's.
 
-    A crash of the host closes the connections of its tasks.
+    A crash of the host or the end of its world closes the connections of its tasks.
     """
 
     def __init__(self, host: LiveHost) -> None:
         self._open: dict[_OpenSocket, None] = {}
         host.on_crash.append(self._close_all)
+        host.world.on_exit.append(self._close_all)
 
     async def connect(
         self,

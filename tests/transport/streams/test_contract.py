@@ -256,3 +256,11 @@ def test_a_cancelled_receive_loses_no_bytes(run: Run) -> None:
         await theirs.aclose()
 
     run(main)
+
+
+@pytest.mark.parametrize("world_kind", ["trio", "asyncio"], indirect=True)
+def test_the_end_of_a_live_world_closes_its_sockets(run):
+    async def main(two):
+        return [*await two.pair(), await two.server.listen(0)]
+
+    assert [opened._socket.fileno() for opened in run(main)] == [-1, -1, -1]
