@@ -21,6 +21,8 @@ from hypothesis.internal.conjecture import providers
 from kactors.forks.forked_process import in_copy
 from tests.seeds import PROFILE
 
+pytest_plugins = ["tests.leaks"]
+
 WORLD_KINDS = ("sim", "trio", "asyncio")
 #: The folders whose tests get the marker ``unit``.
 UNIT_FOLDERS = frozenset({

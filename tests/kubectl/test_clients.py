@@ -1,13 +1,11 @@
 """Python's client libraries, and an operator written with kopf, against a live cluster."""
 
 import asyncio
-import gc
 import json
 import subprocess
 import sys
+import threading  # noqa: TID251 - the client starts one
 import time  # noqa: TID251 - processes are live
-import warnings
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -50,15 +48,6 @@ def plant(spec, patch, **_):
 """
 
 
-@pytest.fixture(autouse=True)
-def collected() -> Iterator[None]:
-    """Collect the sockets that clients have left, before another test is blamed for them."""
-    yield
-    with warnings.catch_warnings():
-        warnings.simplefilter("ignore", ResourceWarning)
-        gc.collect()
-
-
 @pytest.fixture(scope="module")
 def gardens(environment: dict[str, str], programs: Path) -> None:
     """Have a custom resource."""
@@ -69,9 +58,6 @@ def gardens(environment: dict[str, str], programs: Path) -> None:
     )
 
 
-@pytest.mark.filterwarnings(
-    "ignore::ResourceWarning", "ignore::pytest.PytestUnraisableExceptionWarning"
-)  # of the client, which leaves its sockets to the collector
 def test_the_official_client(
     kubectl: Program, cluster: Path, namespace: str, gardens: None
 ) -> None:
@@ -101,10 +87,13 @@ def test_the_official_client(
     assert resource.get(name="g", namespace=namespace).spec.trees == 3
     kubectl("apply", "-f", "-", given=POD)
     kubectl("wait", "pod/p", "--for=condition=Ready", f"--timeout={PATIENCE}s")
-    said = stream(
-        core.connect_get_namespaced_pod_exec, "p", namespace, command=["hostname"], stdout=True
+    execute = core.connect_get_namespaced_pod_exec
+    session = stream(
+        execute, "p", namespace, command=["hostname"], stdout=True, _preload_content=False
     )
-    assert said == "p\n"
+    session.run_forever(PATIENCE)
+    assert session.read_all() == "p\n"
+    session.sock.shutdown()  # The client never closes a WebSocket that the server has ended.
     assert core.read_namespaced_pod_log("p", namespace) == "one\ntwo\n"
     ports = portforward(core.connect_get_namespaced_pod_portforward, "p", namespace, ports="80")
     connection = ports.socket(80)
@@ -112,9 +101,11 @@ def test_the_official_client(
     connection.sendall(b"GET / HTTP/1.1\r\nhost: p\r\nconnection: close\r\n\r\n")
     assert connection.recv(4096).startswith(b"HTTP/1.1 200 OK")
     connection.close()
+    for thread in threading.enumerate():
+        if thread.name.startswith("Kubernetes port forward"):
+            thread.join()
+    ports.websocket.shutdown()
     client.close()
-    del core, custom, resource, ports, connection, client, watch, event
-    gc.collect()  # here, where its warnings are ignored
 
 
 @pytest.mark.nightly
