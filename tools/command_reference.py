@@ -14,7 +14,7 @@ from kactors.cli.main import GROUPS, main
 from kactors.cli.run_release import RunCommand
 from kactors.faults.names import EARLIER_NAMES, MEANINGS
 from kactors.faults.vocabulary import VOCABULARY
-from kactors.scenario.storms.storm import STORM_FAULTS
+from kactors.scenario.storms.storm import storm_fault_names
 from kactors.search_options import SEARCH_OPTIONS
 from kactors.testing.maelstrom.nemesis import FAULTS as MAELSTROM_FAULTS
 from kactors.testing.raft.fault_choice import NAMES as RAFT_FAULTS
@@ -38,7 +38,7 @@ def shared_options() -> str:
 def fault_names() -> str:
     """Return the table of the names of faults, with the subjects that have them."""
     subjects = {
-        "scenarios": STORM_FAULTS,
+        "scenarios": storm_fault_names(),
         "Raft": RAFT_FAULTS.values(),
         "stores": VOCABULARY,
         "Maelstrom": MAELSTROM_FAULTS,

@@ -472,3 +472,7 @@ class UnknownKind(KactorsError, LookupError):
         super().__init__(f"{asked} was asked for; {why}")
         self.asked = asked
         self.kind = kind
+
+
+class ExpressionError(KactorsError, ValueError):
+    """An expression that cannot be compiled, or evaluated with the given values."""

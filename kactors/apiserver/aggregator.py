@@ -11,7 +11,7 @@ Source: ``staging/src/k8s.io/kube-aggregator/pkg/apiserver/handler_proxy.go`` of
 
 from collections.abc import Callable, Sequence
 from hashlib import blake2b
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from urllib.parse import quote, urlencode
 
 import orjson
@@ -28,11 +28,13 @@ from kactors.apiserver.errors import UnknownPath
 from kactors.apiserver.handlers.watch import Sink
 from kactors.apiserver.messages import ExtensionDocument
 from kactors.apiserver.openapi_conversion import v2_to_v3
-from kactors.apiserver.webhook_client import service_client
 from kactors.errors import KactorsError
 from kactors.runtime import Event, move_on_after
-from kactors.transport.http.client import HttpClient
-from kactors.transport.http.messages import Header, Response
+
+if TYPE_CHECKING:
+    from kactors.transport.http.client import HttpClient
+    from kactors.transport.http.messages import Header, Response
+
 
 _REGISTRATION: Final = "apiregistration.k8s.io"
 _METHODS: Final = {
@@ -126,6 +128,8 @@ class Aggregator:
             ApiError: the server does not answer, or refuses the watch.
             StreamBrokenError: the client has disconnected.
         """
+        from kactors.transport.http.messages import Response
+
         service = self._serving(request.group, request.version)
         if service is None:
             return False
@@ -299,10 +303,10 @@ class Aggregator:
         service: Object,
         method: str,
         target: str,
-        headers: Sequence[Header],
+        headers: "Sequence[Header]",
         body: bytes,
         seconds: float = _ANSWER_SECONDS,
-    ) -> Response:
+    ) -> "Response":
         client = await self._client_for(service)
         try:
             return await client.request(method, target, headers=headers, body=body, timeout=seconds)
@@ -311,7 +315,9 @@ class Aggregator:
         finally:
             await client.aclose()
 
-    async def _client_for(self, service: Object) -> HttpClient:
+    async def _client_for(self, service: Object) -> "HttpClient":
+        from kactors.apiserver.webhook_client import service_client
+
         spec = service["spec"]
         verify = not spec.get("insecureSkipTLSVerify")
         try:
@@ -329,7 +335,7 @@ def _unavailable_error(problem: Exception) -> ServiceUnavailable:
     return ServiceUnavailable(f"error trying to reach service: {problem}")
 
 
-def _identity(user: User) -> list[Header]:
+def _identity(user: User) -> "list[Header]":
     """Return the headers that identify a user to an extension server.
 
     Source: ``staging/src/k8s.io/client-go/transport/round_trippers.go``,
@@ -357,7 +363,7 @@ def _target(request: ApiRequest | ApiWatch) -> str:
     return f"{path}?{urlencode(query)}" if query else path
 
 
-def _object_in(answer: Response) -> Object:
+def _object_in(answer: "Response") -> Object:
     """Return the object in a response; other text is wrapped in a ``Status``.
 
     Raises:

@@ -8,7 +8,7 @@ Source: ``staging/src/k8s.io/apiserver/pkg/endpoints/installer.go`` of Kubernete
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Final, TypeAlias
+from typing import TYPE_CHECKING, Final, TypeAlias
 
 import attrs
 
@@ -39,7 +39,6 @@ from kactors.apiserver.authentication.user import ANONYMOUS, User
 from kactors.apiserver.authorization.authorizer import Authorizer
 from kactors.apiserver.backend import Backend
 from kactors.apiserver.component_statuses import ComponentStatuses
-from kactors.apiserver.converter import Converter
 from kactors.apiserver.custom_resources import CustomResources
 from kactors.apiserver.errors import UnknownMethod, UnknownPath
 from kactors.apiserver.handlers import watch as watching
@@ -53,7 +52,6 @@ from kactors.apiserver.handlers.served_fields import (
     matching_at,
     split_selector,
 )
-from kactors.apiserver.handlers.versions import ConvertedEvents, answer_converted, stored_query
 from kactors.apiserver.handlers.watch import WatchTimes
 from kactors.apiserver.handlers.writes import Writes
 from kactors.apiserver.messages import CheckPath
@@ -70,6 +68,10 @@ from kactors.apiserver.subresources.container_streams import CONNECTIONS, connec
 from kactors.apiserver.subresources.proxy import PROXIED, locate
 from kactors.runtime import current_time, sleep
 from kactors.wire import evolve
+
+if TYPE_CHECKING:
+    from kactors.apiserver.converter import Converter
+
 
 Audit: TypeAlias = Callable[[User, ApiRequest, ApiResponse], None]
 """A callback for each response, with the user and the request."""
@@ -139,6 +141,8 @@ class Api:
             if resource is not None and resource.storage_prefix:
                 response = await self._on_resource(user, request, notes)
             elif resource is not None and resource.conversion is not None:
+                from kactors.apiserver.handlers.versions import answer_converted
+
                 converter = self._new_converter(resource, resource.conversion)
                 response = await answer_converted(converter, request, partial(self._review, user))
             else:
@@ -191,6 +195,8 @@ class Api:
             stored = resource.conversion.merged or stored
         dispatch = partial(self._dispatch, user, stored, requested=resource, notes=notes)
         converter = self._new_converter(resource, resource.conversion)
+        from kactors.apiserver.handlers.versions import answer_converted
+
         return answer_in(resource, await answer_converted(converter, request, dispatch))
 
     async def plan(self, requests: Sequence[ApiRequest]) -> list[Planned | None]:
@@ -226,7 +232,9 @@ class Api:
                 planned.append(None)
         return planned
 
-    def _new_converter(self, resource: Resource, conversion: Conversion) -> Converter:
+    def _new_converter(self, resource: Resource, conversion: Conversion) -> "Converter":
+        from kactors.apiserver.converter import Converter
+
         return Converter(resource, conversion, self.backend.uid, self.backend.resolve_service)
 
     async def watch(self, request: ApiWatch, out: watching.Sink) -> None:
@@ -248,6 +256,8 @@ class Api:
             query: Query = request.query
             fields = None
             if served.conversion is not None:
+                from kactors.apiserver.handlers.versions import stored_query
+
                 fields, query = split_selector(served, query)
                 resource, query = served.conversion.stored, stored_query(served.conversion, query)
             options = ListOptions.parse(query, watch=True, minor=resource.minor)
@@ -297,6 +307,8 @@ class Api:
             if not beginning.state:
                 known = await matching_at(self.backend, converter, fields, namespace, options)
             out = SelectedEvents(out, fields, known)
+        from kactors.apiserver.handlers.versions import ConvertedEvents
+
         return ConvertedEvents(out, converter)
 
     async def check_path(self, asked: CheckPath) -> ApiResponse:

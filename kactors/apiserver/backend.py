@@ -1,6 +1,7 @@
 """The storage, caches, clock and random numbers that all handlers of one replica share."""
 
 from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING
 
 import attrs
 
@@ -15,8 +16,11 @@ from kactors.apiserver.cache.etcd_reflector import EtcdReflector
 from kactors.apiserver.cache.watch_cache import Caches, WatchCache
 from kactors.apiserver.errors import CacheNotFresh
 from kactors.apiserver.storage import Storage, Stored, key_of, name_in, prefix_of
-from kactors.apiserver.webhook_client import ResolveService
 from kactors.runtime import Random
+
+if TYPE_CHECKING:
+    from kactors.apiserver.webhook_client import ResolveService
+
 
 #: Maximum wait of a read for the cache to reach a revision; upstream's ``blockTimeout``.
 FRESH_SECONDS = 3.0
@@ -50,7 +54,7 @@ class Backend:
     chance: Random
     custom_forms: Callable[[Resource], Sequence[Resource]] = attrs.field(init=False)
     custom_form: Callable[[Resource, str], Resource | None] = attrs.field(init=False)
-    resolve_service: ResolveService = attrs.field(init=False)
+    resolve_service: "ResolveService" = attrs.field(init=False)
     webhooks_fail_open: bool = attrs.field(init=False, default=False)
     authorizer: Authorizer = attrs.field(init=False)
     extension_problems: dict[str, str] = attrs.field(init=False, factory=dict)

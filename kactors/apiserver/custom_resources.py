@@ -12,8 +12,6 @@ from collections.abc import Callable, Iterable
 from hashlib import blake2b
 from typing import Final
 
-from kactors.api.custom.definition import resources_of
-from kactors.api.custom.definition_status import TERMINATING, status_of
 from kactors.api.errors import ApiError, NotFound
 from kactors.api.features import MINOR
 from kactors.api.meta import finalizers_of, is_being_deleted, is_true, name_of, with_condition
@@ -109,6 +107,8 @@ class CustomResources:
 
         One invalid definition must not affect the others.
         """
+        from kactors.api.custom.definition import resources_of
+
         try:
             return resources_of(definition, minor=self._minor)
         except _SENSELESS as problem:
@@ -137,6 +137,8 @@ class CustomResources:
         return next((form for form in forms if form.api_version == api_version), None)
 
     def _unserved_resources(self, resource: Resource) -> tuple[Resource, ...]:
+        from kactors.api.custom.definition import resources_of
+
         path = (resource.group, resource.plural)
         if path not in self._others:
             entry = self._cache.get("", f"{resource.plural}.{resource.group}")
@@ -188,11 +190,15 @@ class CustomResources:
 
     def _status(self, store: ObjectStore, definition: Object) -> Object:
         """Return the status that a definition should have."""
+        from kactors.api.custom.definition_status import status_of
+
         others = (entry.object for entry in self._cache.select(EVERYTHING))
         return status_of(definition, others, store.backend.now())
 
     async def _note_end(self, store: ObjectStore, definition: Object) -> None:
         """Set the condition ``Terminating`` of a definition whose objects are being deleted."""
+        from kactors.api.custom.definition_status import TERMINATING
+
         write = _definition_write(store, definition, "status")
         condition = {**TERMINATING, "lastTransitionTime": store.backend.now()}
 
@@ -212,6 +218,8 @@ class CustomResources:
 
     async def _empty(self, store: ObjectStore, definition: Object) -> None:
         """Delete the objects of a definition; if none are left, remove its finalizer."""
+        from kactors.api.custom.definition import resources_of
+
         if not is_true(definition, "Terminating"):
             await self._note_end(store, definition)
             return

@@ -6,6 +6,7 @@ Source: ``staging/src/k8s.io/apiserver/pkg/server/config.go`` of Kubernetes,
 
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
+from typing import TYPE_CHECKING
 
 import attrs
 
@@ -13,7 +14,6 @@ from kactors.api.requests import ApiRequest, ApiResponse, ApiWatch
 from kactors.apiserver.api import Api
 from kactors.apiserver.audit.auditor import AuditConfig, Auditor
 from kactors.apiserver.audit.event import Notes
-from kactors.apiserver.audit.outputs import Output
 from kactors.apiserver.authentication.user import User
 from kactors.apiserver.flow_control.flow_control import FlowControl, FlowControlConfig, FlowFilter
 from kactors.apiserver.handlers.create_all import create_all
@@ -21,6 +21,10 @@ from kactors.apiserver.handlers.watch import Sink
 from kactors.apiserver.messages import CheckPath
 from kactors.apiserver.request_info import attributes_of
 from kactors.runtime import current_time
+
+if TYPE_CHECKING:
+    from kactors.apiserver.audit.outputs import Output
+
 
 _FLOW_CONTROL = "flowcontrol.apiserver.k8s.io"
 
@@ -48,7 +52,7 @@ def filtered(
     api: Api,
     flow_control: FlowControlConfig,
     audit: AuditConfig | None,
-    outputs: Sequence[Output] = (),
+    outputs: "Sequence[Output]" = (),
 ) -> Handlers:
     """Return the handlers of an API, with the configured filters in front.
 
@@ -95,7 +99,7 @@ def _with_audit(
     inner: Handlers,
     flows: FlowFilter | None,
     config: AuditConfig,
-    outputs: Sequence[Output],
+    outputs: "Sequence[Output]",
 ) -> Handlers:
     def reason_of(user: User, request: ApiRequest | ApiWatch | CheckPath) -> str:
         rbac = api.authorizer.rbac

@@ -16,7 +16,7 @@ import traceback
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from kactors.actors.actor import Actor
 from kactors.actors.handlers import serves, streams
@@ -39,8 +39,6 @@ from kactors.apiserver.admission.webhooks import may_call_webhooks
 from kactors.apiserver.aggregator import Aggregator
 from kactors.apiserver.api import Api, Audit
 from kactors.apiserver.audit.output_config import load_target
-from kactors.apiserver.audit.outputs import LogOutput, Output, WebhookOutput
-from kactors.apiserver.audit.webhook import AuditWebhook
 from kactors.apiserver.authentication.authenticator import Authenticator
 from kactors.apiserver.authorization.authorizer import Authorizer
 from kactors.apiserver.authorization.escalation import EscalationCheck
@@ -61,7 +59,6 @@ from kactors.apiserver.custom_resources import (
     SignallingFollower,
 )
 from kactors.apiserver.filters import filtered
-from kactors.apiserver.flow_control.defaults import FlowControlUpkeep
 from kactors.apiserver.handlers.create_all import create_all
 from kactors.apiserver.handlers.watch import failure
 from kactors.apiserver.messages import (
@@ -89,6 +86,10 @@ from kactors.apiserver.storage import Storage, is_custom
 from kactors.etcd.client import EtcdClient
 from kactors.runtime import current_time
 from kactors.transport.envelope import Address
+
+if TYPE_CHECKING:
+    from kactors.apiserver.audit.outputs import Output
+
 
 _RBAC: Final = "rbac.authorization.k8s.io"
 #: The status codes of requests that are refused before they reach a handler.
@@ -202,16 +203,20 @@ class ApiServer(Actor):
         file = self.config.admission_control_config_file
         return load_admission_configuration(Path(file)) if file else AdmissionConfiguration()
 
-    def _make_audit_outputs(self) -> list[Output]:
+    def _make_audit_outputs(self) -> "list[Output]":
         """Return the configured outputs of the audit log."""
         config, log = self.config, self.config.fault_log or self._log
         if config.audit is None:
             return []
+        from kactors.apiserver.audit.outputs import LogOutput, WebhookOutput
+
         outputs: list[Output] = [
             LogOutput(config.audit.write, config.audit_log, self.start_soon, log)
         ]
         settings = config.audit_webhook
         if settings.config_file:
+            from kactors.apiserver.audit.webhook import AuditWebhook
+
             target = load_target(Path(settings.config_file))
             random = self.random("audit webhook")
             webhook = AuditWebhook(target, settings.initial_backoff, random)
@@ -291,6 +296,8 @@ class ApiServer(Actor):
         if self.config.api_services:
             self.start_soon(self._api_services.run, name="local APIServices")
         if self._handlers.flow_control is not None:
+            from kactors.apiserver.flow_control.defaults import FlowControlUpkeep
+
             upkeep = FlowControlUpkeep(self.api.store, self._log)
             self.start_soon(upkeep.run, name="flow control")
         await self._kubernetes_service.run()

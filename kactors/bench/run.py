@@ -13,6 +13,7 @@ from kactors.bench.progress import Progress
 from kactors.bench.record import LIVE, WorkloadRecord
 from kactors.bench.settings import Settings
 from kactors.bench.thresholds import ALGORITHM, PER_CPU_SECOND, missed_thresholds, threshold_of
+from kactors.preloading import preload
 
 #: New objects between two collections of the youngest, and so on; Python's own are 700, 10, 10.
 _THRESHOLDS: Final = (50_000, 20, 1000)
@@ -57,6 +58,7 @@ def frozen_heap() -> Iterator[None]:
     A cluster of thousands of nodes has a million permanent objects; traversing them repeatedly
     takes a sixth of the time.
     """
+    preload()  # or imports would be measured
     before = gc.get_threshold()
     gc.collect()
     gc.freeze()

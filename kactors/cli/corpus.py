@@ -66,13 +66,13 @@ def corpus(
     from kactors.operators.planted_bugs import perturb_planted
     from kactors.scenario.corpus.campaign import catch_bug, chosen_bugs, corpus_hunt
     from kactors.scenario.corpus.planted_bugs import Limits
-    from kactors.scenario.storms.storm import STORM_FAULTS
+    from kactors.scenario.storms.storm import storm_fault_names
     from kactors.search.planted_bugs import check_all
     from kactors.search.runner import Group
 
     check_seeds(seeds, search)
     seeds = tuple(seeds or range(search.seed, search.seed + (search.runs or _SEEDS)))
-    offered = dict.fromkeys((*STORM_FAULTS, *PATTERNS))
+    offered = dict.fromkeys((*storm_fault_names(), *PATTERNS))
     limits = Limits(search.runs, choose_faults(search.faults, offered, "the corpus"))
     with broken_files_end(context):
         chosen = chosen_bugs(package, only)

@@ -14,15 +14,9 @@ from kactors.client.events import NORMAL
 from kactors.client.indexer import Lister
 from kactors.cloud.messages import Instance
 from kactors.cloud.provider import CloudProvider
+from kactors.cloud.taint import UNINITIALIZED_TAINT, is_uninitialised
 
-UNINITIALIZED_TAINT: Final = "node.cloudprovider.kubernetes.io/uninitialized"
 REFRESH_SECONDS: Final = 300.0
-
-
-def is_uninitialised(node: Object) -> bool:
-    """Return whether a Node is not initialised by the cloud yet."""
-    taints = field(node, "spec", "taints", default=())
-    return any(taint["key"] == UNINITIALIZED_TAINT for taint in taints)
 
 
 def initialised(node: Object, instance: Instance) -> Object:

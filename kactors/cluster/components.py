@@ -35,11 +35,9 @@ from kactors.cluster.addresses import (
     pod_cidrs,
     service_cidr,
 )
-from kactors.cluster.cloud import cloud_controller_manager, cluster_autoscaler
 from kactors.cluster.custom_components import scheduler_with
 from kactors.cluster.dns import dns_manifests
 from kactors.cluster.errors import InvalidTopology
-from kactors.cluster.fast_etcd.member import FastMember
 from kactors.cluster.manifests import ADDON_MANAGER, AddonManager, AddonManagerConfig
 from kactors.cluster.plan import (
     CONTROLLER_LIMIT,
@@ -134,8 +132,7 @@ def masters(blueprint: Blueprint) -> Iterator[HostPlan]:
             apiserver(blueprint, number),
             scheduler(blueprint, name),
             controller_manager(blueprint, name),
-            *cloud_controller_manager(blueprint),
-            *cluster_autoscaler(blueprint),
+            *_cloud_controllers(blueprint),
             *addons(blueprint),
         )
         left_out = (*blueprint.topology.without, *blueprint.topology.replaced)
@@ -143,11 +140,21 @@ def masters(blueprint: Blueprint) -> Iterator[HostPlan]:
         yield HostPlan(name, blueprint.topology.zone(number), remaining, size=size)
 
 
+def _cloud_controllers(blueprint: Blueprint) -> Iterator[ActorPlan]:
+    if blueprint.cloud is not None:
+        from kactors.cluster.cloud import cloud_controller_manager, cluster_autoscaler
+
+        yield from cloud_controller_manager(blueprint)
+        yield from cluster_autoscaler(blueprint)
+
+
 def etcd_member(blueprint: Blueprint, host: str) -> ActorPlan:
     """Return the plan of the etcd member on ``host``."""
     config, shared = etcd_config(blueprint, host), blueprint.shared_store
     policy = process_policy(blueprint, ETCD_START, MEMBER_POLICY)
     if shared is not None:
+        from kactors.cluster.fast_etcd.member import FastMember
+
         return ActorPlan(ETCD, lambda: FastMember(config, shared), policy)
     return ActorPlan(ETCD, lambda: EtcdMember(config), policy)
 

@@ -10,12 +10,10 @@ from kactors.actors import World
 from kactors.api.requests import ApiRequest, ApiWatch
 from kactors.cluster.addresses import ETCD
 from kactors.cluster.components import etcd_config
-from kactors.cluster.fast_etcd.shared_store import SharedStore
 from kactors.cluster.plan import Blueprint
 from kactors.cluster.topology import EXACT, FAST, Topology
 from kactors.etcd.messages import Range, Txn, Watch
 from kactors.etcd.server.membership import HasStarted, PeerMessages, Publish
-from kactors.faults.disk import DiskFault, LoseDisk
 from kactors.faults.errors import UnsupportedFaultError
 from kactors.faults.fault import SYMBOL, Fault
 from kactors.faults.when import Messages, matches, matches_address
@@ -66,6 +64,8 @@ def _refuse_exact_fault(masters: tuple[str, ...], fault: Fault) -> None:
 
 def _strikes_disk(fault: Fault, masters: tuple[str, ...]) -> bool:
     """Return whether a fault may change the disk of a master."""
+    from kactors.faults.disk import DiskFault, LoseDisk
+
     return isinstance(fault, DiskFault | LoseDisk) and (
         fault.host in masters
         or (fault.host.startswith(SYMBOL) and not fault.host.startswith("@pod:"))
@@ -113,5 +113,7 @@ def with_store(blueprint: Blueprint, world: World) -> Blueprint:
     if topology.detail != FAST:
         return blueprint
     world.fault_checks.append(partial(_refuse_exact_fault, topology.master_names))
+    from kactors.cluster.fast_etcd.shared_store import SharedStore
+
     shared = SharedStore(world, etcd_config(blueprint, topology.master_names[0]))
     return attrs.evolve(blueprint, shared_store=shared)

@@ -31,7 +31,7 @@ from kactors.client.errors import ClientError, WriteOutcomeUnknown
 from kactors.client.resource_client import ResourceClient
 from kactors.client.resources import MERGE_PATCH, STRATEGIC_MERGE_PATCH, GroupVersionResource
 from kactors.client.rest import Client
-from kactors.cloud.node_controllers import is_uninitialised
+from kactors.cloud.taint import is_uninitialised
 from kactors.controllers.node_lifecycle.decisions import NOT_READY, taints_of
 from kactors.node.ingress.controller import CONTROLLER, INGRESS_IMAGE, SERVICE
 from kactors.runtime import sleep

@@ -1,7 +1,7 @@
 """The plan of a cluster: hosts and their actors, for simulated and live clusters."""
 
 from collections.abc import Callable
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 
@@ -13,17 +13,19 @@ from kactors.apiserver.authentication.tokens import TokenAuthority
 from kactors.apiserver.authentication.user import User
 from kactors.client.config import ClientConfig
 from kactors.client.leader_election import LeaderElectionConfig
-from kactors.cloud.state import CloudState
 from kactors.cluster.addresses import apiservers, wires
 from kactors.cluster.custom_components import CustomPlugin
 from kactors.cluster.errors import InvalidTopology
-from kactors.cluster.fast_etcd.shared_store import SharedStore
 from kactors.cluster.knobs import COMPONENTS, ConfigT, configured
 from kactors.cluster.topology import Machine, Topology
 from kactors.controllers.certificates.authority import SigningAuthority
 from kactors.node.claimed_volumes import VolumeStore
 from kactors.node.machine import MakeRuntime, NodeMachine, simulated
 from kactors.node.proxy.dataplane import Underlay
+
+if TYPE_CHECKING:
+    from kactors.cloud.state import CloudState
+    from kactors.cluster.fast_etcd.shared_store import SharedStore
 
 
 @attrs.frozen
@@ -99,7 +101,7 @@ class Blueprint:
 
     topology: Topology
     authority: TokenAuthority
-    cloud: CloudState | None = None
+    cloud: "CloudState | None" = None
     plugins: tuple[CustomPlugin, ...] = ()
     audit: AuditConfig | None = None
     signing: SigningAuthority | None = attrs.field(default=None, kw_only=True)
@@ -115,7 +117,7 @@ class Blueprint:
     on_unstored_event: list[Callable[[Object], None]] = attrs.field(
         factory=list, eq=False, kw_only=True
     )
-    shared_store: SharedStore | None = attrs.field(default=None, eq=False, kw_only=True)
+    shared_store: "SharedStore | None" = attrs.field(default=None, eq=False, kw_only=True)
     is_down: Callable[[str], bool] | None = attrs.field(default=None, eq=False, kw_only=True)
 
     @underlay.default

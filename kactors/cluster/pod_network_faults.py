@@ -1,19 +1,14 @@
 """Applies the faults of pods' networks in a simulated cluster."""
 
 from collections.abc import Collection
-from typing import Any, Final
+from typing import Any
 
 from kactors.api.meta import uid_of
 from kactors.api.objects import Object, field
 from kactors.cluster.errors import NotReady
 from kactors.cluster.observer import Observer
 from kactors.cluster.pod_query import PodQuery
-from kactors.faults import FAULTS, Direction, PodPartition
-from kactors.faults.pod_network import PodNetworkFault
 from kactors.transport.streams.sim.pod_links import PodLinks
-
-#: The kinds of faults that `PodNetworkFaults` applies.
-POD_NETWORK_FAULTS: Final = tuple(kind for kind in FAULTS if issubclass(kind, PodNetworkFault))
 
 
 class PodNetworkFaults:
@@ -25,6 +20,9 @@ class PodNetworkFaults:
 
     def begin_fault(self, owner: str, fault: Any) -> None:
         """Apply a fault from now on."""
+        from kactors.faults.network import Direction
+        from kactors.faults.pod_network import PodNetworkFault, PodPartition
+
         assert isinstance(fault, PodNetworkFault), fault
         try:
             selected = self._select(PodQuery.parse(fault.pods))

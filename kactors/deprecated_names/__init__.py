@@ -87,7 +87,8 @@ class _Aliasing(SourceFileLoader):
         """Execute the module's source, then add the aliases."""
         super().exec_module(module)
         name = module.__name__.removeprefix(_ROOT)
-        vars(module)["__getattr__"] = _alias_of(module, NAMES.get(name, {}))
+        # Not through `vars`, which makes some modules load all their names.
+        module.__getattr__ = _alias_of(module, NAMES.get(name, {}))  # type: ignore[method-assign, assignment]
         for qualname, arguments in _of_module(name, ARGUMENTS):
             _accept(module, qualname, arguments)
         for class_name, attributes in _of_module(name, ATTRIBUTES):
@@ -107,7 +108,7 @@ def _of_module(
 
 def _alias_of(module: ModuleType, names: Mapping[str, str]) -> Callable[[str], Any]:
     """Return a ``__getattr__`` for a module, which resolves deprecated names before its own."""
-    own = vars(module).get("__getattr__")
+    own = getattr(module, "__getattr__", None)
 
     def find_alias(name: str) -> Any:
         if name in names:

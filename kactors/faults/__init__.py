@@ -5,18 +5,10 @@ a component's reaction. Everything that a printed plan mentions can be imported 
 ``eval(repr(plan), vars(kactors.faults)) == plan``.
 """
 
+from typing import TYPE_CHECKING
+
 from kactors.errors import UntestedWarning as UntestedWarning
-from kactors.faults.disk import BitRot as BitRot
-from kactors.faults.disk import DiskFull as DiskFull
-from kactors.faults.disk import DiskReadError as DiskReadError
-from kactors.faults.disk import DiskSyncError as DiskSyncError
-from kactors.faults.disk import DiskWriteError as DiskWriteError
-from kactors.faults.disk import LoseDisk as LoseDisk
-from kactors.faults.disk import LostWrite as LostWrite
-from kactors.faults.disk import MisdirectedWrite as MisdirectedWrite
-from kactors.faults.disk import SlowDisk as SlowDisk
-from kactors.faults.disk import StalledDisk as StalledDisk
-from kactors.faults.disk import TornWrite as TornWrite
+from kactors.exports import export_on_demand
 from kactors.faults.errors import FaultError as FaultError
 from kactors.faults.errors import InvalidFaultError as InvalidFaultError
 from kactors.faults.errors import SchemaError as SchemaError
@@ -32,28 +24,7 @@ from kactors.faults.host import Reboot as Reboot
 from kactors.faults.host import Restart as Restart
 from kactors.faults.host import Stop as Stop
 from kactors.faults.host import StopActor as StopActor
-from kactors.faults.message import Drop as Drop
-from kactors.faults.message import Hold as Hold
-from kactors.faults.network import Bridge as Bridge
-from kactors.faults.network import Clog as Clog
-from kactors.faults.network import Cut as Cut
-from kactors.faults.network import Delay as Delay
-from kactors.faults.network import Direction as Direction
-from kactors.faults.network import Duplicate as Duplicate
-from kactors.faults.network import Isolate as Isolate
-from kactors.faults.network import Loss as Loss
-from kactors.faults.network import Partition as Partition
-from kactors.faults.network import Reorder as Reorder
-from kactors.faults.network import Ring as Ring
-from kactors.faults.network import Throttle as Throttle
 from kactors.faults.plan import FaultPlan as FaultPlan
-from kactors.faults.pod_network import PodCorrupt as PodCorrupt
-from kactors.faults.pod_network import PodDelay as PodDelay
-from kactors.faults.pod_network import PodDuplicate as PodDuplicate
-from kactors.faults.pod_network import PodLoss as PodLoss
-from kactors.faults.pod_network import PodPartition as PodPartition
-from kactors.faults.pod_network import PodReorder as PodReorder
-from kactors.faults.pod_network import PodThrottle as PodThrottle
 from kactors.faults.services import CloudOutage as CloudOutage
 from kactors.faults.services import CloudQuota as CloudQuota
 from kactors.faults.services import ConflictingWrites as ConflictingWrites
@@ -66,11 +37,6 @@ from kactors.faults.services import VolumeFull as VolumeFull
 from kactors.faults.services import VolumeLost as VolumeLost
 from kactors.faults.services import VolumeReadOnly as VolumeReadOnly
 from kactors.faults.services import VolumeStuck as VolumeStuck
-from kactors.faults.text import FAULTS as FAULTS
-from kactors.faults.text import from_json as from_json
-from kactors.faults.text import from_yaml as from_yaml
-from kactors.faults.text import to_json as to_json
-from kactors.faults.text import to_yaml as to_yaml
 from kactors.faults.when import ActorDied as ActorDied
 from kactors.faults.when import ActorStarted as ActorStarted
 from kactors.faults.when import At as At
@@ -89,3 +55,44 @@ from kactors.transport.latency import Constant as Constant
 from kactors.transport.latency import Exponential as Exponential
 from kactors.transport.latency import LogNormal as LogNormal
 from kactors.transport.latency import Uniform as Uniform
+
+if TYPE_CHECKING:
+    from kactors.faults.disk import BitRot as BitRot
+    from kactors.faults.disk import DiskFull as DiskFull
+    from kactors.faults.disk import DiskReadError as DiskReadError
+    from kactors.faults.disk import DiskSyncError as DiskSyncError
+    from kactors.faults.disk import DiskWriteError as DiskWriteError
+    from kactors.faults.disk import LoseDisk as LoseDisk
+    from kactors.faults.disk import LostWrite as LostWrite
+    from kactors.faults.disk import MisdirectedWrite as MisdirectedWrite
+    from kactors.faults.disk import SlowDisk as SlowDisk
+    from kactors.faults.disk import StalledDisk as StalledDisk
+    from kactors.faults.disk import TornWrite as TornWrite
+    from kactors.faults.message import Drop as Drop
+    from kactors.faults.message import Hold as Hold
+    from kactors.faults.network import Bridge as Bridge
+    from kactors.faults.network import Clog as Clog
+    from kactors.faults.network import Cut as Cut
+    from kactors.faults.network import Delay as Delay
+    from kactors.faults.network import Direction as Direction
+    from kactors.faults.network import Duplicate as Duplicate
+    from kactors.faults.network import Isolate as Isolate
+    from kactors.faults.network import Loss as Loss
+    from kactors.faults.network import Partition as Partition
+    from kactors.faults.network import Reorder as Reorder
+    from kactors.faults.network import Ring as Ring
+    from kactors.faults.network import Throttle as Throttle
+    from kactors.faults.pod_network import PodCorrupt as PodCorrupt
+    from kactors.faults.pod_network import PodDelay as PodDelay
+    from kactors.faults.pod_network import PodDuplicate as PodDuplicate
+    from kactors.faults.pod_network import PodLoss as PodLoss
+    from kactors.faults.pod_network import PodPartition as PodPartition
+    from kactors.faults.pod_network import PodReorder as PodReorder
+    from kactors.faults.pod_network import PodThrottle as PodThrottle
+    from kactors.faults.text import FAULTS as FAULTS
+    from kactors.faults.text import from_json as from_json
+    from kactors.faults.text import from_yaml as from_yaml
+    from kactors.faults.text import to_json as to_json
+    from kactors.faults.text import to_yaml as to_yaml
+else:
+    export_on_demand(__name__, in_vars=True)

@@ -132,8 +132,11 @@ def as_tuple(value: Any) -> Any:
 _TIMING = ("start=", "end=", "forever=")
 
 
-def as_call(value: Any) -> str:
+def as_call(value: Any, **defaults: object) -> str:
     """Return the source code of an attrs value; fields with their default are left out.
+
+    Args:
+        defaults: the defaults of fields that have a factory.
 
     Example:
         >>> from kactors.faults import At, Crash
@@ -147,7 +150,7 @@ def as_call(value: Any) -> str:
         if not field.eq:  # it is no part of the value
             continue
         if field.kw_only or field.default is not attrs.NOTHING:
-            if field_value != field.default:
+            if field_value != defaults.get(field.name, field.default):
                 by_name.append(f"{field.name}={_field_repr(field, field_value)}")
         else:
             by_place.append(_field_repr(field, field_value))

@@ -245,7 +245,13 @@ class Overlaps:
 # -- faults --------------------------------------------------------------------------------------
 
 KINDS: dict[str, type["Fault"]] = {}
-"""Every kind of fault by its name, in the order of their modules."""
+"""The kinds of faults that have been loaded, by their names."""
+
+KIND_MODULES = tuple(
+    f"kactors.faults.{name}"
+    for name in ("host", "disk", "message", "network", "services", "pod_network")
+)
+"""The modules that define kinds of faults, in the order in which these are listed."""
 
 
 def kind_of_fault(kind: type[FaultT]) -> type[FaultT]:

@@ -24,7 +24,7 @@ import attrs
 from kactors.evidence.trace import Level, Recorder
 from kactors.faults.errors import InvalidFaultError, UnsupportedFaultError
 from kactors.faults.fault import SYMBOL, Effect, Fault, FaultTarget, Overlaps
-from kactors.faults.network import NetworkFault
+from kactors.faults.network_fault import NetworkFault
 from kactors.faults.plan import FaultPlan, sort_key
 from kactors.faults.reasons import needs_one_of
 from kactors.faults.untested import InjectionReport, users_place

@@ -29,7 +29,7 @@ from kactors.faults.network import (
     check_rate,
     to_direction,
 )
-from kactors.faults.services import ServiceFault
+from kactors.faults.services import PacketFault
 from kactors.transport.latency import Latency
 from kactors.transport.link import LinkRule
 
@@ -44,7 +44,7 @@ def _check_texts(instance: object, field: Field, value: object) -> None:
 
 
 @attrs.frozen(repr=False)
-class PodNetworkFault(ServiceFault, ABC):
+class PodNetworkFault(PacketFault, ABC):
     """A fault of the packets of some pods, which are selected when the fault starts.
 
     Attributes:

@@ -8,26 +8,29 @@ from typing import TYPE_CHECKING, Final
 import attrs
 
 from kactors.actors.world_host import WorldHost
-from kactors.faults.disk import LoseDisk
 from kactors.faults.fault import SYMBOL, Fault
-from kactors.faults.host import Bounce, Crash, KillActor, Pause, Reboot, Restart, Stop, StopActor
-from kactors.faults.message import Drop, Hold
-from kactors.faults.network import NetworkFault
-from kactors.faults.pod_network import PodNetworkFault
-from kactors.faults.services import ServiceFault
+from kactors.faults.host import KillActor, Restart, StopActor
+from kactors.faults.network_fault import NetworkFault
+from kactors.faults.services import PacketFault, ServiceFault
 from kactors.faults.when import At, Until
 from kactors.wire import registered
 
 if TYPE_CHECKING:
     from kactors.faults.injector import WithoutEffect
+    from kactors.faults.message import Drop
 
-OF_HOSTS: Final = (Bounce, Crash, LoseDisk, Pause, Reboot, Restart, Stop)
+_OF_HOSTS: Final = ("Bounce", "Crash", "LoseDisk", "Pause", "Reboot", "Restart", "Stop")
 """Faults whose effect is that a host was down or stood still, whatever ran there."""
+
+
+def is_of_host(fault: Fault) -> bool:
+    """Return whether a fault takes a host down or lets it stand still."""
+    return any(kind.__name__ in _OF_HOSTS for kind in type(fault).__mro__)
 
 
 def has_struck(kind: str, *, felt: bool) -> bool:
     """Return whether a fault of some kind that has begun has tested anything."""
-    return felt or any(kind == of_hosts.__name__ for of_hosts in OF_HOSTS)
+    return felt or kind in _OF_HOSTS
 
 
 def worth_a_warning(
@@ -38,23 +41,25 @@ def worth_a_warning(
     Args:
         faults: all faults, with and without an effect.
     """
+    from kactors.faults.message import Drop
+
     without_effect = [entry.fault for entry in missed]
     drops = [fault for fault in faults if isinstance(fault, Drop) and fault not in without_effect]
     return [
         entry
         for entry in missed
-        if not (
-            entry.began and (isinstance(entry.fault, OF_HOSTS) or _is_part_of(entry.fault, drops))
-        )
+        if not (entry.began and (is_of_host(entry.fault) or _is_part_of(entry.fault, drops)))
     ]
 
 
-def _is_part_of(fault: Fault, effective: Sequence[Drop]) -> bool:
+def _is_part_of(fault: Fault, effective: "Sequence[Drop]") -> bool:
     """Return whether a fault only adds another existing kind of message to one that had an effect.
 
     A pattern has one tag, so `expired_certificate` needs a fault for the API and one for etcd. A
     node sends nothing to etcd, but its certificate was tested.
     """
+    from kactors.faults.message import Drop
+
     if not isinstance(fault, Drop):
         return False
     tag = fault.messages.tag
@@ -108,7 +113,7 @@ def why_not_started(fault: Fault, hosts: Mapping[str, WorldHost]) -> str:
             return f"{opening} when {host} was up"
         case _ if isinstance(fault.end, Until) and not isinstance(fault.start, At):
             return f"{opening} too late: {fault.end!r} was over by then"
-        case _ if isinstance(fault, OF_HOSTS):
+        case _ if is_of_host(fault):
             return f"{opening} when {fault.hosts()[0]} was down"
         case ServiceFault():
             return f"{opening} when there was nothing that it could affect"
@@ -117,12 +122,14 @@ def why_not_started(fault: Fault, hosts: Mapping[str, WorldHost]) -> str:
 
 def why_no_effect(fault: Fault) -> str:
     """Return why a fault that has started had no effect, to follow the words "It began, but"."""
+    from kactors.faults.message import Drop, Hold
+
     match fault:
         case Drop() | Hold():
             return "no message matched it"
         case NetworkFault():
             return "nothing was sent over these links while it lasted"
-        case PodNetworkFault():
+        case PacketFault():
             return "it selected no pod with a network of its own, or affected no packet"
         case ServiceFault() if query := getattr(fault, "pods", ""):
             return f"it found nothing to strike in a running pod of `{query}`"

@@ -71,6 +71,12 @@ class ServiceFault(Fault):
     effect = _ServiceFails
 
 
+class PacketFault(ServiceFault):
+    """The base of the faults in `kactors.faults.pod_network`, for code that need not load them."""
+
+    __slots__ = ()
+
+
 @attrs.frozen(repr=False)
 class VolumeFault(ServiceFault):
     """A fault of one volume.

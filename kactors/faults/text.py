@@ -22,7 +22,7 @@ import yaml
 from kactors.errors import KactorsError
 from kactors.faults import disk, host, message, network, pod_network, services  # noqa: F401 - fills KINDS
 from kactors.faults.errors import InvalidFaultError, SchemaError
-from kactors.faults.fault import KINDS, Fault
+from kactors.faults.fault import KIND_MODULES, KINDS, Fault
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import TRIGGERS, At, For, Messages, Until, When
 from kactors.plain_text import DURATION_EXAMPLES, parse_seconds
@@ -31,7 +31,9 @@ from kactors.wire.yaml_values import TOO_MANY_ALIASES, yaml_documents
 from kactors.wire.yaml_writer import yaml_text
 
 #: The classes of all faults.
-FAULTS: tuple[type[Fault], ...] = tuple(KINDS.values())
+FAULTS: tuple[type[Fault], ...] = tuple(
+    kind for module in KIND_MODULES for kind in KINDS.values() if kind.__module__ == module
+)
 """Every kind of fault."""
 
 _KINDS: Mapping[str, type] = {

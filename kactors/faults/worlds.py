@@ -128,7 +128,8 @@ class WorldTarget(ABC):
 
     def service_of(self, fault: object) -> Any:
         """Return the service that a fault concerns; ``None`` if there is none."""
-        return self._services.get(type(fault))
+        kinds = type(fault).__mro__
+        return next((self._services[kind] for kind in kinds if kind in self._services), None)
 
     def clock(self, host: str) -> Clock:
         """Return a host's clock, to be read and to jump."""

@@ -11,7 +11,6 @@ import attrs
 
 from kactors.faults.errors import InvalidFaultError
 from kactors.faults.fault import Fault
-from kactors.faults.network import Direction, Isolate, LinkFault, Partition
 from kactors.faults.when import ActorDied, ActorStarted, Messages, When
 from kactors.transport.link import ANY
 
@@ -41,6 +40,8 @@ def without_zones(fault: Fault, zones: Zones) -> tuple[Fault, ...]:
         return (fault,)
     if empty := [name for name in named if name in zones and not zones[name]]:
         raise InvalidFaultError(f"{fault!r}: zone {empty[0]!r} has no hosts: give more nodes")
+    from kactors.faults.network import Direction, Isolate, LinkFault, Partition
+
     if isinstance(fault, Isolate):
         inside, outside = tuple(zones[fault.host]), _other_zones(fault, (fault.host,), zones)
         groups = (outside, inside) if fault.direction is Direction.IN else (inside, outside)

@@ -18,6 +18,7 @@ import attrs
 
 from kactors import platforms
 from kactors.forks.stack_probe import OnUnfinished, StackProbe
+from kactors.preloading import preload
 
 T = TypeVar("T")
 
@@ -95,6 +96,7 @@ def in_copy(function: Callable[[], T]) -> T | Death:
     Raises:
         Exception: the exception of the function, with a note of its traceback.
     """
+    preload()
     return Copy(function).result()
 
 

@@ -29,6 +29,7 @@ from kactors.forks.forked_process import (
     leave_signals_to_parent,
     receive,
 )
+from kactors.preloading import preload
 
 __all__ = ["CopyServer", "WaitingCopy", "leave_copy"]
 
@@ -144,6 +145,7 @@ def leave_copy(address: str, about: Any, function: Callable[[Any], Any]) -> None
         about: a description of the copy for the server; it must be picklable.
         function: is called with each argument in a fork of the copy.
     """
+    preload()
     connected = socket.socket(socket.AF_UNIX)
     connected.connect(address)  # before the fork: the server finds it when the original has ended
     pipe = Connection(connected.detach())

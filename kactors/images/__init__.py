@@ -4,19 +4,18 @@
 See docs/guides/images.md.
 """
 
-from kactors.images.errors import ImageError
-from kactors.images.image import Image, Images
-from kactors.images.loading import ImageSource, load_images
-from kactors.images.stand_ins import HttpCall, StandIn
-from kactors.images.writing import write_archive
+from typing import TYPE_CHECKING
 
-__all__ = [
-    "HttpCall",
-    "Image",
-    "ImageError",
-    "ImageSource",
-    "Images",
-    "StandIn",
-    "load_images",
-    "write_archive",
-]
+from kactors.exports import export_on_demand
+from kactors.images.errors import ImageError as ImageError
+
+if TYPE_CHECKING:
+    from kactors.images.image import Image as Image
+    from kactors.images.image import Images as Images
+    from kactors.images.loading import ImageSource as ImageSource
+    from kactors.images.loading import load_images as load_images
+    from kactors.images.stand_ins import HttpCall as HttpCall
+    from kactors.images.stand_ins import StandIn as StandIn
+    from kactors.images.writing import write_archive as write_archive
+else:
+    export_on_demand(__name__)

@@ -28,7 +28,6 @@ from kactors.node.pods.containers import why_no_log
 from kactors.node.runtime.access import takes_input
 from kactors.node.runtime.cri import ContainerStatus
 from kactors.node.runtime.log import Line
-from kactors.node.runtime.shell import CommandNotFound
 from kactors.node.runtime.simulated import SimulatedRuntime
 from kactors.runtime import Clock, Event, Waiter, move_on_after, sleep, waiter
 from kactors.runtime.clock import NANOSECONDS
@@ -212,6 +211,8 @@ class ContainerStreams:
 
     async def execute(self, asked: Execute, out: StreamWriter[Output]) -> None:
         """Run a command in a container."""
+        from kactors.node.runtime.shell import CommandNotFound
+
         located = self._container(asked.pod_uid, asked.container)
         if located is None or not located[1].running:
             await out.send(Output(problem=f"container not found ({asked.container!r})"))

@@ -10,7 +10,7 @@ pkg/kubelet/token/token_manager.go.
 
 from collections.abc import Callable, Mapping
 from types import MappingProxyType
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import attrs
 
@@ -22,7 +22,6 @@ from kactors.client.errors import ClientError
 from kactors.client.rest import Client
 from kactors.node.claimed_volumes import ClaimedVolumes
 from kactors.node.errors import SandboxFailed, VolumeNotReady
-from kactors.node.pod_certificates import PodCertificates, trust_bundle_files
 from kactors.node.pods.environment import environment_references
 from kactors.node.pods.volumes import (
     Reference,
@@ -37,6 +36,10 @@ from kactors.node.runtime.cri import VolumeDir
 from kactors.runtime import Clock, current_time
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.random import Random
+
+if TYPE_CHECKING:
+    from kactors.node.pod_certificates import PodCertificates
+
 
 _CACHE_MAX: Final = 4096
 #: Nearly every pod mounts this ConfigMap, so reading it again would cost a request for each.
@@ -138,6 +141,8 @@ class VolumeManager:
     async def _certificate_files(
         self, pod: Object, volume: str, source: Object
     ) -> dict[str, bytes]:
+        from kactors.node.pod_certificates import PodCertificates, trust_bundle_files
+
         if "clusterTrustBundle" in source:
             return await trust_bundle_files(self._client, source["clusterTrustBundle"])
         if self._certificates is None:

@@ -20,21 +20,21 @@ The remaining modules connect a Raft core to a disk and a network, for `Replica`
 from typing import TYPE_CHECKING
 
 from kactors.exports import export_on_demand
-from kactors.replication.client import ReplicaClient as ReplicaClient
-from kactors.replication.config import ReplicaConfig as ReplicaConfig
-from kactors.replication.errors import ClusterUnavailable as ClusterUnavailable
-from kactors.replication.errors import CommandFailed as CommandFailed
-from kactors.replication.errors import MemberFailed as MemberFailed
-from kactors.replication.errors import MembershipRefused as MembershipRefused
-from kactors.replication.errors import OutcomeUnknown as OutcomeUnknown
-from kactors.replication.errors import ReplicaConfigError as ReplicaConfigError
-from kactors.replication.errors import ReplicasDiffer as ReplicasDiffer
-from kactors.replication.messages import GroupMember as GroupMember
-from kactors.replication.replica import Replica as Replica
-from kactors.replication.snapshots import SnapshotPolicy as SnapshotPolicy
-from kactors.replication.state import StateMachine as StateMachine
 
 if TYPE_CHECKING:
+    from kactors.replication.client import ReplicaClient as ReplicaClient
+    from kactors.replication.config import ReplicaConfig as ReplicaConfig
+    from kactors.replication.errors import ClusterUnavailable as ClusterUnavailable
+    from kactors.replication.errors import CommandFailed as CommandFailed
+    from kactors.replication.errors import MemberFailed as MemberFailed
+    from kactors.replication.errors import MembershipRefused as MembershipRefused
+    from kactors.replication.errors import OutcomeUnknown as OutcomeUnknown
+    from kactors.replication.errors import ReplicaConfigError as ReplicaConfigError
+    from kactors.replication.errors import ReplicasDiffer as ReplicasDiffer
+    from kactors.replication.messages import GroupMember as GroupMember
+    from kactors.replication.replica import Replica as Replica
+    from kactors.replication.snapshots import SnapshotPolicy as SnapshotPolicy
+    from kactors.replication.state import StateMachine as StateMachine
     from kactors.storage.live_disk import LiveDisk as LiveDisk
     from kactors.storage.segment import Record as Record
     from kactors.storage.wal import Wal as Wal

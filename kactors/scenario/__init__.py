@@ -15,7 +15,6 @@ from kactors.cluster.topology import Machine as Machine
 from kactors.cluster.topology import NodePool as NodePool
 from kactors.cluster.topology import Topology as Topology
 from kactors.exports import export_on_demand
-from kactors.faults import *  # noqa: F403 - every fault, trigger and time
 from kactors.scenario.application_clients import Clients as Clients
 from kactors.scenario.application_clients import History as History
 from kactors.scenario.assertions.absence import Gone as Gone
@@ -89,8 +88,9 @@ from kactors.scenario.workload import service as service
 from kactors.scenario.workload import stateful_set as stateful_set
 
 if TYPE_CHECKING:
+    from kactors.faults import *  # noqa: F403 - every fault, trigger and time
     from kactors.scenario.chaos_manifests import read_chaos_manifests as read_chaos_manifests
     from kactors.scenario.oracles import ORACLES as ORACLES
     from kactors.scenario.yaml_format import scenarios_to_yaml as scenarios_to_yaml
 else:
-    export_on_demand(__name__)
+    export_on_demand(__name__, in_vars=True)

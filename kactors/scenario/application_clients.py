@@ -9,13 +9,16 @@ import itertools
 import time  # noqa: TID251 - in a program, it is the host's virtual clock
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 
-from kactors.checking.model import Model
 from kactors.checking.operation import Operation
 from kactors.scenario.errors import InvalidScenario
+
+if TYPE_CHECKING:
+    from kactors.checking.model import Model
+
 
 #: Mistakes in the client's own code, which must not count as failed operations.
 _MISTAKES: Final = (
@@ -39,9 +42,11 @@ class Clients:
 
     function: Callable[["History"], Any]
     count: int = attrs.field(default=1, kw_only=True)
-    model: Callable[[], Model[Any]] | None = attrs.field(default=None, kw_only=True)
+    model: "Callable[[], Model[Any]] | None" = attrs.field(default=None, kw_only=True)
 
     def __attrs_post_init__(self) -> None:
+        from kactors.checking.model import Model
+
         function: object = self.function  # users may give anything
         # While programs run, built-in functions such as `time.sleep` are wrapped by Python ones.
         defined = inspect.isfunction(function) and inspect.isfunction(inspect.unwrap(function))

@@ -5,6 +5,8 @@ import os
 from functools import lru_cache
 from pathlib import Path
 
+from crc32c import crc32c
+
 import kactors
 
 
@@ -18,6 +20,16 @@ def build_id() -> str:
         folders[:] = sorted(name for name in folders if name != "__pycache__")
         prefix = Path(folder).relative_to(root).as_posix()
         for name in sorted(name for name in files if name.endswith(".py")):
-            with open(f"{folder}/{name}", "rb", buffering=0) as file:  # noqa: PTH123 - as above
-                whole.update(f"{prefix}/{name}\0".encode() + file.read() + b"\0")
+            whole.update(f"{prefix}/{name} {_checksum(f'{folder}/{name}')}\0".encode())
     return f"{kactors.__version__}+{whole.hexdigest()}"
+
+
+def _checksum(path: str) -> int:
+    """Return a file's CRC; with `open` and a hash, all files take a twentieth of a short run."""
+    file, checksum = os.open(path, os.O_RDONLY), 0
+    try:
+        while data := os.read(file, 1 << 16):
+            checksum = crc32c(data, checksum)
+    finally:
+        os.close(file)
+    return checksum

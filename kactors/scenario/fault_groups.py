@@ -1,14 +1,17 @@
 """Combinations of faults: a disconnected zone, and an expired certificate."""
 
+from typing import TYPE_CHECKING
+
 from kactors.cluster.topology import Topology
 from kactors.faults.fault import Fault
-from kactors.faults.message import Drop
-from kactors.faults.network import Partition
 from kactors.faults.when import End, Messages, Start
 from kactors.scenario.errors import InvalidScenario
 
+if TYPE_CHECKING:
+    from kactors.faults.network import Partition
 
-def cut_zone(topology: Topology, zone: str, *, start: Start, end: End) -> Partition:
+
+def cut_zone(topology: Topology, zone: str, *, start: Start, end: End) -> "Partition":
     """Return a partition that separates the hosts of a zone from all others.
 
     Args:
@@ -20,6 +23,8 @@ def cut_zone(topology: Topology, zone: str, *, start: Start, end: End) -> Partit
     Raises:
         InvalidScenario: the zone is unknown, or is the only one.
     """
+    from kactors.faults.network import Partition
+
     inside = topology.hosts_in(zone)
     outside = tuple(host for other in topology.zones for host in topology.hosts_in(other))
     outside = tuple(host for host in outside if host not in inside)
@@ -44,6 +49,8 @@ def expired_certificate(host: str, *, start: Start, end: End) -> tuple[Fault, ..
         start: the time of the expiry.
         end: the time of the renewal.
     """
+    from kactors.faults.message import Drop
+
     return tuple(
         Drop(Messages(tag, source=host), start=start, end=end) for tag in ("api.*", "etcd.*")
     )

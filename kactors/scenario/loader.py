@@ -20,7 +20,6 @@ from pathlib import Path
 
 import attrs
 
-from kactors.api.manifest_folders import is_hidden, warn_ignored
 from kactors.errors import KactorsError
 from kactors.runtime.user_modules import empty_module
 from kactors.scenario.errors import BrokenFile
@@ -107,6 +106,8 @@ def find_files(paths: Iterable[Path]) -> list[Path]:
 
 def _holds_scenarios(file: Path) -> bool:
     """Return whether an entry of a folder has scenarios; warn if it may have, but is skipped."""
+    from kactors.api.manifest_folders import is_hidden, warn_ignored
+
     if file.name.startswith("_") or file.is_dir() or not (file.suffix == ".py" or _is_yaml(file)):
         return False
     if file.is_file() and _is_yaml(file):

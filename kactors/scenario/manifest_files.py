@@ -6,11 +6,10 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
 from itertools import pairwise
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import attrs
 
-from kactors.api.manifest_folders import NAMED_MAX, FolderContents, folder_contents, warn_ignored
 from kactors.api.manifests import MalformedManifest, ManifestEntry, manifest_entries
 from kactors.api.objects import Object, deep_copy, field
 from kactors.errors import UntestedWarning
@@ -26,6 +25,10 @@ from kactors.scenario.manifest_rendering import (
     render_kustomization,
     without_messages,
 )
+
+if TYPE_CHECKING:
+    from kactors.api.manifest_folders import FolderContents
+
 
 #: The name of a chart and a file in it. For a CRD, older versions of Helm 3 leave out the name.
 _TEMPLATE: Final = re.compile(rb"# Source: (?:([^/]+)/(?=templates/|charts/|crds/)|(?=crds/))(.+)")
@@ -52,6 +55,8 @@ def manifests(
     Raises:
         InvalidScenario: a file is missing or malformed, or cannot be rendered.
     """
+    from kactors.api.manifest_folders import warn_ignored
+
     files = (values,) if isinstance(values, str | Path) else values
     settings = (set,) if isinstance(set, str) else set
     if (files or settings) and not any(chart_at(Path(path)) for path in paths):
@@ -127,6 +132,8 @@ def read_source(path: Path, options: ChartOptions | None = None) -> Source:
     Raises:
         InvalidScenario: a file is missing or malformed, or cannot be rendered.
     """
+    from kactors.api.manifest_folders import NAMED_MAX
+
     if chart := chart_at(path):
         return _read_chart(chart, options or ChartOptions())
     if is_kustomization(path):
@@ -211,7 +218,9 @@ def origin_in(origins: Origins, obj: Object) -> Origin | None:
     return origins.get(key) or origins.get((kind, "", name)) or next(others, None)
 
 
-def _contents_of(folder: Path) -> FolderContents:
+def _contents_of(folder: Path) -> "FolderContents":
+    from kactors.api.manifest_folders import folder_contents
+
     try:
         return folder_contents(folder, is_package=lambda e: is_chart(e) or is_kustomization(e))
     except OSError as problem:
@@ -224,6 +233,8 @@ def files_in(path: Path) -> list[Path]:
     Raises:
         InvalidScenario: there is no such path.
     """
+    from kactors.api.manifest_folders import warn_ignored
+
     if path.is_dir():
         contents = _contents_of(path)
         warn_ignored(path, contents.ignored)

@@ -18,7 +18,7 @@ import attrs
 import kactors.scenario as names
 from kactors.api.behaviour_annotations import POD_KEYS, POD_TEXTS
 from kactors.cluster.knobs import KNOBS, Knob
-from kactors.faults import FAULTS
+from kactors.exports import loaded_names
 from kactors.faults.when import TRIGGERS
 from kactors.scenario.assertions.predicates import Predicate
 from kactors.scenario.oracles import ORACLES
@@ -89,8 +89,8 @@ _UNITS: Final = (("_seconds", "seconds"), ("_s", "seconds"), ("_ns", "nanosecond
 
 
 def _public(test: Callable[[Any], bool]) -> Iterator[tuple[str, Any]]:
-    """Yield the names that scenarios can import and that satisfy a condition."""
-    for name, value in sorted(vars(names).items(), key=lambda item: item[0].lower()):
+    """Yield the names that scenarios can import, apart from faults, that satisfy a condition."""
+    for name, value in sorted(loaded_names(names).items(), key=lambda item: item[0].lower()):
         if not name.startswith("_") and not inspect.isabstract(value) and test(value):
             yield name, value
 
@@ -208,7 +208,7 @@ TOPICS: Final[Mapping[str, tuple[str, Callable[[], tuple[ReferenceEntry, ...]]]]
     "steps": ("Steps of an administrator", lambda: _entries_for(public_subclasses(ScriptStep))),
     "faults": (
         "Faults",
-        lambda: _entries_for((fault.__name__, fault) for fault in FAULTS)
+        lambda: _entries_for((fault.__name__, fault) for fault in names.FAULTS)
         + _entries_for(_public_by_name("cut_zone", "expired_certificate")),
     ),
     "times": (

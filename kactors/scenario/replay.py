@@ -23,7 +23,6 @@ from kactors.scenario.build import build_id
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.loader import LoadedScenario, modules_beside
 from kactors.scenario.scenario import Scenario
-from kactors.search.dask_workers import original_path
 
 #: The marker that begins the last section of a replay file.
 MARK: Final = "# -- as it was run "
@@ -61,6 +60,8 @@ def replay_source(
     elif text := _yaml_replay(loaded, scenario, seed, why, reference=reference):
         return text
     else:
+        from kactors.search.dask_workers import original_path
+
         path = str(original_path(loaded.path.absolute()))
         original, earlier_end = _LOADS_YAML.format(about=loaded.about, path=path), ""
     changes = {
@@ -155,6 +156,8 @@ def images_digest(scenario: Scenario) -> str:
 
 def _with_import_path(source: str, folder: Path) -> str:
     """Return a scenario's source so that it finds the modules beside it from another folder."""
+    from kactors.search.dask_workers import original_path
+
     if next(modules_beside(folder), None) is None:
         return source
     statements = ast.parse(source).body

@@ -39,13 +39,13 @@ from kactors.scenario.load.kinds import Listers, Load, Watchers, Writers
 from kactors.scenario.script.etcd_steps import AnyStep
 from kactors.scenario.script.steps import step_text
 from kactors.scenario.size_limits import check_sizes
-from kactors.scenario.storms.outages import Moment
 from kactors.scenario.storms.storm import Storm, controller_faults
 from kactors.scenario.zones import condition_of_hosts, for_each_host, zones_of
 
 if TYPE_CHECKING:
     from kactors.images import Image
     from kactors.scenario.runner.outcome import Outcome
+    from kactors.scenario.storms.outages import Moment
 
 __all__ = ["ROLES", "Budget", "Core", "Scenario"]
 
@@ -112,8 +112,10 @@ def _seed_pairs(pairs: Iterable[Iterable[int]]) -> tuple[tuple[int, int], ...]:
         ) from None
 
 
-def _moment(step: AnyStep, nodes: Collection[str]) -> Moment:
+def _moment(step: AnyStep, nodes: Collection[str]) -> "Moment":
     """Convert a step to a target for outages, with its node if it has one."""
+    from kactors.scenario.storms.outages import Moment
+
     named = (getattr(step, "node", ""), getattr(step, "name", ""))
     return Moment(step.at_s, next((name for name in named if name in nodes), ""))
 

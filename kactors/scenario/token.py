@@ -20,8 +20,7 @@ from kactors.scenario.build import build_id
 from kactors.scenario.detail import with_detail
 from kactors.scenario.errors import UnknownToken
 from kactors.scenario.scenario import Scenario
-from kactors.scenario.storms.selection import with_only_faults
-from kactors.scenario.storms.storm import STORM_FAULTS
+from kactors.scenario.storms.storm import storm_fault_names
 
 __all__ = ["Token", "digest_of", "token_for", "with_fault_names"]
 
@@ -61,6 +60,8 @@ class Token:
 
     def applied_to(self, scenario: Scenario) -> Scenario:
         """Return a file's scenario with the later seeds, the faults and the detail of this run."""
+        from kactors.scenario.storms.selection import with_only_faults
+
         reseeded = attrs.evolve(scenario, later_seeds=self.later_seeds)
         return with_detail(with_only_faults(reseeded, self.faults), self.detail, self.lean)
 
@@ -89,7 +90,7 @@ class Token:
             raise UnknownToken(f"{text!r} has the seed {seeds!r}: give a number") from None
         plan, *marks = plan_with_marks.split(".")
         faults = tuple(mark.removeprefix(_ONLY) for mark in marks if mark.startswith(_ONLY))
-        known = {FAST, _LEAN, *(_ONLY + name for name in STORM_FAULTS)}
+        known = {FAST, _LEAN, *(_ONLY + name for name in storm_fault_names())}
         if unknown := [mark for mark in marks if mark not in known]:
             raise UnknownToken(
                 f"{text!r} has the level of detail {unknown[0]!r}: this version of kactors knows "

@@ -17,6 +17,7 @@ from kactors.scheduler.extenders import ExtenderFailed, ExtenderRequest, Extende
 from kactors.scheduler.framework.cluster_event import EventResource
 from kactors.scheduler.framework.cycle_state import Handle
 from kactors.scheduler.framework.framework import Framework, Registry, build_framework
+from kactors.scheduler.growing import GrowingAlgorithm
 from kactors.scheduler.node_info import NodeFacts
 from kactors.scheduler.plugins.registry import default_registry
 from kactors.scheduler.pod_groups import COMPOSITE, PodGroups, group_of
@@ -36,7 +37,6 @@ from kactors.scheduler.queue.hints import Hints
 from kactors.scheduler.queue.nominator import Nominator
 from kactors.scheduler.queue.scheduling_queue import SchedulingQueue
 from kactors.scheduler.schedule_one import ScheduleOne, SchedulingAttempt
-from kactors.scheduler.vector.algorithm import VectorAlgorithm
 
 
 class SchedulerCore:
@@ -56,7 +56,7 @@ class SchedulerCore:
         *,
         seed: int = 0,
         registry: Registry | None = None,
-        vector: bool = True,
+        vector: bool | None = True,
         ask: Callable[[ExtenderRequest], Any] | None = None,
     ) -> None:
         """Create a scheduler with an empty cache.
@@ -65,7 +65,8 @@ class SchedulerCore:
             config: the configuration; by default upstream's.
             seed: the seed of random choices.
             registry: the available plugins; the default ones if None.
-            vector: whether to evaluate all nodes at once, rather than one by one.
+            vector: whether to evaluate all nodes at once, rather than one by one; None to do so
+                once there is enough work to pay for loading numpy.
             ask: sends a request to an extender and returns the answer, or raises `ExtenderFailed`.
                 The actor `Scheduler` sends HTTP requests instead.
 
@@ -99,11 +100,15 @@ class SchedulerCore:
         self.queue = self._make_queue()
         ties = stream(seed, "ties") if self.config.ties == "random" else None
         percentage = self.config.percentage_of_nodes_to_score
-        self.algorithm: Algorithm = (
-            VectorAlgorithm(self.cache, percentage, ties)
-            if vector
-            else ScalarAlgorithm(percentage, ties)
-        )
+        self.algorithm: Algorithm
+        if vector is None:
+            self.algorithm = GrowingAlgorithm(self.cache, percentage, ties)
+        elif vector:
+            from kactors.scheduler.vector.algorithm import VectorAlgorithm
+
+            self.algorithm = VectorAlgorithm(self.cache, percentage, ties)
+        else:
+            self.algorithm = ScalarAlgorithm(percentage, ties)
         self._ask = ask
         self.extended: ExtendedCycle | None = None
         if self.config.extenders:
@@ -121,7 +126,7 @@ class SchedulerCore:
     @classmethod
     def with_seed(cls, config: SchedulerConfig, seed: int) -> Self:
         """Return a scheduler with this configuration and this seed."""
-        return cls(config, seed=seed)
+        return cls(config, seed=seed, vector=None)
 
     def _make_queue(self) -> SchedulingQueue:
         sorts = [framework.plugins.queue_sort[0] for framework in self.frameworks.values()]

@@ -10,7 +10,7 @@ import base64
 import json
 import ssl
 from collections.abc import Generator, Iterable, Mapping, Sequence
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import urlsplit
 
 import attrs
@@ -23,9 +23,11 @@ from kactors.scheduler.framework.plugin import Code, NodeStatuses, Status
 from kactors.scheduler.node_info import NodeInfo
 from kactors.scheduler.plugins.victims import Candidate, Victims
 from kactors.scheduler.pod_info import PodInfo
-from kactors.transport.http.client import HttpClient
-from kactors.transport.http.messages import MalformedMessage
 from kactors.transport.streams import StreamError, StreamNetwork
+
+if TYPE_CHECKING:
+    from kactors.transport.http.client import HttpClient
+
 
 #: An extender scores from 0 to 10, a plugin to 100.
 _SCALE: Final = 10
@@ -223,6 +225,8 @@ class ExtenderClient:
         Raises:
             ExtenderFailed: no response arrived, or it is an error.
         """
+        from kactors.transport.http.messages import MalformedMessage
+
         extender = question.extender
         url = f"{extender.url_prefix}/{question.verb.lstrip('/')}"
         body = json.dumps(question.body).encode()
@@ -242,7 +246,9 @@ class ExtenderClient:
         except ValueError as problem:
             raise ExtenderFailed(f"the answer of {url} is no JSON: {problem}") from problem
 
-    def _client_for(self, extender: Extender) -> HttpClient:
+    def _client_for(self, extender: Extender) -> "HttpClient":
+        from kactors.transport.http.client import HttpClient
+
         client = self._clients.get(extender.url_prefix)
         if client is None:
             parts = urlsplit(extender.url_prefix)

@@ -15,7 +15,6 @@ import attrs
 from kactors.scheduler.algorithm import Algorithm, ExtendedCycle, FitError
 from kactors.scheduler.binding import Binding, WaitingPods
 from kactors.scheduler.cache import Cache
-from kactors.scheduler.composite_cycle import CompositeCycle
 from kactors.scheduler.effects import (
     AskExtender,
     Effect,
@@ -29,7 +28,6 @@ from kactors.scheduler.extenders import ExtenderRequest
 from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.framework.framework import Framework
 from kactors.scheduler.framework.plugin import Code, PostFilterResult, Status
-from kactors.scheduler.group_cycle import GroupCycle
 from kactors.scheduler.plugins.default_preemption import DefaultPreemption
 from kactors.scheduler.plugins.gang_scheduling import GangScheduling
 from kactors.scheduler.pod_info import PodInfo
@@ -161,6 +159,9 @@ class ScheduleOne:
         self, framework: Framework, gangs: GangScheduling, first: QueuedPod, now_ns: int
     ) -> list[SchedulingAttempt]:
         """Schedule the pods of a group, or of a composite group, together."""
+        from kactors.scheduler.composite_cycle import CompositeCycle
+        from kactors.scheduler.group_cycle import GroupCycle
+
         tree, cycles = gangs.tree_of(first.pod), {}
         for leaf in tree.leaves():
             others = (self._queue.take(uid) for uid in tuple(leaf.members) if uid != first.pod.uid)

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 import attrs
 
 from kactors import platforms
+from kactors.preloading import modules_on_demand
 from kactors.search.dask_workers import DaskWorkers, Workers
 
 if TYPE_CHECKING:
@@ -81,7 +82,7 @@ def run_series(
     from kactors.forks.stack_probe import StackProbe
 
     context = multiprocessing.get_context("forkserver")
-    context.set_forkserver_preload(list(preload))
+    context.set_forkserver_preload([*preload, *modules_on_demand()])
     waiting, probe = iter(series), StackProbe()
     running: dict[Connection, _Worker] = {}
     begun = 0

@@ -13,8 +13,9 @@ from typing import Any, Final
 
 import attrs
 
+from kactors import classes
 from kactors.wire.errors import DeclarationError
-from kactors.wire.records import attrs_default, constant_default
+from kactors.wire.records import attrs_default, constant_default, is_built_in
 
 #: An annotation that is not a field; it is a string under ``from __future__ import annotations``.
 _PSEUDO_FIELD: Final = re.compile(r"(?:\w+\.)?(KW_ONLY|InitVar)\b")
@@ -36,7 +37,9 @@ def define(cls: Any, **options: Any) -> Any:
                 f"{cls.__qualname__} has both __post_init__ and __attrs_post_init__: keep one"
             )
         cls.__attrs_post_init__ = call_post_init
-    cls = attrs.define(cls, these=own, field_transformer=_translate_fields, **options)
+    cls = (classes if is_built_in(cls) else attrs).define(
+        cls, these=own, field_transformer=_translate_fields, **options
+    )
     cls.__dataclass_fields__ = _SHADOW_FIELDS
     cls.__dataclass_params__ = _SHADOW_PARAMETERS
     aliases = {field.name: field.alias for field in attrs.fields(cls) if field.name != field.alias}

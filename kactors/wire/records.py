@@ -249,3 +249,8 @@ def constant_default(value: object) -> Default:
         is_empty = type(value) in _EMPTY and not value
         return Default(factory=type(value) if is_empty else lambda: deepcopy(value))
     return Default(value)
+
+
+def is_built_in(cls: type) -> bool:
+    """Return whether a class is one of kactors, whose declaration the tests have checked."""
+    return cls.__module__.startswith("kactors.")

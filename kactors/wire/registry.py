@@ -26,6 +26,7 @@ from kactors.wire.errors import (
 from kactors.wire.layout import Layout, inner_layouts, message_layout, record_layout, struct_layout
 from kactors.wire.limits import DEFAULT_LIMITS, Buffer, Limits, explained, unpack
 from kactors.wire.limits import FAILURES as UNPACK_FAILURES
+from kactors.wire.records import is_built_in
 from kactors.wire.shapes import Struct
 from kactors.wire.structs import struct_decoder, struct_encoder
 from kactors.wire.tables import Decoder, Encoder, Memo, Tables
@@ -105,6 +106,8 @@ class Registry:
         self._layouts.pop(cls, None)
         for registry in (self, *self._variants):
             registry._decoders.pop(tag, None)
+        if is_built_in(cls):
+            return
         try:
             list(inner_layouts(self.layout(cls), self.is_message))
         except UnresolvedName:

@@ -12,7 +12,7 @@ from kactors.cli.searching import search_options
 from kactors.cli.subjects import hunt_command
 from kactors.faults.names import MEANINGS
 from kactors.pytest_plugin.search_settings import OFFERED, SearchSettings
-from kactors.scenario.storms.storm import STORM_FAULTS
+from kactors.scenario.storms.storm import storm_fault_names
 from kactors.search_options import FAULT, JUNIT, MAX_TIME, REPORT, RESUME, RUNS, SEARCH_OPTIONS
 from kactors.testing.raft import OURS, Kind
 from kactors.testing.raft.fault_choice import NAMES, OPERATIONS, kinds_named
@@ -150,7 +150,7 @@ def test_pytest_refuses_two_spellings_that_differ():
 
 
 def test_scenarios_and_raft_use_the_names_of_the_one_table():
-    assert {*STORM_FAULTS, *NAMES.values()} <= set(MEANINGS)
+    assert {*storm_fault_names(), *NAMES.values()} <= set(MEANINGS)
     assert kinds_named(["crash"], OURS) == (Kind.LONG_BOUNCE, Kind.BOUNCE_AT_STEP, Kind.BOUNCE)
 
 

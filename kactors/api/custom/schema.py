@@ -6,17 +6,21 @@ k8s.io/apiextensions-apiserver.
 
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property
+from typing import TYPE_CHECKING
 
 import attrs
 
 from kactors.api.custom.forms import OF_EVERY_OBJECT, EmbeddedCheck, Form, ListCheck
-from kactors.api.custom.rules import RuleCheck, compile_rules
-from kactors.api.custom.validation import Validator, compile_schema
 from kactors.api.errors import BadRequest
 from kactors.api.field_errors import FieldError
 from kactors.api.objects import Object, deep_copy
 from kactors.api.patch.apply.shapes import ATOMIC, UNTYPED, Shape, scalar_shape, shape_of
 from kactors.api.schema import Conformed, conform
+
+if TYPE_CHECKING:
+    from kactors.api.custom.rules import RuleCheck
+    from kactors.api.custom.validation import Validator
+
 
 _META = "meta.v1.ObjectMeta"
 _PRESERVE = "x-kubernetes-preserve-unknown-fields"
@@ -51,13 +55,17 @@ class CustomStructure:
         return Form(self.root if self.root and self._prunes else {_PRESERVE: True})
 
     @cached_property
-    def validator(self) -> Validator:
+    def validator(self) -> "Validator":
         """The checks of the schema."""
+        from kactors.api.custom.validation import compile_schema
+
         return compile_schema(self.root)
 
     @cached_property
-    def status_validator(self) -> Validator:
+    def status_validator(self) -> "Validator":
         """The checks of the status alone."""
+        from kactors.api.custom.validation import compile_schema
+
         return compile_schema((self.root.get("properties") or {}).get("status") or {})
 
     @cached_property
@@ -71,8 +79,10 @@ class CustomStructure:
         return EmbeddedCheck(self.root)
 
     @cached_property
-    def rules(self) -> RuleCheck | None:
+    def rules(self) -> "RuleCheck | None":
         """The validation rules; None if there are none."""
+        from kactors.api.custom.rules import compile_rules
+
         return compile_rules(self.root, is_object=True)
 
     def conform(self, obj: Object) -> Conformed:

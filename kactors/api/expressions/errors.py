@@ -4,11 +4,7 @@ from collections.abc import Iterable
 
 import attrs
 
-from kactors.errors import KactorsError
-
-
-class ExpressionError(KactorsError, ValueError):
-    """An expression that cannot be compiled, or evaluated with the given values."""
+from kactors.api.errors import ExpressionError as ExpressionError  # noqa: PLC0414 - exported
 
 
 @attrs.frozen(order=True)

@@ -1,13 +1,5 @@
 """The kinds: strategies and entries, one module for each kind or for a few that belong together."""
 
-from kactors.api.kinds.admission_registration import (
-    MUTATING_ADMISSION_POLICY,
-    MUTATING_ADMISSION_POLICY_BINDING,
-    MUTATING_WEBHOOK_CONFIGURATION,
-    VALIDATING_ADMISSION_POLICY,
-    VALIDATING_ADMISSION_POLICY_BINDING,
-    VALIDATING_WEBHOOK_CONFIGURATION,
-)
 from kactors.api.kinds.apps import (
     CONTROLLER_REVISION,
     DAEMON_SET,
@@ -19,7 +11,6 @@ from kactors.api.kinds.apps import (
 )
 from kactors.api.kinds.auth import CLUSTER_ROLE, CLUSTER_ROLE_BINDING, ROLE, ROLE_BINDING
 from kactors.api.kinds.autoscaling import HORIZONTAL_POD_AUTOSCALER, HORIZONTAL_POD_AUTOSCALER_V1
-from kactors.api.kinds.batch import CRON_JOB, JOB
 from kactors.api.kinds.certificates import (
     CERTIFICATE_SIGNING_REQUEST,
     CLUSTER_TRUST_BUNDLE,
@@ -38,25 +29,34 @@ from kactors.api.kinds.core import (
     SECRET,
     SERVICE_ACCOUNT,
 )
-from kactors.api.kinds.extensions import API_SERVICE, CUSTOM_RESOURCE_DEFINITION
-from kactors.api.kinds.flow_control import FLOW_SCHEMA, PRIORITY_LEVEL_CONFIGURATION
 from kactors.api.kinds.metrics import NODE_METRICS, POD_METRICS, STABLE_METRICS
-from kactors.api.kinds.networking import (
+from kactors.api.kinds.on_demand import (
+    API_SERVICE,
+    CRON_JOB,
+    CUSTOM_RESOURCE_DEFINITION,
+    DEVICE_CLASS,
+    DEVICE_TAINT_RULE,
+    FLOW_SCHEMA,
     INGRESS,
     INGRESS_CLASS,
     IP_ADDRESS,
+    JOB,
+    MUTATING_ADMISSION_POLICY,
+    MUTATING_ADMISSION_POLICY_BINDING,
+    MUTATING_WEBHOOK_CONFIGURATION,
     NETWORK_POLICY,
-    SERVICE_CIDR,
-)
-from kactors.api.kinds.pod import POD
-from kactors.api.kinds.pod_classes import PRIORITY_CLASS, RUNTIME_CLASS
-from kactors.api.kinds.resource_claims import (
-    DEVICE_CLASS,
-    DEVICE_TAINT_RULE,
+    PRIORITY_LEVEL_CONFIGURATION,
     RESOURCE_CLAIM,
     RESOURCE_CLAIM_TEMPLATE,
     RESOURCE_SLICE,
+    SERVICE_CIDR,
+    STORAGE_VERSION_MIGRATION,
+    VALIDATING_ADMISSION_POLICY,
+    VALIDATING_ADMISSION_POLICY_BINDING,
+    VALIDATING_WEBHOOK_CONFIGURATION,
 )
+from kactors.api.kinds.pod import POD
+from kactors.api.kinds.pod_classes import PRIORITY_CLASS, RUNTIME_CLASS
 from kactors.api.kinds.reviews import BINDING, COMPONENT_STATUS, REVIEWS
 from kactors.api.kinds.service import ENDPOINT_SLICE, ENDPOINTS, SERVICE
 from kactors.api.kinds.storage import (
@@ -69,7 +69,6 @@ from kactors.api.kinds.storage import (
     VOLUME_ATTACHMENT,
     VOLUME_ATTRIBUTES_CLASS,
 )
-from kactors.api.kinds.storage_migration import STORAGE_VERSION_MIGRATION
 from kactors.api.resource import Resource
 
 __all__ = ["ALL"]

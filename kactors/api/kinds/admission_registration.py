@@ -5,7 +5,6 @@ pkg/apis/admissionregistration/v1/defaults.go.
 """
 
 from kactors.api.defaults import fill, part
-from kactors.api.kinds.entry import served
 from kactors.api.objects import Object
 from kactors.api.strategy import Rules, Strategy
 from kactors.api.validation.admission_policies import (
@@ -134,30 +133,3 @@ class MutatingAdmissionPolicyBindingStrategy(AdmissionPolicyBindingStrategy):
         finalizers=False,
         rechecked=("metadata",),
     )
-
-
-_GROUP = "admissionregistration.k8s.io/v1"
-_CATEGORIES = ("api-extensions",)
-MUTATING_ADMISSION_POLICY = served(
-    f"{_GROUP} mutatingadmissionpolicies", MutatingAdmissionPolicyStrategy(), categories=_CATEGORIES
-)
-MUTATING_ADMISSION_POLICY_BINDING = served(
-    f"{_GROUP} mutatingadmissionpolicybindings", MutatingAdmissionPolicyBindingStrategy(),
-    categories=_CATEGORIES,
-)  # fmt: skip
-MUTATING_WEBHOOK_CONFIGURATION = served(
-    f"{_GROUP} mutatingwebhookconfigurations", MutatingWebhookConfigurationStrategy(),
-    categories=_CATEGORIES,
-)  # fmt: skip
-VALIDATING_ADMISSION_POLICY = served(
-    f"{_GROUP} validatingadmissionpolicies", ValidatingAdmissionPolicyStrategy(),
-    categories=_CATEGORIES,
-)  # fmt: skip
-VALIDATING_ADMISSION_POLICY_BINDING = served(
-    f"{_GROUP} validatingadmissionpolicybindings", AdmissionPolicyBindingStrategy(),
-    categories=_CATEGORIES,
-)  # fmt: skip
-VALIDATING_WEBHOOK_CONFIGURATION = served(
-    f"{_GROUP} validatingwebhookconfigurations", WebhookConfigurationStrategy(),
-    categories=_CATEGORIES,
-)  # fmt: skip

@@ -1,10 +1,8 @@
 """Job and CronJob."""
 
 from kactors.api.defaults import default_template, fill, part
-from kactors.api.kinds.entry import served
 from kactors.api.meta import labels_of, name_of, uid_of
 from kactors.api.objects import Object
-from kactors.api.resource import text_at
 from kactors.api.strategy import GarbageCollection, Rules, Strategy
 from kactors.api.validation.batch import (
     validate_cron_job_create,
@@ -85,12 +83,6 @@ class JobStrategy(Strategy):
             part(obj, "metadata")["labels"] = dict(labels)
 
 
-JOB = served(
-    "batch/v1 jobs", JobStrategy(), categories=("all",),
-    field_labels={"status.successful": text_at("status", "succeeded", absent="0")},
-)  # fmt: skip
-
-
 class CronJobStrategy(Strategy):
     """The rules of CronJobs, which create Jobs on a schedule.
 
@@ -119,6 +111,3 @@ class CronJobStrategy(Strategy):
         job = part(part(spec, "jobTemplate"), "spec")
         default_failure_policy(job)
         default_template(job)
-
-
-CRON_JOB = served("batch/v1 cronjobs", CronJobStrategy(), short_names=("cj",), categories=("all",))

@@ -5,6 +5,8 @@ subresources. The module of a kind adds its strategy, and what is not in the tab
 """
 
 from collections.abc import Mapping
+from importlib import import_module
+from typing import Any, cast
 
 from kactors.api.fields import Getter
 from kactors.api.resource import VERBS, Conversion, Resource, Subresource
@@ -12,9 +14,29 @@ from kactors.api.resources import SERVED
 from kactors.api.strategy import Strategy
 
 
+class _UnloadedStrategy:
+    """Knows what lists and watches ask of a strategy, and becomes that strategy when asked more."""
+
+    minor = Strategy.minor
+    deprecation = ""
+
+    def __init__(self, reference: str, *, namespaced: bool) -> None:
+        self._reference = reference
+        self.namespaced = namespaced
+
+    def __getattr__(self, name: str) -> Any:
+        if name.startswith("__"):  # `copy` asks before it has set any attribute
+            raise AttributeError(name)
+        module, _, class_name = self._reference.partition(":")
+        cls = getattr(import_module(f"kactors.api.kinds.{module}"), class_name)
+        assert (cls.namespaced, cls.deprecation) == (self.namespaced, ""), self._reference
+        self.__class__ = cls
+        return getattr(self, name)
+
+
 def served(
     path: str,
-    strategy: Strategy,
+    strategy: Strategy | str,
     *,
     short_names: tuple[str, ...] = (),
     categories: tuple[str, ...] = (),
@@ -28,7 +50,7 @@ def served(
 
     Args:
         path: the API version and the plural, such as ``apps/v1 deployments``.
-        strategy: the rules of the kind.
+        strategy: the rules of the kind; or their class as ``module:Class``, to load it on demand.
         short_names: further names of the resource.
         categories: the categories of the resource, such as ``all``.
         field_labels: the field labels for field selectors.
@@ -38,6 +60,8 @@ def served(
         conversion: the conversion from and to the stored version, if that is another one.
     """
     facts = SERVED[path]
+    if isinstance(strategy, str):
+        strategy = cast("Strategy", _UnloadedStrategy(strategy, namespaced=facts["namespaced"]))
     assert facts["namespaced"] == strategy.namespaced, f"the strategy of {path} has another scope"
     api_version, _, plural = path.partition(" ")
     group, _, version = api_version.rpartition("/")

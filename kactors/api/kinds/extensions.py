@@ -3,7 +3,6 @@
 from kactors.api.defaults import fill, part
 from kactors.api.features import enabled
 from kactors.api.field_errors import FieldError
-from kactors.api.kinds.entry import served
 from kactors.api.meta import metadata_of
 from kactors.api.names import is_path_segment_name
 from kactors.api.objects import Object
@@ -102,14 +101,3 @@ class APIServiceStrategy(Strategy):
                 "message": "Local APIServices are always available",
             }
             obj["status"] = {"conditions": [condition]}
-
-
-CUSTOM_RESOURCE_DEFINITION = served(
-    "apiextensions.k8s.io/v1 customresourcedefinitions", CustomResourceDefinitionStrategy(),
-    short_names=("crd", "crds"), categories=("api-extensions",),
-    storage_prefix="apiextensions.k8s.io/customresourcedefinitions",
-)  # fmt: skip
-API_SERVICE = served(
-    "apiregistration.k8s.io/v1 apiservices", APIServiceStrategy(), categories=("api-extensions",),
-    storage_prefix="apiregistration.k8s.io/apiservices",
-)  # fmt: skip

@@ -4,7 +4,6 @@ Source: kubernetes pkg/registry/flowcontrol/*/strategy.go, pkg/apis/flowcontrol/
 """
 
 from kactors.api.defaults import fill, part
-from kactors.api.kinds.entry import served
 from kactors.api.objects import Object
 from kactors.api.strategy import Rules, Strategy
 from kactors.api.validation.flow_control import (
@@ -58,10 +57,3 @@ class PriorityLevelConfigurationStrategy(_FlowControlStrategy):
             fill(limited, nominalConcurrencyShares=30, lendablePercent=0)
             if (queuing := (limited.get("limitResponse") or {}).get("queuing")) is not None:
                 fill(queuing, queues=64, handSize=8, queueLengthLimit=50)
-
-
-_FLOW_CONTROL = "flowcontrol.apiserver.k8s.io/v1"
-FLOW_SCHEMA = served(f"{_FLOW_CONTROL} flowschemas", FlowSchemaStrategy())
-PRIORITY_LEVEL_CONFIGURATION = served(
-    f"{_FLOW_CONTROL} prioritylevelconfigurations", PriorityLevelConfigurationStrategy()
-)

@@ -4,7 +4,6 @@ Source: kubernetes pkg/registry/networking/*/strategy.go, pkg/apis/networking/v1
 """
 
 from kactors.api.defaults import fill
-from kactors.api.kinds.entry import served
 from kactors.api.objects import Object
 from kactors.api.strategy import Rules, Strategy
 from kactors.api.validation.ingress import (
@@ -106,15 +105,3 @@ class IPAddressStrategy(Strategy):
     )
     namespaced = False
     has_status = False
-
-
-_GROUP = "networking.k8s.io/v1"
-INGRESS = served(
-    f"{_GROUP} ingresses", IngressStrategy(), short_names=("ing",), storage_prefix="ingress"
-)
-INGRESS_CLASS = served(f"{_GROUP} ingressclasses", IngressClassStrategy())
-NETWORK_POLICY = served(
-    f"{_GROUP} networkpolicies", NetworkPolicyStrategy(), short_names=("netpol",)
-)
-SERVICE_CIDR = served(f"{_GROUP} servicecidrs", ServiceCIDRStrategy())
-IP_ADDRESS = served(f"{_GROUP} ipaddresses", IPAddressStrategy(), short_names=("ip",))

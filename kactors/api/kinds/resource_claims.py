@@ -4,9 +4,7 @@ Source: kubernetes pkg/registry/resource/*/strategy.go, pkg/apis/resource/v1/def
 """
 
 from kactors.api.defaults import fill, part
-from kactors.api.kinds.entry import served
 from kactors.api.objects import Object
-from kactors.api.resource import text_at
 from kactors.api.strategy import Rules, Strategy
 from kactors.api.validation.device_parts import validate_taint_rule, validate_taint_rule_status
 from kactors.api.validation.resource_claims import (
@@ -167,20 +165,3 @@ class DeviceTaintRuleStrategy(Strategy):
 
 def _taint_of_rule(rule: Object) -> Object:
     return part(part(rule, "spec"), "taint")
-
-
-_GROUP = "resource.k8s.io/v1"
-RESOURCE_CLAIM = served(f"{_GROUP} resourceclaims", ResourceClaimStrategy())
-RESOURCE_CLAIM_TEMPLATE = served(
-    f"{_GROUP} resourceclaimtemplates", ResourceClaimTemplateStrategy()
-)
-DEVICE_CLASS = served(f"{_GROUP} deviceclasses", DeviceClassStrategy())
-RESOURCE_SLICE = served(
-    f"{_GROUP} resourceslices", ResourceSliceStrategy(),
-    field_labels={
-        "spec.nodeName": text_at("spec", "nodeName"),
-        "spec.driver": text_at("spec", "driver"),
-        "spec.pool.name": text_at("spec", "pool", "name"),
-    },
-)  # fmt: skip
-DEVICE_TAINT_RULE = served(f"{_GROUP} devicetaintrules", DeviceTaintRuleStrategy())

@@ -9,7 +9,6 @@ from collections.abc import Callable
 from typing import Final
 
 from kactors.api.field_errors import FieldError, immutable_field, invalid
-from kactors.api.kinds.entry import served
 from kactors.api.meta import is_true
 from kactors.api.names import Faults, is_dns1035_label, is_dns1123_subdomain
 from kactors.api.objects import Object, field
@@ -72,8 +71,3 @@ class StorageVersionMigrationStrategy(Strategy):
         """Set the names that upstream writes even if they are empty."""
         spec = obj.setdefault("spec", {})
         spec["resource"] = {"group": "", "resource": "", **spec.get("resource", {})}
-
-
-STORAGE_VERSION_MIGRATION = served(
-    "storagemigration.k8s.io/v1 storageversionmigrations", StorageVersionMigrationStrategy()
-)

@@ -12,7 +12,6 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from kactors.api.expressions.admission import Environment
 from kactors.api.field_errors import FieldError, duplicate, invalid, required
 from kactors.api.go_urls import MalformedUrl, parse_url
 from kactors.api.meta import name_of
@@ -191,6 +190,8 @@ def _check_resources(resources: Sequence[str], path: str) -> list[FieldError]:
 
 
 def _check_condition_expression(expression: str, path: str, has_params: bool) -> list[FieldError]:
+    from kactors.api.expressions.admission import Environment
+
     if not (expression := expression.strip()):
         return [required(path)]
     fault = Environment.of(params=bool(has_params)).find_fault(expression, ("bool",))

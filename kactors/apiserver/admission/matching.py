@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import attrs
 
-from kactors.api.expressions import ExpressionError, evaluate
+from kactors.api.errors import ExpressionError
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import labels_of
 from kactors.api.objects import Object
@@ -150,6 +150,8 @@ def evaluate_named(text: str, variables: dict[str, Any], budget: Budget) -> Any:
         ExpressionError: the evaluation failed; the message contains the expression's name.
         OutOfBudget: the evaluation exceeds the cost budget.
     """
+    from kactors.api.expressions import evaluate
+
     try:
         value = evaluate(text, variables, spend=budget.spend)
     except ExpressionError as problem:

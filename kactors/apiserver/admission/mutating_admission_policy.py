@@ -11,9 +11,14 @@ from typing import Any
 
 import attrs
 
-from kactors.api.errors import ApiError, Cause, InternalError, MalformedPatch, PatchFailed
-from kactors.api.expressions import ExpressionError
-from kactors.api.expressions.values import Made
+from kactors.api.errors import (
+    ApiError,
+    Cause,
+    ExpressionError,
+    InternalError,
+    MalformedPatch,
+    PatchFailed,
+)
 from kactors.api.go_text import quoted
 from kactors.api.meta import name_of
 from kactors.api.objects import Object
@@ -112,6 +117,8 @@ def _mutated(
     Raises:
         PatchFailed, ExpressionError, ApiError, MalformedPatch: the mutation failed.
     """
+    from kactors.api.expressions.values import Made
+
     resource = request.resource
     form = resource.structure
     if mutation["patchType"] == "JSONPatch":
@@ -144,6 +151,8 @@ def _check_names(result: Any, path: str) -> None:
 
 
 def _type_name_errors(result: Any, path: str) -> Iterator[str]:
+    from kactors.api.expressions.values import Made
+
     if isinstance(result, Made):
         if result.name != path:
             yield (

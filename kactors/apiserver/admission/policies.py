@@ -9,13 +9,11 @@ from typing import Any, ClassVar, Final
 import attrs
 
 from kactors.api.codec import decode
-from kactors.api.expressions import ExpressionError, evaluate
-from kactors.api.expressions.values import Computed
+from kactors.api.errors import ExpressionError
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import labels_of, name_of
 from kactors.api.objects import Object, field
 from kactors.api.resource import Resource
-from kactors.apiserver.admission.authorizer import rights_of
 from kactors.apiserver.admission.matching import (
     GROUP,
     Budget,
@@ -97,6 +95,9 @@ class BoundPolicy:
 
     def with_own_variables(self, known: dict[str, Any], budget: Budget) -> dict[str, Any]:
         """Return variables including those that the policy defines, which are evaluated lazily."""
+        from kactors.api.expressions import evaluate
+        from kactors.api.expressions.values import Computed
+
         texts = {
             variable["name"]: variable["expression"]
             for variable in self.spec.get("variables") or ()
@@ -181,6 +182,8 @@ class PolicyPlugin(Plugin):
         request: AdmissionRequest,
         namespace: Object | None,
     ) -> list[BoundPolicy]:
+        from kactors.apiserver.admission.authorizer import rights_of
+
         kind, ref = policy["spec"].get("paramKind"), binding["spec"].get("paramRef")
         variables = {
             "namespaceObject": namespace,

@@ -9,8 +9,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
-from kactors.api.errors import ApiError, Cause, StatusDetails
-from kactors.api.expressions import ExpressionError, evaluate
+from kactors.api.errors import ApiError, Cause, ExpressionError, StatusDetails
 from kactors.api.go_text import json_text
 from kactors.api.meta import name_of
 from kactors.api.objects import Object
@@ -157,6 +156,8 @@ def _message(validation: Object, known: dict[str, Any]) -> str:
     The ``messageExpression`` takes precedence, unless its result is empty, too long or has several
     lines.
     """
+    from kactors.api.expressions import evaluate
+
     message = ""
     with suppress(ExpressionError):
         if text := validation.get("messageExpression"):

@@ -4,7 +4,7 @@ Source: ``staging/src/k8s.io/apiserver/pkg/endpoints/filters/audit.go`` of Kuber
 """
 
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Final, TypeVar
+from typing import TYPE_CHECKING, Final, TypeVar
 
 import attrs
 import orjson
@@ -14,12 +14,15 @@ from kactors.api.errors import ApiError, InternalError
 from kactors.api.requests import ApiRequest, ApiResponse, ApiWatch, WatchBatch
 from kactors.api.times import format_duration
 from kactors.apiserver.audit.event import DECISION, Asked, AuditRecord, Notes
-from kactors.apiserver.audit.outputs import Output
 from kactors.apiserver.audit.policy import NONE, AuditedRequest, Policy, Rule
 from kactors.apiserver.authentication.user import ANONYMOUS, User
 from kactors.apiserver.handlers.watch import Sink, failure
 from kactors.apiserver.messages import CheckPath
 from kactors.wire import evolve
+
+if TYPE_CHECKING:
+    from kactors.apiserver.audit.outputs import Output
+
 
 RequestT = TypeVar("RequestT", ApiRequest, CheckPath)
 
@@ -69,7 +72,7 @@ class Auditor:
     reason_of: Callable[[User, Asked], str]
     wall_ns: Callable[[], int]
     new_id: Callable[[], str]
-    outputs: Sequence[Output] = ()
+    outputs: "Sequence[Output]" = ()
 
     async def answer(
         self, handle: Callable[[RequestT], Awaitable[ApiResponse]], request: RequestT

@@ -10,7 +10,7 @@ Source: ``staging/src/k8s.io/apiserver/pkg/util/flowcontrol/apf_controller.go`` 
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
 from math import ceil
-from typing import Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 
 import attrs
 
@@ -22,11 +22,13 @@ from kactors.api.requests import ApiRequest, ApiResponse, ApiWatch
 from kactors.apiserver.authentication.user import User, account_of
 from kactors.apiserver.cache.watch_cache import WatchCache
 from kactors.apiserver.cache.watchers import EVERYTHING
-from kactors.apiserver.flow_control.defaults import CATCH_ALL, EXEMPT
-from kactors.apiserver.flow_control.priority_level import LevelSettings, PriorityLevel, TooMany
 from kactors.apiserver.handlers.watch import Sink, failure
 from kactors.apiserver.messages import CheckPath
 from kactors.wire import evolve
+
+if TYPE_CHECKING:
+    from kactors.apiserver.flow_control.priority_level import LevelSettings, PriorityLevel
+
 
 # The FlowSchema of a request: the first whose rules match it.
 #
@@ -145,7 +147,7 @@ class Flow:
         schema_uid, level_uid: the UIDs of both objects, for response headers.
     """
 
-    level: PriorityLevel | None
+    level: "PriorityLevel | None"
     name: str = ""
     schema_uid: str = ""
     level_uid: str = ""
@@ -201,6 +203,8 @@ class FlowControl:
         Raises:
             TooManyRequests: the queue is full, or the wait was too long.
         """
+        from kactors.apiserver.flow_control.priority_level import TooMany
+
         level = flow.level
         if level is None:
             yield
@@ -229,13 +233,15 @@ class FlowControl:
             if level.waiting:
                 level.dispatch()
 
-    def _spare(self, borrower: PriorityLevel) -> int:
+    def _spare(self, borrower: "PriorityLevel") -> int:
         """Return the number of seats that a level can still borrow from others."""
         levels = self._levels.values()
         lent = sum(level.idle_lendable for level in levels if level is not borrower)
         return lent - sum(level.borrowed for level in levels)
 
     def _classify_request(self, user: User, asked: RequestAttributes) -> Flow:
+        from kactors.apiserver.flow_control.defaults import CATCH_ALL
+
         for schema in self._schemas:
             if not matches(schema, user, asked):
                 continue
@@ -253,6 +259,9 @@ class FlowControl:
 
     def _read(self) -> None:
         """Apply changed configuration objects; waiting and running requests are not affected."""
+        from kactors.apiserver.flow_control.defaults import EXEMPT
+        from kactors.apiserver.flow_control.priority_level import PriorityLevel
+
         self._flows.clear()
         levels = {entry.name: entry.object for entry in self._level_cache.select(EVERYTHING)}
         limited = {name: obj["spec"]["limited"] for name, obj in levels.items()
@@ -282,8 +291,10 @@ class FlowControl:
         )
 
 
-def _settings(spec: Object, seats: int, total: int) -> LevelSettings:
+def _settings(spec: Object, seats: int, total: int) -> "LevelSettings":
     """Return the settings of a priority level, with its share of all seats."""
+    from kactors.apiserver.flow_control.priority_level import LevelSettings
+
     own = ceil(seats * spec["nominalConcurrencyShares"] / total) if total else 0
     queuing = field(spec, "limitResponse", "queuing") or {}
     limit = spec.get("borrowingLimitPercent")

@@ -8,7 +8,7 @@ k8s.io/apiextensions-apiserver.
 """
 
 from collections.abc import Sequence
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import attrs
 
@@ -21,11 +21,14 @@ from kactors.api.resource import Resource
 from kactors.apiserver.backend import Backend
 from kactors.apiserver.cache.entry import ADDED, DELETED, MODIFIED
 from kactors.apiserver.cache.watch_cache import check_fields
-from kactors.apiserver.converter import Converter
 from kactors.apiserver.handlers.get import read_page
 from kactors.apiserver.handlers.watch import Sink
 from kactors.apiserver.options import EXACT, ListOptions, Query
 from kactors.wire import evolve
+
+if TYPE_CHECKING:
+    from kactors.apiserver.converter import Converter
+
 
 _CHANGES: Final = (ADDED, MODIFIED, DELETED)
 
@@ -81,7 +84,7 @@ def _namespace_and_name(obj: Object) -> Key:
 
 async def matching_at(
     backend: Backend,
-    converter: Converter,
+    converter: "Converter",
     fields: ServedFields,
     namespace: str,
     options: ListOptions,

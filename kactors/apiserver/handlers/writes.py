@@ -18,7 +18,6 @@ from kactors.api.resource import Resource, Structure
 from kactors.api.rest import fill_namespace
 from kactors.apiserver.authentication.tokens import TokenAuthority
 from kactors.apiserver.errors import UnknownPath
-from kactors.apiserver.handlers.apply import ApplyPatch, read_config
 from kactors.apiserver.handlers.bodies import object_in, read_body, sent_object
 from kactors.apiserver.handlers.get import get, read
 from kactors.apiserver.handlers.patch import Patch, read_patch
@@ -104,6 +103,8 @@ class Writes:
         """Patch an object or its status; server-side apply may create it."""
         resource = write.resource
         if request.content_type == APPLY:
+            from kactors.apiserver.handlers.apply import ApplyPatch
+
             options = WriteOptions.parse(request.query, "PatchOptions", apply=True)
             _follow(write, options)
             write.is_patch = write.is_apply = True
@@ -176,6 +177,8 @@ class Writes:
         raise UnknownPath
 
     async def _handle_scale(self, write: Write, request: ApiRequest, verb: str) -> ApiResponse:
+        from kactors.apiserver.handlers.apply import read_config
+
         backend, resource = self.store.backend, write.resource
         if verb == "get":
             revision = revision_in(request.query)

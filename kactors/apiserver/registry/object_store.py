@@ -31,7 +31,6 @@ from kactors.apiserver.admission.chain import AdmissionChain
 from kactors.apiserver.admission.plugin import AdmissionRequest, Operation
 from kactors.apiserver.authorization.escalation import EscalationCheck
 from kactors.apiserver.backend import Backend
-from kactors.apiserver.converter import Converter
 from kactors.apiserver.registry.field_manager import FieldManager, differs_in_times
 from kactors.apiserver.registry.guaranteed_update import (
     Attempt,
@@ -124,6 +123,8 @@ class ObjectStore:
             try:
                 return work()
             except NotConverted as missing:
+                from kactors.apiserver.converter import Converter
+
                 conversion, backend = missing.conversion, self.backend
                 converter = Converter(
                     missing.form, conversion, backend.uid, backend.resolve_service

@@ -29,6 +29,7 @@ from kactors.cluster.live.desired_faults import until_end_of_input
 from kactors.cluster.live.machines.namespaces import enter
 from kactors.cluster.live.process import Apply, run_process
 from kactors.errors import KactorsError
+from kactors.preloading import preload
 from kactors.runtime import Event
 from kactors.runtime.sim.huge_pages import use_huge_pages
 
@@ -130,6 +131,7 @@ def main(directory: str, process: str, *more: str) -> int:
 
 
 if __name__ == "__main__":
+    preload()  # an import would hold up all actors of the process
     gc.freeze()
     gc.enable()
     # The collector runs when the heap has grown, which is when there are new pages to convert.

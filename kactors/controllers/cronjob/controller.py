@@ -1,15 +1,9 @@
 """The CronJob controller, which creates and deletes Jobs."""
 
-from typing import ClassVar
+from typing import TYPE_CHECKING, ClassVar
 
 import attrs
 
-from kactors.api.cron_schedule import (
-    CronSchedule,
-    MalformedSchedule,
-    UnknownTimeZone,
-    parse_schedule,
-)
 from kactors.api.errors import AlreadyExists, ApiError, NotFound
 from kactors.api.meta import (
     is_being_deleted,
@@ -32,6 +26,9 @@ from kactors.controllers.cronjob.decisions import (
     reference_to,
 )
 from kactors.controllers.object_controller import BEHIND_SECONDS, ObjectController, OwnWrites
+
+if TYPE_CHECKING:
+    from kactors.api.cron_schedule import CronSchedule, MalformedSchedule
 
 
 class CronJobController(ObjectController):
@@ -67,6 +64,8 @@ class CronJobController(ObjectController):
 
         Source: ``updateCronJob``.
         """
+        from kactors.api.cron_schedule import MalformedSchedule
+
         keys = ("schedule", "timeZone")
         if all(old["spec"].get(key) == new["spec"].get(key) for key in keys):
             self._enqueue(new)
@@ -81,6 +80,8 @@ class CronJobController(ObjectController):
 
     async def reconcile(self, key: str) -> float | None:
         """Create a Job if a run is due; return the seconds until the next one."""
+        from kactors.api.cron_schedule import MalformedSchedule, UnknownTimeZone
+
         cron_job = self.cron_jobs.get_by_key(key)
         if cron_job is None:
             return None
@@ -175,12 +176,16 @@ class CronJobController(ObjectController):
         return created
 
 
-def _schedule_of(cron_job: Object) -> CronSchedule:
+def _schedule_of(cron_job: Object) -> "CronSchedule":
+    from kactors.api.cron_schedule import parse_schedule
+
     spec: Object = cron_job["spec"]
     return parse_schedule(spec["schedule"], spec.get("timeZone") or "")
 
 
-def _schedule_warning(cron_job: Object, problem: MalformedSchedule) -> Note:
+def _schedule_warning(cron_job: Object, problem: "MalformedSchedule") -> Note:
+    from kactors.api.cron_schedule import UnknownTimeZone
+
     spec: Object = cron_job["spec"]
     if isinstance(problem, UnknownTimeZone):
         zone = spec["timeZone"]

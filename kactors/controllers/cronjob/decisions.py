@@ -7,12 +7,11 @@ cleanupFinishedJobs), utils.go.
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 from email.utils import format_datetime
-from typing import Final
+from typing import TYPE_CHECKING, Final
 from zoneinfo import ZoneInfo
 
 import attrs
 
-from kactors.api.cron_schedule import MINUTE, CronSchedule
 from kactors.api.meta import (
     api_version_of,
     controller_ref,
@@ -30,6 +29,10 @@ from kactors.api.times import format_time, parse_time
 from kactors.client.events import NORMAL, WARNING
 from kactors.controllers.job.decisions import is_finished
 from kactors.controllers.pods import SECOND
+
+if TYPE_CHECKING:
+    from kactors.api.cron_schedule import CronSchedule
+
 
 _MANY: Final = 100
 _TOO_MANY: Final = (
@@ -81,6 +84,8 @@ class Plan:
 
 def job_of(cron_job: Object, scheduled_ns: int) -> Object:
     """Return the Job for one run, named after its time, so that no run happens twice."""
+    from kactors.api.cron_schedule import MINUTE
+
     template: Object = field(cron_job, "spec", "jobTemplate", default={})
     metadata = deep_copy(template.get("metadata") or {})
     annotations = {
@@ -108,7 +113,7 @@ def _in_its_zone(cron_job: Object, time_ns: int) -> str:
     return moment.isoformat().replace("+00:00", "Z")
 
 
-def plan(cron_job: Object, schedule: CronSchedule, jobs: Sequence[Object], now_ns: int) -> Plan:
+def plan(cron_job: Object, schedule: "CronSchedule", jobs: Sequence[Object], now_ns: int) -> Plan:
     """Return the actions that are due.
 
     Args:
@@ -172,7 +177,7 @@ def observe(cron_job: Object, jobs: Sequence[Object]) -> Plan:
     return Plan(_compute_status(cron_job, jobs), delete=delete, notes=tuple(_seen(cron_job, left)))
 
 
-def next_run_in(cron_job: Object, schedule: CronSchedule, now_ns: int) -> float | None:
+def next_run_in(cron_job: Object, schedule: "CronSchedule", now_ns: int) -> float | None:
     """Return the seconds until the next run; ``None`` if there is none.
 
     An interval of ``@every`` begins at the last scheduled run, whether or not that was started.
@@ -191,7 +196,7 @@ def _last_schedule_ns(cron_job: Object) -> int:
     return parse_time(last) if last else creation_time_of(cron_job)
 
 
-def _due(cron_job: Object, schedule: CronSchedule, now_ns: int) -> int | None:
+def _due(cron_job: Object, schedule: "CronSchedule", now_ns: int) -> int | None:
     """Return the latest due run that was not started; earlier missed runs are skipped.
 
     Source: ``mostRecentScheduleTime``.
@@ -212,7 +217,7 @@ def _earliest(cron_job: Object, now_ns: int) -> int:
     return earliest
 
 
-def _missed_many(cron_job: Object, schedule: CronSchedule, now_ns: int) -> bool:
+def _missed_many(cron_job: Object, schedule: "CronSchedule", now_ns: int) -> bool:
     """Return whether more than 100 runs were missed, estimated from the first interval."""
     first = schedule.next_after(_earliest(cron_job, now_ns))
     second = None if first is None else schedule.next_after(first)

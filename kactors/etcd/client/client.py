@@ -5,13 +5,12 @@ may or may not have been applied. See `kactors.etcd.client.session` for the rule
 """
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from typing import Self, TypeVar
+from typing import TYPE_CHECKING, Self, TypeVar
 
 import attrs
 
 from kactors.actors.request import Request
 from kactors.actors.requester import Requester
-from kactors.etcd.client.recording import History
 from kactors.etcd.client.session import Session
 from kactors.etcd.client.watch import ClientWatch
 from kactors.etcd.errors import LeaseNotFound
@@ -59,6 +58,10 @@ from kactors.runtime import current_time, sleep
 from kactors.transport.envelope import Address
 from kactors.wire.sharing import encode_shared
 
+if TYPE_CHECKING:
+    from kactors.etcd.client.recording import History
+
+
 AnswerT = TypeVar("AnswerT")
 
 
@@ -92,7 +95,7 @@ class EtcdClient:
         timeout: float = DEFAULT_TIMEOUT,
         attempt_timeout: float = DEFAULT_ATTEMPT_TIMEOUT,
         learn: Callable[[MemberUrl], None] | None = None,
-        history: History | None = None,
+        history: "History | None" = None,
         name: str = "client",
         is_down: Callable[[str], bool] | None = None,
     ) -> None:
@@ -109,7 +112,7 @@ class EtcdClient:
 
     @classmethod
     def sharing(
-        cls, other: "EtcdClient", *, history: History | None = None, name: str = "client"
+        cls, other: "EtcdClient", *, history: "History | None" = None, name: str = "client"
     ) -> Self:
         """Return a client with another name that shares this one's session."""
         client = cls.__new__(cls)

@@ -9,7 +9,7 @@ Source: kubernetes cri-api pkg/apis/runtime/v1/api.proto (Exec, Attach, PortForw
 
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
-from typing import Final, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 import attrs
 
@@ -21,11 +21,12 @@ from kactors.node.runtime.behaviour import text_of
 from kactors.node.runtime.cri import ContainerStatus
 from kactors.node.runtime.files import ContainerFiles
 from kactors.node.runtime.log import ContainerLog, Line
-from kactors.node.runtime.shell import CommandNotFound, Shell, Terminal
-from kactors.node.runtime.web_commands import Web
 from kactors.runtime import sleep
-from kactors.transport.http.messages import MalformedMessage, head_of
-from kactors.transport.http.server import HttpLimits, RequestParser
+
+if TYPE_CHECKING:
+    from kactors.node.runtime.shell import Shell, Terminal
+    from kactors.node.runtime.web_commands import Web
+
 
 _NOT_FOUND: Final = 127
 #: The time that starting a command takes. It is above the batch period of endpoints: as in real
@@ -73,7 +74,7 @@ class ContainerAccess(Protocol):
         ...
 
     async def execute(
-        self, pod: Object, container: ContainerStatus, command: Sequence[str], terminal: Terminal
+        self, pod: Object, container: ContainerStatus, command: Sequence[str], terminal: "Terminal"
     ) -> int:
         """Run a command in a running container; return its exit status.
 
@@ -82,11 +83,11 @@ class ContainerAccess(Protocol):
         """
         ...
 
-    async def attach(self, pod: Object, container: ContainerStatus, terminal: Terminal) -> int:
+    async def attach(self, pod: Object, container: ContainerStatus, terminal: "Terminal") -> int:
         """Connect a terminal to a container that accepts input; return its exit status."""
         ...
 
-    async def forward(self, pod: Object, port: int, terminal: Terminal) -> None:
+    async def forward(self, pod: Object, port: int, terminal: "Terminal") -> None:
         """Connect a terminal to a port of a pod, until one side closes the connection.
 
         Raises:
@@ -117,7 +118,7 @@ class _Runtime(Protocol):
 
     def environment(self, container_id: str) -> Mapping[str, str]: ...
 
-    def web_of(self, container: ContainerStatus) -> Web | None: ...
+    def web_of(self, container: ContainerStatus) -> "Web | None": ...
 
     def exit_container(self, container_id: str, exit_code: int) -> None: ...
 
@@ -141,8 +142,8 @@ class SimulatedAccess:
     runtime: _Runtime
     wall_ns: Callable[[], int]
     calls: Counter[SimulatedCall] = attrs.field(factory=Counter, eq=False)
-    executors: dict[str, Callable[[Sequence[str], Terminal], Awaitable[int | None]]] = attrs.field(
-        factory=dict, eq=False
+    executors: "dict[str, Callable[[Sequence[str], Terminal], Awaitable[int | None]]]" = (
+        attrs.field(factory=dict, eq=False)
     )
 
     def _note_call(self, pod: Object, container: str, port: int, request: str) -> SimulatedCall:
@@ -156,7 +157,11 @@ class SimulatedAccess:
         """See `ContainerAccess.log_of`."""
         return ContainerLog.of(pod, container)
 
-    def _new_shell(self, hostname: str, container: ContainerStatus, terminal: Terminal) -> Shell:
+    def _new_shell(
+        self, hostname: str, container: ContainerStatus, terminal: "Terminal"
+    ) -> "Shell":
+        from kactors.node.runtime.shell import Shell
+
         variables = self.runtime.environment(container.id)
         return Shell(
             self.runtime.files(container.id),
@@ -169,6 +174,8 @@ class SimulatedAccess:
 
     async def succeeds(self, container: ContainerStatus, command: Sequence[str]) -> bool:
         """Run a command without a terminal; return whether it succeeds. Unknown commands do."""
+        from kactors.node.runtime.shell import CommandNotFound
+
         shell = self._new_shell("", container, _Nowhere())
         try:
             return await shell.run(command) in {0, _NOT_FOUND}
@@ -176,7 +183,7 @@ class SimulatedAccess:
             return True
 
     async def execute(
-        self, pod: Object, container: ContainerStatus, command: Sequence[str], terminal: Terminal
+        self, pod: Object, container: ContainerStatus, command: Sequence[str], terminal: "Terminal"
     ) -> int:
         """See `ContainerAccess.execute`."""
         await sleep(_EXEC_S)
@@ -192,14 +199,17 @@ class SimulatedAccess:
                 self._note_call(pod, container.name, 0, " ".join(command))
         return status
 
-    async def attach(self, pod: Object, container: ContainerStatus, terminal: Terminal) -> int:
+    async def attach(self, pod: Object, container: ContainerStatus, terminal: "Terminal") -> int:
         """Connect a terminal to a shell; the container ends with it."""
         status = await self._new_shell(name_of(pod), container, terminal).run(["sh"])
         self.runtime.exit_container(container.id, status)
         return status
 
-    async def forward(self, pod: Object, port: int, terminal: Terminal) -> None:
+    async def forward(self, pod: Object, port: int, terminal: "Terminal") -> None:
         """Answer connections to a port like an HTTP server with one fixed response."""
+        from kactors.transport.http.messages import MalformedMessage
+        from kactors.transport.http.server import HttpLimits, RequestParser
+
         uid = pod["metadata"]["uid"]
         listener = self.runtime.listener(uid, port, "TCP")
         if listener is None and self.runtime.hangs_at(uid, port, "TCP"):
@@ -232,5 +242,7 @@ class SimulatedAccess:
 
 
 def _http_ok_response(body: bytes) -> bytes:
+    from kactors.transport.http.messages import head_of
+
     kind = (b"content-type", b"text/plain; charset=utf-8")
     return head_of(200, (kind, (b"content-length", b"%d" % len(body)))) + body

@@ -7,7 +7,7 @@ Containers that are functions of time answer HTTP requests there with their fixe
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 
 import attrs
 
@@ -17,7 +17,6 @@ from kactors.api.pods import all_containers
 from kactors.node.dns.pod_files import dns_config, hostname_of, hosts_file, resolv_conf
 from kactors.node.errors import ConnectionRefused
 from kactors.node.runtime.cri import SandboxStatus
-from kactors.node.runtime.shell import Terminal
 from kactors.runtime import CancelScope, cancel_scope, open_nursery
 from kactors.transport.streams import ByteStream, StreamError
 from kactors.transport.streams.sim.endpoint import Backlog, Endpoint
@@ -25,6 +24,10 @@ from kactors.transport.streams.sim.network import SimStream, SimStreamNetwork
 from kactors.transport.streams.sim.pod_links import LinkEnd, PodLinks
 from kactors.transport.streams.sim.pods import PodStack
 from kactors.transport.streams.sim.tcp_stack import TcpStack
+
+if TYPE_CHECKING:
+    from kactors.node.runtime.shell import Terminal
+
 
 _ALL_ADDRESSES: Final = ("", "0.0.0.0", "::")  # noqa: S104 - simulated addresses
 _HOOK_SECONDS: Final = 3600.0
@@ -91,7 +94,7 @@ class PodNetworks:
         self,
         host: Any,
         answers: Callable[[str, int], bool],
-        answer: Callable[[Object, int, Terminal], Awaitable[None]],
+        answer: "Callable[[Object, int, Terminal], Awaitable[None]]",
     ) -> None:
         self.dns = ""
         self.node_servers: dict[int, Accept] = {}
@@ -259,7 +262,7 @@ class PodNetworks:
 
         return await call_hook(self._host.network, sandbox.ip, ports, handler, _HOOK_SECONDS)
 
-    async def forward(self, pod: Object, port: int, terminal: Terminal) -> None:
+    async def forward(self, pod: Object, port: int, terminal: "Terminal") -> None:
         """See `ContainerAccess.forward`. Like containerd, it connects to the pod's localhost."""
         network = self._pods.get(uid_of(pod))
         if network is None or not network.has_programs:
@@ -280,7 +283,7 @@ class PodNetworks:
             await stream.aclose()
 
 
-async def _send_input(terminal: Terminal, stream: ByteStream) -> None:
+async def _send_input(terminal: "Terminal", stream: ByteStream) -> None:
     with suppress(StreamError):
         while data := await terminal.read():
             await stream.send_all(data)

@@ -12,7 +12,7 @@ host. Only the notification that a container has ended needs a timer, which is t
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from math import inf
-from typing import ClassVar, Final, Protocol
+from typing import TYPE_CHECKING, ClassVar, Final, Protocol
 
 import attrs
 
@@ -39,10 +39,13 @@ from kactors.node.runtime.cri import (
 from kactors.node.runtime.files import ContainerFiles
 from kactors.node.runtime.images import ImageStore
 from kactors.node.runtime.pod_networks import PodNetworks
-from kactors.node.runtime.web_commands import Web
 from kactors.node.timings import RuntimeDelays
 from kactors.runtime import Clock, Random, current_time, sleep
 from kactors.runtime.clock import NANOSECONDS
+
+if TYPE_CHECKING:
+    from kactors.node.runtime.web_commands import Web
+
 
 #: The shortest pause: less might be no time at all, as clocks count nanoseconds and sums do not.
 _MOMENT: Final = 1e-6
@@ -237,7 +240,7 @@ class SimulatedRuntime:
         """Return the environment variables of a container."""
         return self._containers[container_id].environment
 
-    def web_of(self, container: ContainerStatus) -> Web | None:
+    def web_of(self, container: ContainerStatus) -> "Web | None":
         """Return the network of a container, for commands; ``None`` if the node has none."""
         sandbox = self._sandboxes.get(container.sandbox_id)
         return None if self.web is None or sandbox is None else self.web(sandbox.status)

@@ -14,7 +14,7 @@ from kactors.faults.fault import Fault
 from kactors.faults.injector import Injector, WithoutEffect
 from kactors.faults.message import Drop, Hold
 from kactors.faults.plan import FaultPlan
-from kactors.faults.reasons import OF_HOSTS, why_no_effect, why_not_started
+from kactors.faults.reasons import is_of_host, why_no_effect, why_not_started
 from kactors.faults.when import ActorDied, ActorStarted, At, Messages, ProbeHit, When
 from kactors.operators.scripted.near_misses import NearMisses
 from kactors.runtime.clock import NANOSECONDS
@@ -100,7 +100,7 @@ class InjectedFaults:
             (missed.fault, injected.place, self._reason(missed))
             for injected in self._injected
             for missed in injected.injector.without_effect()
-            if not (missed.began and isinstance(missed.fault, OF_HOSTS))
+            if not (missed.began and is_of_host(missed.fault))
         ]
         if ineffective:
             subject = "A fault" if len(ineffective) == 1 else f"{len(ineffective)} faults"

@@ -9,6 +9,7 @@ from functools import partial, wraps
 from types import ModuleType
 from typing import Any, Final
 
+from kactors.preloading import preload
 from kactors.programs.current import current
 from kactors.programs.patches.in_place import IS_LAYOUT_KNOWN, can_change, change, copy_of
 from kactors.programs.plain_code import plain_code
@@ -76,8 +77,10 @@ def replacements_in(
 def install_basics() -> None:
     """Install the replacements that all code of users needs, once; they do not load asyncio."""
     if _basics:
+        preload()
         return
     with without_mocks():
+        preload()
         from kactors.programs.patches import chance, clocks, refusals, sqlite
 
         for part in (clocks, chance, refusals):
@@ -93,9 +96,9 @@ def install_basics() -> None:
 
 def install() -> None:
     """Install all replacements, once."""
+    install_basics()
     if _installed:
         return
-    install_basics()
     from kactors.programs.patches import (
         chance,
         handshakes,

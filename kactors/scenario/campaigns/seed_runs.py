@@ -6,14 +6,11 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import attrs
 
-from kactors.forks.forked_process import Death
 from kactors.safe_output import printable
-from kactors.scenario.campaigns.branches import Branches
-from kactors.scenario.campaigns.futures import COPIES_MAX, run_with_futures
 from kactors.scenario.detail import for_hunt, with_detail
 from kactors.scenario.loader import LoadedScenario, load, located
 from kactors.scenario.oracles.end_state import SameEnd
@@ -21,9 +18,12 @@ from kactors.scenario.replay import replay_source
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import Options
 from kactors.scenario.runner.run_environment import SHARED
-from kactors.scenario.storms.selection import with_only_faults
 from kactors.scenario.token import with_fault_names
 from kactors.search.campaign import Campaign, FurtherViolation, Run
+
+if TYPE_CHECKING:
+    from kactors.forks.forked_process import Death
+
 
 __all__ = ["of_file", "run_file", "run_of", "spread_seeds"]
 
@@ -58,7 +58,7 @@ def run_file(
     detail: str | None = None,
     lean: bool | None = None,
     faults: tuple[str, ...] = (),
-) -> Iterator[Run | Death]:
+) -> "Iterator[Run | Death]":
     """Run a scenario file with several seeds, each in a copy of this process.
 
     Args:
@@ -76,6 +76,10 @@ def run_file(
     Raises:
         BrokenFile: it cannot be run.
     """
+    from kactors.scenario.campaigns.branches import Branches
+    from kactors.scenario.campaigns.futures import COPIES_MAX, run_with_futures
+    from kactors.scenario.storms.selection import with_only_faults
+
     loaded = load(Path(path), images)
     chosen = with_detail(with_only_faults(loaded.scenario, faults), detail, lean)
     drawn: set[str] = set()
@@ -92,8 +96,10 @@ def run_file(
             yield run
 
 
-def _combine_results(runs: Iterator[Run | Death]) -> Run | Death:
+def _combine_results(runs: "Iterator[Run | Death]") -> "Run | Death":
     """Return the first failed run, or else the first run, with the totals so far."""
+    from kactors.forks.forked_process import Death
+
     first = next(runs)
     if isinstance(first, Death):
         return first

@@ -24,7 +24,7 @@ from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import Options, run
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.storms.selection import with_only_faults
-from kactors.scenario.storms.storm import STORM_FAULTS
+from kactors.scenario.storms.storm import storm_fault_names
 from kactors.search.campaign import cpu_s
 from kactors.search.planting_modules import planting_modules
 
@@ -238,7 +238,7 @@ class _Bench:
         """Return the number of seeds tried, and the first run that shows the bug."""
         runs = 0
         if self.limits.faults:
-            faults = [name for name in self.limits.faults if name in STORM_FAULTS]
+            faults = [name for name in self.limits.faults if name in storm_fault_names()]
             if not faults:
                 return runs, None
             scenario = with_only_faults(scenario, faults)

@@ -9,7 +9,7 @@ from kactors.cluster.live.machines.link_faults import has_live_form
 from kactors.cluster.topology import Machine
 from kactors.faults import disk, host
 from kactors.faults.fault import Fault
-from kactors.faults.network import NetworkFault
+from kactors.faults.network_fault import NetworkFault
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import When
 from kactors.scenario.assertions.absence import NoTwoLead

@@ -2,15 +2,18 @@
 
 from collections import Counter
 from collections.abc import Mapping
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import attrs
 
 from kactors.cluster.addresses import APISERVER
 from kactors.runtime.sim.hardware import SimHardware
-from kactors.scenario.load.log import LoadLog
 from kactors.scenario.runner.timeline import ApiSample, MasterSample, Overload
 from kactors.scenario.runner.view import View
+
+if TYPE_CHECKING:
+    from kactors.scenario.load.log import LoadLog
+
 
 #: From this share on, the cores of a master count as saturated.
 _SATURATED: Final = 0.95
@@ -132,7 +135,7 @@ class UsageSampler:
         ]
 
 
-def sample_load(log: LoadLog) -> ApiSample:
+def sample_load(log: "LoadLog") -> ApiSample:
     """Return the results of a load's requests since its last sample."""
     took, failures = sorted(log.seconds), log.failures
     log.seconds, log.failures = [], 0

@@ -2,7 +2,6 @@
 
 from typing import ClassVar
 
-from kactors.checking.linearizability import UNDECIDED, check
 from kactors.scenario.oracle import Oracle
 
 
@@ -18,6 +17,8 @@ class Linearizability(Oracle):
 
     def finish(self, *, converged: bool) -> None:
         """Check the complete history."""
+        from kactors.checking.linearizability import UNDECIDED, check
+
         del converged
         verdict = check(self.scene.operations, more_symptoms=True)
         if verdict.undecided:

@@ -5,11 +5,9 @@ import traceback
 from collections.abc import Iterator, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from kactors.checking.availability import Availability, most_frequent
-from kactors.checking.linearizability import UNDECIDED, Failure, check
-from kactors.checking.model import KeyValue
 from kactors.checking.operation import Operation
 from kactors.scenario.application_clients import Clients, History, RunPhase
 from kactors.scenario.runner.availability import row_of_operations
@@ -18,6 +16,10 @@ from kactors.scenario.runner.outcome import Violation
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.runner.view import View
 from kactors.search.signatures import place_of, refined, without_details
+
+if TYPE_CHECKING:
+    from kactors.checking.linearizability import Failure
+
 
 #: Time for which the cluster must be settled, and all proxies must know the ready pods.
 _SETTLED_S: Final = 3
@@ -116,6 +118,9 @@ class ClientRunner:
             self._report_violation("liveness", "a client did not return", text)
 
     def _check_histories(self, *, is_complete: bool = True) -> None:
+        from kactors.checking.linearizability import UNDECIDED, check
+        from kactors.checking.model import KeyValue
+
         self._checked = True
         by_model: dict[Any, list[Operation]] = {}
         for clients, histories in self._histories.items():
@@ -138,7 +143,7 @@ class ClientRunner:
                 signature = f"the history of the application is not linearizable: {failure.symptom}"
                 self._report_violation("linearizability", signature, self._described(failure))
 
-    def _described(self, failure: Failure) -> str:
+    def _described(self, failure: "Failure") -> str:
         """Return the contradicting operations, and the faults that began between them."""
         seconds, wrong = self._environment.clock.seconds, failure.blocked
         end_s = seconds(wrong.call_ns)

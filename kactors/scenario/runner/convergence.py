@@ -22,7 +22,6 @@ from kactors.api.service_addresses import IPV4, family_of
 from kactors.cluster.custom_controllers import controller_hosts
 from kactors.cluster.manifests import takes_pods
 from kactors.controllers.service_endpoints import addresses_of
-from kactors.faults.disk import LoseDisk
 from kactors.node.proxy.endpoint import SERVICE_NAME_LABEL
 from kactors.runtime.random import stream
 from kactors.scenario.assertions.goals import Always, Goal
@@ -233,6 +232,8 @@ def core_of(scenario: Scenario, seed: int) -> tuple[str, ...]:
     if scenario.core == "everything":
         return scenario.hosts
     chance = stream(seed, "core", scenario.name)
+    from kactors.faults.disk import LoseDisk
+
     emptied = [fault.host for fault in scenario.plan if isinstance(fault, LoseDisk)]
     sound = [name for name in masters if name not in emptied and "@leader" not in emptied]
     quorum = len(masters) // 2 + 1

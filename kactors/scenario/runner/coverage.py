@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from fnmatch import fnmatchcase
 from ipaddress import ip_address
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from kactors.api.gated_fields import gated_input
 from kactors.api.meta import owner_of_controller
@@ -14,7 +14,6 @@ from kactors.cluster.pod_query import PodQuery
 from kactors.evidence.verdict import Coverage
 from kactors.faults.fault import Fault
 from kactors.faults.injector import Injector, WithoutEffect
-from kactors.faults.pod_network import PodNetworkFault
 from kactors.faults.reasons import why_no_effect, why_not_started, worth_a_warning
 from kactors.faults.services import VolumeFault
 from kactors.faults.when import At
@@ -28,6 +27,10 @@ from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import POD
 from kactors.scenario.script.steps import Apply
 from kactors.scenario.why.records import fault_text
+
+if TYPE_CHECKING:
+    from kactors.faults.pod_network import PodNetworkFault
+
 
 Untested = Iterator[tuple[str, str]]
 """Parts that were not tested: a key that is equal for all seeds, and a sentence."""
@@ -115,6 +118,8 @@ def _untested_faults(environment: RunEnvironment, missed: Sequence[WithoutEffect
 
 
 def _why_never_started(environment: RunEnvironment, missed: WithoutEffect) -> str:
+    from kactors.faults.pod_network import PodNetworkFault
+
     fault, known = missed.fault, environment.known
     if not missed.due and not isinstance(fault.start, At):
         return f"its trigger {fault.start!r} never occurred"
@@ -140,7 +145,7 @@ def _why_never_started(environment: RunEnvironment, missed: WithoutEffect) -> st
     return why_not_started(fault, environment.world.hosts) + hints
 
 
-def _no_packets(fault: PodNetworkFault, known: KnownObjects) -> str:
+def _no_packets(fault: "PodNetworkFault", known: KnownObjects) -> str:
     """Return why a fault of pods' networks has met no packet, although its pods may exist."""
     if not fault.peers:
         return f"it met no packet of a running pod of `{fault.pods}`"

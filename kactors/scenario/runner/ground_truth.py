@@ -17,7 +17,6 @@ import attrs
 
 from kactors.actors import Actor
 from kactors.api.codec import decode
-from kactors.api.custom.definition import resources_of
 from kactors.api.objects import Object
 from kactors.api.registry import REGISTRY
 from kactors.api.resource import Resource
@@ -219,6 +218,8 @@ class GroundTruth:
 
     def _define(self, definition: Object) -> None:
         """Include the objects of a custom resource."""
+        from kactors.api.custom.definition import resources_of
+
         for served in resources_of(definition):
             # With a conversion webhook, even the stored version is served through a conversion.
             resource = served if served.conversion is None else served.conversion.stored

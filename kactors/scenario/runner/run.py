@@ -17,10 +17,8 @@ from kactors.cluster.custom_controllers import controller_hosts
 from kactors.evidence.digest import Digest
 from kactors.evidence.trace import Recorder
 from kactors.faults.injector import Injector
-from kactors.faults.network import Delay
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import At, For
-from kactors.forks.forked_process import Death, in_copy
 from kactors.scenario.clients import ApiLoad
 from kactors.scenario.detail import at_needed_detail
 from kactors.scenario.oracle import Oracle, Scene
@@ -198,6 +196,9 @@ def without_faults(
             third seed, with later steps, and slower programs and controllers of the user.
         failed: the `failed_steps` of the run that is compared.
     """
+    from kactors.faults.network import Delay
+    from kactors.forks.forked_process import Death, in_copy
+
     if scenario.core != "everything":
         return None
     faultless = attrs.evolve(scenario, faults=FaultPlan(), calls=(), clients=())

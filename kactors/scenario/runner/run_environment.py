@@ -16,7 +16,7 @@ change.
 from collections.abc import Callable, Generator, Sequence
 from contextlib import ExitStack, contextmanager, nullcontext
 from time import perf_counter  # noqa: TID251 - how long a run takes, which nothing in it sees
-from typing import Any, Final, Self
+from typing import TYPE_CHECKING, Any, Final, Self
 
 import attrs
 
@@ -36,12 +36,9 @@ from kactors.runtime.probes import Probes
 from kactors.runtime.sim.garbage import rare_collections
 from kactors.scenario.application_clients import History
 from kactors.scenario.errors import GoalRaised, InvalidScenario, NoSuchPod
-from kactors.scenario.load.clients import LoadRunner
-from kactors.scenario.load.log import LoadLog
 from kactors.scenario.load.usage import UsageSampler, sample_load
 from kactors.scenario.noisy_client import NoisyClient
 from kactors.scenario.oracle import Finding, Oracle, Scene
-from kactors.scenario.oracles.busy_loops import BusyLoops
 from kactors.scenario.runner.component_failures import ProcessRestarter, bug_of
 from kactors.scenario.runner.convergence import Awaited, core_of, unready, unsettled
 from kactors.scenario.runner.ground_truth import GroundTruth
@@ -62,6 +59,11 @@ from kactors.scenario.why.pods import Explanation, explain, pods_named
 from kactors.scenario.why.records import FaultPeriod, Records
 from kactors.scenario.why.unready import not_created, problem_of
 from kactors.search.signatures import refined, without_details
+
+if TYPE_CHECKING:
+    from kactors.scenario.load.log import LoadLog
+    from kactors.scenario.oracles.busy_loops import BusyLoops
+
 
 #: The number of neighbouring seeds that share the start of their cluster.
 SHARED: Final = 10
@@ -207,6 +209,8 @@ class RunEnvironment:
         environment._restarter = ProcessRestarter(cluster.world)
         environment.logs.follow(cluster, environment.truth)
         if hosts := [program.name for program in scenario.programs if program.must_pause]:
+            from kactors.scenario.oracles.busy_loops import BusyLoops
+
             loops = BusyLoops(environment.scene, hosts, environment.programs, environment.logs)
             environment.busy_loops = loops
             environment.oracles.insert(0, loops)
@@ -239,6 +243,8 @@ class RunEnvironment:
     def start_load(self) -> None:
         """Start the scenario's load; call this at time 0."""
         for load in self.scenario.load:
+            from kactors.scenario.load.clients import LoadRunner
+
             runner = LoadRunner(load, self.view, self.seed, self._refuse)
             self.load[load.name] = runner.log
             runner.start()

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from functools import cached_property
+from typing import TYPE_CHECKING
 
 import attrs
 
@@ -11,11 +12,14 @@ from kactors.cluster.observer import RunningContainer
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.traffic import Traffic
 from kactors.scenario.application_clients import History
-from kactors.scenario.load.log import LoadLog
 from kactors.scenario.runner.ground_truth import GroundTruth, Name
 from kactors.scenario.runner.known_objects import KnownObjects
 from kactors.scenario.runner.logs import Logs
 from kactors.scenario.why.records import Records
+
+if TYPE_CHECKING:
+    from kactors.scenario.load.log import LoadLog
+
 
 _NS = 1e9
 
@@ -89,7 +93,7 @@ class View:
     api_clients: int = 0
     since_s: float = 0.0
     records: Records | None = None
-    load: Mapping[str, LoadLog] = attrs.field(factory=dict)
+    load: "Mapping[str, LoadLog]" = attrs.field(factory=dict)
     known: KnownObjects = attrs.field(factory=KnownObjects)
     logs: Logs = attrs.field(factory=lambda: Logs(int))
     histories: Mapping[str, Sequence[History]] = attrs.field(factory=dict)

@@ -6,7 +6,7 @@ import attrs
 
 from kactors.faults.names import choose_faults
 from kactors.scenario.scenario import Scenario
-from kactors.scenario.storms.storm import STORM_FAULTS, Storm
+from kactors.scenario.storms.storm import Storm, storm_fault_names
 
 
 def storm_faults(names: Sequence[str]) -> tuple[str, ...]:
@@ -15,7 +15,7 @@ def storm_faults(names: Sequence[str]) -> tuple[str, ...]:
     Raises:
         UnknownFault: storms have no fault of one of the names.
     """
-    return choose_faults(names, STORM_FAULTS, "a scenario")
+    return choose_faults(names, storm_fault_names(), "a scenario")
 
 
 def with_only_faults(scenario: Scenario, names: Sequence[str]) -> Scenario:

@@ -5,9 +5,10 @@ are used with which weights, how many faults there are and how strong, and which
 extreme values. The result is an ordinary plan, which can be printed, replayed and shrunk.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from difflib import get_close_matches
-from typing import Any, Final
+from functools import cache
+from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 
@@ -22,18 +23,17 @@ from kactors.faults.checks import as_call
 from kactors.faults.fault import Fault
 from kactors.faults.host import Bounce, Pause
 from kactors.faults.names import present_name
-from kactors.faults.network import Isolate
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import At, For
 from kactors.runtime.random import Random, stream
 from kactors.scenario.errors import InvalidScenario
-from kactors.scenario.storms.draw import Draw
-from kactors.scenario.storms.fault_budget import FaultBudget
-from kactors.scenario.storms.fault_patterns import FAULT_PATTERNS, POD_PATTERNS
-from kactors.scenario.storms.member_faults import MEMBER_PATTERNS, member_fault
-from kactors.scenario.storms.outages import Moment, outage
 
-__all__ = ["STORM_FAULTS", "Drawn", "Storm", "controller_faults"]
+if TYPE_CHECKING:
+    from kactors.scenario.storms.draw import Draw
+    from kactors.scenario.storms.outages import Moment
+
+
+__all__ = ["Drawn", "Storm", "controller_faults", "storm_fault_names"]
 
 _LENGTHS: Final = (1, 3, 6, 12, 24)
 _WEIGHT_MAX: Final = 100
@@ -42,9 +42,6 @@ OUTAGE: Final = "outage"
 #: The pattern that adds a stopped process or a power loss of several masters to some runs.
 MEMBER_FAULT: Final = "member-fault"
 _MEMBER_FAULTS: Final = 0.3
-_PATTERNS: Final = {**FAULT_PATTERNS, **MEMBER_PATTERNS, **POD_PATTERNS}
-#: Every fault that a storm can have.
-STORM_FAULTS: Final = (*_PATTERNS, OUTAGE, MEMBER_FAULT)
 #: Share of the runs with an outage, and of these the share without any other fault.
 _OUTAGES: Final = 0.3
 _ALONE: Final = 0.5
@@ -66,6 +63,25 @@ class Drawn:
     knobs: tuple[tuple[str, Any], ...]
 
 
+def _patterns() -> "dict[str, Callable[[Draw], Iterable[Fault]]]":
+    from kactors.scenario.storms.fault_patterns import FAULT_PATTERNS, POD_PATTERNS
+    from kactors.scenario.storms.member_faults import MEMBER_PATTERNS
+
+    return {**FAULT_PATTERNS, **MEMBER_PATTERNS, **POD_PATTERNS}
+
+
+def _usual_patterns() -> tuple[str, ...]:
+    from kactors.scenario.storms.fault_patterns import FAULT_PATTERNS
+
+    return (*FAULT_PATTERNS, OUTAGE, MEMBER_FAULT)
+
+
+@cache
+def storm_fault_names() -> tuple[str, ...]:
+    """Return the name of every fault that a storm can have."""
+    return (*_patterns(), OUTAGE, MEMBER_FAULT)
+
+
 def _name_tuple(names: Iterable[str]) -> tuple[str, ...]:
     return tuple(names)
 
@@ -82,9 +98,7 @@ class Storm:
         knobs: whether settings of the components are randomized, too.
     """
 
-    patterns: tuple[str, ...] = attrs.field(
-        default=(*FAULT_PATTERNS, OUTAGE, MEMBER_FAULT), converter=_name_tuple
-    )
+    patterns: tuple[str, ...] = attrs.field(factory=_usual_patterns, converter=_name_tuple)
     most: int = attrs.field(default=24, kw_only=True)
     knobs: bool = attrs.field(default=True, kw_only=True)
 
@@ -92,8 +106,8 @@ class Storm:
     def _check_patterns(self, attribute: object, value: tuple[str, ...]) -> None:
         del attribute
         for name in value:
-            if present_name(name) not in STORM_FAULTS:
-                near = get_close_matches(name, STORM_FAULTS, n=1) or STORM_FAULTS
+            if present_name(name) not in storm_fault_names():
+                near = get_close_matches(name, storm_fault_names(), n=1) or storm_fault_names()
                 raise InvalidScenario(
                     f"a storm has no {name!r}: did you mean {' or '.join(map(repr, near))}?",
                     literal=name,
@@ -110,7 +124,7 @@ class Storm:
             raise InvalidScenario(f"most is {value!r}: give at least 1, or a FaultPlan()")
 
     def __repr__(self) -> str:
-        return as_call(self)
+        return as_call(self, patterns=_usual_patterns())
 
     def draw(
         self,
@@ -121,7 +135,7 @@ class Storm:
         *,
         unlimited: bool,
         later_seeds: Sequence[tuple[int, int]] = (),
-        moments: Sequence[Moment] = (),
+        moments: "Sequence[Moment]" = (),
     ) -> Drawn:
         """Return the random fault plan and knobs for a seed.
 
@@ -132,6 +146,9 @@ class Storm:
             later_seeds: times in seconds, each with the seed for the faults that begin after it.
             moments: the steps of the script, at which outages are aimed.
         """
+        from kactors.scenario.storms.draw import Draw
+        from kactors.scenario.storms.fault_budget import FaultBudget
+
         budget = FaultBudget(topology.master_names, unlimited=unlimited)
         draw = Draw(stream(seed, "outage", name), topology, budget, chaos_s)
         faults = self._draw_faults(draw, seed, name, moments)
@@ -147,7 +164,7 @@ class Storm:
         return Drawn(FaultPlan(tuple(faults)), knobs)
 
     def _draw_faults(
-        self, draw: Draw, seed: int, name: str, moments: Sequence[Moment]
+        self, draw: "Draw", seed: int, name: str, moments: "Sequence[Moment]"
     ) -> list[Fault]:
         """Return random faults; in some runs an outage, alone or among others.
 
@@ -160,6 +177,9 @@ class Storm:
             name: the name of the scenario.
             moments: the steps of the script.
         """
+        from kactors.scenario.storms.member_faults import member_fault
+        from kactors.scenario.storms.outages import outage
+
         faults: list[Fault] = []
         only = set(self.patterns) == {OUTAGE}
         if only or (OUTAGE in self.patterns and draw.chance.chance(_OUTAGES)):
@@ -174,14 +194,14 @@ class Storm:
             faults += member_fault(attrs.evolve(draw, chance=chance))
         return faults
 
-    def _draw_usual_faults(self, draw: Draw) -> list[Fault]:
+    def _draw_usual_faults(self, draw: "Draw") -> list[Fault]:
         chance = draw.chance
         weights = self._weights(chance)
         length = min(self.most, _LENGTHS[chance.below(len(_LENGTHS))])
         faults: list[Fault] = []
         for _ in range(length):
             (pattern,) = chance.choices(list(weights), list(weights.values()))
-            faults += _PATTERNS[present_name(pattern)](draw)
+            faults += _patterns()[present_name(pattern)](draw)
         return faults
 
     def _weights(self, chance: Random) -> dict[str, int]:
@@ -221,7 +241,6 @@ def _knobs_are_valid(topology: Topology, knobs: dict[str, Any]) -> bool:
     return True
 
 
-_KINDS: Final = (Bounce, Isolate, Pause)
 #: Maximum faults for each host.
 _MOST: Final = 2
 _LONGEST_S: Final = 30.0
@@ -237,11 +256,13 @@ def controller_faults(
     Args:
         chaos_s: the time at which all faults must have ended.
     """
+    from kactors.faults.network import Isolate
+
     faults: list[Fault] = []
     for host in controller_hosts(controllers):
         chance = stream(seed, "controller faults", name, host)
         for _ in range(chance.below(_MOST + 1)):
-            kind = _KINDS[chance.below(len(_KINDS))]
+            kind = (Bounce, Isolate, Pause)[chance.below(3)]
             length_s = min(_LONGEST_S, chaos_s) * (0.1 + 0.8 * chance.random())
             start_s = (chaos_s - length_s) * chance.random()
             faults.append(kind(host, start=At(round(start_s, 3)), end=For(round(length_s, 3))))

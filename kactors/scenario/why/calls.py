@@ -11,7 +11,7 @@ from typing import Final
 from kactors.api.meta import is_being_deleted, is_true, labels_of, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.cluster.traffic import Call, CallOutcome
-from kactors.faults.pod_network import PodNetworkFault
+from kactors.faults.services import PacketFault
 from kactors.node.proxy.dataplane import POD_NETWORK_FAULT, Attempt
 from kactors.node.proxy.routing import Destination, Verdict
 from kactors.scenario.why.nodes import host_down
@@ -165,9 +165,7 @@ class _CallRoute:
             return f"pod {name} on {host} refused the connection" + (f": {why}" if why else "")
         if attempt.problem == POD_NETWORK_FAULT:
             periods = self._records.faults_between(self._begin_s, self._end_s)
-            faults = [
-                period.text for period in periods if isinstance(period.fault, PodNetworkFault)
-            ]
+            faults = [period.text for period in periods if isinstance(period.fault, PacketFault)]
             after = f", after the fault {' or '.join(faults[:_NAMED_MAX])} began" if faults else ""
             return f"pod {name} on {host} was not reached: {attempt.problem}{after}"
         if "does not answer" not in attempt.problem and attempt.problem:

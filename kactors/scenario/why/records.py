@@ -20,7 +20,7 @@ from kactors.apiserver.authentication.user import User
 from kactors.apiserver.server import ApiServer
 from kactors.faults.checks import as_call
 from kactors.faults.fault import Fault
-from kactors.faults.network import NetworkFault
+from kactors.faults.network_fault import NetworkFault
 from kactors.scenario.runner.ground_truth import Change
 
 if TYPE_CHECKING:

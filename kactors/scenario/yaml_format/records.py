@@ -11,7 +11,7 @@ is the main field, and the other fields stand beside it or, all together, below 
 import inspect
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from functools import cached_property
+from functools import cache, cached_property
 from typing import Any, Final, TypeAlias
 
 import attrs
@@ -212,24 +212,37 @@ class OneOf(Form):
 
     Args:
         noun: what the kinds are called, such as ``fault``.
-        records: returns the record of each class or function. It is called late, because
-            conditions contain conditions.
+        kinds: returns the classes and functions. It is called late, because conditions contain
+            conditions.
+        record_of: returns the record of a kind; it is called for those that a file uses.
+        find: returns the kind for a folded key, or None, without loading all the others.
     """
 
     takes_mapping = True
 
-    def __init__(self, noun: str, records: Callable[[], Mapping[Any, Record]]) -> None:
+    def __init__(
+        self,
+        noun: str,
+        kinds: Callable[[], Iterable[Any]],
+        record_of: Callable[[Any], Record],
+        find: Callable[[str], Any] | None = None,
+    ) -> None:
         self.noun = noun
-        self._make_records = records
+        self._list_kinds = kinds
+        self._record_of = cache(record_of)
+        self._find = find or (lambda key: self._kinds.get(key))  # noqa: PLW0108 - `_kinds` is late
 
     @cached_property
+    def _kinds(self) -> dict[str, Any]:
+        return {folded(key_of(kind.__name__)): kind for kind in self._list_kinds()}
+
+    @property
     def records(self) -> Mapping[Any, Record]:
         """The record of each class or function."""
-        return self._make_records()
+        return {kind: self._record_of(kind) for kind in self._kinds.values()}
 
-    @cached_property
-    def _by_key(self) -> dict[str, Record]:
-        return {folded(record.key): record for record in self.records.values()}
+    def _record_for(self, key: str) -> Record:
+        return self._record_of(self._find(folded(key)))
 
     def read(self, value: Any, place: Place) -> Any:
         """Return the object for a mapping, or for the name of a kind that needs no fields."""
@@ -241,7 +254,7 @@ class OneOf(Form):
                 f"kind, one of {', '.join(record.key for record in self.records.values())}"
             )
         key = self._kind_key(value, place)
-        record = self._by_key[folded(key)]
+        record = self._record_for(key)
         beside = [(other, member, place / other) for other, member in value.items() if other != key]
         built = record.build([*record.entries_of(value[key], place / key), *beside], place)
         place.built.append((built, place))
@@ -249,17 +262,17 @@ class OneOf(Form):
 
     def _kind_key(self, keys: Mapping[str, Any], place: Place) -> str:
         """Return the key that names the kind; others that look like one must be its fields."""
-        kinds = [key for key in keys if folded(key) in self._by_key]
+        kinds = [key for key in keys if self._find(folded(key))]
         for kind in kinds:
-            if all(self._by_key[folded(kind)].field_of(key) for key in kinds if key != kind):
+            if all(self._record_for(kind).field_of(key) for key in kinds if key != kind):
                 return kind
         if kinds:
             raise (place / kinds[1]).error(
                 f"{kinds[0]!r} and {kinds[1]!r} are two {self.noun}s: begin each with a '-'"
             )
         records = self.records.values()
-        if isinstance(named := keys.get("kind"), str) and folded(named) in self._by_key:
-            key = self._by_key[folded(named)].key
+        if isinstance(named := keys.get("kind"), str) and self._find(folded(named)):
+            key = self._record_for(named).key
             raise (place / "kind").error(f"a {self.noun} begins with its kind: write '{key}:'")
         strangers = [key for key in keys if not any(record.field_of(key) for record in records)]
         word = (strangers or list(keys))[0]
@@ -268,9 +281,10 @@ class OneOf(Form):
 
     def write(self, value: Any) -> Any:
         """Return the mapping, with the main field as the value of the kind if that is clear."""
-        record = self.records.get(type(value))
-        if record is None:
+        key = key_of(type(value).__name__)
+        if self._find(folded(key)) is not type(value):
             raise NoYamlForm(f"{type(value).__name__} is a {self.noun} that only Python has")
+        record = self._record_for(key)
         written = record.write(value)
         if not written:
             return record.key

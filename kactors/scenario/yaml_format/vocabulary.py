@@ -17,6 +17,8 @@ import attrs
 
 import kactors.scenario as names
 from kactors.api.objects import Object
+from kactors.exports import exported_names
+from kactors.faults.fault import KINDS
 from kactors.faults.when import TRIGGERS
 from kactors.scenario import reference
 from kactors.scenario.load.kinds import Load
@@ -40,6 +42,7 @@ from kactors.scenario.yaml_format.values import (
     Setting,
     Share,
     Text,
+    folded,
 )
 from kactors.transport.latency import LATENCIES, Latency
 
@@ -105,7 +108,7 @@ class _Triggers(OneOf):
     """A `When`: a trigger with ``occurrence`` and ``delay`` among its fields."""
 
     def __init__(self) -> None:
-        super().__init__("trigger", lambda: {kind: self._with_when(kind) for kind in TRIGGERS})
+        super().__init__("trigger", lambda: TRIGGERS, self._with_when)
 
     @staticmethod
     def _with_when(kind: type) -> Record:
@@ -137,7 +140,7 @@ class _Objects(Form):
     takes_list = takes_mapping = True
 
     def __init__(self) -> None:
-        self._short = OneOf("workload", partial(_records, _WORKLOADS))
+        self._short = OneOf("workload", lambda: _WORKLOADS, _record)
 
     def read(self, value: Any, place: Place) -> tuple[Object, ...]:
         if isinstance(value, list):
@@ -185,8 +188,15 @@ class _Faults(Form):
     """A list of faults, or a storm."""
 
     def __init__(self) -> None:
-        functions = (names.cut_zone, names.expired_certificate)
-        self.kinds = OneOf("fault", lambda: _records((*names.FAULTS, *functions, names.Storm)))
+        self._others = (names.cut_zone, names.expired_certificate, names.Storm)
+        known = (*exported_names("kactors.faults"), *(kind.__name__ for kind in self._others))
+        self._names = {folded(key_of(name)): name for name in known}
+        self.kinds = OneOf("fault", lambda: (*names.FAULTS, *self._others), _record, self._find)
+
+    def _find(self, key: str) -> Any:
+        """Return the kind of fault for a key, and load only its module."""
+        kind = getattr(names, self._names.get(key, ""), None)
+        return kind if kind in (*KINDS.values(), *self._others) else None
 
     def read(self, value: Any, place: Place) -> Any:
         entries = ListOf(self.kinds).read(value, place)
@@ -217,12 +227,13 @@ class _OnlyPython(Form):
         return {"not": {}}
 
 
-def _exported(base: type) -> dict[Any, Record]:
-    return _records(kind for _, kind in reference.public_subclasses(base))
+def _exported(base: type) -> Iterable[Any]:
+    return (kind for _, kind in reference.public_subclasses(base))
 
 
-def _records(kinds: Iterable[Any]) -> dict[Any, Record]:
-    return {kind: record_of(kind) for kind in kinds}
+def _record(kind: Any) -> Record:
+    """Call `record_of`, which is defined after the forms that need it."""
+    return record_of(kind)
 
 
 def _goal_record(kind: type) -> Record:
@@ -252,22 +263,20 @@ def _words(written: Any) -> str:
 _TRIGGERS: Final = _Triggers()
 OBJECTS: Final = _Objects()
 FAULTS: Final = _Faults()
-CONDITIONS: Final = OneOf("condition", partial(_exported, names.Predicate))
-STEPS: Final = OneOf("step", partial(_exported, ScriptStep))
-GOALS: Final = OneOf(
-    "goal", lambda: {kind: _goal_record(kind) for kind in (names.Always, names.Eventually)}
-)
+CONDITIONS: Final = OneOf("condition", partial(_exported, names.Predicate), _record)
+STEPS: Final = OneOf("step", partial(_exported, ScriptStep), _record)
+GOALS: Final = OneOf("goal", lambda: (names.Always, names.Eventually), _goal_record)
 _BY_TYPE: Final[Sequence[tuple[Any, Form]]] = (
     (str, Text()),
     (bool, Flag()),
     (names.Predicate, CONDITIONS),
-    (Load, OneOf("load", partial(_exported, Load))),
-    (Latency, _SecondsOr(names.Constant, OneOf("latency", partial(_records, LATENCIES)))),
+    (Load, OneOf("load", partial(_exported, Load), _record)),
+    (Latency, _SecondsOr(names.Constant, OneOf("latency", lambda: LATENCIES, _record))),
     (tuple[Object, ...], OBJECTS),
     (names.Always | names.Eventually, GOALS),
     (names.Step | names.EtcdStep, STEPS),
     (names.FaultPlan | names.Storm, FAULTS),
-    (names.CustomController, OneOf("controller", partial(_records, (names.noisy_client,)))),
+    (names.CustomController, OneOf("controller", lambda: (names.noisy_client,), _record)),
     (tuple[names.Clients, ...], _OnlyPython()),
     (tuple[names.CustomPlugin, ...], _OnlyPython()),
 )

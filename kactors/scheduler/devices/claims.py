@@ -6,17 +6,20 @@ pkg/scheduler/framework/plugins/dynamicresources/extendeddynamicresources.go.
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from hashlib import sha256
-from typing import Final, Literal
+from typing import TYPE_CHECKING, Final, Literal
 
 from kactors.api.meta import finalizers_of, key_of, name_of, uid_of
 from kactors.api.objects import Object, field, replaced, without
 from kactors.api.pods import container_requests
 from kactors.api.quantity import Quantity, parse_quantity
 from kactors.scheduler.cluster_view import ClusterView
-from kactors.scheduler.devices.allocator import Chosen
 from kactors.scheduler.devices.device import DeviceLocation
 from kactors.scheduler.pod_groups import group_of
 from kactors.scheduler.pod_info import PodInfo
+
+if TYPE_CHECKING:
+    from kactors.scheduler.devices.allocator import Chosen
+
 
 #: Maximum pods that use one claim.
 RESERVED_MAX: Final = 256
@@ -98,7 +101,7 @@ def binding_state(claim: Object) -> Literal["ready", "waiting", "failed"]:
 
 def allocated(
     claim: Object,
-    chosen: Sequence[Chosen],
+    chosen: "Sequence[Chosen]",
     class_of: Callable[[str], Object | None],
     node: str = "",
 ) -> Object:
@@ -146,7 +149,7 @@ def _share_id(claim: Object, number: int) -> str:
 
 
 def _config(
-    claim: Object, chosen: Sequence[Chosen], class_of: Callable[[str], Object | None]
+    claim: Object, chosen: "Sequence[Chosen]", class_of: Callable[[str], Object | None]
 ) -> Iterable[Object]:
     """Yield the configurations for drivers: first the device classes', then the claim's."""
     spec = claim["spec"]["devices"]
@@ -173,7 +176,7 @@ def _config(
             yield config
 
 
-def _node_selector(chosen: Sequence[Chosen], node: str) -> Object | None:
+def _node_selector(chosen: "Sequence[Chosen]", node: str) -> Object | None:
     """Return the selector of the nodes that can access all devices; None for all nodes."""
     expressions: dict[tuple[str, str, tuple[str, ...]], None] = {}
     for choice in chosen:

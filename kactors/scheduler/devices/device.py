@@ -8,7 +8,7 @@ from typing import Any, Final
 import attrs
 import msgpack
 
-from kactors.api.expressions import ExpressionError, evaluate, read_version
+from kactors.api.errors import ExpressionError
 from kactors.api.objects import Object
 from kactors.api.placement import NodeSelector, selects_device
 from kactors.api.quantity import parse_quantity
@@ -205,6 +205,8 @@ def selected(device: Device, selectors: Iterable[tuple[str, str]]) -> bool:
 
 
 def _selector_matches(name: str, expression: str, device: Device) -> bool:
+    from kactors.api.expressions import evaluate
+
     simple = _OF_DRIVER.fullmatch(expression)
     if simple is not None:
         return simple[2] == device.id[0]
@@ -226,6 +228,8 @@ def derived_values(device: Device, name: str, expression: str) -> AttributeValue
     Raises:
         SelectorError: the expression has no answer.
     """
+    from kactors.api.expressions import evaluate
+
     try:
         result = evaluate(expression, {"device": _variable(device)})
     except ExpressionError as problem:
@@ -260,6 +264,8 @@ def _variable(device: Device) -> dict[str, Any]:
 
 
 def _as_cel(kind: str, content: Any) -> Any:
+    from kactors.api.expressions import read_version
+
     if kind == "versions":
         return [read_version(version) for version in content]
     return read_version(content) if kind == "version" else content

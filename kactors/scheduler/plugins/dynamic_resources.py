@@ -4,7 +4,7 @@ Source: kubernetes pkg/scheduler/framework/plugins/dynamicresources/dynamicresou
 """
 
 from collections.abc import Mapping, Sequence
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 import msgpack
@@ -14,7 +14,6 @@ from kactors.api.meta import is_being_deleted, name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.api.placement import NodeSelector
 from kactors.api.times import duration_or_none
-from kactors.scheduler.devices.allocator import AllocationError, Allocator, Chosen
 from kactors.scheduler.devices.claims import (
     RESERVED_MAX,
     allocated,
@@ -58,6 +57,10 @@ from kactors.scheduler.framework.plugin import (
 from kactors.scheduler.node_info import NodeInfo
 from kactors.scheduler.plugins.node_affinity import normalised
 from kactors.scheduler.pod_info import PodInfo, not_owner
+
+if TYPE_CHECKING:
+    from kactors.scheduler.devices.allocator import Chosen
+
 
 _SKIP = Status(Code.SKIP)
 _KIND: Final = "ResourceClaim"
@@ -236,7 +239,7 @@ class DynamicResources(
 
     def allocate(
         self, device_claims: DeviceClaims, pod: PodInfo, node: NodeInfo
-    ) -> tuple[Sequence[Object], list[list[Chosen]]] | Status:
+    ) -> "tuple[Sequence[Object], list[list[Chosen]]] | Status":
         """Return the unallocated claims with their new devices on a node, or a rejection."""
         facts = node.known
         missing = device_claims.missing_on(node) if device_claims.extended else ()
@@ -265,7 +268,9 @@ class DynamicResources(
 
     def _search_devices(
         self, claims: Sequence[Object], node: NodeInfo
-    ) -> list[list[Chosen]] | Status:
+    ) -> "list[list[Chosen]] | Status":
+        from kactors.scheduler.devices.allocator import AllocationError, Allocator
+
         inventory, facts = self.inventory, node.known
         pools = inventory.pools_for(facts)
         search = Allocator(

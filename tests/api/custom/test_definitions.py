@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from kactors.api.kinds.extensions import CUSTOM_RESOURCE_DEFINITION
+from kactors.api.kinds.on_demand import CUSTOM_RESOURCE_DEFINITION
 from kactors.api.objects import Object, deep_copy
 from kactors.api.schema import conform
 
