@@ -13,8 +13,7 @@ from types import MappingProxyType, UnionType
 from typing import Any, Final, TypeVar, Union, get_args, get_origin, get_type_hints
 from weakref import WeakKeyDictionary
 
-import attrs
-
+from kactors import classes
 from kactors.actors.errors import HandlerError
 from kactors.actors.reply_types import check_reply_type
 from kactors.actors.request import Request, StreamRequest
@@ -40,7 +39,7 @@ class HandlerKind(Enum):
         return HandlerKind.SERVES if self is HandlerKind.SERVES_LATER else self
 
 
-@attrs.frozen
+@classes.frozen
 class Handler:
     """One handler of an actor class.
 

@@ -6,6 +6,7 @@ from typing import Any, Final, Generic, TypeVar
 
 import attrs
 
+from kactors import classes
 from kactors.actors.errors import MailboxFullError
 from kactors.actors.supervision import at_least
 from kactors.runtime import Waiter, waiter
@@ -26,7 +27,7 @@ class WhenFull(Enum):
     """The actor fails: for actors to which a lost message does more harm than a restart."""
 
 
-@attrs.frozen
+@classes.frozen
 class MailboxPolicy:
     """The capacity of a mailbox, and the treatment of messages beyond it.
 

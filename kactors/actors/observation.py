@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, Literal
 
 import attrs
 
+from kactors import classes
 from kactors.actors.system_messages import SYSTEM, Headers
 from kactors.transport.envelope import Address, Envelope
 from kactors.wire import tag_of
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
 _WAITING_MAX: Final = 20_000
 
 
-@attrs.frozen
+@classes.frozen
 class Exchange:
     """One message at one of its ends, as an observer sees it.
 

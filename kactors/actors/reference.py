@@ -5,6 +5,7 @@ from typing import Any, Protocol, TypeVar
 
 import attrs
 
+from kactors import classes
 from kactors.actors.errors import AddressError
 from kactors.actors.outgoing import Outgoing
 from kactors.actors.request import Request, StreamRequest
@@ -49,7 +50,7 @@ def as_address(target: "Target") -> Address:
     raise AddressError(f"{target!r} is not an address: pass 'host/name', an Address or a Ref")
 
 
-@attrs.frozen
+@classes.frozen
 class Ref:
     """A reference to an actor, with the sender's address for messages and requests."""
 

@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, NoReturn, Typ
 
 import attrs
 
+from kactors import classes
 from kactors.actors.errors import PolicyError, StreamBrokenError
 from kactors.actors.large_messages import ENVELOPE_BYTES_MAX, LARGE_LIMITS, EventPart, parts_of
 from kactors.actors.supervision import above, at_least
@@ -59,7 +60,7 @@ def _check_retry(timing: StreamTiming, _: Any, retry: float) -> None:
         )
 
 
-@attrs.frozen
+@classes.frozen
 class StreamTiming:
     """The timing of streams, in seconds of the host's monotonic clock.
 

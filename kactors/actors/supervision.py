@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import attrs
 
+from kactors import classes
 from kactors.actors.errors import PolicyError
 from kactors.runtime import Random
 
@@ -67,7 +68,7 @@ class RestartCondition(Enum):
         return self is RestartCondition.PERMANENT or (self is RestartCondition.TRANSIENT and failed)
 
 
-@attrs.frozen
+@classes.frozen
 class RestartPolicy:
     """The policy by which a supervisor restarts one actor.
 

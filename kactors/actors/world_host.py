@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 
 import attrs
 
+from kactors import classes
 from kactors.actors.actor import Actor
 from kactors.actors.asyncio_use import with_loop_if_needed
 from kactors.actors.errors import GaveUpError, leaves
@@ -79,7 +80,7 @@ class Machine(Host, Protocol):
         ...
 
 
-@attrs.frozen
+@classes.frozen
 class Deployment:
     """An actor that is started whenever its host starts; ``number`` orders those of all hosts."""
 

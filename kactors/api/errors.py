@@ -19,8 +19,7 @@ Source: kubernetes apimachinery pkg/api/errors/errors.go; the reasons are of met
 from collections.abc import Iterable, Sequence
 from typing import Any, ClassVar
 
-import attrs
-
+from kactors import classes
 from kactors.api.field_errors import FieldError, aggregate_texts
 from kactors.api.go_text import printed
 from kactors.api.objects import Object
@@ -30,7 +29,7 @@ from kactors.errors import KactorsError
 _SHOWN_MAX = 1 << 20
 
 
-@attrs.frozen
+@classes.frozen
 class Cause:
     """One cause of a failure: its reason, its message and the field, if it concerns one."""
 
@@ -39,7 +38,7 @@ class Cause:
     field: str = ""
 
 
-@attrs.frozen
+@classes.frozen
 class StatusDetails:
     """The object, the causes and the time of a failure.
 

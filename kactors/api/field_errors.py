@@ -10,8 +10,7 @@ from collections.abc import Iterable, Sequence
 from enum import Enum
 from typing import Any, Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.go_text import json_text, quoted
 
 
@@ -70,7 +69,7 @@ OMITTED = _Omitted.OMITTED
 """Stands for a value that the message leaves out."""
 
 
-@attrs.frozen(eq=False)
+@classes.frozen(eq=False)
 class FieldError:
     """One fault of one field.
 

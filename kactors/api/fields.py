@@ -11,6 +11,7 @@ from operator import attrgetter
 
 import attrs
 
+from kactors import classes
 from kactors.api.errors import MalformedSelector
 from kactors.api.objects import Object
 
@@ -22,7 +23,7 @@ Getter = Callable[[Object], str]
 """Reads one field of an object as text; a missing field is empty."""
 
 
-@attrs.frozen
+@classes.frozen
 class FieldTerm:
     """An exact comparison of a field with a value.
 
@@ -41,7 +42,7 @@ class FieldTerm:
         return f"{self.field}{'=' if self.equal else '!='}{escaped}"
 
 
-@attrs.frozen
+@classes.frozen
 class FieldSelector:
     """A field selector: comparisons that must all be true."""
 

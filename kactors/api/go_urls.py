@@ -8,6 +8,8 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
+
 _SCHEME: Final = re.compile(r"([A-Za-z][A-Za-z0-9+.-]*):")
 _BAD_ESCAPE: Final = re.compile(r"%(?![0-9A-Fa-f]{2}).{0,2}", re.DOTALL)
 _USER: Final = re.compile(r"[A-Za-z0-9\-._:~!$&'()*+,;=%@]*")
@@ -22,7 +24,7 @@ class MalformedUrl(ValueError):
     """A text is not a valid URL; the message is Go's."""
 
 
-@attrs.frozen
+@classes.frozen
 class Url:
     """A URL and its parts."""
 

@@ -10,6 +10,7 @@ from typing import Final, Protocol
 
 import attrs
 
+from kactors import classes
 from kactors.api.errors import MalformedSelector
 from kactors.api.field_errors import FieldError, aggregate, invalid, not_supported
 from kactors.api.names import is_label_value, is_qualified_name
@@ -147,7 +148,7 @@ def integer(text: str) -> int | None:
         return None
 
 
-@attrs.define
+@classes.define
 class _Rule:
     """The combined requirements for one label.
 
@@ -238,7 +239,7 @@ _MANY = 64
 _REMEMBERED_MAX = 4096
 
 
-@attrs.frozen
+@classes.frozen
 class Requirement:
     """A requirement of a selector on one label.
 
@@ -317,7 +318,7 @@ class Requirement:
         return f"{self.key} {self.operator} ({values})"
 
 
-@attrs.frozen
+@classes.frozen
 class LabelSelector:
     """A label selector: requirements that must all be met. Hashable.
 

@@ -8,8 +8,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import lru_cache
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.errors import MalformedSelector
 from kactors.api.labels import LabelSelector, Requirement
 from kactors.api.objects import Object, field
@@ -21,7 +20,7 @@ _OPERATORS = {"In": "in", "NotIn": "notin", "Exists": "exists", "DoesNotExist": 
 Parts = tuple[tuple[str, str, tuple[str, ...]], ...]
 
 
-@attrs.frozen
+@classes.frozen
 class NodeSelectorTerm:
     """Requirements for the labels and fields of a node, all of which must be met.
 
@@ -58,7 +57,7 @@ class NodeSelectorTerm:
         return all(name.matches(fields) for name in self.names)
 
 
-@attrs.frozen
+@classes.frozen
 class NodeSelector:
     """Terms of which at least one must match; without terms, no node matches. Hashable."""
 
@@ -79,7 +78,7 @@ class NodeSelector:
         return any(term.matches(labels, name) for term in self.terms)
 
 
-@attrs.frozen
+@classes.frozen
 class RequiredNodeAffinity:
     """The nodes that a pod requires: its ``nodeSelector``, and its required node affinity.
 
@@ -112,7 +111,7 @@ class RequiredNodeAffinity:
         return self.selector is None or self.selector.matches(labels, name)
 
 
-@attrs.frozen
+@classes.frozen
 class PreferredSchedulingTerms:
     """The nodes that a pod prefers: terms with weights, from 1 to 100."""
 

@@ -14,6 +14,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.errors import MalformedQuantity
 
 _NANO = 10**9
@@ -41,7 +42,7 @@ class Format(Enum):
     EXPONENT = "DecimalExponent"
 
 
-@attrs.frozen
+@classes.frozen
 class Quantity:
     """An exact amount of a resource, such as 1.5 CPUs or 2 GiB.
 

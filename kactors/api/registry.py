@@ -11,8 +11,7 @@ from functools import cache
 from importlib.resources import files
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.errors import UnknownKind
 from kactors.api.features import MINOR, PATCHES
 from kactors.api.kinds import ALL
@@ -130,7 +129,7 @@ _VERSION: Final = re.compile(r"v([1-9]\d*)(?:(alpha|beta)([1-9]\d*))?")
 _STAGES: Final = ("", "beta", "alpha")
 
 
-@attrs.frozen
+@classes.frozen
 class GroupVersion:
     """One version of a group of resources.
 

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 import attrs
 
+from kactors import classes
 from kactors.api.errors import qualified
 from kactors.api.field_errors import FieldError, invalid
 from kactors.api.fields import Getter
@@ -55,7 +56,7 @@ def _with_common_fields(fields: Mapping[str, Getter]) -> dict[str, Getter]:
     return {**_COMMON_FIELDS, **fields}
 
 
-@attrs.frozen
+@classes.frozen
 class Subresource:
     """A subresource, with its own URL.
 
@@ -73,7 +74,7 @@ class Subresource:
     verbs: tuple[str, ...] = ("get", "patch", "update")
 
 
-@attrs.frozen
+@classes.frozen
 class Conversion:
     """The conversion between the stored version of objects and another served version.
 
@@ -123,7 +124,7 @@ class Structure(Protocol):
         ...
 
 
-@attrs.frozen(eq=False)
+@classes.frozen(eq=False)
 class Resource:
     """A resource of the API: its names, kind, versions and rules.
 

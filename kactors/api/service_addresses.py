@@ -8,6 +8,7 @@ from typing import Any, Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.field_errors import FieldError, invalid
 from kactors.api.objects import Object, field
 
@@ -163,7 +164,7 @@ def _candidates(size: int, reserved: int, draw: Callable[[int], int]) -> Iterato
     yield from range(reserved)
 
 
-@attrs.frozen
+@classes.frozen
 class AddressRange:
     """The usable addresses of a network: not the first, and not the last one of IPv4.
 
@@ -222,7 +223,7 @@ class AddressRange:
         return parsed not in {network.network_address, last}
 
 
-@attrs.frozen
+@classes.frozen
 class PortRange:
     """Ports from ``first`` to ``last``, both included."""
 

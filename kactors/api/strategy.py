@@ -16,6 +16,7 @@ from typing import ClassVar, Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.features import MINOR, enabled
 from kactors.api.field_errors import FieldError, invalid
 from kactors.api.meta import name_of
@@ -47,7 +48,7 @@ def _no_errors(obj: Object) -> list[FieldError]:
     return []
 
 
-@attrs.frozen
+@classes.frozen
 class Rules:
     """The validation functions of a built-in kind, in addition to those of metadata.
 

@@ -8,13 +8,14 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.runtime import Random
 
 #: Draws stay within this many standard deviations, so that no run waits for a freak value.
 _DEVIATIONS_MAX: Final = 2.5
 
 
-@attrs.frozen
+@classes.frozen
 class Timing:
     """The speed at which the processes of a cluster start and stop; its knobs are ``timing.*``.
 
@@ -43,7 +44,7 @@ class Timing:
             )
 
 
-@attrs.frozen
+@classes.frozen
 class Duration:
     """A log-normal distribution of the seconds that a step takes.
 

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 
 import attrs
 
+from kactors import classes
 from kactors.api.codec import decode_request, encode
 from kactors.api.errors import (
     ApiError,
@@ -80,7 +81,7 @@ Audit: TypeAlias = Callable[[User, ApiRequest, ApiResponse], None]
 _DEPRECATED: Final = "k8s.io/deprecated"
 
 
-@attrs.define
+@classes.define
 class Api:
     """The request dispatcher of one replica.
 

@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 
 import attrs
 
+from kactors import classes
 from kactors.api.errors import TOO_LARGE_RESOURCE_VERSION, Cause, ServiceUnavailable, Timeout
 from kactors.api.objects import Object
 from kactors.api.registry import Registry
@@ -26,7 +27,7 @@ if TYPE_CHECKING:
 FRESH_SECONDS = 3.0
 
 
-@attrs.define
+@classes.define
 class Backend:
     """The storage, the watch caches, the clock and the random numbers of one replica.
 

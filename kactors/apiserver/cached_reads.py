@@ -5,8 +5,7 @@ first sends a `CachedRead`, which is answered without waiting. If that is imposs
 sends an `ApiRequest` instead.
 """
 
-import attrs
-
+from kactors import classes
 from kactors.api.requests import ApiResponse
 from kactors.apiserver.api import Api
 from kactors.apiserver.audit.policy import NONE, AuditedRequest, Policy
@@ -20,7 +19,7 @@ from kactors.apiserver.messages import CachedRead
 NOT_AT_ONCE = ApiResponse(0)
 
 
-@attrs.frozen
+@classes.frozen
 class CachedReads:
     """Answers reads of single objects from the watch cache.
 

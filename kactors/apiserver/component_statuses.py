@@ -9,8 +9,7 @@ Source: ``pkg/registry/core/componentstatus/rest.go`` of Kubernetes.
 
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.codec import encode
 from kactors.api.errors import ApiError, NotFound
 from kactors.api.objects import Object, field
@@ -26,7 +25,7 @@ _ETCD: Final = "etcd-0"
 _DEFAULT_SECONDS: Final = 15
 
 
-@attrs.frozen
+@classes.frozen
 class ComponentStatuses:
     """Handles requests for ComponentStatuses.
 

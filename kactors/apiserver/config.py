@@ -7,6 +7,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.features import MINOR
 from kactors.apiserver.admission.chain import PLUGINS
 from kactors.apiserver.admission.configuration import (
@@ -38,7 +39,7 @@ NODE_PORTS: Final = (30_000, 32_767)
 SECURE_PORT: Final = 6443
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class ApiServerConfig:
     """The settings of one apiserver replica; the defaults are upstream's where it has the setting.
 

@@ -9,8 +9,7 @@ Source: ``pkg/apiserver/conversion`` of k8s.io/apiextensions-apiserver.
 from collections.abc import Callable, Sequence
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.errors import InternalError
 from kactors.api.meta import annotations_of, labels_of
 from kactors.api.objects import Object, field
@@ -20,7 +19,7 @@ from kactors.apiserver.webhook_client import ResolveService, WebhookFailed, ask
 _TIMEOUT_SECONDS: Final = 30
 
 
-@attrs.frozen
+@classes.frozen
 class Converter:
     """Converts the objects of one resource.
 

@@ -8,8 +8,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
-import attrs
-
+from kactors import classes
 from kactors.api.requests import ApiRequest, ApiResponse, ApiWatch
 from kactors.apiserver.api import Api
 from kactors.apiserver.audit.auditor import AuditConfig, Auditor
@@ -29,7 +28,7 @@ if TYPE_CHECKING:
 _FLOW_CONTROL = "flowcontrol.apiserver.k8s.io"
 
 
-@attrs.frozen
+@classes.frozen
 class Handlers:
     """The functions that handle a replica's requests.
 

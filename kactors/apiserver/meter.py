@@ -13,8 +13,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Final, NamedTuple
 
-import attrs
-
+from kactors import classes
 from kactors.api import costs
 from kactors.api.requests import DISCARD, ApiRequest, ApiResponse, ApiWatch, WatchBatch, WatchEvent
 from kactors.api.resource import Resource
@@ -264,7 +263,7 @@ class Meter:
             process.allocate(-costs.WATCH_BYTES, "watches")
 
 
-@attrs.define
+@classes.define
 class _MeteredSink:
     """Charges the events of one watch; see `Sink`.
 

@@ -9,6 +9,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.errors import ApiError, BadRequest, Invalid, MalformedSelector
 from kactors.api.features import MINOR, enabled
 from kactors.api.field_errors import (
@@ -56,7 +57,7 @@ def is_true(query: Query, name: str) -> bool:
     return text is not None and text.lower() not in {"0", "false"}
 
 
-@attrs.frozen
+@classes.frozen
 class ListOptions:
     """The options of a list or a watch.
 
@@ -164,7 +165,7 @@ class ListOptions:
         return faults
 
 
-@attrs.frozen
+@classes.frozen
 class WriteOptions:
     """The options of a write.
 
@@ -234,7 +235,7 @@ def _field_manager_errors(manager: str) -> list[FieldError]:
     return []
 
 
-@attrs.frozen
+@classes.frozen
 class DeleteOptions:
     """The options of a deletion.
 

@@ -12,8 +12,7 @@ Source: metrics-server pkg/api/pod.go, node.go; https://github.com/kubernetes-si
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.actors.errors import RequestError
 from kactors.actors.requester import Requester
 from kactors.api.codec import encode
@@ -41,7 +40,7 @@ _WINDOW: Final = "15s"
 Containers = dict[str, list[ContainerUsage]]
 
 
-@attrs.frozen
+@classes.frozen
 class ResourceMetrics:
     """Handles requests for ``pods`` and ``nodes`` in the group ``metrics.k8s.io``.
 

@@ -7,8 +7,7 @@ Source: ``pkg/registry/authorization`` and ``pkg/registry/authentication`` of Ku
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.codec import encode
 from kactors.api.errors import BadRequest, Invalid, Unauthorized
 from kactors.api.features import MINOR, enabled
@@ -29,7 +28,7 @@ from kactors.apiserver.handlers.bodies import read_body
 _AUTHORIZATION: Final = "authorization.k8s.io"
 
 
-@attrs.frozen
+@classes.frozen
 class Reviews:
     """Handles reviews such as SubjectAccessReview and TokenReview.
 

@@ -12,8 +12,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.actors.actor import Actor
 from kactors.actors.stream_reader import StreamReader
 from kactors.api.errors import AlreadyExists, ApiError, NotFound, ServiceUnavailable
@@ -46,7 +45,7 @@ from kactors.transport.streams.tls import connect_tls
 _KUBELET = "kubelet"
 
 
-@attrs.define
+@classes.define
 class ServiceResolver:
     """Resolves a Service and port to one of its ready pods.
 
@@ -98,7 +97,7 @@ class ServiceResolver:
         return f"{self.actor.address}/{self.actor.life.number}/service/{self._sessions}"
 
 
-@attrs.frozen
+@classes.frozen
 class _HostsInstead:
     """The network of hosts, as a replacement for the pods of a Service.
 
@@ -142,7 +141,7 @@ class _HostsInstead:
 _TAKEN_SECONDS: Final = 60.0
 
 
-@attrs.frozen
+@classes.frozen
 class PodNetwork:
     """Connects to ports of one pod; see `StreamNetwork`.
 
@@ -179,7 +178,7 @@ class PodNetwork:
         raise NotImplementedError("a proxy connects to pods, and does not listen in them")
 
 
-@attrs.define
+@classes.define
 class _PodStream:
     """A connection to a port of a pod; see `ByteStream`."""
 

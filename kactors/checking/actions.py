@@ -7,14 +7,14 @@ and writes it atomically.
 from collections.abc import Iterator, MutableMapping
 from typing import TypeAlias
 
-import attrs
+from kactors import classes
 
 Key: TypeAlias = str | bytes
 #: The value of a key; ``None`` stands for a missing key.
 Value: TypeAlias = str | int | bytes
 
 
-@attrs.frozen
+@classes.frozen
 class Put:
     """Set ``key`` to ``value``; returns None."""
 
@@ -25,7 +25,7 @@ class Put:
         return f"put {self.key!r} = {self.value!r}"
 
 
-@attrs.frozen
+@classes.frozen
 class Get:
     """Read ``key``; returns its value, or None if it does not exist."""
 
@@ -35,7 +35,7 @@ class Get:
         return f"get {self.key!r}"
 
 
-@attrs.frozen
+@classes.frozen
 class DeleteKey:
     """Delete ``key``; returns the number of deleted keys, 0 or 1."""
 
@@ -45,7 +45,7 @@ class DeleteKey:
         return f"delete {self.key!r}"
 
 
-@attrs.frozen
+@classes.frozen
 class Cas:
     """Compare-and-swap: set ``key`` to ``new`` if its present value is ``expected``.
 
@@ -60,7 +60,7 @@ class Cas:
         return f"cas {self.key!r}: {self.expected!r} -> {self.new!r}"
 
 
-@attrs.frozen
+@classes.frozen
 class Compare:
     """A condition of a transaction: the value of ``key`` equals ``value``, or differs from it."""
 
@@ -72,7 +72,7 @@ class Compare:
         return f"{self.key!r} {'=' if self.equal else '!='} {self.value!r}"
 
 
-@attrs.frozen
+@classes.frozen
 class Txn:
     """A transaction: executes ``success`` if all conditions hold, else ``failure``.
 
@@ -96,7 +96,7 @@ Simple: TypeAlias = Put | Get | DeleteKey
 Action: TypeAlias = Put | Get | DeleteKey | Cas | Txn
 
 
-@attrs.frozen
+@classes.frozen
 class TxnResult:
     """The result of a transaction: which branch was executed, and the results of its actions.
 

@@ -5,12 +5,14 @@ from typing import Any, Final
 
 import attrs
 
+from kactors import classes
+
 _MOST_CLIENTS: Final = 3
 #: Maximum problems reported for a service.
 _PROBLEMS_MAX: Final = 3
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class Availability:
     """The results of one Service's clients, or of the API's.
 

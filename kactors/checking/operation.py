@@ -2,8 +2,7 @@
 
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.checking.actions import Get
 
 _MILLISECOND: Final = 1_000_000
@@ -19,7 +18,7 @@ def time_text(ns: int) -> str:
     return f"{ns / 1e9:.6f} s" if ns >= _MILLISECOND else f"{ns} ns"
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class Operation:
     """One operation of a client.
 

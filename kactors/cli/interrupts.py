@@ -10,14 +10,14 @@ from contextlib import contextmanager
 from types import FrameType
 from typing import Any
 
-import attrs
+from kactors import classes
 
 #: Signals that follow each other within this time are one request: ``timeout`` sends its signal to
 #: the command, and then to the command's process group.
 _ONE_REQUEST_SECONDS = 0.5
 
 
-@attrs.define
+@classes.define
 class Requests:
     """Distinguishes requests to stop from repeated signals of the same request."""
 

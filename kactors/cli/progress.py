@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final, Self
 
 import attrs
 
+from kactors import classes
 from kactors.cli.output import echo
 from kactors.safe_output import printable
 from kactors.search.display import Advance, Display
@@ -25,7 +26,7 @@ _FIRST_S: Final = 5.0
 _LONGEST_S: Final = 60.0
 
 
-@attrs.define
+@classes.define
 class Progress:
     """The progress of a command.
 

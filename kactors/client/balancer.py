@@ -43,6 +43,7 @@ from typing import Final, Protocol
 
 import attrs
 
+from kactors import classes
 from kactors.client.connection import Connection
 from kactors.runtime import Random, current_time
 from kactors.transport.envelope import Address
@@ -186,7 +187,7 @@ def is_never_down(_host: str) -> bool:
     return False
 
 
-@attrs.define
+@classes.define
 class _Replica:
     address: Address
     liveness: ReplicaLiveness
@@ -220,7 +221,7 @@ class _Replica:
         self.pause_until = current_time() + pause * (1.0 + 0.2 * random.random())
 
 
-@attrs.define(eq=False)
+@classes.define(eq=False)
 class Attempt:
     """One request to one replica.
 
@@ -285,7 +286,7 @@ class Attempt:
         self._replica.pending.pop(self.number, None)
 
 
-@attrs.frozen
+@classes.frozen
 class Probe:
     """A request that checks whether a suspect replica works again."""
 

@@ -5,6 +5,7 @@ from typing import Any, TypeVar
 
 import attrs
 
+from kactors import classes
 from kactors.actors.supervision import above, at_least
 from kactors.api.features import MINOR
 from kactors.client.balancer import PING_SECONDS, is_never_down
@@ -42,7 +43,7 @@ def _require_replicas(config: object, attribute: object, replicas: tuple[Address
         raise ValueError("a client needs at least one apiserver: give the replicas' addresses")
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class ClientConfig:
     """The settings with which a client connects to the apiservers.
 

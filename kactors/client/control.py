@@ -11,8 +11,7 @@ Source: kubernetes ``pkg/controller/controller_utils.go`` (``RealPodControl``) a
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.errors import AlreadyExists, ApiError, NotFound
 from kactors.api.meta import controller_ref, is_controlled_by, name_of, namespace_of, uid_of
 from kactors.api.names import generate_name
@@ -38,7 +37,7 @@ EXPECTATIONS_TIMEOUT: Final = 300.0
 """Seconds after which expectations end."""
 
 
-@attrs.define
+@classes.define
 class _Expectation:
     additions: int
     deletions: int

@@ -12,8 +12,7 @@ Source: controller-runtime ``pkg/internal/controller/controller.go``; kubernetes
 from collections.abc import Callable, Iterable
 from typing import ClassVar, Final
 
-import attrs
-
+from kactors import classes
 from kactors.actors import Actor, serves
 from kactors.actors.request import Request
 from kactors.api import costs
@@ -49,7 +48,7 @@ KeysOf = Callable[[Object], Iterable[str]]
 """Returns the keys that have to be looked at when an object has changed."""
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class ControllerContext:
     """The context of a controller, given to it at its start.
 
@@ -344,7 +343,7 @@ class Controller(Actor):
         )
 
 
-@attrs.frozen
+@classes.frozen
 class _Enqueue:
     """An event handler that adds the keys of changed objects to a queue."""
 

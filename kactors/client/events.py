@@ -10,6 +10,7 @@ from zlib import crc32
 
 import attrs
 
+from kactors import classes
 from kactors.api.errors import AlreadyExists, ApiError, NotFound
 from kactors.api.meta import name_of, namespace_of, object_reference
 from kactors.api.objects import Object
@@ -57,20 +58,20 @@ class _LruCache(Generic[KeyT, ValueT]):
             self._values.popitem(last=False)
 
 
-@attrs.define
+@classes.define
 class _Aggregate:
     messages: dict[str, None]
     last_at: float
 
 
-@attrs.frozen
+@classes.frozen
 class _Observation:
     count: int
     first_timestamp: str
     name: str
 
 
-@attrs.frozen
+@classes.frozen
 class Correlated:
     """The decision about an event.
 

@@ -6,8 +6,7 @@ Source: client-go ``tools/cache/store.go``, ``index.go``, ``thread_safe_store.go
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import labels_of, namespace_of, owner_of_controller
 from kactors.api.objects import Object, field
@@ -142,7 +141,7 @@ class Indexer:
                     del keys[value]
 
 
-@attrs.frozen
+@classes.frozen
 class Lister:
     """Reads an informer's store; nothing waits, nothing may be changed.
 

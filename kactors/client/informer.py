@@ -14,6 +14,7 @@ from typing import NoReturn, Protocol, runtime_checkable
 
 import attrs
 
+from kactors import classes
 from kactors.api.fields import FieldSelector
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import key_of, resource_version_of, uid_of
@@ -66,7 +67,7 @@ def _ignore(*_: Object) -> None:
     """Ignore an event: the default of handler functions."""
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class ResourceEventHandlerFuncs:
     """An event handler made of up to three functions; other events are ignored."""
 
@@ -89,7 +90,7 @@ class ResourceEventHandlerFuncs:
         self.delete(obj)
 
 
-@attrs.define(eq=False)
+@classes.define(eq=False)
 class Registration:
     """A handler of an informer.
 

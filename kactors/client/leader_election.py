@@ -32,6 +32,7 @@ from typing import Any, Final
 
 import attrs
 
+from kactors import classes
 from kactors.actors.supervision import above
 from kactors.api.errors import AlreadyExists, ApiError, Conflict, NotFound
 from kactors.api.objects import Object, field
@@ -79,7 +80,7 @@ def _check_renew_deadline(config: "LeaderElectionConfig", _: Any, seconds: float
         )
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class LeaderElectionConfig:
     """The name of the lock, and the times, in seconds; the defaults are kube-controller-manager's.
 

@@ -8,6 +8,7 @@ from typing import Generic, Protocol, TypeVar
 
 import attrs
 
+from kactors import classes
 from kactors.runtime import Random, current_time
 
 ItemT = TypeVar("ItemT", bound=Hashable)
@@ -104,7 +105,7 @@ class BucketRateLimiter:
         return 0
 
 
-@attrs.frozen
+@classes.frozen
 class MaxOfRateLimiter(Generic[ItemT]):
     """A rate limiter that returns the longest delay of several others."""
 
@@ -139,7 +140,7 @@ def default_controller_rate_limiter(
     return MaxOfRateLimiter((per_item, BucketRateLimiter()))
 
 
-@attrs.define
+@classes.define
 class Backoff:
     """A pause that doubles from ``first`` to ``longest`` seconds, with random jitter.
 

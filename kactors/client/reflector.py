@@ -28,6 +28,7 @@ from typing import Final, NoReturn, Protocol
 
 import attrs
 
+from kactors import classes
 from kactors.api.errors import (
     TOO_LARGE_RESOURCE_VERSION,
     ApiError,
@@ -64,7 +65,7 @@ _SET_BACK = "reflector: no replica has the revision that is needed, listed the l
 declare(_LISTED_AGAIN, _RESUMED, _SET_BACK)
 
 
-@attrs.frozen
+@classes.frozen
 class Selection:
     """A selection of objects of one resource; hashable.
 

@@ -4,8 +4,7 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any, Final, Literal, TypeAlias
 
-import attrs
-
+from kactors import classes
 from kactors.api.codec import decode, encode_value
 from kactors.api.errors import ApiError, Expired, from_status
 from kactors.api.fields import FieldSelector
@@ -45,7 +44,7 @@ def _write_options(validation: FieldValidation, manager: str) -> dict[str, str]:
     return {**query, "fieldManager": manager} if manager else query
 
 
-@attrs.frozen
+@classes.frozen
 class ObjectList:
     """Objects as they were at one revision.
 

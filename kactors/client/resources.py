@@ -4,8 +4,7 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any, Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.fields import FieldSelector
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import name_of, namespace_of
@@ -14,7 +13,7 @@ from kactors.api.registry import REGISTRY
 from kactors.api.resource import Resource
 
 
-@attrs.frozen(cache_hash=True)
+@classes.frozen(cache_hash=True)
 class GroupVersionResource:
     """The three names of a resource, such as ``apps``, ``v1``, ``deployments``.
 

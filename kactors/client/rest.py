@@ -11,6 +11,7 @@ from typing import Final, TypeVar
 
 import attrs
 
+from kactors import classes
 from kactors.actors.requester import Requester
 from kactors.api.errors import Conflict
 from kactors.api.requests import ApiRequest, ApiResponse
@@ -21,7 +22,7 @@ from kactors.client.session import Guard, Session
 from kactors.runtime import sleep
 
 
-@attrs.frozen(eq=False)
+@classes.frozen(eq=False)
 class Client:
     """A client for all resources; `resource` returns the client of one.
 

@@ -4,8 +4,7 @@ import math
 from collections.abc import Callable
 from typing import Final, Self
 
-import attrs
-
+from kactors import classes
 from kactors.actors.errors import NoSuchActorError, NotRunningError, RequestError, StreamBrokenError
 from kactors.actors.stream_reader import StreamReader
 from kactors.api.codec import decode
@@ -22,7 +21,7 @@ ADDED, MODIFIED, DELETED = "ADDED", "MODIFIED", "DELETED"
 BOOKMARK, ERROR = "BOOKMARK", "ERROR"
 
 
-@attrs.frozen(weakref_slot=False)
+@classes.frozen(weakref_slot=False)
 class WatchEvent:
     """One change of an object, as a watch reports it.
 

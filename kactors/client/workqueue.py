@@ -22,8 +22,7 @@ from collections.abc import Hashable
 from heapq import heappop, heappush
 from typing import Generic, TypeVar
 
-import attrs
-
+from kactors import classes
 from kactors.client.errors import ShutDown
 from kactors.client.rate_limiter import RateLimiter
 from kactors.runtime import Waiter, checkpoint, current_time_ns, waiter
@@ -32,7 +31,7 @@ from kactors.runtime.clock import NANOSECONDS
 ItemT = TypeVar("ItemT", bound=Hashable)
 
 
-@attrs.frozen
+@classes.frozen
 class WorkQueueStatistics:
     """Statistics of a queue; all except the first three are cumulative.
 

@@ -5,6 +5,7 @@ from functools import partial
 
 import attrs
 
+from kactors import classes
 from kactors.actors import Actor
 from kactors.actors.supervision import above, at_least
 from kactors.api.errors import MalformedQuantity
@@ -93,7 +94,7 @@ _SYSTEM = "kube-system"
 _LEAN_PENDING_SECONDS = 5.0
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class NodeLifecycleTimes:
     """The knobs of the node lifecycle controller.
 
@@ -109,7 +110,7 @@ class NodeLifecycleTimes:
     )
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class EndpointTimes:
     """The knobs of the controllers of Endpoints and EndpointSlices.
 

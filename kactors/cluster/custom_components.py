@@ -7,6 +7,7 @@ from typing import Any
 
 import attrs
 
+from kactors import classes
 from kactors.api.objects import Object
 from kactors.cluster.errors import InvalidTopology
 from kactors.scheduler.config import PluginChoice, SchedulerConfig
@@ -16,7 +17,7 @@ from kactors.scheduler.framework.plugin import Plugin
 from kactors.scheduler.plugins.registry import default_registry
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class CustomPlugin:
     """A custom scheduler plugin, which is enabled in every profile.
 
@@ -90,7 +91,7 @@ def _new_scheduler_core(
     return SchedulerCore(config, seed=seed, registry=registry)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class CustomProgram:
     """A program on a host of its own.
 

@@ -7,6 +7,7 @@ from typing import Any
 
 import attrs
 
+from kactors import classes
 from kactors.apiserver.authentication.user import admin_user, service_account_user
 from kactors.client.controller import Controller, ControllerContext
 from kactors.cluster.errors import InvalidTopology
@@ -33,7 +34,7 @@ def _check_account(instance: object, attribute: object, value: str) -> None:
         raise InvalidTopology(f"service_account is {value!r}: give NAMESPACE/NAME")
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class CustomController:
     """A custom controller, with its own hosts.
 

@@ -13,6 +13,7 @@ from typing import Any, Final, TypeVar
 import attrs
 from attrs import AttrsInstance
 
+from kactors import classes
 from kactors.cluster.errors import InvalidTopology
 from kactors.errors import KactorsError
 
@@ -37,7 +38,7 @@ _CONFIGS: Final[Mapping[str, str]] = {
 }
 
 
-@attrs.frozen
+@classes.frozen
 class Knob:
     """A setting of a component that topologies can change.
 

@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import attrs
 
+from kactors import classes
 from kactors.actors import Actor
 from kactors.actors.supervision import above
 from kactors.api.errors import AlreadyExists, ApiError, NotFound, UnknownKind
@@ -360,7 +361,7 @@ def zonal_disks(name: str = "zonal", *, default: bool = True) -> Object:
     }
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class AddonManagerConfig:
     """The configuration of an addon manager.
 

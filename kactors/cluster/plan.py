@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 
+from kactors import classes
 from kactors.actors import Actor, RestartPolicy
 from kactors.api.objects import Object
 from kactors.api.timing import Timing
@@ -28,7 +29,7 @@ if TYPE_CHECKING:
     from kactors.cluster.fast_etcd.shared_store import SharedStore
 
 
-@attrs.frozen
+@classes.frozen
 class RequestLimit:
     """The request rate limit of a component."""
 
@@ -46,7 +47,7 @@ PROXY_LIMIT: Final = RequestLimit(5.0, 10)
 AUTOSCALER_LIMIT: Final = RequestLimit(5.0, 10)
 
 
-@attrs.frozen
+@classes.frozen
 class ActorPlan:
     """An actor that starts with each life of a host.
 
@@ -60,7 +61,7 @@ class ActorPlan:
     policy: RestartPolicy | None = None
 
 
-@attrs.frozen
+@classes.frozen
 class HostPlan:
     """A host with its actors.
 
@@ -77,7 +78,7 @@ class HostPlan:
     size: Machine | None = None
 
 
-@attrs.frozen
+@classes.frozen
 class Blueprint:
     """The topology, and the client identities for its components.
 

@@ -12,6 +12,7 @@ from urllib.parse import parse_qsl, quote
 
 import attrs
 
+from kactors import classes
 from kactors.api.fields import FieldSelector
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import annotations_of, labels_of, name_of, namespace_of, owner_of_controller
@@ -36,7 +37,7 @@ def _split_at_commas(text: str) -> tuple[str, ...]:
     return tuple(word for word in text.split(",") if word)
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class PodQuery:
     """Conditions for pods, all of which must be met.
 

@@ -3,8 +3,7 @@
 from collections.abc import Callable
 from contextlib import suppress
 
-import attrs
-
+from kactors import classes
 from kactors.actors import RequestError, System, World
 from kactors.api.meta import name_of
 from kactors.api.objects import field
@@ -16,7 +15,7 @@ from kactors.cluster.manifests import takes_pods
 from kactors.cluster.topology import Topology
 
 
-@attrs.frozen
+@classes.frozen
 class Readiness:
     """Asks a cluster whether it is ready.
 

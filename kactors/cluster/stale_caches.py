@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import attrs
 
-from kactors import wire
+from kactors import classes, wire
 from kactors.actors import World
 from kactors.api.requests import ApiRequest, ApiWatch
 from kactors.apiserver.options import EXACT
@@ -39,7 +39,7 @@ def accepts_any_age(request: ApiRequest) -> bool:
     return request.verb == "list" and request.query.get("resourceVersion") == "0"
 
 
-@attrs.define
+@classes.define
 class _Cache:
     """The cache that one client reads.
 

@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import attrs
 
+from kactors import classes
 from kactors.cluster.errors import InvalidTopology
 from kactors.node.capacity import DEFAULT_CAPACITY
 
@@ -55,7 +56,7 @@ def _minimum_validator(least: float) -> Any:
     return validate_field
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class Machine:
     """The size of a simulated control plane node, whose components share its CPU and memory.
 
@@ -71,7 +72,7 @@ class Machine:
     speed: float = attrs.field(default=1.0, validator=_minimum_validator(0.05))
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class NodePool:
     """A group of nodes with the same capacity, labels and taints.
 
@@ -99,7 +100,7 @@ class NodePool:
     priority: int = 0
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class CloudOptions:
     """The settings of a simulated cloud for the cluster's nodes.
 
@@ -137,7 +138,7 @@ def _to_ip_families(families: Iterable[str]) -> tuple[str, ...]:
     return tuple(families.split(",") if isinstance(families, str) else families)
 
 
-@attrs.frozen(kw_only=True, repr=False)
+@classes.frozen(kw_only=True, repr=False)
 class Topology:
     """The description of a cluster: its control plane nodes, worker nodes, zones and settings.
 

@@ -16,6 +16,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.actors import Actor, RequestError
 from kactors.actors.supervision import above
 from kactors.cluster.addresses import DNS_IP
@@ -28,7 +29,7 @@ from kactors.runtime import current_time, move_on_after, sleep
 from kactors.transport.streams import network_of
 
 
-@attrs.frozen
+@classes.frozen
 class Gap:
     """The longest time during which one client received no answer.
 
@@ -94,7 +95,7 @@ class CallOutcome(Enum):
     """The pod has accepted the connection, but not answered its HTTP request successfully."""
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class TrafficTarget:
     """The Service that clients call, with the period and the timeout of the calls.
 
@@ -131,7 +132,7 @@ class TrafficTarget:
             raise ValueError("only TCP calls without a path or an HTTP host can be kept alive")
 
 
-@attrs.frozen
+@classes.frozen
 class Call:
     """The record of one call: its time, its end and its outcome.
 
@@ -157,7 +158,7 @@ class Call:
     attempt: Attempt | None = None
 
 
-@attrs.define
+@classes.define
 class Window:
     """The number of calls that began within ten seconds, by outcome."""
 

@@ -16,6 +16,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.actors import Actor, serves
 from kactors.actors.request import Request
 from kactors.api import costs
@@ -97,7 +98,7 @@ _TAKEN_OVER: Final = "controller manager: a standby has taken over"
 declare(_TAKEN_OVER)
 
 
-@attrs.frozen
+@classes.frozen
 class Kind:
     """A controller that the manager can run.
 
@@ -215,7 +216,7 @@ def _default_election() -> LeaderElectionConfig:
     return LeaderElectionConfig(name=NAME, release_on_cancel=False)
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class ManagerConfig:
     """The configuration of a manager.
 

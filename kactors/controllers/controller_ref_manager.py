@@ -9,8 +9,7 @@ Source: kubernetes pkg/controller/controller_ref_manager.go.
 
 from collections.abc import Callable, Iterable
 
-import attrs
-
+from kactors import classes
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import (
     controller_ref,
@@ -24,7 +23,7 @@ from kactors.api.meta import (
 from kactors.api.objects import Object
 
 
-@attrs.frozen
+@classes.frozen
 class Claims:
     """The objects of an owner, with the patches that adopt and release objects.
 

@@ -6,8 +6,7 @@ Source: kubernetes pkg/controller/disruption/disruption.go.
 from collections.abc import Callable, Iterable, Sequence
 from typing import ClassVar, Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.errors import ApiError, NotFound
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import (
@@ -45,7 +44,7 @@ ScaleOf = Callable[[Object], Scale | str]
 """Returns the scale of a pod's controller, or why it is unknown."""
 
 
-@attrs.frozen
+@classes.frozen
 class BudgetStatus:
     """The status of a PodDisruptionBudget, as it should be.
 

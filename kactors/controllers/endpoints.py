@@ -9,8 +9,7 @@ from collections.abc import Iterable, Sequence
 from math import ceil
 from typing import ClassVar, Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.errors import AlreadyExists, ApiError, NotFound
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import (
@@ -188,7 +187,7 @@ class EndpointsController(ObjectController):
         self.own_writes.note(key, written)
 
 
-@attrs.frozen
+@classes.frozen
 class _Missing:
     """Queues deleted Endpoints, and at the start all: their Services may have been deleted."""
 
@@ -230,7 +229,7 @@ def _changed(known: Object, wanted: Object) -> Object | None:
 ADDRESSES_MAX: Final = 1000
 
 
-@attrs.frozen
+@classes.frozen
 class ServicePod:
     """One pod behind a Service.
 

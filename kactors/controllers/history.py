@@ -9,8 +9,7 @@ import json
 from collections.abc import Collection, Sequence
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.defaults import default_template
 from kactors.api.errors import AlreadyExists, ApiError, NotFound
 from kactors.api.meta import (
@@ -35,7 +34,7 @@ HASH_LABEL: Final = "controller-revision-hash"
 _REVISION_HASH_LABEL: Final = "controller.kubernetes.io/hash"
 
 
-@attrs.frozen
+@classes.frozen
 class RevisionHistory:
     """The revisions of an owner.
 

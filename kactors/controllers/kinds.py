@@ -7,6 +7,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.meta import is_true
 from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
@@ -17,7 +18,7 @@ DEFINITIONS: Final = "customresourcedefinitions"
 _BY_KIND: Final = "kind"
 
 
-@attrs.frozen
+@classes.frozen
 class KindResource:
     """The resource of a kind.
 

@@ -9,6 +9,7 @@ from typing import ClassVar, Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.errors import ApiError, MethodNotAllowed, NotFound
 from kactors.api.meta import (
     deletion_time_of,
@@ -36,7 +37,7 @@ from kactors.controllers.object_controller import ObjectController
 # Source: kubernetes pkg/controller/namespace/deletion/status_condition_utils.go.
 
 
-@attrs.frozen
+@classes.frozen
 class Content:
     """The remaining contents of a namespace.
 
@@ -140,7 +141,7 @@ def grace_left(pods: Iterable[Object], deleted_ns: int, now_ns: int) -> int:
     return 0 if now_ns - deleted_ns >= longest * 10**9 else int(longest)
 
 
-@attrs.define
+@classes.define
 class _Tally:
     """Counts the remaining objects of several resources."""
 

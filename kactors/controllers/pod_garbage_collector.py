@@ -6,8 +6,7 @@ Source: kubernetes pkg/controller/podgc/gc_controller.go.
 from collections.abc import Collection, Iterable
 from typing import ClassVar, Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.errors import ApiError, NotFound
 from kactors.api.meta import (
     creation_time_of,
@@ -30,7 +29,7 @@ QUARANTINE_SECONDS: Final = 40.0
 OUT_OF_SERVICE: Final = "node.kubernetes.io/out-of-service"
 
 
-@attrs.frozen
+@classes.frozen
 class Waste:
     """A pod to delete, with the reason.
 

@@ -6,8 +6,7 @@ Source: kubernetes pkg/api/v1/pod/util.go, pkg/controller/controller_utils.go.
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import (
     annotations_of,
@@ -191,7 +190,7 @@ def restart_counts(pod: Object) -> tuple[int, int]:
     return max(regular, default=0), max(initial, default=0)
 
 
-@attrs.frozen(eq=False)
+@classes.frozen(eq=False)
 class PodFacts:
     """The properties of one version of a pod that its owner needs.
 
@@ -257,7 +256,7 @@ class KnownPods:
         return all_facts
 
 
-@attrs.frozen
+@classes.frozen
 class PodExpectations:
     """An informer's event handler that fulfils expectations of created and deleted pods.
 

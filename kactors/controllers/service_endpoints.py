@@ -7,8 +7,7 @@ Source: kubernetes staging/src/k8s.io/endpointslice/utils.go, reconciler.go; pkg
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final, Generic, TypeVar
 
-import attrs
-
+from kactors import classes
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import (
     annotations_of,
@@ -37,7 +36,7 @@ PortKey = tuple[str, str, int, str]
 """Name, protocol, number, application protocol."""
 
 
-@attrs.frozen
+@classes.frozen
 class Endpoint:
     """One pod of a Service, with its address of one IP family.
 
@@ -111,7 +110,7 @@ def _endpoint_facts(pod: Object) -> tuple[object, ...]:
     return labels_of(pod), addresses_of(pod), is_ready(pod), is_being_deleted(pod), node_of(pod)
 
 
-@attrs.frozen
+@classes.frozen
 class PodChanges:
     """An event handler that queues the Services whose endpoints a change of a pod affects.
 
@@ -253,7 +252,7 @@ def endpoint_ports(service: Object, pod: Object) -> tuple[PortKey, ...]:
 LAST_CHANGE: Final = "endpoints.kubernetes.io/last-change-trigger-time"
 
 
-@attrs.frozen
+@classes.frozen
 class _Seen:
     service_ns: int
     pods_ns: dict[str, int]

@@ -11,8 +11,7 @@ from collections.abc import Sequence
 from math import inf
 from typing import ClassVar, Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.errors import ApiError, NotFound
 from kactors.api.meta import get_condition, key_of, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
@@ -61,7 +60,7 @@ def tolerated_for(pod: Object, taints: Sequence[Object]) -> float:
     return shortest
 
 
-@attrs.frozen
+@classes.frozen
 class Eviction:
     """The planned eviction of a pod.
 
@@ -92,7 +91,7 @@ def reschedule(known: Eviction | None, seconds: float, now: float) -> Eviction |
     return Eviction(now, now + seconds)
 
 
-@attrs.define
+@classes.define
 class _Pending:
     """The eviction of a pod; ``done`` when the pod was deleted."""
 

@@ -88,7 +88,7 @@ class _Aliasing(SourceFileLoader):
         super().exec_module(module)
         name = module.__name__.removeprefix(_ROOT)
         # Not through `vars`, which makes some modules load all their names.
-        module.__getattr__ = _alias_of(module, NAMES.get(name, {}))  # type: ignore[method-assign, assignment]
+        module.__getattr__ = _alias_of(module, NAMES.get(name, {}))  # type: ignore[method-assign]
         for qualname, arguments in _of_module(name, ARGUMENTS):
             _accept(module, qualname, arguments)
         for class_name, attributes in _of_module(name, ATTRIBUTES):

@@ -8,8 +8,7 @@ listens. Both contain the host's name, because certificates and message addresse
 from collections.abc import Mapping
 from typing import Final, Self
 
-import attrs
-
+from kactors import classes
 from kactors.etcd.client_errors import BadUrl
 from kactors.transport.envelope import Address
 
@@ -17,7 +16,7 @@ from kactors.transport.envelope import Address
 ACTOR: Final = "etcd"
 
 
-@attrs.frozen
+@classes.frozen
 class MemberUrl:
     """The URL of one member.
 

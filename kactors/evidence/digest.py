@@ -9,9 +9,9 @@ import hashlib
 import struct
 from typing import NamedTuple
 
-import attrs
 from crc32c import crc32c
 
+from kactors import classes
 from kactors.evidence.errors import WindowError
 
 Name = tuple[str, str]
@@ -40,7 +40,7 @@ class DigestEvent(NamedTuple):
     payload: bytes
 
 
-@attrs.frozen
+@classes.frozen
 class Checkpoint:
     """The digest after a certain number of events."""
 

@@ -9,13 +9,15 @@ from typing import Any, Final, Literal
 
 import attrs
 
+from kactors import classes
+
 Verdict = Literal["held", "violated", "inconclusive"]
 
 #: The exit status of a command for each verdict. Status 2 is for usage errors and broken files.
 EXIT_STATUS: Final[Mapping[Verdict, int]] = {"held": 0, "violated": 1, "inconclusive": 3}
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class Coverage:
     """The test coverage of one or more runs of the same scenario or program.
 
@@ -89,7 +91,7 @@ class Coverage:
         return (*filter(None, self.untested.values()), *self.limits)
 
 
-@attrs.frozen
+@classes.frozen
 class Judgement:
     """A verdict, with what must be known to trust it.
 

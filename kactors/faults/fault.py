@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Generic, Protocol, Self, TypeVa
 
 import attrs
 
+from kactors import classes
 from kactors.faults.checks import Field, as_call, check_flag, refuse
 from kactors.faults.errors import InvalidFaultError
 from kactors.faults.when import At, End, For, Start, Until, When
@@ -277,7 +278,7 @@ def _check_end(instance: object, field: Field, value: object) -> None:
         raise refuse(instance, field, value, "give For(seconds), Until(seconds) or When(trigger)")
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Fault:
     """The base class of faults: failures that kactors injects, such as a crash or a partition.
 

@@ -5,6 +5,7 @@ from typing import ClassVar
 
 import attrs
 
+from kactors import classes
 from kactors.faults.checks import (
     ADDRESS,
     HOST,
@@ -19,7 +20,7 @@ from kactors.faults.fault import Effect, Fault, FaultTarget, Overlap, Overlaps, 
 from kactors.transport.envelope import Address
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class HostFault(Fault):
     """A fault of one host."""
 
@@ -84,7 +85,7 @@ class _ShutDown(Down):
 
 
 @kind_of_fault
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Crash(HostFault):
     """A host loses power: memory and unsynced disk writes are lost.
 
@@ -113,7 +114,7 @@ class _Start(Effect[HostFault]):
 
 
 @kind_of_fault
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Restart(HostFault):
     """A host that is down starts again from its disk; no effect on a host that is up."""
 
@@ -123,7 +124,7 @@ class Restart(HostFault):
 
 
 @kind_of_fault
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Bounce(HostFault):
     """A host loses power and starts again when the fault ends.
 
@@ -135,7 +136,7 @@ class Bounce(HostFault):
 
 
 @kind_of_fault
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Reboot(HostFault):
     """A host shuts down cleanly, with its disk synced, and starts again when the fault ends."""
 
@@ -194,7 +195,7 @@ class _Paused(Effect[HostFault]):
 
 
 @kind_of_fault
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Pause(HostFault):
     """A host freezes, with its network, while its clocks run on, as in the migration of a VM.
 
@@ -206,7 +207,7 @@ class Pause(HostFault):
 
 
 @kind_of_fault
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Stop(HostFault):
     """All processes of a host stop, as by SIGSTOP or a long garbage collection.
 
@@ -229,7 +230,7 @@ class _Killed(Effect["KillActor"]):
 
 
 @kind_of_fault
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class KillActor(Fault):
     """One actor fails; its supervisor restarts it or gives up."""
 
@@ -281,7 +282,7 @@ class _KeptDown(Effect["StopActor"]):
 
 
 @kind_of_fault
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class StopActor(Fault):
     """One actor is killed and stays down until the fault ends, while its host refuses its callers.
 
@@ -379,7 +380,7 @@ def _check_jump(instance: object, field: Field, value: object) -> None:
 
 
 @kind_of_fault
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class ClockJump(HostFault):
     """A host's wall clock is set forward or back; its monotonic clock is not affected.
 
@@ -401,7 +402,7 @@ def _check_drift(instance: object, field: Field, value: object) -> None:
 
 
 @kind_of_fault
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class ClockDrift(HostFault):
     """A host's clocks run too fast, or too slow if ``ppm`` is negative.
 

@@ -21,6 +21,7 @@ from typing import Any
 
 import attrs
 
+from kactors import classes
 from kactors.evidence.trace import Level, Recorder
 from kactors.faults.errors import InvalidFaultError, UnsupportedFaultError
 from kactors.faults.fault import SYMBOL, Effect, Fault, FaultTarget, Overlaps
@@ -48,7 +49,7 @@ def started_injectors() -> Iterator[list["Injector"]]:
         _collections.pop()
 
 
-@attrs.frozen
+@classes.frozen
 class Counts:
     """Counters for the faults of one kind.
 
@@ -63,7 +64,7 @@ class Counts:
     felt: int
 
 
-@attrs.frozen
+@classes.frozen
 class FiredFault:
     """One fault that has fired: its span and its effect.
 
@@ -80,7 +81,7 @@ class FiredFault:
     felt: bool
 
 
-@attrs.frozen
+@classes.frozen
 class WithoutEffect:
     """One fault of a plan that has made no difference so far.
 
@@ -95,7 +96,7 @@ class WithoutEffect:
     began: bool
 
 
-@attrs.define(eq=False)
+@classes.define(eq=False)
 class _Course:
     """The progress of one fault.
 

@@ -3,8 +3,7 @@
 from abc import ABC, abstractmethod
 from collections.abc import Collection
 
-import attrs
-
+from kactors import classes
 from kactors.faults.fault import Effect, Fault
 from kactors.transport.link import Hosts, LinkRule
 
@@ -35,7 +34,7 @@ class _Rules(Effect["NetworkFault"]):
         return self._target.rules.felt(self._owner) > 0
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class NetworkFault(Fault, ABC):
     """A fault of links."""
 

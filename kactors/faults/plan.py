@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import attrs
 
+from kactors import classes
 from kactors.actors.world import World
 from kactors.actors.world_host import zones_of
 from kactors.faults.errors import InvalidFaultError, UnknownHostError
@@ -44,7 +45,7 @@ def _sorted_faults(faults: Any) -> Any:
     return tuple(sorted(listed, key=sort_key))
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class FaultPlan:
     """Faults in their canonical order: plans with the same faults are equal.
 

@@ -5,6 +5,7 @@ from typing import ClassVar, Protocol
 
 import attrs
 
+from kactors import classes
 from kactors.faults.checks import (
     HOST,
     check_host,
@@ -64,7 +65,7 @@ class _ServiceFails(Effect["ServiceFault"]):
         return self._service is not None and self._service.felt(self._owner)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class ServiceFault(Fault):
     """A fault of a service outside of all hosts."""
 
@@ -77,7 +78,7 @@ class PacketFault(ServiceFault):
     __slots__ = ()
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class VolumeFault(ServiceFault):
     """A fault of one volume.
 
@@ -89,31 +90,31 @@ class VolumeFault(ServiceFault):
 
 
 @kind_of_fault
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class VolumeLost(VolumeFault):
     """A volume is gone: it cannot be mounted, read or written."""
 
 
 @kind_of_fault
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class VolumeReadOnly(VolumeFault):
     """A volume becomes read-only, as a file system does after errors."""
 
 
 @kind_of_fault
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class VolumeFull(VolumeFault):
     """A volume has no space left: files cannot be created or grow."""
 
 
 @kind_of_fault
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class VolumeStuck(VolumeFault):
     """A volume cannot be unmounted, which delays the end of its pod."""
 
 
 @kind_of_fault
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class CloudOutage(ServiceFault):
     """A share of the calls to the cloud's API fails.
 
@@ -125,7 +126,7 @@ class CloudOutage(ServiceFault):
 
 
 @kind_of_fault
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class CloudQuota(ServiceFault):
     """The cloud refuses to create more than a number of instances.
 
@@ -137,7 +138,7 @@ class CloudQuota(ServiceFault):
 
 
 @kind_of_fault
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class ConflictingWrites(ServiceFault):
     """Another client changes objects right before updates of them arrive.
 
@@ -154,7 +155,7 @@ class ConflictingWrites(ServiceFault):
 
 
 @kind_of_fault
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class StaleCaches(ServiceFault):
     """A client that starts during this fault reads from an API server whose cache is frozen.
 
@@ -175,7 +176,7 @@ class StaleCaches(ServiceFault):
 
 
 @kind_of_fault
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class DeletePods(ServiceFault):
     """Pods are deleted, as by ``kubectl delete pod``; their controllers replace them.
 
@@ -194,7 +195,7 @@ class DeletePods(ServiceFault):
 
 
 @kind_of_fault
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class KillContainers(ServiceFault):
     """Containers of pods are killed, and killed again if they restart before the fault ends.
 
@@ -209,7 +210,7 @@ class KillContainers(ServiceFault):
 
 
 @kind_of_fault
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class KillProcess(ServiceFault):
     """A randomly chosen process in each of the selected containers gets a signal.
 
@@ -231,7 +232,7 @@ class KillProcess(ServiceFault):
 
 
 @kind_of_fault
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class OutOfMemory(ServiceFault):
     """Containers end as if they had exceeded their memory limit: ``OOMKilled``, exit code 137.
 

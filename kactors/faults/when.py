@@ -8,6 +8,7 @@ from typing import Any
 
 import attrs
 
+from kactors import classes
 from kactors.faults.checks import (
     Field,
     as_call,
@@ -43,7 +44,7 @@ def _check_where(instance: object, field: Field, value: object) -> None:
         raise refuse(instance, field, value, remedy)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Messages:
     """A pattern for messages. ``*``, ``?`` and ``[...]`` in the texts match as in file names.
 
@@ -65,12 +66,12 @@ class Messages:
         return as_call(self)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Sent(Messages):
     """A message is sent, whether or not it is delivered."""
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Delivered(Messages):
     """A message reaches its receiver.
 
@@ -82,7 +83,7 @@ class Delivered(Messages):
     before: bool = attrs.field(default=False, kw_only=True, validator=check_flag)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class ProbeHit:
     """A coverage point (`sometimes`) or a fault injection point (`buggify`) is triggered.
 
@@ -96,7 +97,7 @@ class ProbeHit:
         return as_call(self)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class ActorStarted:
     """An actor starts, for the first time or again.
 
@@ -110,7 +111,7 @@ class ActorStarted:
         return as_call(self)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class ActorDied:
     """An actor ends, for whatever reason.
 
@@ -189,7 +190,7 @@ def _field_equals(actual: object, wanted: FieldValue) -> bool:
 _NS = 1e9
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class At:
     """Starts a fault this many seconds after the plan was started, ignoring clock faults."""
 
@@ -210,7 +211,7 @@ def _check_trigger(instance: object, field: Field, value: object) -> None:
         raise refuse(instance, field, value, f"give a trigger, one of {names}")
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class When:
     """Starts or ends a fault at the n-th occurrence of an event, or a given delay after it.
 
@@ -235,7 +236,7 @@ class When:
         return round(self.delay * _NS)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class For:
     """Ends a fault this many seconds after it began."""
 
@@ -250,7 +251,7 @@ class For:
         return round(self.seconds * _NS)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Until:
     """Ends a fault this many seconds after the plan was started."""
 

@@ -9,8 +9,7 @@ from collections.abc import Iterator
 from fnmatch import fnmatchcase
 from typing import Any, Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.errors import ApiError, Forbidden, NotFound
 from kactors.api.meta import name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
@@ -26,14 +25,14 @@ from kactors.node.runtime.cri import VolumeDir
 VOLUME_FAULTS: Final = (VolumeFull, VolumeLost, VolumeReadOnly, VolumeStuck)
 
 
-@attrs.define
+@classes.define
 class _Trouble:
     fault: Any
     refused: int  # operations that had failed before
     felt: bool = False
 
 
-@attrs.define
+@classes.define
 class _Stored:
     """The files of one volume, and the claim that it is bound to."""
 
@@ -130,7 +129,7 @@ _ONE_POD: Final = "ReadWriteOncePod"
 _RESIZES: Final = ("Resizing", "FileSystemResizePending")
 
 
-@attrs.frozen
+@classes.frozen
 class _Mounted:
     """A volume that a pod has mounted on this node.
 

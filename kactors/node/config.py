@@ -5,6 +5,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.actors.supervision import above
 from kactors.api.features import MINOR
 from kactors.api.objects import Object
@@ -17,7 +18,7 @@ DEFAULT_EVICTION: Final[Mapping[str, str]] = {
 }  # fmt: skip
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class KubeletConfig:
     """The configuration of a kubelet; times in seconds, defaults are upstream's.
 

@@ -15,6 +15,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.objects import Object, field
 from kactors.node.pods.probes import PROBE_FIELDS
 from kactors.node.runtime.cri import ContainerRuntime, ContainerStatus, ProbeKind
@@ -42,7 +43,7 @@ def grace_period(pod: Object, container: Object, probe: ProbeKind | None = None)
     return float(own)
 
 
-@attrs.define
+@classes.define
 class _Stop:
     began: float
     hook: float  # seconds that the preStop hook takes
@@ -54,7 +55,7 @@ class _Stop:
 RunHook = Callable[[ContainerStatus, Object, Callable[[], None]], None]
 
 
-@attrs.define
+@classes.define
 class ContainerStopper:
     """Stops the containers of one pod.
 

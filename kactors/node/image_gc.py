@@ -11,8 +11,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from math import inf
 from typing import Final, Protocol
 
-import attrs
-
+from kactors import classes
 from kactors.node.runtime.cri import ContainerStatus
 from kactors.runtime import current_time
 
@@ -50,7 +49,7 @@ def used_disk(runtime: DiskUsageSource) -> int:
     return written + sum(runtime.images().values())
 
 
-@attrs.define
+@classes.define
 class _Record:
     found_at: float
     used_at: float = -inf

@@ -9,6 +9,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.actors import Actor
 from kactors.actors.supervision import at_least
 from kactors.api.meta import is_being_deleted, key_of, labels_of
@@ -34,7 +35,7 @@ PROXIED: Final = "!service.kubernetes.io/headless,!service.kubernetes.io/service
 _SYNC: Final = Duration(0.04, 0.4)
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class KubeProxyConfig:
     """The configuration of a kube-proxy.
 

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable
 
 import attrs
 
+from kactors import classes
 from kactors.node.claimed_volumes import VolumeStore
 from kactors.node.proxy.network_policy import PolicyAgent
 from kactors.node.proxy.routing import AffinityTable
@@ -27,7 +28,7 @@ def simulated(host: Host, node_ip: str, _services: ServiceTable) -> SimulatedRun
     return SimulatedRuntime(host, *node_ip.split(","))
 
 
-@attrs.define
+@classes.define
 class CpuTime:
     """The CPU time used by pods, in nanoseconds; the counters never decrease.
 
@@ -52,7 +53,7 @@ class CpuTime:
             self.node += more
 
 
-@attrs.define
+@classes.define
 class Life:
     """The state of a machine between two reboots of its host.
 

@@ -6,6 +6,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.objects import Object
 from kactors.client.events import WARNING, EventRecorder
 from kactors.node.config import KubeletConfig
@@ -23,7 +24,7 @@ from kactors.runtime import Host, Lock, current_time, sleep
 from kactors.runtime.hardware import Process
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class PodContext:
     """The services of a node that its pod workers share.
 

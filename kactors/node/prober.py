@@ -12,6 +12,7 @@ from typing import Any, Final, Protocol
 
 import attrs
 
+from kactors import classes
 from kactors.api.meta import is_true
 from kactors.api.objects import Object, field
 from kactors.api.pods import all_containers
@@ -41,7 +42,7 @@ _ROUNDING: Final = 1e-9
 DURATIONS: Final = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0)
 
 
-@attrs.define
+@classes.define
 class ProbeCount:
     """The results of one probe of a container so far.
 

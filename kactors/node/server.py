@@ -13,8 +13,7 @@ from html import escape
 from typing import Final
 from urllib.parse import quote, unquote
 
-import attrs
-
+from kactors import classes
 from kactors.api.meta import name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.quantity import value
@@ -40,7 +39,7 @@ _HTML: Final = "text/html; charset=utf-8"
 _POD_LOGS: Final = "pods"
 
 
-@attrs.frozen
+@classes.frozen
 class Page:
     """A response, with its status, body and media type."""
 

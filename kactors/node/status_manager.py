@@ -11,8 +11,7 @@ from collections.abc import Callable
 from math import inf
 from typing import Final, NoReturn
 
-import attrs
-
+from kactors import classes
 from kactors.api.errors import ApiError, Conflict, NotFound
 from kactors.api.meta import (
     annotations_of,
@@ -40,7 +39,7 @@ _MERGED: Final = ("podIPs", "hostIPs")
 _EXPLANATIONS: Final = ("reason", "message")
 
 
-@attrs.define
+@classes.define
 class _StatusEntry:
     pod: Object
     status: Object

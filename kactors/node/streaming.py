@@ -11,6 +11,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.actors.stream_writer import StreamWriter
 from kactors.api.kubelet_requests import (
     Attach,
@@ -42,7 +43,7 @@ _WAITING_MAX: Final = 1 << 20
 _LOOK_SECONDS: Final = 1.0
 
 
-@attrs.define
+@classes.define
 class _Session:
     """The input and output of a command; see `SizedTerminal`."""
 

@@ -9,6 +9,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.timing import Duration, Timing
 from kactors.runtime import Random, current_time, sleep
 
@@ -27,7 +28,7 @@ SANDBOX_STOP: Final = Duration(0.35, 0.35)
 RELIST_SECONDS: Final = 1.0
 
 
-@attrs.frozen
+@classes.frozen
 class Ticker:
     """The ticks of a periodic loop. They are computed, so that an idle node needs no timer.
 
@@ -50,7 +51,7 @@ class Ticker:
         return self.phase + (passed + 1) * self.period
 
 
-@attrs.define
+@classes.define
 class RuntimeDelays:
     """The delays of one container runtime.
 

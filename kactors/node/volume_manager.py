@@ -12,8 +12,7 @@ from collections.abc import Callable, Mapping
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.errors import ApiError, NotFound
 from kactors.api.meta import name_of, namespace_of, uid_of
 from kactors.api.objects import Object
@@ -46,13 +45,13 @@ _CACHE_MAX: Final = 4096
 _ROOT_CA: Final = "kube-root-ca.crt"
 
 
-@attrs.frozen
+@classes.frozen
 class _Cached:
     obj: Object | None
     read_at: float
 
 
-@attrs.frozen
+@classes.frozen
 class _Token:
     text: str
     made_ns: int

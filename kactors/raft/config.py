@@ -4,8 +4,7 @@ from collections.abc import Callable
 from enum import Enum
 from typing import Protocol, TypeAlias
 
-import attrs
-
+from kactors import classes
 from kactors.raft.errors import InvalidConfig
 
 _MIB = 1 << 20
@@ -33,7 +32,7 @@ class ReadMode(Enum):
     LEASE = "lease"
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class Config:
     """The configuration of one member.
 

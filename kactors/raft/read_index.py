@@ -23,8 +23,7 @@ number that a retry used again (https://github.com/etcd-io/etcd/issues/20418).
 from collections import deque
 from typing import TYPE_CHECKING, Any
 
-import attrs
-
+from kactors import classes
 from kactors.raft import quorum, recovery, replication
 from kactors.raft.config import ReadMode
 from kactors.raft.errors import DropReason, ReadDropped
@@ -36,7 +35,7 @@ if TYPE_CHECKING:
     from kactors.raft.core import Raft
 
 
-@attrs.frozen
+@classes.frozen
 class PendingRead:
     """A read that waits at the leader; ``requester`` is ``None`` for the leader's own."""
 

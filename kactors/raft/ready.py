@@ -27,8 +27,7 @@ of the configuration must know that the change before it is committed.
 
 from typing import Any
 
-import attrs
-
+from kactors import classes
 from kactors.raft.configuration import Configuration
 from kactors.raft.messages import Entry, Message, SnapshotMetadata
 from kactors.raft.role import Role
@@ -54,7 +53,7 @@ class HardState:
     disk: int = 0
 
 
-@attrs.frozen
+@classes.frozen
 class SoftState:
     """The volatile state, which need not be persisted: the member's role and its leader."""
 
@@ -62,7 +61,7 @@ class SoftState:
     leader: int | None
 
 
-@attrs.frozen
+@classes.frozen
 class ReadState:
     """A confirmed read: the one requested with ``context`` may be answered at ``index``."""
 
@@ -70,7 +69,7 @@ class ReadState:
     context: Any
 
 
-@attrs.frozen
+@classes.frozen
 class ChunkRequest:
     """A request to read bytes of a snapshot, to be answered with `Raft.send_chunk`."""
 
@@ -80,7 +79,7 @@ class ChunkRequest:
     size_bytes: int
 
 
-@attrs.frozen
+@classes.frozen
 class Chunk:
     """Received bytes of a snapshot, to be written; ``offset`` 0 begins a new file."""
 
@@ -89,7 +88,7 @@ class Chunk:
     data: bytes
 
 
-@attrs.frozen(weakref_slot=False)
+@classes.frozen(weakref_slot=False)
 class Ready:
     """The work for the driver; the module's description gives the order.
 

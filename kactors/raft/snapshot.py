@@ -13,8 +13,7 @@ Source: paper, section 7; thesis, section 5.3.
 
 from typing import TYPE_CHECKING
 
-import attrs
-
+from kactors import classes
 from kactors.raft import election, membership, recovery, replication
 from kactors.raft.messages import (
     InstallSnapshot,
@@ -28,7 +27,7 @@ if TYPE_CHECKING:
     from kactors.raft.core import Raft
 
 
-@attrs.define
+@classes.define
 class Incoming:
     """The receiver's state of a snapshot transfer; all bytes before ``offset`` were received."""
 

@@ -2,8 +2,7 @@
 
 from typing import TYPE_CHECKING
 
-import attrs
-
+from kactors import classes
 from kactors.raft.configuration import Configuration
 from kactors.raft.role import Role
 
@@ -11,7 +10,7 @@ if TYPE_CHECKING:
     from kactors.raft.core import Raft
 
 
-@attrs.frozen
+@classes.frozen
 class MemberProgress:
     """The replication progress of one member, as known to its leader."""
 
@@ -24,7 +23,7 @@ class MemberProgress:
     snapshot_index: int | None
 
 
-@attrs.frozen
+@classes.frozen
 class Status:
     """The status of one member; ``progress`` is empty unless it leads."""
 

@@ -9,6 +9,7 @@ from typing import Protocol
 
 import attrs
 
+from kactors import classes
 from kactors.raft.configuration import Configuration
 from kactors.raft.messages import Entry, SnapshotMetadata
 from kactors.raft.ready import HardState, Ready
@@ -51,7 +52,7 @@ class LogStorage(Protocol):
         """Return the entries in ``[low, high)``, which must all exist."""
 
 
-@attrs.define(eq=False)
+@classes.define(eq=False)
 class MemoryLog:
     """A `LogStorage` in memory; the driver applies each `Ready` to it with `save`.
 

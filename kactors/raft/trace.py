@@ -15,8 +15,7 @@ import json
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
 
-import attrs
-
+from kactors import classes
 from kactors.raft.configuration import Action, ConfChange, Configuration
 from kactors.raft.messages import (
     AppendEntries,
@@ -35,7 +34,7 @@ if TYPE_CHECKING:
     from kactors.raft.core import Raft
 
 
-@attrs.frozen
+@classes.frozen
 class TraceEvent:
     """One traced step of a member, and the member's state.
 

@@ -9,8 +9,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from typing import Any, Generic, Protocol, TypeVar
 
-import attrs
-
+from kactors import classes
 from kactors.raft.messages import Entry
 from kactors.runtime.interface import current
 
@@ -25,7 +24,7 @@ class Proposer(Protocol):
         """Receive the result of the entry or an error; None if it will never be committed."""
 
 
-@attrs.frozen(weakref_slot=False)
+@classes.frozen(weakref_slot=False)
 class PendingProposal:
     """A proposed entry with its waiting proposer."""
 

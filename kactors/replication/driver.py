@@ -26,8 +26,7 @@ The order of the steps is that of `kactors.raft.ready`.
 from collections.abc import Callable, Sequence
 from typing import Any, Final, Generic, Protocol, TypeVar
 
-import attrs
-
+from kactors import classes
 from kactors.raft.configuration import ConfChange
 from kactors.raft.core import Raft
 from kactors.raft.errors import DropReason, ProposalDropped
@@ -71,7 +70,7 @@ class DriverCallbacks(Protocol):
         """Called at each tick of the Raft clock."""
 
 
-@attrs.frozen
+@classes.frozen
 class DriverErrors(Generic[ErrorT]):
     """The errors with which a driver refuses requests, in the terms of its state machine's clients.
 
@@ -86,7 +85,7 @@ class DriverErrors(Generic[ErrorT]):
     leader_changed: Callable[[], ErrorT]
 
 
-@attrs.frozen(weakref_slot=False)
+@classes.frozen(weakref_slot=False)
 class _Proposal:
     """A proposed log entry."""
 

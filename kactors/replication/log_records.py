@@ -13,8 +13,7 @@ format of stored logs.
 from collections.abc import Sequence
 from typing import Final, NamedTuple, TypeVar
 
-import attrs
-
+from kactors import classes
 from kactors.raft.configuration import Configuration
 from kactors.raft.messages import Entry
 from kactors.raft.ready import HardState
@@ -98,7 +97,7 @@ class BatchPlace(NamedTuple):
     record: int
 
 
-@attrs.frozen
+@classes.frozen
 class Replayed:
     """The content of a log.
 

@@ -6,8 +6,7 @@ lost, or the leader may change; then the request is repeated, for as long as the
 
 from typing import Protocol
 
-import attrs
-
+from kactors import classes
 from kactors.raft.core import Raft
 from kactors.raft.errors import ReadDropped
 from kactors.raft.ready import ReadState
@@ -21,7 +20,7 @@ class Reader(Protocol):
         """Continue the read, or report that there is no leader."""
 
 
-@attrs.define(eq=False)
+@classes.define(eq=False)
 class _Asked:
     """Reads that wait for the same read index, with the tick of the request."""
 

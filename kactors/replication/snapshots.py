@@ -5,6 +5,7 @@ from typing import Any, Final
 
 import attrs
 
+from kactors import classes
 from kactors.actors.supervision import at_least
 from kactors.raft.messages import entry_bytes
 from kactors.replication.driver import Driver
@@ -16,7 +17,7 @@ from kactors.runtime import checkpoint
 _SHARE: Final = 4
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class SnapshotPolicy:
     """How often a member takes a snapshot, and how much of the log it keeps afterwards.
 

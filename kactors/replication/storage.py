@@ -20,9 +20,9 @@ from bisect import bisect_right
 from collections.abc import AsyncIterable, Callable, Sequence
 from typing import Final, Generic, Protocol, Self, TypeVar
 
-import attrs
 from crc32c import crc32c
 
+from kactors import classes
 from kactors.raft.configuration import Configuration
 from kactors.raft.messages import SnapshotMetadata
 from kactors.raft.ready import Chunk, HardState, Ready
@@ -72,7 +72,7 @@ class SnapshotDecoder(Protocol[ContentT_co]):
         """Return the content, after all bytes were passed to `feed`."""
 
 
-@attrs.frozen
+@classes.frozen
 class Installed(Generic[ContentT]):
     """A leader's snapshot that was written and loaded."""
 

@@ -9,8 +9,7 @@ from abc import ABC, abstractmethod
 from collections import OrderedDict, deque
 from typing import Generic, Self, TypeVar
 
-import attrs
-
+from kactors import classes
 from kactors.runtime.errors import (
     BrokenResourceError,
     ClosedResourceError,
@@ -31,7 +30,7 @@ Answer = tuple[T] | Exception
 """The result that wakes a waiting task: a value, or an error to raise."""
 
 
-@attrs.frozen
+@classes.frozen
 class ChannelStatistics:
     """Statistics about a channel, at one moment.
 

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 
+from kactors import classes
 from kactors.checking.operation import Operation
 from kactors.scenario.errors import InvalidScenario
 
@@ -26,7 +27,7 @@ _MISTAKES: Final = (
 )  # fmt: skip
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Clients:
     """Clients of an application, each a Python function on a host outside of the cluster.
 
@@ -80,7 +81,7 @@ class Clients:
         return tuple(f"{self.name}-{number}" for number in range(1, self.count + 1))
 
 
-@attrs.define
+@classes.define
 class PendingOperation:
     """An operation that a client is executing.
 
@@ -93,7 +94,7 @@ class PendingOperation:
     refused: str | None = None
 
 
-@attrs.define
+@classes.define
 class RunPhase:
     """The phase of a run, which all histories share.
 

@@ -11,6 +11,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.actors.supervision import above, at_least
 from kactors.api.errors import AlreadyExists, ApiError, Conflict
 from kactors.api.objects import Object, field
@@ -38,7 +39,7 @@ def _name_tuple(names: Iterable[str]) -> tuple[str, ...]:
     return tuple(names)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Calls:
     """Programs that call a Service by its name, each at a steady rate.
 
@@ -104,7 +105,7 @@ class Calls:
         return attrs.evolve(self, port=ports[0]["port"], protocol=ports[0].get("protocol", "TCP"))
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class ApiClients:
     """Clients that read and write ConfigMaps, each one operation at a time.
 

@@ -20,6 +20,7 @@ from pathlib import Path
 
 import attrs
 
+from kactors import classes
 from kactors.errors import KactorsError
 from kactors.runtime.user_modules import empty_module
 from kactors.scenario.errors import BrokenFile
@@ -34,7 +35,7 @@ _UNEXPECTED = re.compile(r"\b(\w+)\.__init__\(\) got an unexpected keyword argum
 _DIFFERS = re.compile(r"\n# (the end differs from that|The cluster did not end as it does) ")
 
 
-@attrs.frozen
+@classes.frozen
 class LoadedScenario:
     """A scenario with its file.
 

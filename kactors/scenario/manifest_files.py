@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import attrs
 
+from kactors import classes
 from kactors.api.manifests import MalformedManifest, ManifestEntry, manifest_entries
 from kactors.api.objects import Object, deep_copy, field
 from kactors.errors import UntestedWarning
@@ -93,7 +94,7 @@ class Origin(NamedTuple):
 Origins = Mapping[tuple[str, str, str], Origin]
 
 
-@attrs.frozen
+@classes.frozen
 class Source:
     """The objects that a path stands for.
 

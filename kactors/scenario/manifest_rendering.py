@@ -15,8 +15,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.meta import annotations_of
 from kactors.api.objects import Object
 from kactors.api.redaction import REDACTED, Redactor
@@ -50,7 +49,7 @@ _PREAMBLE: Final = re.compile(
 _OF_DRY_RUNS: Final = re.compile(rb"^MANIFEST:\r?$|^NOTES:\r?$.*", re.DOTALL | re.MULTILINE)
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class ChartOptions:
     """The arguments of ``helm template``.
 

@@ -9,12 +9,13 @@ from typing import ClassVar
 
 import attrs
 
+from kactors import classes
 from kactors.checking.operation import Operation
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.scenario.runner.ground_truth import GroundTruth
 
 
-@attrs.frozen
+@classes.frozen
 class Finding:
     """A violated invariant.
 
@@ -31,7 +32,7 @@ class Finding:
     at_ns: int
 
 
-@attrs.define(eq=False)
+@classes.define(eq=False)
 class Scene:
     """The access of oracles to a run: the cluster, the ground truth, and the core hosts.
 

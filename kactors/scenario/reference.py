@@ -16,6 +16,7 @@ from typing import Any, Final
 import attrs
 
 import kactors.scenario as names
+from kactors import classes
 from kactors.api.behaviour_annotations import POD_KEYS, POD_TEXTS
 from kactors.cluster.knobs import KNOBS, Knob
 from kactors.exports import loaded_names
@@ -30,7 +31,7 @@ from kactors.transport.latency import LATENCIES
 _RECURRING_MIN: Final = 5
 
 
-@attrs.frozen
+@classes.frozen
 class Parameter:
     """A parameter of an entry.
 
@@ -47,7 +48,7 @@ class Parameter:
     default: str | None = None
 
 
-@attrs.frozen
+@classes.frozen
 class ReferenceEntry:
     """A class or function that scenarios can use.
 

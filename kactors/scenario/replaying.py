@@ -5,6 +5,7 @@ from pathlib import Path
 
 import attrs
 
+from kactors import classes
 from kactors.scenario.build import build_id
 from kactors.scenario.errors import UnknownToken
 from kactors.scenario.loader import LoadedScenario, find_files, load, located
@@ -15,7 +16,7 @@ from kactors.scenario.token import Token, with_fault_names
 from kactors.search.job_files import split_selector
 
 
-@attrs.frozen
+@classes.frozen
 class Repetition:
     """A run to repeat.
 

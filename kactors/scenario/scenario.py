@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final, Literal
 
 import attrs
 
+from kactors import classes
 from kactors.api.errors import MalformedSelector
 from kactors.api.objects import Object
 from kactors.api.redaction import redacted
@@ -138,7 +139,7 @@ def _choice_validator(*choices: str) -> Any:
     return validate_field
 
 
-@attrs.frozen(kw_only=True, repr=False)
+@classes.frozen(kw_only=True, repr=False)
 class Scenario:
     """A scenario: a cluster, the events of its run, and the goals that must hold.
 

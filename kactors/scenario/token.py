@@ -15,6 +15,7 @@ import hashlib
 
 import attrs
 
+from kactors import classes
 from kactors.cluster.topology import EXACT, FAST
 from kactors.scenario.build import build_id
 from kactors.scenario.detail import with_detail
@@ -29,7 +30,7 @@ _LEAN = "lean"
 _ONLY = "only-"
 
 
-@attrs.frozen
+@classes.frozen
 class Token:
     """The parts of a replay token.
 

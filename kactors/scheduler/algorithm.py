@@ -10,8 +10,7 @@ Source: kubernetes pkg/scheduler/schedule_one.go (``schedulePod``, ``findNodesTh
 from collections.abc import Generator, Mapping, Sequence
 from typing import Any, Final, Protocol
 
-import attrs
-
+from kactors import classes
 from kactors.runtime.random import Random
 from kactors.scheduler.errors import SchedulerError
 from kactors.scheduler.extenders import ExtenderRequest, Extenders
@@ -46,7 +45,7 @@ class Suggestion:
     feasible: int
 
 
-@attrs.frozen
+@classes.frozen
 class Ranking:
     """The feasible nodes that were found, with their scores.
 

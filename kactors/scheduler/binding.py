@@ -6,6 +6,7 @@ pkg/scheduler/schedule_one.go (``bindingCycle``).
 
 import attrs
 
+from kactors import classes
 from kactors.scheduler.effects import Effect
 from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.framework.framework import Framework
@@ -13,7 +14,7 @@ from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.queue.nominator import QueuedPod
 
 
-@attrs.define(eq=False)
+@classes.define(eq=False)
 class Binding:
     """A binding cycle: the chosen node, and the remaining steps.
 

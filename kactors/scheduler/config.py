@@ -9,6 +9,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.features import MINOR
 from kactors.api.objects import Object
 from kactors.api.times import duration_or_none
@@ -17,7 +18,7 @@ from kactors.scheduler.errors import ConfigurationError
 from kactors.scheduler.extender import Extender
 
 
-@attrs.frozen
+@classes.frozen
 class PluginChoice:
     """A plugin that a profile enables, with its weight.
 
@@ -55,7 +56,7 @@ DEFAULT_PLUGINS: Final = (
 )
 
 
-@attrs.frozen
+@classes.frozen
 class PointChoice:
     """The plugins that a profile enables and disables at one extension point.
 
@@ -68,7 +69,7 @@ class PointChoice:
     disabled: frozenset[str] = frozenset()
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class Profile:
     """A scheduling profile, for pods with its scheduler name.
 
@@ -93,7 +94,7 @@ class Profile:
         return {choice.name: choice.weight for choice in choices if choice.weight}
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class SchedulerConfig:
     """A scheduler's configuration; times in nanoseconds.
 

@@ -5,15 +5,14 @@ Source: kubernetes pkg/scheduler/apis/config/types.go (``Extender``).
 
 from typing import TYPE_CHECKING
 
-import attrs
-
+from kactors import classes
 from kactors.api.objects import Object
 
 if TYPE_CHECKING:
     from kactors.scheduler.pod_info import PodInfo
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class Extender:
     """One extender, as configured.
 

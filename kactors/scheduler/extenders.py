@@ -13,8 +13,7 @@ from collections.abc import Generator, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import urlsplit
 
-import attrs
-
+from kactors import classes
 from kactors.api.objects import Object
 from kactors.runtime import TooSlowError
 from kactors.scheduler.errors import CycleError
@@ -33,7 +32,7 @@ if TYPE_CHECKING:
 _SCALE: Final = 10
 
 
-@attrs.frozen
+@classes.frozen
 class ExtenderRequest:
     """A request to an extender.
 

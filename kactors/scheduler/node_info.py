@@ -7,15 +7,14 @@ from collections.abc import Iterable, Iterator, Mapping
 from itertools import zip_longest
 from typing import Self
 
-import attrs
-
+from kactors import classes
 from kactors.api.objects import Object
 from kactors.api.pods import ANY_ADDRESS, HostPort
 from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.resources import Resources, images_of_node, resources_of
 
 
-@attrs.frozen(eq=False, kw_only=True)
+@classes.frozen(eq=False, kw_only=True)
 class NodeFacts:
     """The fields of a node object that plugins need.
 

@@ -10,8 +10,7 @@ kubernetes-sigs/scheduler-plugins pkg/coscheduling.
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.scheduler.pod_info import PodInfo
@@ -52,7 +51,7 @@ def topology_key_of(group: Object) -> str:
     return next((str(constraint.get("key") or "") for constraint in constraints), "")
 
 
-@attrs.frozen
+@classes.frozen
 class GroupTree:
     """A PodGroup with its pods, or a CompositePodGroup with its groups.
 

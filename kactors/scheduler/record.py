@@ -7,7 +7,7 @@ as slow, and each scheduled pod needs a dozen of them.
 
 from typing import TYPE_CHECKING, Any
 
-import attrs
+from kactors import classes
 
 __all__ = ["record"]
 
@@ -17,4 +17,4 @@ else:
 
     def record(cls: type | None = None, *, eq: bool = True, **more: Any) -> Any:
         """Define an immutable class with a fast constructor; the arguments are `attrs.frozen`'s."""
-        return attrs.define(cls, eq=eq, unsafe_hash=eq or None, **more)
+        return classes.define(cls, eq=eq, unsafe_hash=eq or None, **more)

@@ -14,6 +14,7 @@ from typing import Any
 import attrs
 import msgpack
 
+from kactors import classes
 from kactors.api.labels import NOTHING, LabelSelector
 from kactors.api.objects import Object
 from kactors.api.placement import PreferredSchedulingTerms, RequiredNodeAffinity
@@ -29,7 +30,7 @@ NamespaceLabels = Callable[[str], Mapping[str, str]]
 """Returns the labels of a namespace."""
 
 
-@attrs.frozen
+@classes.frozen
 class AffinityTerm:
     """A pod affinity term, with the namespace of its pod.
 
@@ -54,7 +55,7 @@ class AffinityTerm:
         return self.selector.matches(labels)
 
 
-@attrs.frozen
+@classes.frozen
 class WeightedTerm:
     """A preferred pod affinity term, with its weight.
 
@@ -100,7 +101,7 @@ HOSTNAME = "kubernetes.io/hostname"
 ZONE = "topology.kubernetes.io/zone"
 
 
-@attrs.frozen(eq=False, kw_only=True)
+@classes.frozen(eq=False, kw_only=True)
 class SpreadConstraint:
     """A topology spread constraint from a pod's spec or the defaults.
 
@@ -169,7 +170,7 @@ def _spread_constraints(constraints: Iterable[Object]) -> Iterable[SpreadConstra
 REMEMBERED_COUNT_MAX = 10_000
 
 
-@attrs.frozen(eq=False, kw_only=True)
+@classes.frozen(eq=False, kw_only=True)
 class Requirements:
     """The requirements of a pod; equal ones share one object, and are compared by identity.
 

@@ -13,6 +13,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.objects import Object
 from kactors.api.pods import Amounts, container_requests, is_pod_level, total_requests
 from kactors.api.quantity import milli_value, value
@@ -23,7 +24,7 @@ DEFAULT_MEMORY_BYTES = 200 * 1024 * 1024
 _DEFAULTS: Final = {"cpu": DEFAULT_CPU_MILLI, "memory": DEFAULT_MEMORY_BYTES}
 
 
-@attrs.frozen
+@classes.frozen
 class Resources:
     """An amount of each resource.
 
@@ -85,7 +86,7 @@ def is_extended(name: str) -> bool:
     return not (native or name.startswith("requests."))
 
 
-@attrs.frozen
+@classes.frozen
 class Scored:
     """Return a pod's requests, and the requests with defaults that scores are based on."""
 

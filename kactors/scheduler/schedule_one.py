@@ -12,6 +12,7 @@ from typing import Any, Final
 
 import attrs
 
+from kactors import classes
 from kactors.scheduler.algorithm import Algorithm, ExtendedCycle, FitError
 from kactors.scheduler.binding import Binding, WaitingPods
 from kactors.scheduler.cache import Cache
@@ -55,7 +56,7 @@ class SchedulingAttempt:
     effects: tuple[Effect, ...] = ()
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class _Failure:
     """The reason for a failed attempt, for the queue and the pod's status.
 

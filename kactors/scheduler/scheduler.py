@@ -12,6 +12,7 @@ from typing import ClassVar, Final
 
 import attrs
 
+from kactors import classes
 from kactors.actors import Actor, serves
 from kactors.actors.request import Request
 from kactors.api import costs
@@ -133,7 +134,7 @@ _FITS_NOWHERE = "scheduler: a pod fits nowhere"
 declare(_REFUSED, _PREEMPTED, _FITS_NOWHERE)
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class SchedulerContext:
     """The context of a scheduler, given to it at its start.
 
@@ -154,7 +155,7 @@ class SchedulerContext:
     exits: bool = False
 
 
-@attrs.define
+@classes.define
 class _Tally:
     scheduled: int = 0
     failed: int = 0
@@ -163,7 +164,7 @@ class _Tally:
     unreadable: int = 0
 
 
-@attrs.frozen
+@classes.frozen
 class _Handler:
     """An event handler for one kind, which calls ``changed(kind, old, new)``."""
 

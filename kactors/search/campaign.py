@@ -10,6 +10,7 @@ from typing import Any, Final
 
 import attrs
 
+from kactors import classes
 from kactors.checking.availability import Availability, merge
 from kactors.evidence.verdict import Coverage, Judgement, judge
 from kactors.faults.fault import SYMBOL, Fault
@@ -23,7 +24,7 @@ from kactors.search.subject import Subject, plus
 _SEEDS_SHOWN: Final = 20
 
 
-@attrs.frozen
+@classes.frozen
 class FurtherViolation:
     """A violation of a run that differs from its first one; the attributes are those of `Run`."""
 
@@ -33,7 +34,7 @@ class FurtherViolation:
     source: str = ""
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class Run:
     """The summary of a run that a campaign stores.
 
@@ -178,7 +179,7 @@ def _effects(
     return counts, {name: started for name, started in named.items() if name.startswith(SYMBOL)}
 
 
-@attrs.frozen
+@classes.frozen
 class Result:
     """The short result of one run.
 
@@ -200,7 +201,7 @@ class Result:
     further: tuple[FurtherViolation, ...] = ()
 
 
-@attrs.define
+@classes.define
 class Failure:
     """Runs that failed in the same way.
 
@@ -269,7 +270,7 @@ class Failure:
         }
 
 
-@attrs.define
+@classes.define
 class Campaign:
     """The results of a campaign so far; runs must be added in its order.
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 import attrs
 
+from kactors import classes
 from kactors.safe_output import PRIVATE, note_private, replace_file, warn_unwritten
 from kactors.search.job_files import suffix_for
 
@@ -32,7 +33,7 @@ def slug_of(text: str) -> str:
     return re.sub(r"\W+", "_", text).strip("_")
 
 
-@attrs.define
+@classes.define
 class FailureFiles:
     """The directory for the files of failures.
 

@@ -10,9 +10,7 @@ from time import monotonic  # noqa: TID251 - how long a search takes, which no r
 from types import FrameType
 from typing import Final
 
-import attrs
-
-from kactors import platforms
+from kactors import classes, platforms
 
 #: The time after a limit in which the work that is under way can still finish.
 GRACE_S: Final = 3.0
@@ -37,7 +35,7 @@ def family_cpu_s() -> float:
     return sum(os.times()[:4]) + sum(one.cpu_seconds + one.children_seconds for one in running)
 
 
-@attrs.define(kw_only=True)
+@classes.define(kw_only=True)
 class Limits:
     """The time that a search may take.
 

@@ -8,6 +8,7 @@ from typing import Any, Generic, Protocol, Self, TypeAlias, TypeVar
 
 import attrs
 
+from kactors import classes
 from kactors.search.cpu_limit import EndlessLoop
 from kactors.search.delta_debugging import Search
 from kactors.search.signatures import is_covered_by
@@ -159,7 +160,7 @@ def milder(name: str) -> Simpler[Any]:
     )
 
 
-@attrs.define
+@classes.define
 class Hunt(Generic[OutcomeT]):
     """The totals of a hunt. Subclasses have a field for each number in an outcome.
 

@@ -5,6 +5,7 @@ from typing import Any, Protocol
 
 import attrs
 
+from kactors import classes
 from kactors.runtime.synchronization import Event
 
 MILLION = 1_000_000
@@ -27,7 +28,7 @@ def _wake_after_stall(instance: "DiskFaults", field: "attrs.Attribute[bool]", va
     return value
 
 
-@attrs.define(kw_only=True, eq=False)
+@classes.define(kw_only=True, eq=False)
 class DiskFaults:
     """The present faults of a disk; every attribute may be set at any time.
 
@@ -137,7 +138,7 @@ class DiskLatency(Protocol):
         ...
 
 
-@attrs.frozen
+@classes.frozen
 class NoLatency:
     """Every operation takes no time at all and never suspends."""
 
@@ -147,7 +148,7 @@ class NoLatency:
         return 0
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class SsdLatency:
     """A solid-state disk: writes go to the cache at once, syncs and reads take time.
 

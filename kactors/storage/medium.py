@@ -19,9 +19,9 @@ Failures?", ATC 2020). A write may also be *lost* (the disk reports success anyw
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-import attrs
 from zstandard import compress, decompress
 
+from kactors import classes
 from kactors.storage.disk_faults import Chance
 from kactors.wire import maker
 
@@ -33,7 +33,7 @@ BLOCK_BYTES: Final = 1 << 20
 _NOTHING, _EVERYTHING, _A_PART = range(3)
 
 
-@attrs.frozen(weakref_slot=False)
+@classes.frozen(weakref_slot=False)
 class PendingWrite:
     """A pending write of whole sectors, with the bytes that they had in the cache.
 
@@ -61,7 +61,7 @@ class PendingWrite:
             begin = upto
 
 
-@attrs.frozen
+@classes.frozen
 class Resize:
     """A pending truncation, or extension by zeros."""
 

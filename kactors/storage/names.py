@@ -7,14 +7,13 @@ on: a rename is lost if the creation of the file is lost.
 
 from collections.abc import Iterator
 
-import attrs
-
+from kactors import classes
 from kactors.storage.disk_faults import Chance
 from kactors.storage.errors import ancestors_of, parent_of
 from kactors.storage.medium import Content
 
 
-@attrs.frozen
+@classes.frozen
 class NameChange:
     """A change of file names that is not durable yet.
 

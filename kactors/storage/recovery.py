@@ -18,8 +18,7 @@ whole sectors of zeros in what the very last sync has covered, or a last file th
 whole end.
 """
 
-import attrs
-
+from kactors import classes
 from kactors.runtime.disk import Disk
 from kactors.storage.errors import WalCorruptError, join
 from kactors.storage.medium import SECTOR_BYTES
@@ -42,7 +41,7 @@ from kactors.storage.segment import (
 )
 
 
-@attrs.define
+@classes.define
 class Scan:
     """The frames of a segment, up to the first that cannot be read.
 
@@ -195,7 +194,7 @@ def _later_proof(data: bytes, begin: int, end: int, doubtful: int, seed: int) ->
     return None
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class Recovery:
     """The contents of a log when it was opened.
 
@@ -219,7 +218,7 @@ class Recovery:
     cut_bytes: int = 0
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class FoundLog:
     """A log as it was read from the disk.
 
@@ -291,7 +290,7 @@ async def read_log(disk: Disk, directory: str) -> FoundLog | None:
     )
 
 
-@attrs.frozen
+@classes.frozen
 class _Segment:
     """The contents of a segment's file."""
 

@@ -26,9 +26,9 @@ import struct
 from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
-import attrs
 from crc32c import crc32c
 
+from kactors import classes
 from kactors.storage.errors import WalCorruptError
 from kactors.storage.medium import SECTOR_BYTES
 
@@ -205,7 +205,7 @@ _CARRIED: Final = struct.Struct("<BI")
 _NAME: Final = re.compile(r"([0-9a-f]{16})-([0-9a-f]{16})\.wal")
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class SegmentHeader:
     """The header of a segment. Attributes: see the module."""
 

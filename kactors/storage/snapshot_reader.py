@@ -29,6 +29,7 @@ from typing import Final, Self
 import attrs
 from crc32c import crc32c
 
+from kactors import classes
 from kactors.runtime.disk import Disk, File
 from kactors.storage.errors import SnapshotCorruptError
 
@@ -49,7 +50,7 @@ CRC_BYTES: Final = _CRC.size
 TRAILER_BYTES: Final = _TRAILER.size
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class SnapshotHeader:
     """The header of a snapshot file. Attributes: see the module."""
 
@@ -202,7 +203,7 @@ def decode_block(path: str, header: SnapshotHeader, number: int, block: bytes, s
 _CHUNK_BYTES = 1 << 20
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class Snapshot:
     """A committed snapshot file.
 

@@ -22,8 +22,7 @@ The format is defined in `kactors.storage.segment`, recovery in `kactors.storage
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from typing import Final, NamedTuple, Self
 
-import attrs
-
+from kactors import classes
 from kactors.runtime.disk import Disk
 from kactors.runtime.errors import ClosedResourceError, RuntimeInterfaceError
 from kactors.runtime.functions import cancel_scope
@@ -48,7 +47,7 @@ class _Batch(NamedTuple):
     framed_bytes: int
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class WalStatistics:
     """Statistics of a log since it was opened.
 

@@ -5,6 +5,7 @@ from enum import Enum, auto
 
 import attrs
 
+from kactors import classes
 from kactors.transport.envelope import Envelope
 from kactors.transport.link import Link
 
@@ -21,7 +22,7 @@ Hook = Callable[[Envelope], Verdict]
 """Sees a message before it is sent or delivered, and may hold or drop it."""
 
 
-@attrs.frozen(eq=False)
+@classes.frozen(eq=False)
 class HeldMessage:
     """A message that waits to be released or dropped.
 

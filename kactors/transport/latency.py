@@ -13,6 +13,7 @@ from typing import Any, Protocol
 
 import attrs
 
+from kactors import classes
 from kactors.runtime.random import Random
 from kactors.transport.errors import TransportError
 
@@ -75,7 +76,7 @@ class Distribution(ABC):
         return lambda: at((draw(),))[0]
 
 
-@attrs.frozen
+@classes.frozen
 class Constant(Distribution):
     """A latency that is the same for every message."""
 
@@ -92,7 +93,7 @@ class Constant(Distribution):
         return lambda: always
 
 
-@attrs.frozen
+@classes.frozen
 class Uniform(Distribution):
     """A latency that is uniformly distributed between two bounds."""
 
@@ -110,7 +111,7 @@ class Uniform(Distribution):
         return [low + int(number * span) for number in numbers]
 
 
-@attrs.frozen
+@classes.frozen
 class Exponential(Distribution):
     """A latency that is a minimum plus an exponentially distributed delay.
 
@@ -134,7 +135,7 @@ class Exponential(Distribution):
         return [minimum + int(scale * log(1.0 - number)) for number in numbers]
 
 
-@attrs.frozen
+@classes.frozen
 class Bimodal(Distribution):
     """A latency that is usually short and occasionally long, and uniform within each range.
 
@@ -171,7 +172,7 @@ class Bimodal(Distribution):
         ]
 
 
-@attrs.frozen
+@classes.frozen
 class LogNormal(Distribution):
     """A latency with a log-normal distribution, which is typical of wide-area networks.
 

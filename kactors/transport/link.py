@@ -23,6 +23,7 @@ from typing import Any, Final
 
 import attrs
 
+from kactors import classes
 from kactors.runtime.random import BlockStream, Random, stream
 from kactors.transport.latency import (
     LAN,
@@ -60,7 +61,7 @@ def _check_throughput(_: "LinkRule", field: Any, value: float | None) -> None:
         )
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class LinkRule:
     """A rule for the messages of a link, set by one owner.
 
@@ -96,7 +97,7 @@ class Felt:
         self.messages = 0
 
 
-@attrs.frozen(eq=False)
+@classes.frozen(eq=False)
 class OwnedRule:
     """A rule as an owner has set it, with its links and its effects so far.
 

@@ -9,6 +9,7 @@ from typing import Annotated, Any, Final, Literal, NewType, TypeVar
 
 import attrs
 
+from kactors import classes
 from kactors.wire.errors import UnsupportedField
 from kactors.wire.extensions import SCALARS, members_of
 from kactors.wire.records import is_typeddict, record_of
@@ -46,7 +47,7 @@ _INSTEAD: dict[object, str] = {
 _NESTING_MAX = 50
 
 
-@attrs.frozen
+@classes.frozen
 class Parser:
     """Parses the annotation of one field.
 

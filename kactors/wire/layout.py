@@ -6,13 +6,14 @@ from collections.abc import Callable, Iterator, Mapping
 
 import attrs
 
+from kactors import classes
 from kactors.wire.annotations import Parser
 from kactors.wire.errors import DeclarationError, UnsupportedField
 from kactors.wire.records import Default, attrs_default, field_types, is_model, record_of
 from kactors.wire.shapes import RecordShape, Shape, Struct, parts_of
 
 
-@attrs.frozen
+@classes.frozen
 class Field:
     """One field of a message or of a NamedTuple.
 
@@ -35,7 +36,7 @@ class Field:
     path: str
 
 
-@attrs.frozen
+@classes.frozen
 class Layout:
     """The layout of a class: ``[tag, field, ...]``, without the tag for a NamedTuple.
 

@@ -2,13 +2,13 @@
 
 from typing import Any, Final
 
-import attrs
 from msgpack import ExtraData, StackError, UnpackException, unpackb
 
+from kactors import classes
 from kactors.wire.errors import FrameTooLarge, Malformed, TooDeep, WireError
 
 
-@attrs.frozen
+@classes.frozen
 class Limits:
     """The limits for encoding and decoding.
 

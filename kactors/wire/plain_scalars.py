@@ -14,6 +14,7 @@ from typing import Any, Final
 
 import attrs
 
+from kactors import classes
 from kactors.errors import KactorsError
 
 _CONSTANTS: Final[dict[str, Any]] = {
@@ -187,7 +188,7 @@ class MalformedDocument(KactorsError, ValueError):
         self.line = line
 
 
-@attrs.frozen
+@classes.frozen
 class Document:
     """One document of a file.
 

@@ -17,13 +17,14 @@ from typing import Any, Final
 import attrs
 from msgpack import ExtType
 
+from kactors import classes
 from kactors.wire.errors import EncodeError, Malformed, UnknownField, UnresolvedName
 from kactors.wire.extensions import RECORD
 
 _EMPTY: Final = (list, dict, set, frozenset, tuple)
 
 
-@attrs.frozen
+@classes.frozen
 class Default:
     """The default of a field: a value, or a function without arguments that makes one."""
 

@@ -10,6 +10,7 @@ from typing import TypeAlias
 
 import attrs
 
+from kactors import classes
 from kactors.wire.extensions import Extension
 from kactors.wire.records import is_typeddict
 
@@ -23,7 +24,7 @@ SCALAR_KINDS: dict[type, str] = {
 }
 
 
-@attrs.frozen
+@classes.frozen
 class Nothing:
     """The shape of fields that hold only ``None``."""
 
@@ -36,7 +37,7 @@ class Nothing:
         return "None"
 
 
-@attrs.frozen
+@classes.frozen
 class Scalar:
     """A ``bool``, ``int``, ``float``, ``str`` or ``bytes``."""
 
@@ -51,7 +52,7 @@ class Scalar:
         return self.type.__name__
 
 
-@attrs.frozen
+@classes.frozen
 class Choice:
     """A member of an enumeration, encoded by its value."""
 
@@ -67,7 +68,7 @@ class Choice:
         return self.enum.__qualname__
 
 
-@attrs.frozen
+@classes.frozen
 class Constant:
     """A ``Literal``, whose values have the same type.
 
@@ -87,7 +88,7 @@ class Constant:
         return f"Literal[{', '.join(map(repr, self.values))}]"
 
 
-@attrs.frozen
+@classes.frozen
 class Sequence:
     """A sequence of elements with the same shape.
 
@@ -108,7 +109,7 @@ class Sequence:
         return f"{self.container.__name__}[{self.element}{more}]"
 
 
-@attrs.frozen
+@classes.frozen
 class FixedTuple:
     """A tuple with one shape for each position."""
 
@@ -123,7 +124,7 @@ class FixedTuple:
         return f"tuple[{', '.join(map(str, self.elements)) or '()'}]"
 
 
-@attrs.frozen
+@classes.frozen
 class Mapping:
     """A ``dict``: a map if its keys are str or bytes, else an array ``[key, value, key, ...]``."""
 
@@ -144,7 +145,7 @@ class Mapping:
         return f"dict[{self.key}, {self.value}]"
 
 
-@attrs.frozen
+@classes.frozen
 class RecordShape:
     """A NamedTuple, encoded as the array of its fields."""
 
@@ -159,7 +160,7 @@ class RecordShape:
         return self.cls.__qualname__
 
 
-@attrs.frozen(cache_hash=True)
+@classes.frozen(cache_hash=True)
 class Struct:
     """A class whose fields are encoded by name: a record, or a ``TypedDict``, which is a map.
 
@@ -185,7 +186,7 @@ class Struct:
         return self.cls.__qualname__ + (f"[{arguments}]" if arguments else "")
 
 
-@attrs.frozen
+@classes.frozen
 class Extended:
     """A class whose values are encoded as an extension type, such as ``datetime``."""
 
@@ -201,7 +202,7 @@ class Extended:
         return self.cls.__qualname__
 
 
-@attrs.frozen
+@classes.frozen
 class Message:
     """A message of one of the classes ``bases``, encoded with its tag."""
 
@@ -216,7 +217,7 @@ class Message:
         return " | ".join(base.__qualname__ for base in self.bases)
 
 
-@attrs.frozen
+@classes.frozen
 class Plain:
     """``Any``: JSON values and bytes; the keys of dicts are strings."""
 
@@ -229,7 +230,7 @@ class Plain:
         return "Any"
 
 
-@attrs.frozen
+@classes.frozen
 class Union:
     """One of several shapes with different msgpack types."""
 

@@ -7,7 +7,7 @@ in cycles, and each is compiled when it is first needed.
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-import attrs
+from kactors import classes
 
 K = TypeVar("K")
 V = TypeVar("V")
@@ -31,7 +31,7 @@ class Memo(dict[K, V]):
         return value
 
 
-@attrs.frozen(eq=False)
+@classes.frozen(eq=False)
 class Tables:
     """The classes of one registry, with the functions generated so far.
 

@@ -13,6 +13,7 @@ from typing import Any, Final
 import attrs
 import yaml
 
+from kactors import classes
 from kactors.wire.plain_scalars import (
     DEPTH_MAX,
     VALUES_MAX,
@@ -191,7 +192,7 @@ def _events(text: str) -> Iterator[Any]:
             yield event
 
 
-@attrs.define
+@classes.define
 class _Frame:
     """An unfinished mapping or list.
 
@@ -215,7 +216,7 @@ class _Frame:
     size: int = 1
 
 
-@attrs.define
+@classes.define
 class _Builder:
     """Creates the value of one document from events, without recursion."""
 

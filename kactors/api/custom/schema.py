@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 import attrs
 
+from kactors import classes
 from kactors.api.custom.forms import OF_EVERY_OBJECT, EmbeddedCheck, Form, ListCheck
 from kactors.api.errors import BadRequest
 from kactors.api.field_errors import FieldError
@@ -136,7 +137,7 @@ class CustomStructure:
         return _CustomShape(named=True, schema=self.root, root=True, holds="map", lenient=lenient)
 
 
-@attrs.frozen(eq=False)
+@classes.frozen(eq=False)
 class _CustomShape(Shape):
     """The shape of a value with a structural schema.
 

@@ -12,9 +12,9 @@ from collections.abc import Callable
 from functools import cache
 from typing import Any, Final
 
-import attrs
 from msgpack import unpackb
 
+from kactors import classes
 from kactors.api.codec import Memo
 from kactors.api.errors import BadRequest, MalformedQuantity, MalformedTime
 from kactors.api.features import MINOR
@@ -86,7 +86,7 @@ def time_fault(text: str, *, micro: bool = False) -> str:
     return f"{begin}: day out of range"
 
 
-@attrs.define
+@classes.define
 class Conformed:
     """The result of `conform`: an object, and the errors and unknown fields that were found.
 

@@ -14,12 +14,13 @@ from typing import Any, Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.errors import UnknownKind
 from kactors.api.features import MINOR, validated_with
 from kactors.api.objects import Object, deep_copy
 
 
-@attrs.frozen
+@classes.frozen
 class Field:
     """One field of a definition.
 
@@ -57,7 +58,7 @@ class Field:
         return definition(name[1:]) if name.startswith("@") else None
 
 
-@attrs.frozen
+@classes.frozen
 class Definition:
     """A kind, or a part of one.
 

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.names import is_dns1123_label, is_dns1123_subdomain
 from kactors.api.pod_security import LEVELS
 from kactors.apiserver.admission.plugin import Plugin
@@ -38,7 +39,7 @@ _PODS: Final = tuple(
 _OPERATORS: Final = ("In", "NotIn", "Exists", "DoesNotExist")
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class AdmissionConfiguration:
     """The configuration of all plugins that have one.
 
@@ -158,7 +159,7 @@ _READERS: Final[Mapping[str, tuple[str, Callable[["_Values"], Any]]]] = {
 }
 
 
-@attrs.frozen
+@classes.frozen
 class _Values:
     """An object of a configuration, with its path for error messages."""
 

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.errors import ExpressionError
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import labels_of
@@ -37,7 +38,7 @@ class OutOfBudget(ExpressionError):
         )
 
 
-@attrs.define
+@classes.define
 class Budget:
     """The cost budget of expressions.
 

@@ -9,6 +9,7 @@ from typing import ClassVar
 
 import attrs
 
+from kactors import classes
 from kactors.api.errors import Forbidden
 from kactors.api.names import is_generated, is_qualified_name
 from kactors.api.objects import Object, deep_copy
@@ -28,7 +29,7 @@ from kactors.apiserver.backend import Backend
 # ``plugin/webhook/mutating/reinvocationcontext.go`` beside it.
 
 
-@attrs.define
+@classes.define
 class Reinvocation:
     """The record of the first admission pass, which decides on a second one.
 
@@ -73,7 +74,7 @@ class Operation(Enum):
     CONNECT = "CONNECT"
 
 
-@attrs.define
+@classes.define
 class AdmissionRequest:
     """A request that passes through the admission plugins.
 

@@ -13,6 +13,7 @@ from typing import ClassVar, Final, NamedTuple
 
 import attrs
 
+from kactors import classes
 from kactors.api.errors import Invalid
 from kactors.api.features import MINOR, PATCHES
 from kactors.api.field_errors import FieldError, aggregate, invalid
@@ -81,7 +82,7 @@ class Policy(NamedTuple):
         return all(standard.level == "privileged" for standard in self)
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class PodSecurityConfiguration:
     """The configuration of the plugin.
 

@@ -6,8 +6,7 @@ Source: ``staging/src/k8s.io/apiserver/pkg/admission/plugin/policy/generic`` of 
 
 from typing import Any, ClassVar, Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.codec import decode
 from kactors.api.errors import ExpressionError
 from kactors.api.labels import LabelSelector
@@ -41,7 +40,7 @@ _NO_NAMESPACE: Final = (
 )
 
 
-@attrs.frozen
+@classes.frozen
 class BoundPolicy:
     """A policy that a binding applies to a request.
 

@@ -6,9 +6,9 @@ Source: ``staging/src/k8s.io/apiserver/pkg/endpoints/filters/audit.go`` of Kuber
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING, Final, TypeVar
 
-import attrs
 import orjson
 
+from kactors import classes
 from kactors.api.codec import decode, encode
 from kactors.api.errors import ApiError, InternalError
 from kactors.api.requests import ApiRequest, ApiResponse, ApiWatch, WatchBatch
@@ -39,7 +39,7 @@ _SLOW_NS: Final = 500 * 10**6
 _LASTING: Final = ("attach", "exec", "log", "portforward", "proxy")
 
 
-@attrs.frozen
+@classes.frozen
 class AuditConfig:
     """The configuration of the audit log.
 
@@ -52,7 +52,7 @@ class AuditConfig:
     write: Callable[[bytes], None]
 
 
-@attrs.frozen
+@classes.frozen
 class Auditor:
     """Records an audit event before and after each request is handled.
 
@@ -163,7 +163,7 @@ class Auditor:
         return stages
 
 
-@attrs.frozen
+@classes.frozen
 class _Stages:
     """Records the stages of one request."""
 

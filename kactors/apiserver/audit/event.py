@@ -9,6 +9,7 @@ from urllib.parse import urlencode
 
 import attrs
 
+from kactors import classes
 from kactors.api.codec import decode, decode_patch
 from kactors.api.errors import BadRequest
 from kactors.api.objects import Object, field
@@ -38,7 +39,7 @@ def uri_of(request: Asked) -> str:
     return f"/{'/'.join(parts)}{query}"
 
 
-@attrs.define(kw_only=True)
+@classes.define(kw_only=True)
 class AuditRecord:
     """The audit record of one request; each of its stages is one event.
 
@@ -179,7 +180,7 @@ def _response_status(response: ApiResponse) -> Object:
 DECISION: Final = "authorization.k8s.io/decision"
 
 
-@attrs.define
+@classes.define
 class Notes:
     """The audit annotations of one request.
 

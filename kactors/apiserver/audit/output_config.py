@@ -14,8 +14,7 @@ from tempfile import TemporaryDirectory
 from typing import Any, Final
 from urllib.parse import urlsplit
 
-import attrs
-
+from kactors import classes
 from kactors.apiserver.errors import BadServerConfig
 from kactors.wire.documents import MalformedDocument, read_documents
 
@@ -32,7 +31,7 @@ BLOCKING_STRICT: Final = "blocking-strict"
 _MODES: Final = (BATCH, BLOCKING, BLOCKING_STRICT)
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class AuditLogConfig:
     """The settings of the audit log file.
 
@@ -72,7 +71,7 @@ class AuditLogConfig:
                 raise BadServerConfig(f"{name} is {getattr(self, name)}: give a positive number")
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class AuditWebhookConfig(AuditLogConfig):
     """The settings of the webhook that receives audit events.
 
@@ -98,7 +97,7 @@ class AuditWebhookConfig(AuditLogConfig):
             load_target(Path(self.config_file))
 
 
-@attrs.frozen
+@classes.frozen
 class AuditEndpoint:
     """The address and the credentials of an audit webhook.
 

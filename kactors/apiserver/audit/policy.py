@@ -8,8 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.names import is_dns1123_subdomain
 from kactors.apiserver.errors import BadServerConfig
 from kactors.wire.documents import MalformedDocument, read_documents
@@ -34,7 +33,7 @@ class BadAuditPolicy(BadServerConfig):
     """An audit policy is invalid; the message contains the position and the reason."""
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class AuditedRequest:
     """The attributes of a request that audit rules match.
 
@@ -56,7 +55,7 @@ class AuditedRequest:
     path: str = ""
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class Rule:
     """A policy rule: the audit level for the requests that match all its conditions.
 
@@ -119,7 +118,7 @@ def _is_under(path: str, wanted: str) -> bool:
 _UNMATCHED: Final = Rule(level=NONE)
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class Policy:
     """An audit policy; the first rule that matches a request applies.
 

@@ -20,6 +20,7 @@ import attrs
 from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, EllipticCurvePrivateKey
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
+from kactors import classes
 from kactors.api.objects import Object
 from kactors.apiserver.authentication.user import User
 from kactors.apiserver.errors import BadServerConfig, TokenRefused
@@ -29,7 +30,7 @@ _PRIVATE: Final = "kubernetes.io"
 _ISSUED_MAX: Final = 1000
 
 
-@attrs.frozen
+@classes.frozen
 class BoundObject:
     """The object that a token is bound to; the token becomes invalid when it is deleted."""
 
@@ -38,7 +39,7 @@ class BoundObject:
     uid: str
 
 
-@attrs.frozen
+@classes.frozen
 class ServiceAccountClaims:
     """The claims of a service account token.
 

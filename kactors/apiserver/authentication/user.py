@@ -7,6 +7,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.objects import Object
 
 SYSTEM_PRIVILEGED: Final = "system:masters"
@@ -25,7 +26,7 @@ _NODE_PREFIX: Final = "system:node:"
 _ACCOUNT_PREFIX: Final = "system:serviceaccount:"
 
 
-@attrs.frozen(cache_hash=True)
+@classes.frozen(cache_hash=True)
 class User:
     """An authenticated user.
 

@@ -5,15 +5,14 @@ Source: ``staging/src/k8s.io/apiserver/pkg/authorization/authorizer`` of Kuberne
 
 from html import escape
 
-import attrs
-
+from kactors import classes
 from kactors.api.errors import Forbidden
 from kactors.api.fields import EVERY_FIELD, FieldSelector
 from kactors.api.go_text import quoted
 from kactors.apiserver.authentication.user import User
 
 
-@attrs.frozen
+@classes.frozen
 class Attributes:
     """The user, the verb and the objects of a request.
 

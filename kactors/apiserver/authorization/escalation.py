@@ -15,8 +15,7 @@ import json
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.errors import Forbidden, NotFound
 from kactors.api.objects import Object, field
 from kactors.api.resource import Resource
@@ -37,7 +36,7 @@ _FULL_AUTHORITY: Final[Sequence[Object]] = (
 _COLLECTED: Final = ("finalizers", "ownerReferences", "managedFields", "resourceVersion")
 
 
-@attrs.frozen
+@classes.frozen
 class EscalationCheck:
     """The privilege escalation check of one replica.
 

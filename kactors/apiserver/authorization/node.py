@@ -11,8 +11,7 @@ AuthorizeNodeWithSelectors.
 from collections.abc import Callable, Iterator
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.features import MINOR, enabled
 from kactors.api.meta import annotations_of, namespace_of
 from kactors.api.objects import Object, field
@@ -43,7 +42,7 @@ _UNSAID: Final = "no reason"
 _OWN: Final = ("get", "create", "update", "patch", "delete")
 
 
-@attrs.frozen
+@classes.frozen
 class NodeCaches:
     """The watch caches that relate objects to nodes.
 

@@ -15,8 +15,7 @@ Kubernetes.
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.meta import name_of
 from kactors.api.objects import Object, field
 from kactors.apiserver.authentication.user import User, service_account_name
@@ -32,7 +31,7 @@ _Subject = tuple[str, str]
 _Names = frozenset[str] | None
 
 
-@attrs.frozen
+@classes.frozen
 class RbacCaches:
     """The watch caches of the four kinds of objects that RBAC reads."""
 

@@ -19,9 +19,9 @@ from functools import lru_cache
 from sys import intern
 from typing import Final
 
-import attrs
 from sortedcontainers import SortedDict
 
+from kactors import classes
 from kactors.api.codec import decode
 from kactors.api.errors import BadRequest, InternalError
 from kactors.api.fields import FieldSelector
@@ -40,7 +40,7 @@ Trigger = Callable[[Object], str]
 """Computes the field by which a resource is indexed."""
 
 
-@attrs.frozen
+@classes.frozen
 class RingLimits:
     """The limits on the stored changes of one resource.
 
@@ -89,7 +89,7 @@ class WatchCache:
         now: Callable[[], float],
         *,
         trigger: Trigger | None = None,
-        limits: RingLimits = RingLimits(),
+        limits: RingLimits = RingLimits(),  # noqa: B008 - it is frozen
     ) -> None:
         self.prefix = prefix
         self.watchers = Watchers()
@@ -234,7 +234,7 @@ class WatchCache:
         return reversed(later)
 
 
-@attrs.frozen
+@classes.frozen
 class Selection:
     """The objects that a list or watch selects by namespace, name, labels and fields.
 

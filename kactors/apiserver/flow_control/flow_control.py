@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 
 import attrs
 
+from kactors import classes
 from kactors.api.codec import encode
 from kactors.api.errors import ApiError, TooManyRequests
 from kactors.api.meta import name_of, uid_of
@@ -109,7 +110,7 @@ def _matches_path(rule: Object, asked: RequestAttributes) -> bool:
     )
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class FlowControlConfig:
     """The settings of priority and fairness.
 
@@ -137,7 +138,7 @@ _REMEMBERED: Final = 65_536
 _RETRY_AFTER_S: Final = 1
 
 
-@attrs.frozen
+@classes.frozen
 class Flow:
     """The priority level and the flow that a request belongs to.
 
@@ -313,7 +314,7 @@ _SCHEMA: Final = "x-kubernetes-pf-flowschema-uid"
 _LEVEL: Final = "x-kubernetes-pf-prioritylevel-uid"
 
 
-@attrs.frozen
+@classes.frozen
 class FlowFilter:
     """Applies priority and fairness to requests before they are handled.
 

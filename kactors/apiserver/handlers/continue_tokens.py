@@ -9,8 +9,7 @@ import re
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.apiserver.errors import BadContinueToken
 
 _STRAY: Final = re.compile("[^0-9A-Za-z_-]").search
@@ -21,7 +20,7 @@ _VERSION: Final = "meta.k8s.io/v1"
 INCONSISTENT: Final = -1
 
 
-@attrs.frozen
+@classes.frozen
 class Continuation:
     """The position at which the next page of a list starts.
 

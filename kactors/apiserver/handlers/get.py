@@ -6,8 +6,7 @@ Source: ``staging/src/k8s.io/apiserver/pkg/endpoints/handlers/get.go`` of Kubern
 from collections.abc import Sequence
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.errors import BadRequest, Expired, NotFound, ServiceUnavailable, Timeout
 from kactors.api.objects import Object, put
 from kactors.api.requests import ApiResponse
@@ -88,7 +87,7 @@ class ContinueExpired(Expired):
         return status
 
 
-@attrs.frozen
+@classes.frozen
 class ListPage:
     """One page of a list.
 

@@ -6,9 +6,9 @@ Source: ``staging/src/k8s.io/apiserver/pkg/endpoints/handlers/patch.go`` of Kube
 import re
 from typing import Any, Final
 
-import attrs
 import orjson
 
+from kactors import classes
 from kactors.api.errors import BadRequest, Invalid, UnsupportedMediaType
 from kactors.api.field_errors import invalid
 from kactors.api.go_text import printed
@@ -41,7 +41,7 @@ _NUMBERS: Final = ("int32", "int64", "float64")
 _PARTS: Final = {"[]": "slice from", "map[": "map from", "v1.": "struct from:"}
 
 
-@attrs.frozen
+@classes.frozen
 class Patch:
     """A patch for objects of one kind.
 

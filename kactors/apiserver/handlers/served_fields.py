@@ -10,8 +10,7 @@ k8s.io/apiextensions-apiserver.
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.codec import decode, encode
 from kactors.api.errors import ApiError, MalformedSelector
 from kactors.api.fields import FieldSelector
@@ -33,7 +32,7 @@ if TYPE_CHECKING:
 _CHANGES: Final = (ADDED, MODIFIED, DELETED)
 
 
-@attrs.frozen
+@classes.frozen
 class ServedFields:
     """The part of a field selector that refers to the fields of one version.
 
@@ -104,7 +103,7 @@ async def matching_at(
     return {_namespace_and_name(obj): encode(obj) for obj in shown if fields.matches(obj)}
 
 
-@attrs.frozen
+@classes.frozen
 class SelectedEvents:
     """Forwards the watch events of selected objects.
 
@@ -182,7 +181,7 @@ def answer_in(resource: Resource, response: ApiResponse) -> ApiResponse:
     )
 
 
-@attrs.frozen
+@classes.frozen
 class ServedEvents:
     """Forwards watch events with their objects in the version of a custom resource.
 

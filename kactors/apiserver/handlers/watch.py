@@ -13,8 +13,7 @@ from functools import lru_cache
 from math import exp
 from typing import Final, Protocol
 
-import attrs
-
+from kactors import classes
 from kactors.api.codec import encode
 from kactors.api.errors import ApiError, Expired, ServiceUnavailable
 from kactors.api.objects import Object
@@ -39,7 +38,7 @@ _FEW: Final = 16
 _FEW_BYTES: Final = 1 << 18
 
 
-@attrs.frozen
+@classes.frozen
 class WatchTimes:
     """The limits of watches.
 
@@ -56,7 +55,7 @@ class WatchTimes:
     waiting_max: int = 10_000
 
 
-@attrs.frozen
+@classes.frozen
 class Beginning:
     """The start of a watch: the initial objects, and the watcher for later changes.
 

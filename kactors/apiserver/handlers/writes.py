@@ -7,8 +7,7 @@ patch.go.
 from collections.abc import Callable
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.codec import encode
 from kactors.api.meta import name_of
 from kactors.api.objects import Object
@@ -50,7 +49,7 @@ _SUCCESS: Final = encode(
 )
 
 
-@attrs.frozen
+@classes.frozen
 class Writes:
     """Handles the verbs create, update and patch.
 

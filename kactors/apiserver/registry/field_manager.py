@@ -15,6 +15,7 @@ from typing import Final
 import attrs
 import msgpack
 
+from kactors import classes
 from kactors.api.codec import Memo
 from kactors.api.errors import BadRequest, MalformedPatch
 from kactors.api.go_text import json_text
@@ -45,7 +46,7 @@ _NEW_ENTRIES: Final[Memo[bytes | None]] = Memo(256)
 _REMEMBERED_BYTES_MAX: Final = 16 * 1024
 
 
-@attrs.frozen
+@classes.frozen
 class FieldManager:
     """Updates the managed fields of an object for one write.
 

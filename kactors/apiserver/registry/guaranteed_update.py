@@ -18,13 +18,12 @@ Source: ``staging/src/k8s.io/apiserver/pkg/storage/etcd3/store.go`` of Kubernete
 
 from collections.abc import Awaitable, Callable
 
-import attrs
-
+from kactors import classes
 from kactors.api.errors import ApiError
 from kactors.apiserver.storage import NO_CLAIMS, Claims, Storage, Stored, Swapped
 
 
-@attrs.define
+@classes.define
 class WriteDecision:
     """The decision about a write.
 
@@ -46,7 +45,7 @@ class WriteDecision:
 Attempt = Callable[[Stored | None], Awaitable[WriteDecision]]
 
 
-@attrs.define
+@classes.define
 class Written:
     """The result of a write.
 

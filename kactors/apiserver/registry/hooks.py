@@ -2,8 +2,7 @@
 
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.errors import Invalid
 from kactors.api.field_errors import forbidden
 from kactors.api.kinds.core import NAMESPACE
@@ -29,7 +28,7 @@ _LABEL: Final = "resource.kubernetes.io/admin-access"
 _SPECS: Final = {"ResourceClaim": ("spec",), "ResourceClaimTemplate": ("spec", "spec")}
 
 
-@attrs.frozen
+@classes.frozen
 class AdminAccess(KindHooks):
     """Checks the admin access of new ResourceClaims and templates, and of a claim's status.
 
@@ -80,7 +79,7 @@ _REUSE_SHARE: Final = 0.05
 _OBJECTS_MAX: Final = 1000
 
 
-@attrs.define
+@classes.define
 class _Lease:
     id: int
     expires: float

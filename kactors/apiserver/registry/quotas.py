@@ -11,8 +11,7 @@ upstream updates the quota's status in a separate write, before that of the obje
 
 from collections.abc import Container, Iterable, Mapping, Sequence
 
-import attrs
-
+from kactors import classes
 from kactors.api.codec import decode, encode
 from kactors.api.errors import ApiError, Forbidden
 from kactors.api.meta import name_of
@@ -35,7 +34,7 @@ from kactors.apiserver.cache.watchers import Scope
 from kactors.apiserver.storage import Stored
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class LimitedResource:
     """A resource that can be used only if a quota covers it.
 
@@ -55,7 +54,7 @@ class LimitedResource:
     match_scopes: tuple[Object, ...] = ()
 
 
-@attrs.frozen
+@classes.frozen
 class QuotaChange:
     """A write of one object, for which quotas are checked.
 

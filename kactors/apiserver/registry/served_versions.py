@@ -7,6 +7,7 @@ from collections.abc import Callable
 
 import attrs
 
+from kactors import classes
 from kactors.api.codec import Memo
 from kactors.api.errors import ApiError
 from kactors.api.objects import Object
@@ -43,7 +44,7 @@ def alone(resource: Resource) -> "ServedVersions":
     return ServedVersions(resource, {resource.api_version: resource}.get)
 
 
-@attrs.frozen
+@classes.frozen
 class ServedVersions:
     """The versions of one resource; see `Versions`.
 

@@ -28,6 +28,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.codec import encode
 from kactors.api.errors import InternalError, Invalid
 from kactors.api.field_errors import FieldError, invalid, too_many
@@ -58,7 +59,7 @@ NODE_PORT_KEYS: Final = ROOT + b"ranges/servicenodeports/"
 CLAIMS_MAX: Final = 61
 
 
-@attrs.frozen
+@classes.frozen
 class ServiceRanges:
     """Allocates addresses and node ports to Services; see the module's description.
 
@@ -144,7 +145,7 @@ class ServiceRanges:
             raise _invalid_service_error(service, too_many("spec.ports", count, CLAIMS_MAX - 3))
 
 
-@attrs.frozen
+@classes.frozen
 class ServiceHooks(KindHooks):
     """Allocates addresses and ports when Services are written.
 

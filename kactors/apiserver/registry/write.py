@@ -5,6 +5,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.errors import Conflict, NotFound
 from kactors.api.meta import name_of
 from kactors.api.objects import Object
@@ -22,7 +23,7 @@ _REPEATED_OWNERS: Final = (
 )
 
 
-@attrs.define
+@classes.define
 class Write:
     """The parameters of a write.
 

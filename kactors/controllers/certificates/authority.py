@@ -16,6 +16,8 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
+from kactors import classes
+
 BACKDATED: Final = timedelta(minutes=5)
 _BEGIN: Final = datetime(2020, 1, 1, tzinfo=UTC)
 _END: Final = datetime(2120, 1, 1, tzinfo=UTC)
@@ -25,7 +27,7 @@ _EXTENDED: Final = {
 }
 
 
-@attrs.frozen
+@classes.frozen
 class SigningAuthority:
     """A CA certificate with its private key."""
 

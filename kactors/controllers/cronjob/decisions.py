@@ -12,6 +12,7 @@ from zoneinfo import ZoneInfo
 
 import attrs
 
+from kactors import classes
 from kactors.api.meta import (
     api_version_of,
     controller_ref,
@@ -42,7 +43,7 @@ _NO_RUN: Final = "time difference between two schedules is less than 1 second"
 SCHEDULED_AT: Final = "batch.kubernetes.io/cronjob-scheduled-timestamp"
 
 
-@attrs.frozen
+@classes.frozen
 class Note:
     """An event to record: its type, reason and message."""
 
@@ -51,7 +52,7 @@ class Note:
     message: str
 
 
-@attrs.frozen
+@classes.frozen
 class Plan:
     """The actions for a CronJob.
 

@@ -7,8 +7,7 @@ updateDaemonSetStatus), update.go (rollingUpdate).
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.meta import creation_time_of, generation_of, is_being_deleted, labels_of, name_of
 from kactors.api.objects import Object, deep_copy, field, put
 from kactors.api.placement import NO_EXECUTE, RequiredNodeAffinity, find_untolerated
@@ -33,7 +32,7 @@ _TOLERATED: Final = (
 _REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
-@attrs.frozen
+@classes.frozen
 class Fitness:
     """The decisions for a node: whether pods are created there, and whether they may stay."""
 
@@ -112,7 +111,7 @@ BURST_REPLICAS = 250
 """Maximum pods created or deleted in one sync."""
 
 
-@attrs.frozen
+@classes.frozen
 class Plan:
     """The pods to create and to delete.
 

@@ -9,8 +9,7 @@ rolling.go, recreate.go.
 
 from collections.abc import Mapping, Sequence
 
-import attrs
-
+from kactors import classes
 from kactors.api.meta import (
     annotations_of,
     creation_time_of,
@@ -26,7 +25,7 @@ from kactors.controllers.object_controller import without_empty_counts
 from kactors.controllers.pods import is_terminal
 
 
-@attrs.frozen
+@classes.frozen
 class Plan:
     """The actions, in this order.
 

@@ -7,8 +7,7 @@ Source: kubernetes pkg/controller/deployment/util/deployment_util.go, sync.go
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.meta import (
     annotations_of,
     controller_ref,
@@ -169,7 +168,7 @@ def with_revision(deployment: Object, replica_set: Object, revision: int) -> Obj
     return result
 
 
-@attrs.frozen
+@classes.frozen
 class Rollback:
     """The result of a rollback request.
 

@@ -12,11 +12,12 @@ from collections.abc import Iterable, Sequence
 
 import attrs
 
+from kactors import classes
 from kactors.api.objects import Object, field
 from kactors.controllers.fields import scaled_value
 
 
-@attrs.frozen
+@classes.frozen
 class SetCount:
     """The counts of one ReplicaSet.
 
@@ -44,7 +45,7 @@ class SetCount:
         return attrs.evolve(self, replicas=replicas)
 
 
-@attrs.frozen
+@classes.frozen
 class Limits:
     """The desired replicas of a Deployment, with the maximum surge and unavailability."""
 

@@ -18,8 +18,7 @@ reconcileByPortMapping, finalize).
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.meta import (
     annotations_of,
     controller_ref,
@@ -53,7 +52,7 @@ Group = tuple[str, tuple[PortKey, ...]]
 """Family of addresses (``IPv4`` or ``IPv6``), and ports."""
 
 
-@attrs.frozen
+@classes.frozen
 class Changes:
     """The slices to create, update and delete."""
 

@@ -20,6 +20,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.meta import annotations_of, is_true, labels_of, name_of
 from kactors.api.objects import Object, field
 from kactors.api.quantity import parse_quantity
@@ -47,7 +48,7 @@ Numbers = dict[str, int]
 """Numbers of endpoints by zone."""
 
 
-@attrs.frozen
+@classes.frozen
 class Allocation:
     """The minimum, maximum and ideal number of endpoints for one zone."""
 

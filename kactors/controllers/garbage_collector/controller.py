@@ -3,8 +3,7 @@
 from collections.abc import Iterable
 from typing import ClassVar, Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.errors import Conflict, NotFound
 from kactors.api.meta import is_being_deleted, namespace_of, owners_of, uid_of
 from kactors.api.objects import Object
@@ -261,7 +260,7 @@ async def _delete(client: ResourceClient, obj: Object, policy: str) -> None:
         return
 
 
-@attrs.frozen
+@classes.frozen
 class _Grow:
     """An event handler that updates the graph, and queues affected objects."""
 

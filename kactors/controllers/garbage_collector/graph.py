@@ -16,6 +16,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.meta import (
     api_version_of,
     finalizers_of,
@@ -32,7 +33,7 @@ FOREGROUND: Final = "foregroundDeletion"
 ORPHAN: Final = "orphan"
 
 
-@attrs.frozen
+@classes.frozen
 class Identity:
     """The kind, namespace and name of an object, which a later object can have as well."""
 
@@ -42,7 +43,7 @@ class Identity:
     name: str
 
 
-@attrs.frozen
+@classes.frozen
 class Node:
     """An object in the ownership graph.
 
@@ -218,14 +219,14 @@ class OwnerState(Enum):
     ABSENT = "it is gone"
 
 
-@attrs.frozen
+@classes.frozen
 class DropOwners:
     """Keep the object, but remove these owner references."""
 
     uids: tuple[str, ...]
 
 
-@attrs.frozen
+@classes.frozen
 class Delete:
     """Delete the object.
 

@@ -6,8 +6,7 @@ Source: kubernetes pkg/controller/job/backoff_utils.go.
 from collections.abc import Iterable, Sequence, Set
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.meta import annotations_of, get_condition, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.times import parse_time
@@ -20,7 +19,7 @@ FIRST: Final = 10.0
 LONGEST: Final = 600.0
 
 
-@attrs.frozen
+@classes.frozen
 class Failures:
     """The recent failures of a Job, which are remembered after their pods are deleted.
 

@@ -8,6 +8,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.features import MINOR, enabled
 from kactors.api.meta import get_condition, is_being_deleted, uid_of
 from kactors.api.objects import Object, field
@@ -46,7 +47,7 @@ PODS_MAX: Final = 500
 _TERMINAL: Final = {"SuccessCriteriaMet": "Complete", "FailureTarget": "Failed"}
 
 
-@attrs.frozen
+@classes.frozen
 class Plan:
     """The next step of a Job; the status must be written first.
 

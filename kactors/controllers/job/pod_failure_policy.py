@@ -5,13 +5,12 @@ Source: kubernetes pkg/controller/job/pod_failure_policy.go.
 
 from collections.abc import Sequence
 
-import attrs
-
+from kactors import classes
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, field
 
 
-@attrs.frozen
+@classes.frozen
 class PolicyVerdict:
     """The effect of a pod's failure, according to the pod failure policy.
 

@@ -13,8 +13,7 @@ cleanUncountedPodsWithoutFinalizers; KEP-2307.
 from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.meta import finalizers_of, is_being_deleted, uid_of
 from kactors.api.objects import Object, field
 from kactors.controllers.job.indexes import completion_index, parse_indexes
@@ -59,7 +58,7 @@ def is_failed(pod: Object, job: Object | None = None) -> bool:
     return is_being_deleted(pod) and phase_of(pod) != "Succeeded"
 
 
-@attrs.frozen
+@classes.frozen
 class Account:
     """The counts of a Job's pods.
 

@@ -21,6 +21,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.meta import get_condition, labels_of
 from kactors.api.objects import Object, field
 from kactors.api.placement import NO_EXECUTE, NO_SCHEDULE
@@ -30,7 +31,7 @@ _NEVER: Final = "Kubelet never posted node status."
 _WATCHED: Final = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure")
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class Grace:
     """The grace periods of unresponsive nodes, in seconds.
 
@@ -43,7 +44,7 @@ class Grace:
     monitor: float = 50.0
 
 
-@attrs.frozen
+@classes.frozen
 class NodeHealth:
     """The last observed heartbeat of a node, with its time on the controller's clock.
 
@@ -150,7 +151,7 @@ class ZoneState(Enum):
     FULL_DISRUPTION = "FullDisruption"
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class EvictionRates:
     """The eviction rates, in nodes per second, and the thresholds for lower ones.
 

@@ -5,6 +5,7 @@ from typing import ClassVar
 
 import attrs
 
+from kactors import classes
 from kactors.api.errors import ApiError, Conflict, MalformedSelector
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import (
@@ -47,7 +48,7 @@ class _ScalingFailed(Exception):
     """The autoscaler cannot act now; its conditions contain the reason."""
 
 
-@attrs.define
+@classes.define
 class _Status:
     """The new status of an autoscaler."""
 
@@ -371,7 +372,7 @@ def _tolerances(autoscaler: Object) -> Tolerances:
     return tolerances if up is None else attrs.evolve(tolerances, up=milli_value(up) / 1000)
 
 
-@attrs.frozen
+@classes.frozen
 class _Interval(RateLimiter[str]):
     """A rate limiter with a constant delay.
 

@@ -6,8 +6,7 @@ Source: kubernetes pkg/controller/podautoscaler/horizontal.go, computeReplicasFo
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.labels import LabelSelector
 from kactors.api.objects import Object
 from kactors.api.quantity import Format, Quantity, milli_value
@@ -28,7 +27,7 @@ from kactors.controllers.podautoscaler.replica_calculator import (
 _MILLI: Final = 1_000_000
 
 
-@attrs.frozen
+@classes.frozen
 class ScaleTarget:
     """The present state of the target of an autoscaler.
 
@@ -51,7 +50,7 @@ class ScaleTarget:
     swaps_message: bool = False
 
 
-@attrs.frozen
+@classes.frozen
 class MetricResult:
     """The result of one metric: replicas, its name in events, and its entry in the status."""
 
@@ -60,7 +59,7 @@ class MetricResult:
     status: Object
 
 
-@attrs.frozen
+@classes.frozen
 class Failed:
     """The error of one metric.
 

@@ -7,8 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from math import ceil
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.meta import get_condition, is_being_deleted, name_of
 from kactors.api.objects import Object, field
 from kactors.api.quantity import milli_value
@@ -23,7 +22,7 @@ INITIAL_READINESS_SECONDS: Final = 30
 """``--horizontal-pod-autoscaler-initial-readiness-delay``."""
 
 
-@attrs.frozen
+@classes.frozen
 class Tolerances:
     """The relative deviations from the target that cause no scaling."""
 
@@ -35,7 +34,7 @@ class Tolerances:
         return 1.0 - self.down <= ratio <= 1.0 + self.up
 
 
-@attrs.frozen
+@classes.frozen
 class PodMetric:
     """The value of a metric for one pod.
 
@@ -50,7 +49,7 @@ class PodMetric:
     window_ns: int = 0
 
 
-@attrs.frozen
+@classes.frozen
 class PodsByReadiness:
     """The pods of a target, grouped by how their metrics are used.
 
@@ -67,7 +66,7 @@ class PodsByReadiness:
     ignored: tuple[str, ...]
 
 
-@attrs.frozen
+@classes.frozen
 class Proposal:
     """The replicas that follow from a metric.
 

@@ -10,6 +10,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.objects import Object, field
 from kactors.controllers.podautoscaler.replica_calculator import INT32_MAX
 from kactors.controllers.pods import SECOND
@@ -44,7 +45,7 @@ def message_of(reason: str) -> str:
     return _MESSAGES[reason]
 
 
-@attrs.frozen
+@classes.frozen
 class ScaleEvent:
     """A number of replicas with its time, in nanoseconds."""
 
@@ -52,7 +53,7 @@ class ScaleEvent:
     at_ns: int
 
 
-@attrs.define
+@classes.define
 class ScalingHistory:
     """The recent recommendations and scalings of one target.
 
@@ -77,7 +78,7 @@ class ScalingHistory:
         changes.append(ScaleEvent(abs(after - before), now_ns))
 
 
-@attrs.frozen
+@classes.frozen
 class Limited:
     """The replicas after all limits.
 

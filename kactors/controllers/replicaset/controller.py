@@ -6,8 +6,7 @@ Source: kubernetes pkg/controller/replicaset/replica_set.go, replica_set_utils.g
 from collections.abc import Sequence
 from typing import ClassVar, Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.errors import ApiError
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import (
@@ -169,7 +168,7 @@ BURST_REPLICAS: Final = 500
 """Maximum pods created or deleted in one sync."""
 
 
-@attrs.frozen
+@classes.frozen
 class Plan:
     """The number of pods to create, or the pods to delete; never both."""
 
@@ -177,7 +176,7 @@ class Plan:
     delete: tuple[Object, ...] = ()
 
 
-@attrs.frozen
+@classes.frozen
 class ReplicaSetFailure:
     """The error of a failed creation or deletion of pods."""
 

@@ -21,8 +21,7 @@ updateStatefulSetAfterInvariantEstablished.
 
 from collections.abc import Iterable, Sequence
 
-import attrs
-
+from kactors import classes
 from kactors.api.features import MINOR, enabled
 from kactors.api.meta import generation_of, is_being_deleted, name_of
 from kactors.api.objects import Object
@@ -32,7 +31,7 @@ from kactors.controllers.pods import available_at, is_available, is_ready, is_te
 from kactors.controllers.statefulset.identity import first_ordinal, ordinal_of, with_identity
 
 
-@attrs.frozen
+@classes.frozen
 class Plan:
     """The next actions for a StatefulSet.
 

@@ -8,6 +8,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.etcd.auth.errors import (
     InvalidAuthManagement,
     PermissionNotGranted,
@@ -76,7 +77,7 @@ class AuthSnapshot:
     roles: tuple[Role, ...]
 
 
-@attrs.define
+@classes.define
 class AuthState:
     """The users and roles of a cluster.
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Self, TypeVar
 
 import attrs
 
+from kactors import classes
 from kactors.actors.request import Request
 from kactors.actors.requester import Requester
 from kactors.etcd.client.session import Session
@@ -256,7 +257,7 @@ class EtcdClient:
                 yield piece.blob
 
 
-@attrs.frozen
+@classes.frozen
 class Subject:
     """A property of a key, or of every key in a range, for comparison in a transaction."""
 
@@ -309,7 +310,7 @@ def lease(key: bytes, range_end: bytes = b"") -> Subject:
     return Subject(CompareTarget.LEASE, key, range_end)
 
 
-@attrs.frozen
+@classes.frozen
 class Conditions:
     """A builder for transactions: *when* all conditions hold, *then* do this, *otherwise* that."""
 

@@ -8,8 +8,7 @@ import heapq
 from collections.abc import Awaitable, Callable
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.etcd.driver.driver import Driver
 from kactors.etcd.errors import EtcdError
 from kactors.etcd.lease.lessor import Lease, Lessor
@@ -31,7 +30,7 @@ _SECOND = 1_000_000_000
 _MILLION = 1_000_000
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class ExpiryConfig:
     """The timing of leases.
 
@@ -50,14 +49,14 @@ class ExpiryConfig:
     checkpoints_max: int = 1000
 
 
-@attrs.frozen
+@classes.frozen
 class Renewed:
     """The lease was renewed for ``ttl`` seconds."""
 
     ttl: int
 
 
-@attrs.frozen
+@classes.frozen
 class ClearFirst:
     """The renewal must wait until ``checkpoint`` is committed and applied: rule 4."""
 

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 
 import attrs
 
+from kactors import classes
 from kactors.etcd.errors import EtcdError, LeaseExists, LeaseNotFound, LeaseTtlTooLarge
 from kactors.etcd.messages.lease import Checkpoint
 from kactors.etcd.mvcc.kvstore import Change
@@ -18,7 +19,7 @@ from kactors.etcd.mvcc.kvstore import Change
 TTL_MAX = 9_000_000_000
 
 
-@attrs.define
+@classes.define
 class Lease:
     """One lease.
 

@@ -9,7 +9,7 @@ Source: Cormen and others, Introduction to Algorithms, section 14.3, Interval tr
 from collections.abc import Iterator
 from typing import Generic, TypeAlias, TypeVar
 
-import attrs
+from kactors import classes
 
 V = TypeVar("V")
 
@@ -17,7 +17,7 @@ V = TypeVar("V")
 _Name: TypeAlias = tuple[bytes, bool, bytes]
 
 
-@attrs.define(eq=False)
+@classes.define(eq=False)
 class _Node(Generic[V]):
     start: bytes
     end: bytes | None

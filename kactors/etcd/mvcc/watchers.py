@@ -18,8 +18,7 @@ are replaced by a comparison of two revisions here.
 
 from collections.abc import Callable, Iterator, Sequence
 
-import attrs
-
+from kactors import classes
 from kactors.etcd.errors import Compacted, EmptyWatchRange
 from kactors.etcd.key_range import KeyRange
 from kactors.etcd.messages.kv import Header
@@ -35,7 +34,7 @@ RESPONSE_BYTES_MAX = 1 << 20
 _make_response = maker(WatchResponse)
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class WatchLimits:
     """The limits on watches.
 

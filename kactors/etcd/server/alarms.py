@@ -6,8 +6,7 @@ Source: ``server/etcdserver/api/v3alarm`` and ``apply/uber_apply.go`` of etcd.
 from collections.abc import Iterable
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.etcd.errors import CorruptCluster, NoSpace
 from kactors.etcd.member_url import DEFAULT_QUOTA_BYTES
 from kactors.etcd.messages.kv import Compact, DeleteRange, Operation, Put, Txn
@@ -80,7 +79,7 @@ def _request_matches_alarm(request: Alarm, alarm: ActiveAlarm) -> bool:
 LEASE_BYTES = 64
 
 
-@attrs.frozen
+@classes.frozen
 class Quota:
     """The maximum size of a store in bytes; 0 for no limit.
 

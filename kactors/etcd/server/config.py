@@ -5,6 +5,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.etcd.client_errors import BadMemberConfig
 from kactors.etcd.lease.keeper import ExpiryConfig
 from kactors.etcd.member_url import (
@@ -21,7 +22,7 @@ DEFAULT_REQUEST_BYTES_MAX: Final = 1_572_864
 _ID_BYTES: Final = 6
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class MemberConfig:
     """The settings of one member; the defaults are etcd's where etcd has the setting.
 

@@ -4,8 +4,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
-import attrs
-
+from kactors import classes
 from kactors.actors.errors import AnswerTooLargeError, UnreadableError
 from kactors.actors.handlers import serves, serves_later, streams
 from kactors.actors.pending_reply import PendingReply
@@ -185,7 +184,7 @@ class KvService(MemberBase):
         validate(request, txn_ops_max=self.config.txn_ops_max)
 
 
-@attrs.frozen(eq=False)
+@classes.frozen(eq=False)
 class _Reader:
     """A read that waits until its member is up to date."""
 

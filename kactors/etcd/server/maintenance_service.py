@@ -3,9 +3,7 @@
 from collections.abc import Awaitable, Callable, Iterable
 from hashlib import blake2b
 
-import attrs
-
-from kactors import __version__
+from kactors import __version__, classes
 from kactors.actors.errors import RequestError
 from kactors.actors.handlers import serves, serves_later, streams
 from kactors.actors.pending_reply import PendingReply
@@ -49,7 +47,7 @@ from kactors.raft.errors import TransferRefused
 from kactors.runtime import checkpoint, current_time, sleep
 
 
-@attrs.frozen(eq=False)
+@classes.frozen(eq=False)
 class _Applied:
     """A request that waits until its member has applied a log entry."""
 

@@ -3,8 +3,7 @@
 from collections.abc import Callable, Sequence
 from typing import Any, ClassVar, Final, Protocol
 
-import attrs
-
+from kactors import classes
 from kactors.actors.actor import Actor
 from kactors.actors.mailbox import MailboxPolicy
 from kactors.actors.pending_reply import PendingReply
@@ -70,7 +69,7 @@ class MemberWatches(Protocol):
         """Send a progress response on every watch of ``reader``."""
 
 
-@attrs.frozen
+@classes.frozen
 class Parts:
     """The parts of a running member.
 
@@ -90,7 +89,7 @@ class Parts:
     upkeep: Upkeep
 
 
-@attrs.frozen(eq=False, weakref_slot=False)
+@classes.frozen(eq=False, weakref_slot=False)
 class Written:
     """A write request whose response is sent when the log entry is applied.
 

@@ -11,8 +11,7 @@ from collections.abc import Callable, Iterator
 from operator import attrgetter, eq, gt, lt, ne
 from typing import Any, Final, Protocol
 
-import attrs
-
+from kactors import classes
 from kactors.etcd.errors import KeyNotFound, LeaseNotFound
 from kactors.etcd.key_range import KeyRange
 from kactors.etcd.messages.kv import (
@@ -64,7 +63,7 @@ class Leases(Protocol):
         ...
 
 
-@attrs.frozen
+@classes.frozen
 class Writer:
     """Executes requests on a store; the caller must commit.
 

@@ -10,6 +10,7 @@ from typing import Any
 
 import attrs
 
+from kactors import classes
 from kactors.actors.pending_reply import PendingReply
 from kactors.etcd.errors import (
     DuplicateKey,
@@ -89,7 +90,7 @@ def _problem_of_txn(request: Txn, ops_max: int) -> EtcdError | None:
     return None
 
 
-@attrs.define
+@classes.define
 class _Writes:
     """The writes of one branch: the keys that it puts, and the ranges that it deletes."""
 

@@ -13,6 +13,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.meta import key_of, name_of, namespace_of
 from kactors.api.names import is_ip
 from kactors.api.objects import Object
@@ -37,7 +38,7 @@ from kactors.node.proxy.endpoint import address_order, endpoints_of, service_key
 Names = dict[str, dict[Record, None]]
 
 
-@attrs.define
+@classes.define
 class ServiceNames:
     """One Service with its EndpointSlices and, after the first query, its DNS names.
 
@@ -153,7 +154,7 @@ class Rcode(Enum):
     REFUSED = "REFUSED"
 
 
-@attrs.frozen
+@classes.frozen
 class Answer:
     """The answer to one question; an existing name may have no records of the type."""
 

@@ -9,6 +9,7 @@ from typing import Final, Protocol, runtime_checkable
 
 import attrs
 
+from kactors import classes
 from kactors.actors.request import Request
 from kactors.api.service_addresses import IPV6, family_of
 from kactors.wire import message
@@ -27,7 +28,7 @@ class RecordType(Enum):
     TXT = "TXT"
 
 
-@attrs.frozen(order=True)
+@classes.frozen(order=True)
 class Record:
     """One record.
 

@@ -5,8 +5,7 @@ Source: kubernetes pkg/kubelet/network/dns/dns.go; resolv.conf(5).
 
 from typing import Final, TypeVar
 
-import attrs
-
+from kactors import classes
 from kactors.actors.errors import RequestError
 from kactors.actors.requester import Requester
 from kactors.api.names import is_ip
@@ -22,7 +21,7 @@ DNS_PORT: Final = 53
 _ALIASES_MAX: Final = 8
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class ResolvConf:
     """The ``resolv.conf`` of a container.
 

@@ -6,8 +6,7 @@ It writes the address of its own Service into the status of its Ingresses.
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.actors import Actor, serves
 from kactors.actors.request import Request
 from kactors.api.errors import ApiError
@@ -53,7 +52,7 @@ class Fetch(Request[Fetched]):
     seconds: float
 
 
-@attrs.frozen
+@classes.frozen
 class IngressBackend:
     """A port of a Service.
 

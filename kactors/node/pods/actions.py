@@ -22,8 +22,7 @@ kuberuntime_container.go (computeInitContainerActions).
 
 from collections.abc import Container, Mapping, Sequence
 
-import attrs
-
+from kactors import classes
 from kactors.api.objects import Object
 from kactors.api.pods import restart_policy, should_restart
 from kactors.node.pods.containers import PodRuntime, init_container_failed, is_sidecar, restarts_all
@@ -31,7 +30,7 @@ from kactors.node.pods.probes import ProbeResult, ProbeResults, is_started
 from kactors.node.runtime.cri import ContainerStatus, ProbeKind
 
 
-@attrs.frozen
+@classes.frozen
 class Kill:
     """A container to stop, with the reason.
 
@@ -47,7 +46,7 @@ class Kill:
     restart: bool = True
 
 
-@attrs.frozen
+@classes.frozen
 class PodActions:
     """The next actions for a pod, in order of execution.
 

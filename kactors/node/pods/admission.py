@@ -9,8 +9,7 @@ Source: kubernetes pkg/kubelet/lifecycle/predicate.go.
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.meta import annotations_of, labels_of, name_of
 from kactors.api.objects import Object, field
 from kactors.api.placement import NO_EXECUTE, RequiredNodeAffinity, find_untolerated
@@ -33,7 +32,7 @@ _FIRST: Final = ("pods", "cpu", "memory", "ephemeral-storage")
 """The resources that are compared before others."""
 
 
-@attrs.frozen
+@classes.frozen
 class Rejection:
     """The reason for a rejection, for the event and the status of the pod."""
 

@@ -8,6 +8,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.meta import uid_of
 from kactors.api.objects import Object
 from kactors.runtime import Random
@@ -18,13 +19,13 @@ RESYNC_SECONDS: Final = 60.0
 _JITTER: Final = 0.5
 
 
-@attrs.define
+@classes.define
 class _BackOffEntry:
     seconds: float
     updated: float
 
 
-@attrs.define
+@classes.define
 class BackOff:
     """Delays by key: from 10 s, doubled up to 5 min, and reset after 10 min without failure.
 

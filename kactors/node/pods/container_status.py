@@ -9,8 +9,7 @@ Source: kubernetes pkg/kubelet/kubelet_pods.go (convertToAPIContainerStatuses).
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.meta import is_being_deleted
 from kactors.api.objects import Object
 from kactors.api.pods import RESTART_ALL, matching_action, restart_policy, should_restart
@@ -28,7 +27,7 @@ _WAS_RUNNING = (
 )
 
 
-@attrs.frozen
+@classes.frozen
 class Waiting:
     """The reason why a container is waiting."""
 

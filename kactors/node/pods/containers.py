@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 import attrs
 
+from kactors import classes
 from kactors.api.meta import name_of, uid_of
 from kactors.api.objects import Object
 from kactors.api.pods import (
@@ -23,7 +24,7 @@ from kactors.node.runtime.cri import (
 )
 
 
-@attrs.frozen
+@classes.frozen
 class PodRuntime:
     """The containers and the sandbox of one pod in its runtime.
 

@@ -7,8 +7,7 @@ evictionMessage), defaults_linux.go, eviction_manager.go (Admit).
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.meta import name_of
 from kactors.api.objects import Object, field
 from kactors.api.placement import NO_SCHEDULE, tolerates
@@ -43,7 +42,7 @@ Usage = Mapping[str, int]
 """The bytes that each container of a pod uses of a resource, by its name."""
 
 
-@attrs.frozen
+@classes.frozen
 class Shortage:
     """A resource whose available amount is below its threshold.
 

@@ -12,6 +12,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.objects import Object
 from kactors.node.pods.environment import expand
 from kactors.node.runtime.cri import ProbeKind
@@ -57,7 +58,7 @@ _INITIAL: Final = {
 }
 
 
-@attrs.define
+@classes.define
 class ProbeTracker:
     """The state of one probe for one container instance.
 

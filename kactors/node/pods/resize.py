@@ -9,8 +9,7 @@ import json
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.meta import generation_of, get_condition
 from kactors.api.objects import Object
 from kactors.api.pods import all_containers, amount_of, has_pod_resources, total_requests
@@ -27,7 +26,7 @@ Allocation = Mapping[str, Object]
 """The resources of containers by name, and of the pod as a whole, as the node has taken them."""
 
 
-@attrs.frozen
+@classes.frozen
 class PendingResize:
     """The reason why requested resources are not allocated.
 

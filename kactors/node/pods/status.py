@@ -6,8 +6,7 @@ pkg/kubelet/status/status_manager.go (mergePodStatus, TerminatePod).
 
 from collections.abc import Mapping, Sequence
 
-import attrs
-
+from kactors import classes
 from kactors.api.features import MINOR
 from kactors.api.meta import generation_of, get_condition
 from kactors.api.objects import Object
@@ -39,7 +38,7 @@ DISRUPTION = "DisruptionTarget"
 TERMINATED_BY_KUBELET = "TerminationByKubelet"
 
 
-@attrs.frozen
+@classes.frozen
 class PodFailure:
     """The reason why a whole pod fails: a rejection, an eviction or its deadline.
 

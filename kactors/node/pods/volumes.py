@@ -12,8 +12,7 @@ from collections.abc import Callable, Iterator, Mapping
 from types import MappingProxyType
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.meta import annotations_of, labels_of, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.pods import all_containers
@@ -27,7 +26,7 @@ _WRITTEN: Final = ("projected", "configMap", "secret", "downwardAPI")
 _SOURCES: Final = (("configMap", "configmaps", "name"), ("secret", "secrets", "secretName"))
 
 
-@attrs.frozen
+@classes.frozen
 class Reference:
     """A reference of a pod to an object, such as a ConfigMap.
 
@@ -42,7 +41,7 @@ class Reference:
     optional: bool = False
 
 
-@attrs.frozen
+@classes.frozen
 class TokenWanted:
     """A service account token in a projected volume.
 

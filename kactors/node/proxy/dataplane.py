@@ -10,8 +10,7 @@ from collections.abc import Mapping
 from ipaddress import ip_network
 from typing import Final, Protocol, TypeVar, runtime_checkable
 
-import attrs
-
+from kactors import classes
 from kactors.actors.errors import RequestError
 from kactors.actors.request import Request
 from kactors.actors.requester import Requester
@@ -176,7 +175,7 @@ _MISROUTED = "dataplane: a stale table sent a connection to another pod than was
 declare(_MISROUTED)
 
 
-@attrs.frozen
+@classes.frozen
 class Connection:
     """An established connection.
 
@@ -194,7 +193,7 @@ class Connection:
     misrouted: bool = False
 
 
-@attrs.define
+@classes.define
 class Attempt:
     """The progress of a connection attempt, to explain a failure.
 

@@ -9,8 +9,7 @@ from functools import lru_cache
 from operator import is_
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.meta import labels_of, namespace_of
 from kactors.api.objects import Object
 from kactors.api.service_addresses import canonical_ip
@@ -18,7 +17,7 @@ from kactors.api.service_addresses import canonical_ip
 SERVICE_NAME_LABEL: Final = "kubernetes.io/service-name"
 
 
-@attrs.frozen
+@classes.frozen
 class Endpoint:
     """An endpoint of a Service port: an address and a port.
 

@@ -11,8 +11,7 @@ from collections.abc import Callable, Iterable, Mapping
 from ipaddress import ip_address, ip_network
 from typing import Any, Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import is_being_deleted, labels_of, namespace_of
 from kactors.api.objects import Object, field
@@ -27,7 +26,7 @@ EGRESS: Final = "Egress"
 _PEERS: Final = {INGRESS: "from", EGRESS: "to"}
 
 
-@attrs.frozen
+@classes.frozen
 class PolicyPeer:
     """The other end of a connection.
 

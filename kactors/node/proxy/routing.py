@@ -9,6 +9,7 @@ from ipaddress import ip_address, ip_network
 
 import attrs
 
+from kactors import classes
 from kactors.api.service_addresses import family_of
 from kactors.node.proxy.endpoint import Endpoint
 from kactors.node.proxy.table import ANY_ADDRESS, ServiceTable
@@ -22,14 +23,14 @@ from kactors.runtime import Random
 _SWEEP_AT_LEAST = 1024
 
 
-@attrs.define
+@classes.define
 class _Stay:
     endpoint: tuple[str, int]
     seen: float
     seconds: float
 
 
-@attrs.define
+@classes.define
 class AffinityTable:
     """The session affinity of clients, by port of a Service."""
 
@@ -90,7 +91,7 @@ class Verdict(Enum):
     """The Service has endpoints, but none for this node or client: the packet is dropped."""
 
 
-@attrs.frozen
+@classes.frozen
 class Destination:
     """The destination of one connection, with the decision.
 

@@ -10,6 +10,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.meta import key_of, uid_of
 from kactors.api.objects import Object
 from kactors.api.service_addresses import IPV4, IPV6, canonical_ip, family_of
@@ -23,7 +24,7 @@ from kactors.node.proxy.endpoint import Endpoint, endpoints_of
 DEFAULT_AFFINITY_SECONDS: Final = 10800
 
 
-@attrs.frozen
+@classes.frozen
 class ServicePort:
     """One port of one Service.
 
@@ -132,7 +133,7 @@ def _addresses_of_family(addresses: Iterable[str], family: str) -> tuple[str, ..
 _Wanted = Callable[[Endpoint], bool]
 
 
-@attrs.frozen
+@classes.frozen
 class Categories:
     """The endpoints of one Service port, grouped by their use on one node.
 
@@ -209,7 +210,7 @@ ANY_ADDRESS: Final = {IPV4: "", IPV6: "::"}
 """The node's own addresses, by their family."""
 
 
-@attrs.define(eq=False)
+@classes.define(eq=False)
 class ServiceRule:
     """The rule for traffic to one port of one Service.
 
@@ -233,7 +234,7 @@ class ServiceRule:
         return self._categories
 
 
-@attrs.define
+@classes.define
 class ServiceTable:
     """Rules by address and port; see the module.
 

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 import attrs
 
+from kactors import classes
 from kactors.api.meta import name_of
 from kactors.api.objects import Object
 from kactors.node.errors import ConnectionRefused
@@ -127,7 +128,7 @@ class _Runtime(Protocol):
     def hangs_at(self, pod_uid: str, port: int, protocol: str) -> bool: ...
 
 
-@attrs.frozen
+@classes.frozen
 class SimulatedAccess:
     """Access to simulated containers; see the module, and `ContainerAccess` for the methods.
 

@@ -11,8 +11,7 @@ from functools import lru_cache
 from math import inf, isfinite
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.behaviour_annotations import POD_KEYS, POD_TEXTS, PREFIX, unknown_pod_key
 from kactors.api.meta import annotations_of, name_of
 from kactors.api.objects import Object
@@ -44,7 +43,7 @@ __all__ = [
 _CALL = re.compile(r"\s*([a-z]+)\s*\(([^()]*)\)\s*")
 
 
-@attrs.frozen
+@classes.frozen
 class Distribution:
     """A distribution of non-negative numbers.
 
@@ -134,7 +133,7 @@ TEXTS: Final = POD_TEXTS
 _PAUSE: Final = re.compile(r"(^|/)pause([:@]|$)")
 
 
-@attrs.frozen
+@classes.frozen
 class Behaviour:
     """The distributions for each instance of one container; the fields are `KEYS`."""
 
@@ -154,7 +153,7 @@ class Behaviour:
     disk_bytes: Distribution
 
 
-@attrs.frozen
+@classes.frozen
 class Fate:
     """The planned course of one container instance, without external influences.
 

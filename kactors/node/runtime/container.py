@@ -5,6 +5,7 @@ from math import inf
 
 import attrs
 
+from kactors import classes
 from kactors.api.objects import Object
 from kactors.node.runtime.addresses import declares, describe_failure, port_of_probe, probed_port
 from kactors.node.runtime.behaviour import Fate
@@ -19,7 +20,7 @@ from kactors.runtime import Random, sleep
 from kactors.runtime.clock import NANOSECONDS
 
 
-@attrs.define
+@classes.define
 class SimulatedContainer:
     """A container without processes; times are nanoseconds of the host's monotonic clock.
 

@@ -5,10 +5,11 @@ from posixpath import normpath
 
 import attrs
 
+from kactors import classes
 from kactors.node.runtime.cri import VolumeDir
 
 
-@attrs.frozen
+@classes.frozen
 class ContainerFiles:
     """Files by absolute path; directories exist if they contain a file.
 

@@ -4,8 +4,7 @@ from collections.abc import Iterator
 from math import inf
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.objects import Object
 from kactors.api.times import format_time
 from kactors.node.runtime.behaviour import text_of
@@ -17,7 +16,7 @@ from kactors.runtime.clock import NANOSECONDS
 _KEPT: Final = 10_000
 
 
-@attrs.frozen
+@classes.frozen
 class Line:
     """A line of the log.
 
@@ -37,7 +36,7 @@ class Line:
         return f"{moment} {self.text}\n".encode()
 
 
-@attrs.frozen
+@classes.frozen
 class ContainerLog:
     """The log of one container instance.
 

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, cast
 
 import attrs
 
+from kactors import classes
 from kactors.api.meta import uid_of
 from kactors.api.objects import Object
 from kactors.api.pods import all_containers
@@ -39,7 +40,7 @@ Accept = Callable[[ByteStream], None]
 """Starts a task that answers one connection."""
 
 
-@attrs.frozen
+@classes.frozen
 class _SimulatedPort:
     """Replaces a `Backlog` at a port at which no program listens."""
 
@@ -48,7 +49,7 @@ class _SimulatedPort:
     full: bool = False
 
 
-@attrs.frozen
+@classes.frozen
 class _StreamTerminal:
     """A connection as a `Terminal`."""
 
@@ -62,7 +63,7 @@ class _StreamTerminal:
         await self.stream.send_all(data)
 
 
-@attrs.define
+@classes.define
 class _PodNetwork:
     pod: Object
     sandbox: SandboxStatus

@@ -14,8 +14,7 @@ from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, ClassVar, Final, Protocol
 
-import attrs
-
+from kactors import classes
 from kactors.api.meta import name_of, namespace_of, uid_of
 from kactors.api.objects import Object
 from kactors.node.dns.pod_files import check_hostname, hostname_of
@@ -66,7 +65,7 @@ class RuntimeHost(Protocol):
         ...
 
 
-@attrs.define
+@classes.define
 class _Sandbox:
     status: SandboxStatus
     host_network: bool

@@ -29,8 +29,7 @@ from heapq import heapify, heappop, heappush
 from math import ceil, inf
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-import attrs
-
+from kactors import classes
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.hardware import UNLIMITED_PROCESS, Hardware, Process
 from kactors.runtime.interface import current
@@ -52,7 +51,7 @@ _RECENT_NS: Final = 600 * NANOSECONDS
 _GIB: Final = 1 << 30
 
 
-@attrs.frozen
+@classes.frozen
 class MemoryKill:
     """The kill of a process because its machine had no memory left.
 

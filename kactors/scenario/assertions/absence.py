@@ -2,6 +2,7 @@
 
 import attrs
 
+from kactors import classes
 from kactors.api.meta import is_being_deleted
 from kactors.api.registry import REGISTRY
 from kactors.controllers.controller_manager import ControllerManager
@@ -13,7 +14,7 @@ from kactors.scenario.why.objects import thing
 from kactors.scheduler.scheduler import Scheduler
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Gone(Predicate):
     """An object does not exist; without a name, no object of its kind in the namespace.
 
@@ -59,7 +60,7 @@ class Gone(Predicate):
         return self.unmatched(view).endswith("?")
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class NoTwoLead(Predicate):
     """No two schedulers, and no two controller managers, act as leaders at the same time.
 

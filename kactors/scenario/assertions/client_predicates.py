@@ -9,6 +9,7 @@ from math import inf
 
 import attrs
 
+from kactors import classes
 from kactors.actors.supervision import above
 from kactors.actors.supervision import share as is_share
 from kactors.checking.actions import Get
@@ -20,7 +21,7 @@ from kactors.scenario.runner.view import View
 from kactors.scenario.why.calls import api_problem, call_problem
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Served(Predicate):
     """A share of the latest calls to a Service was served by one of its pods.
 
@@ -70,7 +71,7 @@ class Served(Predicate):
         return f"no Calls of `{self.service}`{did_you_mean(self.service, view.traffic)}"
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class FasterThan(Predicate):
     """A share of the latest calls to a Service, or of a client's operations, ended within a time.
 
@@ -172,7 +173,7 @@ def _missing_clients_message(view: View) -> str:
     return "there are no clients of the API: add api_clients=ApiClients(3) to the scenario"
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class ApiAnswers(Predicate):
     """Clients of the API got answers recently.
 
@@ -214,7 +215,7 @@ class ApiAnswers(Predicate):
         return _missing_clients_message(view)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class NoWriteAcknowledged(Predicate):
     """No write by a client of the API was acknowledged recently.
 

@@ -4,6 +4,7 @@ import re
 
 import attrs
 
+from kactors import classes
 from kactors.actors.supervision import at_least
 from kactors.api.meta import uid_of
 from kactors.api.objects import Object, field
@@ -17,7 +18,7 @@ from kactors.scenario.why.unready import termination
 _LINE_SHOWN = 200
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Logged(Predicate):
     """A container or program has printed a matching line during the goal's period.
 
@@ -92,7 +93,7 @@ class Logged(Predicate):
         )
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Restarts(Predicate):
     """Containers have been restarted at most a number of times during the goal's period.
 

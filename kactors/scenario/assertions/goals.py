@@ -2,12 +2,13 @@
 
 import attrs
 
+from kactors import classes
 from kactors.faults.checks import as_call
 from kactors.scenario.assertions.predicates import Predicate
 from kactors.scenario.errors import InvalidScenario
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class _Goal:
     """A predicate with the time span in which it is evaluated, in seconds of scenario time."""
 
@@ -27,7 +28,7 @@ class _Goal:
         return as_call(self)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Always(_Goal):
     """A safety goal: the predicate holds in every second of a time span.
 
@@ -55,7 +56,7 @@ class Always(_Goal):
         return self.after <= now_s and (self.until is None or now_s <= self.until)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Eventually(_Goal):
     """A liveness goal: the predicate holds at least once in a time span.
 

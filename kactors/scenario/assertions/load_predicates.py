@@ -2,6 +2,7 @@
 
 import attrs
 
+from kactors import classes
 from kactors.actors.supervision import above
 from kactors.actors.supervision import share as is_share
 from kactors.scenario.assertions.predicates import Predicate, Undecided
@@ -9,7 +10,7 @@ from kactors.scenario.runner.known_objects import did_you_mean
 from kactors.scenario.runner.view import View
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class ApiFasterThan(Predicate):
     """The latest requests of the API's clients were answered within a time.
 
@@ -62,7 +63,7 @@ class ApiFasterThan(Predicate):
         return "there are no clients of the API: add api_clients=ApiClients(3) to the scenario"
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class NoOutOfMemory(Predicate):
     """No control plane process was killed for lack of memory during the goal's period."""
 
@@ -73,7 +74,7 @@ class NoOutOfMemory(Predicate):
         return next((kill.text for kill in kills if kill.begin_s >= view.since_s), "")
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class LoadServed(Predicate):
     """For a share of the clients that generate API load, the latest request has succeeded.
 

@@ -11,6 +11,7 @@ from typing import ClassVar, Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import generation_of, is_being_deleted, is_true, labels_of, name_of, uid_of
 from kactors.api.objects import Object, field
@@ -28,7 +29,7 @@ _LEADERLESS: Final = {
 }
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Predicate(ABC):
     """A condition on the state of a cluster."""
 
@@ -80,7 +81,7 @@ def _predicate_tuple(predicates: tuple[Predicate, ...]) -> tuple[Predicate, ...]
     return tuple(predicates)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class AllOf(Predicate):
     """All of several predicates hold."""
 
@@ -93,7 +94,7 @@ class AllOf(Predicate):
         return _joined("; ", definite or texts)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class AnyOf(Predicate):
     """At least one of several predicates holds."""
 
@@ -105,7 +106,7 @@ class AnyOf(Predicate):
         return _joined(" and ", texts) if all(texts) else ""
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Not(Predicate):
     """Another predicate does not hold."""
 
@@ -121,7 +122,7 @@ class Not(Predicate):
         return self.predicate.evidence(view) or f"{self.predicate} is true, but should be false"
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Ready(Predicate):
     """A workload has a number of ready pods, by its status.
 
@@ -211,7 +212,7 @@ class Ready(Predicate):
         )
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Pending(Predicate):
     """Pods have not started. In `Always` without `until`, the run does not wait for them.
 
@@ -267,7 +268,7 @@ _WAITING_REASONS: Final = (
 )  # fmt: skip
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Waiting(Predicate):
     """A container waits for a reason, such as ``ImagePullBackOff`` or ``CrashLoopBackOff``.
 
@@ -311,7 +312,7 @@ def _waiting(pod: Object) -> Iterator[str]:
                 yield reason
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class RolloutFailed(Predicate):
     """The rollout of a Deployment has exceeded its ``progressDeadlineSeconds``.
 
@@ -339,7 +340,7 @@ class RolloutFailed(Predicate):
         return view.known.never_existed("deployments", self.namespace, self.name)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Running(Predicate):
     """A number of pods are really running, regardless of their status in the API.
 
@@ -369,7 +370,7 @@ class Running(Predicate):
         return view.known.no_pod_named(self.namespace, self.prefix)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class OnePodEach(Predicate):
     """No two pods run under one name at the same time.
 
@@ -396,7 +397,7 @@ class OnePodEach(Predicate):
         return view.known.no_pod_named(self.namespace, self.prefix)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class NoPodsDeleted(Predicate):
     """No pod that existed at scenario time 0 has been deleted.
 
@@ -428,7 +429,7 @@ class NoPodsDeleted(Predicate):
         return missing and f"at time 0 there was {missing}"
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class NodesReady(Predicate):
     """A number of nodes are ready, by their status.
 
@@ -459,7 +460,7 @@ class NodesReady(Predicate):
         return view.known.never_existed("nodes", "", "")
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Completed(Predicate):
     """A Job is complete.
 
@@ -490,7 +491,7 @@ class Completed(Predicate):
         return view.known.never_existed("jobs", self.namespace, self.name)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Leads(Predicate):
     """A replicated component has a leader.
 
@@ -505,7 +506,7 @@ class Leads(Predicate):
         return "" if view.leader(self.part) else _LEADERLESS[self.part]
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class NothingWritten(Predicate):
     """Nothing has been written to etcd for a while.
 

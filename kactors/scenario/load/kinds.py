@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.errors import MalformedSelector, UnknownKind
 from kactors.api.labels import LabelSelector
 from kactors.api.objects import Object, field
@@ -41,7 +42,7 @@ def _number_validator(least: float, most: float = inf, *, whole: bool = False) -
     return validate_field
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Load:
     """Equal clients of the API, on the nodes of the cluster.
 
@@ -105,7 +106,7 @@ class Load:
         return self.start_s <= now_s and (self.until_s is None or now_s < self.until_s)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Readers(Load):
     """Clients that read the objects of one resource.
 
@@ -139,7 +140,7 @@ class Readers(Load):
             )
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Listers(Readers):
     """Clients that list a resource again and again.
 
@@ -159,12 +160,12 @@ class Listers(Readers):
     )
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Watchers(Readers):
     """Informers: clients that list a resource, watch it, and list again if they cannot resume."""
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Writers(Load):
     """Clients that write objects again and again.
 

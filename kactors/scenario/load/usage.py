@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 import attrs
 
+from kactors import classes
 from kactors.cluster.addresses import APISERVER
 from kactors.runtime.sim.hardware import SimHardware
 from kactors.scenario.runner.timeline import ApiSample, MasterSample, Overload
@@ -23,7 +24,7 @@ _SECONDS_MIN: Final = 3
 _LOAD_USER: Final = "system:serviceaccount:default:"
 
 
-@attrs.define
+@classes.define
 class _Period:
     """A period of overload, in true time; see `Overload`.
 

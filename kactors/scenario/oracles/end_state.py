@@ -5,6 +5,7 @@ from typing import ClassVar, Final
 
 import attrs
 
+from kactors import classes
 from kactors.runtime.clock import NANOSECONDS
 from kactors.scenario.oracle import Oracle, Scene
 from kactors.scenario.runner.end_differences import Difference, differences
@@ -26,7 +27,7 @@ _NOT_COMPARED: Final = (
 )
 
 
-@attrs.define
+@classes.define
 class References:
     """The final states of runs without faults, each computed when it is first needed.
 

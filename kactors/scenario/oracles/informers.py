@@ -4,6 +4,7 @@ from typing import ClassVar, Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.fields import FieldSelector
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import key_of, labels_of, revision_of, split_key
@@ -130,7 +131,7 @@ def _revision_text(revision: int) -> str:
     return f"revision {revision}"
 
 
-@attrs.define
+@classes.define
 class _Order:
     """An event handler that checks the order of revisions.
 

@@ -5,6 +5,7 @@ from typing import ClassVar
 
 import attrs
 
+from kactors import classes
 from kactors.api.meta import uid_of
 from kactors.api.objects import Object, field
 from kactors.scenario.oracle import Oracle, Scene
@@ -14,7 +15,7 @@ from kactors.scheduler.resources import Resources, pod_requests, resources_of
 _FINAL = ("Succeeded", "Failed")
 
 
-@attrs.define
+@classes.define
 class _Load:
     """The requests of a node's pods: amounts by resource, and the number of pods."""
 

@@ -10,6 +10,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.faults.reasons import has_struck
 from kactors.plain_text import listed
 from kactors.scenario.runner.early_goals import SAME_TIME_S, has_seen
@@ -20,7 +21,7 @@ _NAMED_MAX: Final = 4
 _SENTENCE_MAX: Final = 200
 
 
-@attrs.frozen
+@classes.frozen
 class Disturbance:
     """Faults of one kind that began together, such as those of a zone, or one step.
 
@@ -93,7 +94,7 @@ def _after(disturbances: Sequence[Disturbance], cause_s: float, at_s: float) -> 
     return f", {_seconds(elapsed_s) if round(elapsed_s, 1) else 'right'} after {earlier[-1].text}"
 
 
-@attrs.frozen
+@classes.frozen
 class FindingGroup:
     """The violations that have one cause.
 
@@ -204,7 +205,7 @@ def answer_of(outcome: Outcome) -> str:
     return f"{held}; the lowest share of served calls was {worst.percent}, for {worst.service}."
 
 
-@attrs.frozen
+@classes.frozen
 class WorkloadResult:
     """The ready pods of one of the user's workloads, from scenario time 0 on.
 

@@ -2,8 +2,7 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 
-import attrs
-
+from kactors import classes
 from kactors.scenario.report.markup import WIDTH, plot, rect, row, tag, text_at
 from kactors.scenario.runner.timeline import FaultSpan, Timeline
 
@@ -16,7 +15,7 @@ _SHOWN_S, _SHOWN = 5.0, 0.15
 _TEXT = 40.0
 
 
-@attrs.frozen
+@classes.frozen
 class Axis:
     """The range of scenario time, from left to right."""
 

@@ -4,8 +4,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from html import escape
 from itertools import pairwise
 
-import attrs
-
+from kactors import classes
 from kactors.scenario.assertions.goals import Always, Goal
 from kactors.scenario.report.axis import Axis
 from kactors.scenario.report.markup import WIDTH, plot, rect, row, tag, text_at
@@ -32,7 +31,7 @@ _COLOURS = 7
 _MARKS = {"good": "met", "bad": "broken", "soft": "open"}
 
 
-@attrs.frozen
+@classes.frozen
 class Label:
     """A labelled time span.
 
@@ -223,7 +222,7 @@ def _span_tooltip(span: HostSpan) -> str:
     return f"{span.host} {span.what}, {span.begin_s:.6g} s {until}"
 
 
-@attrs.frozen
+@classes.frozen
 class _Stretch:
     """A period with the same leader; ``leader`` is empty if there is none."""
 

@@ -8,6 +8,7 @@ from math import ceil, log10
 
 import attrs
 
+from kactors import classes
 from kactors.scenario.report.axis import Axis
 from kactors.scenario.report.charts import areas, columns, decades, lines, top_of
 from kactors.scenario.report.markup import WIDTH, heading, key, plot, rect, row, tag, text_at
@@ -18,7 +19,7 @@ _MOST = 360
 _WORKLOADS_MAX = 15
 
 
-@attrs.frozen
+@classes.frozen
 class Stretch:
     """Consecutive seconds that are drawn as one.
 
@@ -143,7 +144,7 @@ def series_rows(axis: Axis, stretches: Sequence[Stretch]) -> Iterator[str]:
         yield _calls_row(ends, stretches, service)
 
 
-@attrs.frozen
+@classes.frozen
 class _Period:
     """A period in which a workload had the same numbers of ready and desired pods."""
 

@@ -5,9 +5,8 @@ import traceback
 from collections.abc import Collection, Iterator
 from pathlib import Path
 
-import attrs
-
 import kactors
+from kactors import classes
 from kactors.actors import World
 from kactors.actors.errors import HandlerError, leaves
 from kactors.search.signatures import place_of, refined
@@ -17,7 +16,7 @@ _LIBRARIES = (sysconfig.get_path("stdlib"), sysconfig.get_path("purelib"))
 _SHARED_PACKAGES = frozenset(("actors", "api", "client", "runtime", "wire"))
 
 
-@attrs.frozen
+@classes.frozen
 class Bug:
     """A bug in a component, found in a run.
 
@@ -86,7 +85,7 @@ def _in_world(error: BaseException) -> bool:
 _PAUSE_NS = 5 * 10**9
 
 
-@attrs.frozen
+@classes.frozen
 class _Due:
     host: str
     incarnation: int

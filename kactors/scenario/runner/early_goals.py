@@ -6,6 +6,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.faults.injector import Injector
 from kactors.faults.reasons import has_struck
 from kactors.faults.when import At
@@ -18,7 +19,7 @@ from kactors.scenario.why.records import fault_text
 SAME_TIME_S: Final = 1e-6
 
 
-@attrs.frozen
+@classes.frozen
 class _Onset:
     """The beginning of a fault, a step or a load.
 

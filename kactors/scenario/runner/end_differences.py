@@ -14,6 +14,7 @@ from typing import Final, Literal
 
 import attrs
 
+from kactors import classes
 from kactors.api.redaction import REDACTED, is_sensitive
 from kactors.scenario.runner.end_state import EndState, Facts
 
@@ -26,7 +27,7 @@ _WORD: Final = r"[^ ./-]+"
 _SHOWN_MAX: Final = 100
 
 
-@attrs.frozen
+@classes.frozen
 class Difference:
     """One difference from the end without faults.
 

@@ -13,6 +13,7 @@ from typing import Any, Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.meta import finalizers_of, generation_of, is_being_deleted, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.runtime.clock import NANOSECONDS
@@ -33,7 +34,7 @@ _TROUBLE: Final = re.compile(r"err|fail|message|reason|retr|warn", re.IGNORECASE
 _SAME_ATTEMPT_NS: Final = 10 * NANOSECONDS
 
 
-@attrs.frozen
+@classes.frozen
 class Omissions:
     """The traces of one run; objects are known by their titles.
 

@@ -19,6 +19,7 @@ from typing import Any, Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.meta import (
     annotations_of,
     generation_of,
@@ -75,7 +76,7 @@ Facts = Counter[tuple[str, str]]
 """The values in objects: how often each path, such as ``spec.replicas``, has each value."""
 
 
-@attrs.frozen
+@classes.frozen
 class EndState:
     """The end state of a run.
 

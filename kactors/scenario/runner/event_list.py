@@ -3,8 +3,7 @@
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final, Literal
 
-import attrs
-
+from kactors import classes
 from kactors.checking.availability import seconds
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.timeline import Overload, Sample, Timeline
@@ -32,7 +31,7 @@ _ORDER: Final = (
 )
 
 
-@attrs.frozen
+@classes.frozen
 class RunEvent:
     """An event of a run.
 

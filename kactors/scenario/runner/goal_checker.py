@@ -5,6 +5,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.scenario.assertions.absence import Gone
 from kactors.scenario.assertions.client_predicates import ApiAnswers, FasterThan, Served
 from kactors.scenario.assertions.goals import Always, Eventually, Goal
@@ -34,7 +35,7 @@ _WITHOUT_MEMORY: Final = frozenset({
 })  # fmt: skip
 
 
-@attrs.define
+@classes.define
 class _Standing:
     """The state of one goal.
 

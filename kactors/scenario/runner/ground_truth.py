@@ -13,8 +13,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.actors import Actor
 from kactors.api.codec import decode
 from kactors.api.objects import Object
@@ -35,7 +34,7 @@ Name = tuple[str, str]
 """Namespace (maybe empty) and name."""
 
 
-@attrs.frozen
+@classes.frozen
 class Change:
     """A created, updated or deleted object.
 
@@ -56,7 +55,7 @@ class Change:
     after: Object | None
 
 
-@attrs.frozen
+@classes.frozen
 class Contradiction:
     """A member of etcd has other data at a revision than the first one to apply it.
 

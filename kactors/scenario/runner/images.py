@@ -2,8 +2,7 @@
 
 from typing import TYPE_CHECKING
 
-import attrs
-
+from kactors import classes
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.scenario.runner.known_objects import KnownObjects
 from kactors.scenario.scenario import Scenario
@@ -12,7 +11,7 @@ if TYPE_CHECKING:
     from kactors.images import Images
 
 
-@attrs.frozen
+@classes.frozen
 class RunImages:
     """Tells which containers of a run are real programs, and which are only simulated."""
 

@@ -14,6 +14,7 @@ from typing import Any, Final, TextIO
 
 import attrs
 
+from kactors import classes
 from kactors.api.behaviour_annotations import PREFIX
 from kactors.api.meta import annotations_of, uid_of
 from kactors.api.objects import Object, field
@@ -35,7 +36,7 @@ _TAIL_LINES: Final = 8
 _TAIL_WIDTH: Final = 300
 
 
-@attrs.frozen
+@classes.frozen
 class LogLine:
     """A line of a log, with its scenario time."""
 
@@ -43,7 +44,7 @@ class LogLine:
     text: str
 
 
-@attrs.frozen
+@classes.frozen
 class LogTail:
     """The last lines of a container or program, for the report of a failure.
 
@@ -61,7 +62,7 @@ class LogTail:
             yield f"  {line.at_s:7.1f} s  {printable(line.text)}"
 
 
-@attrs.define(eq=False)
+@classes.define(eq=False)
 class SourceLog:
     """The log of one program, or of one container across all its restarts.
 
@@ -109,7 +110,7 @@ class SourceLog:
         return LogTail(self.name, tuple(lines))
 
 
-@attrs.define(eq=False)
+@classes.define(eq=False)
 class LogSearch:
     """A search that sees each line as it is printed, including lines that are dropped later.
 

@@ -6,6 +6,7 @@ from typing import Any, Literal
 
 import attrs
 
+from kactors import classes
 from kactors.evidence.verdict import Coverage, Judgement, judge
 from kactors.faults.injector import Counts
 from kactors.scenario.runner.logs import LogTail, SourceLog
@@ -17,7 +18,7 @@ from kactors.scenario.why.pods import Explanation
 Verdict = Literal["held", "violated", "inconclusive", "interrupted"]
 
 
-@attrs.frozen
+@classes.frozen
 class Violation:
     """A violated goal or invariant.
 
@@ -43,7 +44,7 @@ class Violation:
         return why + [line for tail in self.logs for line in tail.text_lines()]
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class Outcome:
     """The result of one run.
 

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.meta import labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.apiserver.authentication.user import service_account_user
@@ -26,7 +27,7 @@ _PATIENCE_S: Final = 10.0
 _ACCOUNT: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
 
 
-@attrs.define(eq=False)
+@classes.define(eq=False)
 class _Member:
     """The state of one program.
 

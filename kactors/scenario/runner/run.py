@@ -13,6 +13,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.cluster.custom_controllers import controller_hosts
 from kactors.evidence.digest import Digest
 from kactors.evidence.trace import Recorder
@@ -67,7 +68,7 @@ _SLOWER: Final = Uniform(0.02, 0.1)
 _LATER_S: Final = 3.0
 
 
-@attrs.frozen(kw_only=True)
+@classes.frozen(kw_only=True)
 class Options:
     """The options of a run, which do not influence the simulation.
 

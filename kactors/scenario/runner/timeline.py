@@ -11,6 +11,7 @@ from typing import Literal
 
 import attrs
 
+from kactors import classes
 from kactors.actors import World
 from kactors.api.meta import is_true
 from kactors.api.objects import field
@@ -32,7 +33,7 @@ _BEGINS = {"crash": "down", "pause": "paused"}
 _ENDS = {"restart": ("down",), "resume": ("paused",), "crash": ("paused",)}
 
 
-@attrs.frozen
+@classes.frozen
 class GoalOutcome:
     """The result of a goal.
 
@@ -66,7 +67,7 @@ class GoalOutcome:
         return "yes" if self.met else "no"
 
 
-@attrs.frozen
+@classes.frozen
 class ApiSample:
     """The requests of the API's clients within one second.
 
@@ -84,7 +85,7 @@ class ApiSample:
     p99_ms: float | None
 
 
-@attrs.frozen
+@classes.frozen
 class MasterSample:
     """The use of a master's processor and memory within one second.
 
@@ -97,7 +98,7 @@ class MasterSample:
     memory_gib: float
 
 
-@attrs.frozen
+@classes.frozen
 class Overload:
     """A period in which a master was overloaded; ``end_s`` is None if it still is.
 
@@ -114,7 +115,7 @@ class Overload:
     text: str
 
 
-@attrs.frozen
+@classes.frozen
 class Sample:
     """The cluster at one second.
 
@@ -150,7 +151,7 @@ class Sample:
     workloads: dict[str, tuple[int, int]] = attrs.field(factory=dict)
 
 
-@attrs.frozen
+@classes.frozen
 class HostSpan:
     """The period in which a host was ``down`` or ``paused``; ``end_s`` is None if it still is."""
 
@@ -160,7 +161,7 @@ class HostSpan:
     end_s: float | None
 
 
-@attrs.frozen
+@classes.frozen
 class FaultSpan:
     """The period in which a fault was active.
 
@@ -189,7 +190,7 @@ class FaultSpan:
         return self.hosts or tuple(re.findall(r"^\w+\('([^']*)'", self.fault))
 
 
-@attrs.define
+@classes.define
 class Timeline:
     """The timeline of a run.
 

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import attrs
 
+from kactors import classes
 from kactors.api.meta import uid_of
 from kactors.checking.operation import Operation
 from kactors.cluster.observer import RunningContainer
@@ -63,7 +64,7 @@ class ScenarioClock:
         return (true_ns - self._zero_ns) / _NS
 
 
-@attrs.define(slots=False, eq=False)
+@classes.define(slots=False, eq=False)
 class View:
     """The state of a cluster at one instant.
 

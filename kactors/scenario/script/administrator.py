@@ -4,8 +4,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
 from itertools import takewhile
 
-import attrs
-
+from kactors import classes
 from kactors.actors.errors import RequestError
 from kactors.api.errors import ApiError, BadRequest, Forbidden, Invalid, UnknownKind
 from kactors.api.meta import annotations_of, name_of
@@ -30,7 +29,7 @@ _EARLY_TRIES = 3
 _SHOWN_MAX = 400
 
 
-@attrs.frozen
+@classes.frozen
 class Performed:
     """The record of an executed step.
 

@@ -9,8 +9,7 @@ from abc import ABC, abstractmethod
 from contextlib import suppress
 from typing import ClassVar, TypeAlias
 
-import attrs
-
+from kactors import classes
 from kactors.etcd import messages
 from kactors.etcd.client import EtcdClient
 from kactors.etcd.errors import Compacted, MemberNotFound, MemberNotLearner, PeerUrlExists
@@ -21,7 +20,7 @@ from kactors.scenario.runner.view import View
 from kactors.scenario.script.steps import ScriptStep, Step
 
 
-@attrs.frozen(repr=False, kw_only=True)
+@classes.frozen(repr=False, kw_only=True)
 class EtcdStep(ScriptStep, ABC):
     """A step of an administrator that uses etcd directly."""
 
@@ -37,7 +36,7 @@ AnyStep: TypeAlias = Step | EtcdStep
 """A step of a script."""
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class _OfMember(EtcdStep):
     """A step for the member on one master.
 
@@ -63,7 +62,7 @@ class _OfMember(EtcdStep):
         return None
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class RemoveMember(_OfMember):
     """``etcdctl member remove``."""
 
@@ -78,7 +77,7 @@ class RemoveMember(_OfMember):
             return
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class AddMember(_OfMember):
     """``etcdctl member add --learner``: a new member, which starts with an empty disk."""
 
@@ -90,7 +89,7 @@ class AddMember(_OfMember):
             return
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class PromoteMember(_OfMember):
     """``etcdctl member promote``: a learner votes as soon as it has caught up."""
 
@@ -110,7 +109,7 @@ class PromoteMember(_OfMember):
             return
 
 
-@attrs.frozen(repr=False, kw_only=True)
+@classes.frozen(repr=False, kw_only=True)
 class CompactHistory(EtcdStep):
     """``etcdctl compact --physical``: forget all old versions. The database does not shrink."""
 
@@ -123,7 +122,7 @@ class CompactHistory(EtcdStep):
             await etcd.compact(revision, physical=True)
 
 
-@attrs.frozen(repr=False, kw_only=True)
+@classes.frozen(repr=False, kw_only=True)
 class Defragment(EtcdStep):
     """``etcdctl defrag --cluster``: shrink the database of each member to what is in use."""
 
@@ -134,7 +133,7 @@ class Defragment(EtcdStep):
             await etcd.session.ask_one(address, messages.Defragment())
 
 
-@attrs.frozen(repr=False, kw_only=True)
+@classes.frozen(repr=False, kw_only=True)
 class DisarmAlarms(EtcdStep):
     """``etcdctl alarm disarm``: accept writes again, unless the database is still full."""
 

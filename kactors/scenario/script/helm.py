@@ -11,6 +11,7 @@ from typing import Final, Literal
 
 import attrs
 
+from kactors import classes
 from kactors.api.errors import AlreadyExists, ApiError, Invalid, NotFound, UnknownKind
 from kactors.api.meta import annotations_of, generation_of, is_true, name_of, namespace_of
 from kactors.api.objects import Object, field
@@ -43,7 +44,7 @@ _NAMED_BY_PODS: Final = (
 _POLL_S: Final = 1.0
 
 
-@attrs.frozen
+@classes.frozen
 class Failure:
     """The reason for which Helm gives up at an object.
 
@@ -140,7 +141,7 @@ def _key(obj: Object) -> tuple[str, str, str]:
     return obj["kind"], namespace_of(obj) or "default", name_of(obj)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class HelmUpgrade(Apply):
     """``helm upgrade --install --wait``: run hooks, change and delete objects, and wait for them.
 
@@ -182,7 +183,7 @@ class HelmUpgrade(Apply):
             raise HelmFailed(run.failures)
 
 
-@attrs.define
+@classes.define
 class _Run:
     """One attempt of a `HelmUpgrade`."""
 

@@ -4,6 +4,7 @@ from collections.abc import Iterable
 
 import attrs
 
+from kactors import classes
 from kactors.client.rest import Client
 from kactors.scenario.runner.view import View
 from kactors.scenario.script.steps import Drain, Step, Uncordon
@@ -13,7 +14,7 @@ def _name_tuple(names: str | Iterable[str]) -> tuple[str, ...]:
     return (names,) if isinstance(names, str) else tuple(names)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class DrainInTurn(Step):
     """An upgrade of nodes: each is drained and uncordoned, and then the next one at once.
 

@@ -12,6 +12,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.actors.errors import RequestError
 from kactors.api.errors import Conflict, NotFound, TooManyRequests, UnknownKind
 from kactors.api.kubelet_requests import Execute
@@ -53,7 +54,7 @@ _OUTPUT_MAX: Final = 1 << 16
 _OUTPUT_SHOWN: Final = 300
 
 
-@attrs.frozen(repr=False, kw_only=True)
+@classes.frozen(repr=False, kw_only=True)
 class ScriptStep:
     """The time and the patience of a step; `Step` and `EtcdStep` define its action.
 
@@ -88,7 +89,7 @@ class ScriptStep:
         return ""
 
 
-@attrs.frozen(repr=False, kw_only=True)
+@classes.frozen(repr=False, kw_only=True)
 class Step(ScriptStep, ABC):
     """A step that uses the Kubernetes API."""
 
@@ -102,7 +103,7 @@ def object_tuple(objects: Object | Iterable[Object]) -> tuple[Object, ...]:
     return (objects,) if isinstance(objects, dict) else tuple(objects)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Apply(Step):
     """``kubectl apply``: create or update objects; fields that were applied before are removed.
 
@@ -128,7 +129,7 @@ class Apply(Step):
             await kubectl_apply(client, manifest, server_side=self.server_side)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class _OfObject(Step):
     """A step that changes one object.
 
@@ -159,7 +160,7 @@ class _OfObject(Step):
             return client.resource(custom[0]), self.namespace if custom[1] else ""
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Delete(_OfObject):
     """``kubectl delete``.
 
@@ -179,7 +180,7 @@ class Delete(_OfObject):
             return
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Patch(_OfObject):
     """``kubectl patch``.
 
@@ -222,7 +223,7 @@ def step_text(step: ScriptStep, redactor: Redactor | None = None) -> str:
     return repr(shown)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Scale(_OfObject):
     """``kubectl scale``.
 
@@ -250,7 +251,7 @@ class Scale(_OfObject):
         )
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class SetImage(_OfObject):
     """``kubectl set image``: begins a rollout.
 
@@ -276,7 +277,7 @@ class SetImage(_OfObject):
         await objects.patch(self.name, patch, self.namespace, field_manager="kubectl-set")
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class RollBack(Step):
     """``kubectl rollout undo`` of a Deployment: return to the previous pod template."""
 
@@ -316,7 +317,7 @@ async def _set_unschedulable(client: Client, node: str, *, unschedulable: bool) 
     await client.resource("nodes").patch(node, patch, field_manager=_KUBECTL)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class _OfNode(Step):
     """A step for one node."""
 
@@ -327,7 +328,7 @@ class _OfNode(Step):
         return view.known.never_existed("nodes", "", self.node)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Cordon(_OfNode):
     """``kubectl cordon``: mark a node as unschedulable."""
 
@@ -336,7 +337,7 @@ class Cordon(_OfNode):
         await _set_unschedulable(client, self.node, unschedulable=True)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Uncordon(_OfNode):
     """``kubectl uncordon``: make a node schedulable again."""
 
@@ -345,7 +346,7 @@ class Uncordon(_OfNode):
         await _set_unschedulable(client, self.node, unschedulable=False)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Drain(_OfNode):
     """``kubectl drain --ignore-daemonsets``: cordon a node, evict its pods, and wait for them."""
 
@@ -395,7 +396,7 @@ def _command_words(command: str | Iterable[str]) -> tuple[str, ...]:
     return words
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Exec(Step):
     """``kubectl exec``: run a command in a container; the step fails if its exit status is not 0.
 

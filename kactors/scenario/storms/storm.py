@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 
+from kactors import classes
 from kactors.apiserver.authentication.tokens import TokenAuthority
 from kactors.cluster.components import masters, nodes
 from kactors.cluster.custom_controllers import CustomController, controller_hosts
@@ -50,7 +51,7 @@ _TURNED: Final = 0.5
 _EACH: Final = 0.15
 
 
-@attrs.frozen
+@classes.frozen
 class Drawn:
     """The fault plan and the knobs of a storm.
 
@@ -86,7 +87,7 @@ def _name_tuple(names: Iterable[str]) -> tuple[str, ...]:
     return tuple(names)
 
 
-@attrs.frozen(repr=False)
+@classes.frozen(repr=False)
 class Storm:
     """Random faults and settings, drawn from the seed of each run.
 

@@ -4,8 +4,7 @@ from collections import deque
 from collections.abc import Iterator
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.scenario.why.calls import way_problem
 from kactors.scenario.why.objects import Cause
 from kactors.scenario.why.records import Records
@@ -21,7 +20,7 @@ _SHOWN_MAX: Final = 5
 _RESTART_S: Final = 2.0
 
 
-@attrs.frozen
+@classes.frozen
 class FailedConnection:
     """A connection that was refused, reset or not answered.
 

@@ -8,8 +8,7 @@ from collections.abc import Iterator, Sequence
 from itertools import count
 from typing import Any, Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.errors import UnknownKind
 from kactors.api.meta import generation_of, is_being_deleted, kind_of, owners_of, uid_of
 from kactors.api.objects import Object, field
@@ -53,7 +52,7 @@ _CONTROLLERS: Final = {
 _SKIPPED: Final = ("metadata.managedFields", "metadata.resourceVersion", "metadata.generation")
 
 
-@attrs.frozen
+@classes.frozen
 class Cause:
     """One element in a chain of causes.
 

@@ -6,6 +6,7 @@ from typing import Any, Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.meta import (
     get_condition,
     is_true,
@@ -33,7 +34,7 @@ _LOST: Final = (
 )
 
 
-@attrs.frozen
+@classes.frozen
 class Explanation:
     """The state of a pod, with the chain of causes.
 
@@ -80,7 +81,7 @@ def explanation_of(document: Mapping[str, Any]) -> Explanation:
     return Explanation(**{**document, "causes": causes, "logs": logs})
 
 
-@attrs.frozen
+@classes.frozen
 class _PodHistory:
     """The history of one pod, distinguished from later pods with the same name."""
 

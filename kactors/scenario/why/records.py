@@ -9,8 +9,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final, Protocol
 
-import attrs
-
+from kactors import classes
 from kactors.actors import Actor
 from kactors.api.meta import generation_of, get_condition, is_being_deleted
 from kactors.api.objects import Object, field
@@ -47,7 +46,7 @@ class Clock(Protocol):
         ...
 
 
-@attrs.frozen
+@classes.frozen
 class Author:
     """The user of a successful write, from the audit log.
 
@@ -73,7 +72,7 @@ class Author:
         return self.verb in {"delete", "deletecollection"} or self.subresource == "eviction"
 
 
-@attrs.frozen
+@classes.frozen
 class RecordedEvent:
     """An Event object, with the time at which it was stored."""
 
@@ -82,7 +81,7 @@ class RecordedEvent:
     message: str
 
 
-@attrs.frozen
+@classes.frozen
 class FaultPeriod:
     """The period in which a fault was active; ``end_s`` is None while it is."""
 

@@ -11,6 +11,7 @@ from typing import Any, Final, TypeAlias
 
 import attrs
 
+from kactors import classes
 from kactors.api.objects import Object
 from kactors.api.other_tools import other_tool_advice
 from kactors.cluster.topology import Topology
@@ -36,7 +37,7 @@ _HEADER: Final = re.compile(
 )
 
 
-@attrs.frozen
+@classes.frozen
 class Replay:
     """The run that a replay file repeats.
 
@@ -53,7 +54,7 @@ class Replay:
     reference: bool = False
 
 
-@attrs.frozen
+@classes.frozen
 class ScenarioDocument:
     """One document of a file: a scenario, its description and, in a replay file, the run."""
 

@@ -14,8 +14,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cache, cached_property
 from typing import Any, Final, TypeAlias
 
-import attrs
-
+from kactors import classes
 from kactors.errors import KactorsError
 from kactors.scenario.errors import BrokenFile
 from kactors.scenario.yaml_format.values import (
@@ -59,7 +58,7 @@ def _as_key(match: re.Match[str]) -> str:
     return key_of(match[0])
 
 
-@attrs.frozen
+@classes.frozen
 class Field:
     """A key of a mapping, which gives an argument of a class or function.
 
@@ -81,7 +80,7 @@ class Field:
     writes: Callable[[Any], bool] = lambda _value: True
 
 
-@attrs.frozen
+@classes.frozen
 class Record(Form):
     """A class or function whose arguments are the keys of a mapping.
 

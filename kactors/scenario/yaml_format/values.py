@@ -13,6 +13,7 @@ from typing import Any, Final, TypeAlias
 
 import attrs
 
+from kactors import classes
 from kactors.plain_text import DURATION_EXAMPLES, duration_pattern, parse_seconds
 from kactors.scenario.errors import BrokenFile, ScenarioError
 from kactors.wire.documents import Document, resolve_plain
@@ -27,7 +28,7 @@ class NoYamlForm(ScenarioError):
     """A scenario has a part that only Python can express, such as a function."""
 
 
-@attrs.frozen
+@classes.frozen
 class Place:
     """A position in a scenario file.
 

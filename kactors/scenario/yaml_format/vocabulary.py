@@ -16,6 +16,7 @@ from typing import Any, Final, Literal, Union, get_args, get_origin
 import attrs
 
 import kactors.scenario as names
+from kactors import classes
 from kactors.api.objects import Object
 from kactors.exports import exported_names
 from kactors.faults.fault import KINDS
@@ -56,7 +57,7 @@ _WORKLOADS: Final = (
 )  # fmt: skip
 
 
-@attrs.frozen
+@classes.frozen
 class Converted(Form):
     """Another form with a conversion, such as seconds that become `At`."""
 
@@ -82,7 +83,7 @@ class Converted(Form):
         return self.inner.schema(definitions)
 
 
-@attrs.frozen
+@classes.frozen
 class _SecondsOr(Form):
     """A duration that stands for one class, or else a mapping that names another kind."""
 

@@ -8,6 +8,7 @@ from typing import Any, Final
 import attrs
 import msgpack
 
+from kactors import classes
 from kactors.api.errors import ExpressionError
 from kactors.api.objects import Object
 from kactors.api.placement import NodeSelector, selects_device
@@ -36,7 +37,7 @@ def amounts_of(quantities: Mapping[str, Any]) -> dict[str, int]:
     }
 
 
-@attrs.frozen
+@classes.frozen
 class DeviceLocation:
     """The nodes from which a device is accessible.
 
@@ -125,7 +126,7 @@ class Device:
         )
 
 
-@attrs.frozen(eq=False, slots=False)
+@classes.frozen(eq=False, slots=False)
 class Pool:
     """The devices of one pool, from the ResourceSlices of its latest generation.
 

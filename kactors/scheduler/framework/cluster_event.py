@@ -8,7 +8,7 @@ import enum
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
-import attrs
+from kactors import classes
 
 if TYPE_CHECKING:
     from kactors.scheduler.pod_info import PodInfo
@@ -71,7 +71,7 @@ class EventResource(enum.StrEnum):
     WILDCARD = "*"
 
 
-@attrs.frozen
+@classes.frozen
 class ClusterEvent:
     """A change that may make an unschedulable pod schedulable.
 
@@ -116,7 +116,7 @@ The objects are the scheduler's own view: `PodInfo` for pods, `NodeFacts` for no
 """
 
 
-@attrs.frozen
+@classes.frozen
 class PluginEvent:
     """An event for which a plugin registers a queueing hint.
 

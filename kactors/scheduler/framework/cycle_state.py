@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 import attrs
 
+from kactors import classes
 from kactors.api.features import MINOR
 from kactors.runtime.random import Random
 from kactors.scheduler.cache import Cache
@@ -131,7 +132,7 @@ class CycleState:
         return other
 
 
-@attrs.define(eq=False, kw_only=True)
+@classes.define(eq=False, kw_only=True)
 class Handle:
     """The interface of the scheduler for its plugins.
 

@@ -5,8 +5,7 @@ Source: kubernetes pkg/scheduler/framework/runtime/framework.go.
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
-import attrs
-
+from kactors import classes
 from kactors.api.objects import Object
 from kactors.scheduler.config import Profile
 from kactors.scheduler.effects import Effect
@@ -114,7 +113,7 @@ class PluginTable:
         return self._all.get(name)
 
 
-@attrs.frozen
+@classes.frozen
 class PermitDecision:
     """The decision of the Permit plugins.
 

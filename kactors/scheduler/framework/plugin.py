@@ -30,6 +30,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 import attrs
 
+from kactors import classes
 from kactors.scheduler.framework.cluster_event import (
     Action,
     ClusterEvent,
@@ -63,7 +64,7 @@ class Code(enum.IntEnum):
     PENDING = 6
 
 
-@attrs.frozen
+@classes.frozen
 class Status:
     """The result of a plugin, other than success.
 
@@ -232,7 +233,7 @@ class QueueSortPlugin(Plugin):
         """Return the sorting key of a pod; the smallest comes first."""
 
 
-@attrs.frozen
+@classes.frozen
 class NodeRestriction:
     """The result of a PreFilter that restricts the feasible nodes.
 
@@ -271,7 +272,7 @@ class FilterPlugin(Plugin):
         """Return why the pod cannot run on the node; None if it can."""
 
 
-@attrs.frozen
+@classes.frozen
 class PostFilterResult:
     """The result of a PostFilter plugin for a pod without a feasible node.
 
@@ -343,7 +344,7 @@ class ReservePlugin(Plugin):
         """
 
 
-@attrs.frozen
+@classes.frozen
 class Wait:
     """The answer of a Permit plugin that needs more time.
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 import attrs
 import msgpack
 
+from kactors import classes
 from kactors.api.features import enabled
 from kactors.api.meta import is_being_deleted, name_of, namespace_of
 from kactors.api.objects import Object, field
@@ -73,7 +74,7 @@ _OPTIONAL_FIELDS: Final = (
 )
 
 
-@attrs.define(eq=False)
+@classes.define(eq=False)
 class DeviceClaims:
     """The state of DynamicResources during one scheduling cycle.
 

@@ -8,8 +8,7 @@ import math
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.labels import NOTHING, LabelSelector
 from kactors.api.objects import Object
 from kactors.api.placement import find_untolerated
@@ -45,7 +44,7 @@ from kactors.scheduler.requirements import (
 # Source: kubernetes pkg/scheduler/framework/plugins/podtopologyspread/common.go.
 
 
-@attrs.frozen(eq=False)
+@classes.frozen(eq=False)
 class SpreadRule:
     """A topology spread constraint as it applies to one pod.
 

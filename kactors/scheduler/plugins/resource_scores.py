@@ -9,8 +9,7 @@ import math
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.objects import Object
 from kactors.scheduler.errors import ConfigurationError
 from kactors.scheduler.framework.plugin import (
@@ -56,7 +55,7 @@ class RequestedToCapacityRatio:
         return self.line[100 if full else requested * 100 // capacity]
 
 
-@attrs.frozen
+@classes.frozen
 class ScoredResource:
     """A resource that is scored, with its weight."""
 
@@ -73,7 +72,7 @@ def scored_resources(resources: Sequence[Object] | None) -> tuple[ScoredResource
     )
 
 
-@attrs.frozen
+@classes.frozen
 class DeviceCounter:
     """Counts the devices that stand for extended resources, for the plugins that score resources.
 

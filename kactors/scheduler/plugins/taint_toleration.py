@@ -6,8 +6,7 @@ Source: kubernetes pkg/scheduler/framework/plugins/tainttoleration/taint_tolerat
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.objects import Object
 from kactors.api.placement import (
     PREFER_NO_SCHEDULE,
@@ -34,7 +33,7 @@ from kactors.scheduler.plugins.node_affinity import normalised
 from kactors.scheduler.pod_info import PodInfo
 
 
-@attrs.frozen
+@classes.frozen
 class _PreScore:
     tolerations: tuple[Object, ...]
 

@@ -13,6 +13,7 @@ from typing import Self
 
 import attrs
 
+from kactors import classes
 from kactors.api.labels import LabelSelector
 from kactors.api.objects import Object
 from kactors.scheduler.framework.cycle_state import CycleState
@@ -174,7 +175,7 @@ def _harm(victims: Victims) -> tuple[float, ...]:
 _STATIC = (NodeAffinity, NodeName, NodeUnschedulable, TaintToleration)
 
 
-@attrs.frozen
+@classes.frozen
 class Room:
     """The nodes during one preemption attempt for a pod that only needs resources.
 

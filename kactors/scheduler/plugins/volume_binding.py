@@ -9,6 +9,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.features import enabled
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import annotations_of, is_being_deleted, labels_of, name_of, namespace_of
@@ -62,7 +63,7 @@ LOST: Final = "node(s) unavailable due to one or more pvc(s) bound to non-existe
 _NO_PROVISIONER: Final = ("", "kubernetes.io/no-provisioner")
 
 
-@attrs.frozen
+@classes.frozen
 class PodClaims:
     """The claims of a pod.
 
@@ -76,7 +77,7 @@ class PodClaims:
     volumes: tuple[tuple[Object, ...], ...] = ()
 
 
-@attrs.frozen
+@classes.frozen
 class VolumeChoice:
     """The volumes chosen for a pod on one node.
 
@@ -244,7 +245,7 @@ _CLAIM: Final = "PersistentVolumeClaim"
 _MOST_SPACE: Final = ({"utilization": 0, "score": 10}, {"utilization": 100, "score": 0})
 
 
-@attrs.define(eq=False)
+@classes.define(eq=False)
 class VolumeClaims:
     """The state of VolumeBinding during one scheduling cycle.
 

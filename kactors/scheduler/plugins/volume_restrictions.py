@@ -3,8 +3,7 @@
 from collections.abc import Sequence
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.objects import Object
 from kactors.scheduler.framework.cluster_event import (
     Action,
@@ -26,7 +25,7 @@ _IN_USE: Final = (
 _RESTRICTED: Final = ("awsElasticBlockStore", "gcePersistentDisk", "iscsi", "rbd")
 
 
-@attrs.define
+@classes.define
 class _ClaimUses:
     """The pod's ReadWriteOncePod claims, and the number of other pods that use them."""
 

@@ -6,8 +6,7 @@ Source: kubernetes pkg/scheduler/framework/plugins/volumezone/volume_zone.go.
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.api.meta import labels_of
 from kactors.api.objects import Object
 from kactors.api.volume_binding import class_of
@@ -38,7 +37,7 @@ STABLE_NAMES: Final = {
 TOPOLOGY_LABELS: Final = (*STABLE_NAMES, *STABLE_NAMES.values())
 
 
-@attrs.frozen
+@classes.frozen
 class VolumeTopologies:
     """The zones and regions of a pod's volumes.
 

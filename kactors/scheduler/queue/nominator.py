@@ -6,8 +6,7 @@ Source: kubernetes pkg/scheduler/backend/queue/nominator.go.
 from collections.abc import Iterable
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.scheduler.pod_info import PodInfo
 
 
@@ -101,7 +100,7 @@ class Nominator:
         return self._by_node
 
 
-@attrs.define(eq=False)
+@classes.define(eq=False)
 class QueuedPod:
     """A pod with the history of its attempts; times are in nanoseconds.
 

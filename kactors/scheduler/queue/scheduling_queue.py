@@ -14,8 +14,7 @@ Source: kubernetes pkg/scheduler/backend/queue/scheduling_queue.go.
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.scheduler.config import SchedulerConfig
 from kactors.scheduler.framework.plugin import PreEnqueuePlugin, QueueSortPlugin
 from kactors.scheduler.pod_info import PodInfo
@@ -25,7 +24,7 @@ from kactors.scheduler.queue.hints import Hints, Strategy
 from kactors.scheduler.queue.nominator import Nominator, QueuedPod
 
 
-@attrs.frozen
+@classes.frozen
 class QueueContents:
     """The number of pods in each part of the queue."""
 

@@ -16,9 +16,9 @@ from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from functools import lru_cache
 from typing import Final
 
-import attrs
 import httptools
 
+from kactors import classes
 from kactors.runtime import fail_after
 from kactors.transport.http.messages import Header, MalformedMessage, Response
 from kactors.transport.streams import ByteStream, StreamBroken, StreamNetwork
@@ -69,7 +69,7 @@ class _ResponseParser:
         self.complete = self.complete or self.begun
 
 
-@attrs.define
+@classes.define
 class Answer:
     """A response whose body is streamed.
 

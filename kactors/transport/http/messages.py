@@ -4,8 +4,7 @@ from collections.abc import Callable, Iterable, Sequence
 from http import HTTPStatus
 from typing import Final
 
-import attrs
-
+from kactors import classes
 from kactors.errors import KactorsError
 from kactors.transport.streams import ByteStream
 
@@ -16,7 +15,7 @@ Header = tuple[bytes, bytes]
 _REASONS: Final = {status.value: status.phrase for status in HTTPStatus}
 
 
-@attrs.define(slots=True)
+@classes.define(slots=True)
 class Request:
     """An HTTP request.
 
@@ -55,7 +54,7 @@ class Request:
         ]
 
 
-@attrs.frozen(slots=True)
+@classes.frozen(slots=True)
 class Response:
     """One response whose body is known.
 

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.objects import Object
 from kactors.api.patch.apply.managers import Fields, Path, element_of
 from kactors.api.patch.apply.shapes import ATOMIC, Shape
@@ -23,7 +24,7 @@ class _Absent(Enum):
 _ABSENT: Final = _Absent.ABSENT
 
 
-@attrs.define
+@classes.define
 class FieldDifferences:
     """The fields that differ between two states."""
 

@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple, Protocol, TypeAlias
 
 import attrs
 
+from kactors import classes
 from kactors.api.codec import Memo
 from kactors.api.go_text import json_text, printed, quoted
 from kactors.api.objects import Object
@@ -225,7 +226,7 @@ class Manager(NamedTuple):
         return f"{text} using {self.api_version}" if self.operation == UPDATED else text
 
 
-@attrs.frozen
+@classes.frozen
 class Owned:
     """The fields that one manager owns.
 
@@ -349,7 +350,7 @@ class Versions(Protocol):
         ...
 
 
-@attrs.frozen
+@classes.frozen
 class OneForm:
     """The only version of a kind whose objects are the same in all versions."""
 

@@ -16,6 +16,7 @@ from typing import Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.errors import ApiError, Cause, StatusDetails
 from kactors.api.objects import Object, same
 from kactors.api.patch.apply.compare import FieldDifferences, compare, fields_in
@@ -88,7 +89,7 @@ def _conflict_message(conflicts: Sequence[tuple[Manager, Path]]) -> str:
     return f"Apply failed with {len(conflicts)} conflicts: {text}"
 
 
-@attrs.frozen
+@classes.frozen
 class Writer:
     """The author of a write, with the fields that it can change.
 

@@ -11,10 +11,11 @@ from typing import Any, Final
 
 import attrs
 
+from kactors import classes
 from kactors.api.schema import Definition, Field, definition
 
 
-@attrs.frozen(eq=False)
+@classes.frozen(eq=False)
 class Shape:
     """The shape of a value: a structure, map or list with parts, or an atomic value.
 
@@ -67,7 +68,7 @@ class _Untyped(Shape):
 UNTYPED: Final = _Untyped()
 
 
-@attrs.frozen(eq=False)
+@classes.frozen(eq=False)
 class _Struct(Shape):
     """The shape of a definition."""
 
@@ -84,7 +85,7 @@ class _Struct(Shape):
         return _shape_of_type(field.type, field.keys, field.atomic)
 
 
-@attrs.frozen(eq=False)
+@classes.frozen(eq=False)
 class _Items(Shape):
     """The shape of a map or a list."""
 

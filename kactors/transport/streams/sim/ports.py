@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from itertools import chain
 from typing import Final, Generic, TypeVar
 
-import attrs
+from kactors import classes
 
 EVERY: Final = ""
 """Stands for all addresses of a host, of both IP families."""
@@ -42,7 +42,7 @@ def _addresses_overlap(first: str, second: str) -> bool:
     return covers(first, second) or covers(second, first)
 
 
-@attrs.define(eq=False)
+@classes.define(eq=False)
 class Binding(Generic[Receiver]):
     """A socket's claim to an address and a port.
 
