@@ -61,7 +61,7 @@ def export_on_demand(module_name: str, *, in_vars: bool = False) -> None:
         origin = None if name.startswith("_") else _deferred_imports(module_name).get(name)
         if origin is None:
             part = f"{module_name}.{name}"  # an ordinary import would have bound this name, too
-            if name[0] != "_" and part in dict(_deferred_imports(module_name).values()):
+            if not name.startswith("_") and part in dict(_deferred_imports(module_name).values()):
                 return import_module(part)
             raise AttributeError(f"module {module_name!r} has no attribute {name!r}")
         value = namespace[name] = getattr(import_module(origin.module), origin.name)

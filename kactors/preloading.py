@@ -27,7 +27,8 @@ _ON_DEMAND: Final = {
         apiserver.handlers.apply apiserver.handlers.versions
     """,
     "scheduler.core": """
-        scheduler.composite_cycle scheduler.devices.allocator scheduler.vector.algorithm
+        scheduler.composite_cycle scheduler.devices.allocator scheduler.plugins.gang_scheduling
+        scheduler.vector.algorithm
     """,
     "node.kubelet": """
         node.pod_certificates node.runtime.shell node.runtime.web_commands transport.http.server

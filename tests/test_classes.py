@@ -33,7 +33,7 @@ def behaviour(decorator, options, own):
 def test_comparison_hash_and_repr_are_those_of_attrs(name):
     methods = {"__repr__": lambda _: "own", "__eq__": lambda *_: True, "__hash__": lambda _: 1}
     cases = [({}, {key: method}) for key, method in methods.items()]
-    cases += [(each, {}) for each in ({}, {"eq": False}, {"repr": False}, {"unsafe_hash": True})]
+    cases += [(given, {}) for given in ({}, {"eq": False}, {"repr": False}, {"unsafe_hash": True})]
     for case in cases:
         assert behaviour(getattr(classes, name), *case) == behaviour(getattr(attrs, name), *case)
 

@@ -95,8 +95,9 @@ def streams(function: FunctionT) -> FunctionT:
 
 def check_reply_types(actor_class: type) -> None:
     """Check the replies of the handlers that a class itself defines; see `check_reply_type`."""
+    marked = _marked_names(actor_class)
     for name, function in vars(actor_class).items():
-        if inspect.isfunction(function) and not hasattr(function, _CHECKED):
+        if name in marked and inspect.isfunction(function) and not hasattr(function, _CHECKED):
             kind = _mark_of_method(actor_class, name)
             if kind not in (None, HandlerKind.HANDLES) and check_reply_type(
                 function,
@@ -139,9 +140,9 @@ def _collect_handlers(actor_class: type) -> dict[type, Handler]:
     for base in actor_class.__mro__:  # mixins, and annotations that could not be read at first
         check_reply_types(base)
     by_type: dict[type, Handler] = {}
-    for name, function in inspect.getmembers(actor_class, inspect.isfunction):
-        kind = _mark_of_method(actor_class, name)
-        if kind is None:
+    for name in sorted(_marked_names(actor_class)):
+        kind, function = _mark_of_method(actor_class, name), getattr(actor_class, name, None)
+        if kind is None or not inspect.isfunction(function):
             continue
         handler_name = f"{actor_class.__qualname__}.{name}"
         parameters = list(inspect.signature(function).parameters)[1:]
@@ -160,6 +161,16 @@ def _collect_handlers(actor_class: type) -> dict[type, Handler]:
                 )
             by_type[message_type] = handler
     return by_type
+
+
+def _marked_names(actor_class: type) -> set[str]:
+    """Return the names of the members that have a mark, in a class or in one of its bases."""
+    return {
+        name
+        for base in actor_class.__mro__[:-1]
+        for name, member in vars(base).items()
+        if hasattr(member, _MARK)
+    }
 
 
 def _mark_of_method(actor_class: type, name: str) -> HandlerKind | None:

@@ -131,9 +131,9 @@ def show_explanations(explanations: Iterable[Explanation], *, indent: int = 0) -
 
 def write_report(outcome: Outcome, file: IO[str] | None) -> None:
     """Write the HTML report of a run, if it was requested."""
-    from kactors.scenario.report import draw
-
     if file is not None:
+        from kactors.scenario.report import draw
+
         write_text(draw(outcome), file)
 
 

@@ -8,7 +8,7 @@ Source: kubernetes pkg/scheduler/schedule_one.go.
 
 from collections import deque
 from collections.abc import Generator, Iterator, Mapping
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 
@@ -30,12 +30,15 @@ from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.framework.framework import Framework
 from kactors.scheduler.framework.plugin import Code, PostFilterResult, Status
 from kactors.scheduler.plugins.default_preemption import DefaultPreemption
-from kactors.scheduler.plugins.gang_scheduling import GangScheduling
 from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.queue.events import ASSIGNED_POD_DELETE, Happening
 from kactors.scheduler.queue.nominator import Nominator, QueuedPod
 from kactors.scheduler.queue.scheduling_queue import SchedulingQueue
 from kactors.scheduler.record import record
+
+if TYPE_CHECKING:
+    from kactors.scheduler.plugins.gang_scheduling import GangScheduling
+
 
 #: Maximum bytes of an event's message.
 NOTE_BYTES_MAX: Final = 1024
@@ -157,7 +160,7 @@ class ScheduleOne:
     # -- groups ----------------------------------------------------------------------------
 
     def _run_group(
-        self, framework: Framework, gangs: GangScheduling, first: QueuedPod, now_ns: int
+        self, framework: Framework, gangs: "GangScheduling", first: QueuedPod, now_ns: int
     ) -> list[SchedulingAttempt]:
         """Schedule the pods of a group, or of a composite group, together."""
         from kactors.scheduler.composite_cycle import CompositeCycle
@@ -211,6 +214,8 @@ class ScheduleOne:
         effects: tuple[Effect, ...] = (),
     ) -> SchedulingAttempt:
         """End the attempt for a pod that is not scheduled now, but may have preempted others."""
+        from kactors.scheduler.plugins.gang_scheduling import GangScheduling
+
         match why:
             case FitError():
                 failure = _Failure(

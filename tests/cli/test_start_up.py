@@ -49,3 +49,46 @@ def test_a_wrong_option_is_refused_in_a_line(command: str) -> None:
     assert result.exit_code == 2
     assert "No such option" in result.output
     assert "--help" in result.output
+
+
+#: A small scenario that holds needs none of these.
+ON_DEMAND = """
+    numpy jwt re2 trio asyncio rich cattrs hypothesis google prometheus_client multiprocessing
+    kactors.api.expressions kactors.api.kinds.batch kactors.api.validation.batch
+    kactors.cloud.messages kactors.faults.disk kactors.faults.network kactors.programs
+    kactors.scenario.report.page kactors.scenario.storms.fault_patterns
+    kactors.scheduler.plugins.gang_scheduling kactors.transport.http.client
+"""
+
+SMALL = """
+apiVersion: kactors.dev/v1
+kind: Scenario
+topology: {masters: 1, nodes: 1}
+workload: [{deployment: web, replicas: 1}]
+faults: [{bounce: n1, at: 1s, for: 1s}]
+chaos: 3s
+"""
+
+RUN_AND_FORK = """
+import sys
+from click.testing import CliRunner
+from kactors.cli.main import main
+result = CliRunner().invoke(main, ["run", sys.argv[1]])
+assert result.exit_code == 0, result.output
+print(*sys.modules)
+print(*vars(sys.modules["kactors.scenario"]))
+from kactors.forks.forked_process import in_copy
+print(*in_copy(lambda: list(sys.modules)))
+"""
+
+
+@pytest.mark.slow
+def test_a_small_scenario_loads_the_rest_only_for_vars_and_before_a_fork(tmp_path):
+    (file := tmp_path / "small.yaml").write_text(SMALL)
+    printed = subprocess.check_output([sys.executable, "-c", RUN_AND_FORK, file], text=True)
+    loaded, names, in_fork = (set(line.split()) for line in printed.splitlines())
+
+    assert loaded & set(ON_DEMAND.split()) == set()
+    assert {"BitRot", "Partition", "FAULTS"} <= names
+    assert {name for name in ON_DEMAND.split() if "." in name} - in_fork == {"kactors.programs"}
+    assert {"numpy", "jwt", "re2"} <= in_fork

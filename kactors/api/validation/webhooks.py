@@ -13,7 +13,6 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from kactors.api.field_errors import FieldError, duplicate, invalid, required
-from kactors.api.go_urls import MalformedUrl, parse_url
 from kactors.api.meta import name_of
 from kactors.api.names import is_dns1035_label, is_dns1123_subdomain
 from kactors.api.objects import Object
@@ -89,6 +88,8 @@ def validate_client_config(client: Object, path: str) -> Iterator[FieldError]:
 
 
 def _url_errors(text: str, path: str) -> Iterator[FieldError]:
+    from kactors.api.go_urls import MalformedUrl, parse_url
+
     try:
         url = parse_url(text)
     except MalformedUrl as problem:

@@ -4,7 +4,7 @@ Source: ``pkg/admission/plugin/webhook/{rules,predicates}`` of k8s.io/apiserver.
 """
 
 from collections.abc import Callable, Sequence
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 
@@ -16,7 +16,10 @@ from kactors.api.objects import Object
 from kactors.api.resource import Resource
 from kactors.apiserver.admission.plugin import AdmissionRequest, Plugin
 from kactors.apiserver.backend import Backend
-from kactors.apiserver.converter import Converter
+
+if TYPE_CHECKING:
+    from kactors.apiserver.converter import Converter
+
 
 # The budget of a policy: what its expressions may cost together for one request.
 #
@@ -275,8 +278,10 @@ async def taken_over(
     request.replace(mutated)
 
 
-def _converter(backend: Backend, request: AdmissionRequest, form: Resource) -> Converter | None:
+def _converter(backend: Backend, request: AdmissionRequest, form: Resource) -> "Converter | None":
     """Return the converter between the stored version and ``form``; None if they are the same."""
+    from kactors.apiserver.converter import Converter
+
     if form.conversion is None or form.api_version == request.resource.api_version:
         return None
     return Converter(form, form.conversion, backend.uid, backend.resolve_service)

@@ -4,6 +4,7 @@ Source: kubernetes pkg/scheduler/framework/runtime/framework.go.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Any
 
 from kactors import classes
 from kactors.api.objects import Object
@@ -34,8 +35,11 @@ from kactors.scheduler.framework.plugin import (
     Wait,
 )
 from kactors.scheduler.node_info import NodeInfo
-from kactors.scheduler.plugins.gang_scheduling import GangScheduling
 from kactors.scheduler.pod_info import PodInfo
+
+if TYPE_CHECKING:
+    from kactors.scheduler.plugins.gang_scheduling import GangScheduling
+
 
 #: The plugin class of each extension point, by its name in configurations.
 EXTENSION_POINTS: Mapping[str, type[Plugin]] = {
@@ -153,9 +157,8 @@ class Framework:
         self.plugins = plugins
         self.handle = handle
         handle.framework = self
-        gang_plugins = (
-            plugin for plugin in plugins.pre_enqueue if isinstance(plugin, GangScheduling)
-        )
+        # Not by its class, which only a profile with this plugin loads.
+        gang_plugins: Any = (one for one in plugins.pre_enqueue if hasattr(one, "forms_gangs"))
         self.gangs: GangScheduling | None = next(gang_plugins, None)
         self._always_reserve = tuple(plugin for plugin in plugins.reserve if not plugin.needs_state)
         self._always_pre_bind = tuple(

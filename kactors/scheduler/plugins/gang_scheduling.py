@@ -38,6 +38,7 @@ class GangScheduling(PreEnqueuePlugin):
     """Keeps pods out of the queue until enough pods of their group exist."""
 
     name = "GangScheduling"
+    forms_gangs = True
 
     def __init__(self, handle: Handle) -> None:
         self._handle = handle

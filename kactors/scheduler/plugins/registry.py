@@ -11,7 +11,6 @@ from kactors.scheduler.node_info import NodeInfo
 from kactors.scheduler.plugins.balanced_allocation import NodeResourcesBalancedAllocation
 from kactors.scheduler.plugins.default_preemption import DefaultPreemption
 from kactors.scheduler.plugins.dynamic_resources import DynamicResources
-from kactors.scheduler.plugins.gang_scheduling import GangScheduling
 from kactors.scheduler.plugins.image_locality import ImageLocality
 from kactors.scheduler.plugins.inter_pod_affinity import InterPodAffinity
 from kactors.scheduler.plugins.node_affinity import NodeAffinity
@@ -36,7 +35,7 @@ def default_registry() -> dict[str, PluginFactory]:
         "DefaultBinder": _simple_factory(DefaultBinder),
         "DefaultPreemption": DefaultPreemption,
         "DynamicResources": lambda args, handle: DynamicResources(handle, args),
-        "GangScheduling": lambda _args, handle: GangScheduling(handle),
+        "GangScheduling": _gang_scheduling,
         "ImageLocality": lambda _args, handle: ImageLocality(handle),
         "InterPodAffinity": InterPodAffinity,
         "NodeAffinity": lambda args, _handle: NodeAffinity(args),
@@ -62,6 +61,13 @@ def default_registry() -> dict[str, PluginFactory]:
         "VolumeZone": lambda _args, handle: VolumeZone(handle),
     }
     return {name: _checked(name, factory) for name, factory in plugins.items()}
+
+
+def _gang_scheduling(_args: Object, handle: Handle) -> Plugin:
+    """Load the one plugin that the default profile lacks."""
+    from kactors.scheduler.plugins.gang_scheduling import GangScheduling
+
+    return GangScheduling(handle)
 
 
 def _count_devices(handle: Handle, resource: str, node: NodeInfo) -> tuple[int, int]:
