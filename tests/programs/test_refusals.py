@@ -31,7 +31,7 @@ def receive_ancillary_data() -> None:
 def connect_locally() -> None:
     """Use a socket in the file system."""
     with socket.socket(socket.AF_UNIX) as ours:
-        ours.connect("/run/docker.sock")
+        ours.connect("/dev/null/socket")
 
 
 @pytest.mark.parametrize(
@@ -42,7 +42,7 @@ def connect_locally() -> None:
         (lambda: subprocess.run(["true"], check=False), "run_program"),
         (lambda: os.system("true"), "run_program"),
         (lambda: os.fork(), "run_program"),  # noqa: PLW0108 - replaced later
-        (lambda: os.kill(1, signal.SIGTERM), "only signal itself"),
+        (lambda: os.kill(2**30, signal.SIGTERM), "only signal itself"),  # no process has this ID
         (lambda: signal.alarm(1), "loop.call_later"),
     ],
 )
@@ -171,8 +171,12 @@ def test_a_program_that_really_waits_is_interrupted_and_told_what_to_do(world: W
     """Here for a pipe that never has anything; the rest of the world goes on."""
 
     def block() -> None:
-        reader, _ = os.pipe()
-        os.read(reader, 1)
+        reader, writer = os.pipe()
+        try:
+            os.read(reader, 1)
+        finally:
+            os.close(reader)
+            os.close(writer)
 
     program = world.hosts["a"].run_program(block)
     world.run_for(1.0)
