@@ -71,10 +71,8 @@ chaos: 3s
 
 RUN_AND_FORK = """
 import sys
-from click.testing import CliRunner
 from kactors.cli.main import main
-result = CliRunner().invoke(main, ["run", sys.argv[1]])
-assert result.exit_code == 0, result.output
+assert main(["run", sys.argv[1]], standalone_mode=False) == 0
 print(*sys.modules)
 print(*vars(sys.modules["kactors.scenario"]))
 from kactors.forks.forked_process import in_copy
@@ -86,7 +84,7 @@ print(*in_copy(lambda: list(sys.modules)))
 def test_a_small_scenario_loads_the_rest_only_for_vars_and_before_a_fork(tmp_path):
     (file := tmp_path / "small.yaml").write_text(SMALL)
     printed = subprocess.check_output([sys.executable, "-c", RUN_AND_FORK, file], text=True)
-    loaded, names, in_fork = (set(line.split()) for line in printed.splitlines())
+    loaded, names, in_fork = (set(line.split()) for line in printed.splitlines()[-3:])
 
     assert loaded & set(ON_DEMAND.split()) == set()
     assert {"BitRot", "Partition", "FAULTS"} <= names
