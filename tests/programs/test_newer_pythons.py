@@ -1,10 +1,12 @@
 """Features of Python after 3.11 work on simulated hosts, or are refused with advice."""
 
 import asyncio
+import ctypes
 import importlib
 import os
 import sys
 import threading
+import time
 import uuid
 from concurrent import futures
 from contextvars import ContextVar, copy_context
@@ -151,12 +153,52 @@ def test_reloading_the_environment_does_not_bring_that_of_the_machine(world):
     assert run(world, main)
 
 
-@pytest.mark.skipif(not hasattr(os, "timerfd_create"), reason="needs Python 3.13 on Linux")
-def test_a_timer_of_the_kernel_is_refused(world):
+def test_clearing_the_environment_leaves_that_of_the_machine(world, monkeypatch):
     async def main():
-        os.close(os.timerfd_create(0))
+        os.environ.clear()
+        return dict(os.environ)
 
-    with pytest.raises(NotSimulated, match=r"timerfd_create.*call_later"):
+    monkeypatch.setenv("COLOUR", "red")
+    assert run(world, main) == {}
+    assert ctypes.CDLL(None).getenv(b"COLOUR")
+
+
+@pytest.mark.parametrize(
+    ("module", "name", "advice"),
+    [
+        (os, "timerfd_create", "call_later"),
+        (os, "chroot", "leave this call out"),
+        (os, "setns", "leave this call out"),
+        (os, "unshare", "leave this call out"),
+        (time, "clock_settime", "ClockJump"),
+        (time, "clock_settime_ns", "ClockJump"),
+    ],
+)
+def test_a_call_that_would_reach_the_real_kernel_is_refused(world, module, name, advice):
+    async def main():
+        getattr(module, name)()  # Without arguments, the original would only raise a TypeError.
+
+    if not hasattr(module, name):
+        pytest.skip("this Python lacks it")
+    with pytest.raises(NotSimulated, match=f"{name}.*{advice}"):
+        run(world, main)
+
+
+@pytest.mark.skipif(not hasattr(os, "splice"), reason="needs Linux")
+@pytest.mark.parametrize(
+    "copy",
+    [
+        lambda source, target: os.splice(source, target, 0),
+        lambda source, target: os.splice(src=source, dst=target, count=0),
+    ],
+)
+def test_the_kernel_does_not_copy_past_the_simulated_disk(world, copy):
+    async def main():
+        with Path("/data/one").open("rb") as source, Path("/data/other").open("wb") as target:
+            copy(source.fileno(), target.fileno())  # Linux accepts any files for 0 bytes.
+
+    world.hosts["a"].files.write("/data/one", b"content")
+    with pytest.raises(OSError, match="Invalid argument"):
         run(world, main)
 
 

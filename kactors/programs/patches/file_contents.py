@@ -179,7 +179,8 @@ def write_vector(call: Call, number: int, parts: Any) -> Any:
 
 def copy_in_kernel(call: Call, *arguments: Any, **options: Any) -> Any:
     """Refuse as some file systems do, so that callers such as `shutil` write instead."""
-    if any(_content(call, number) for number in arguments[:2]):
+    named = [options[name] for name in ("src", "dst", "in_fd", "out_fd") if name in options]
+    if any(_content(call, number) for number in (*arguments[:2], *named)):
         raise os_error(errno.EINVAL, "")
     return call.original(*arguments, **options)
 

@@ -114,6 +114,7 @@ def replacements() -> Iterator[Replacement]:
             "getpid": _getpid,
             "getppid": _getppid,
             "uname": _uname,
+            "_clearenv": _ignore_environment_change,
             "putenv": _ignore_environment_change,
             "reload_environ": _ignore_environment_change,
             "unsetenv": _ignore_environment_change,
