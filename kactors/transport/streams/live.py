@@ -5,7 +5,7 @@ from __future__ import annotations
 import errno
 import socket
 import ssl
-from collections.abc import Generator, Sequence
+from collections.abc import Awaitable, Generator, Sequence
 from contextlib import contextmanager, suppress
 from typing import Final
 
@@ -59,8 +59,7 @@ class LiveStreamNetwork:
     ) -> ByteStream:
         """Open a connection; see `StreamNetwork.connect`."""
         with _converting_errors(join_endpoint(host, port)):
-            connected = await until_resumed(current_backend().connect_tcp(host, port))
-        stream = LiveStream(connected, self._open)
+            stream = await until_resumed(self._stream(current_backend().connect_tcp(host, port)))
         return stream if tls is None else await connect_tls(stream, tls, server_name or host)
 
     async def listen(
@@ -83,8 +82,11 @@ class LiveStreamNetwork:
     async def connect_unix(self, path: str) -> ByteStream:
         """Open a connection to a socket in the file system; see `connect` for the errors."""
         with _converting_errors(path):
-            connected = await until_resumed(current_backend().connect_unix(path))
-        return LiveStream(connected, self._open)
+            return await until_resumed(self._stream(current_backend().connect_unix(path)))
+
+    async def _stream(self, connecting: Awaitable[socket.socket]) -> LiveStream:
+        """Register a socket at once, because a paused host may crash before it resumes."""
+        return LiveStream(await connecting, self._open)
 
     def _close_all(self) -> None:
         for resource in tuple(self._open):

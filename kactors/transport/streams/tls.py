@@ -60,8 +60,8 @@ async def connect_tls(raw: ByteStream, context: ssl.SSLContext, server_name: str
     Raises:
         TlsHandshakeFailed: the two sides do not agree.
     """
-    stream = TlsStream(raw, context, server_name=server_name)
     try:
+        stream = TlsStream(raw, context, server_name=server_name)
         await stream.do_handshake()
     except BaseException:
         await raw.aclose()

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from kactors.runtime import cancel_scope, move_on_after, open_nursery, sleep
+from kactors.runtime import Event, cancel_scope, current_host, move_on_after, open_nursery, sleep
 from kactors.transport.streams import (
     AddressInUse,
     ByteStream,
@@ -264,3 +264,26 @@ def test_the_end_of_a_live_world_closes_its_sockets(run):
         return [*await two.pair(), await two.server.listen(0)]
 
     assert [opened._socket.fileno() for opened in run(main)] == [-1, -1, -1]
+
+
+@pytest.mark.parametrize("world_kind", ["trio", "asyncio"], indirect=True)
+def test_a_crash_closes_the_connection_that_a_paused_host_has_not_taken_yet(run, monkeypatch):
+    async def main(two):
+        host, sockets = current_host().world.hosts["server"], []
+        backend, connected = type(host.world.backend), Event()
+        connect_tcp = backend.connect_tcp
+
+        async def connect_and_pause(*args):
+            sockets.append(await connect_tcp(*args))
+            host.pause()
+            connected.set()
+            return sockets[0]
+
+        monkeypatch.setattr(backend, "connect_tcp", connect_and_pause)
+        host.spawn(two.server.connect, two.address, (await two.client.listen(0)).port)
+        await connected.wait()
+        host.crash()
+        return sockets[0]
+
+    with run(main) as opened:
+        assert opened.fileno() == -1

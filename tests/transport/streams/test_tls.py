@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 import trustme
 
-from kactors.runtime import open_nursery
+from kactors.runtime import fail_after, open_nursery
 from kactors.transport.streams import ByteStream, TlsHandshakeFailed
 from tests.transport.streams.conftest import Two
 
@@ -167,5 +167,18 @@ def test_one_half_ends_under_tls_and_the_other_goes_on(run: Run) -> None:
         assert await ours.receive_some() == b"still here"
         await ours.aclose()
         await theirs.aclose()
+
+    run(main)
+
+
+def test_an_invalid_server_name_leaves_no_connection_open(run):
+    async def main(two):
+        listener = await two.server.listen(0)
+        with pytest.raises(ValueError, match="idna"):
+            await two.client.connect(
+                two.address, listener.port, tls=client_context(), server_name=".server"
+            )
+        with fail_after(10):
+            assert await (await listener.accept()).receive_some() == b""
 
     run(main)
