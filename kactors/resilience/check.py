@@ -94,7 +94,8 @@ class Check:
         Raises:
             InvalidScenario: an object or a setting is invalid, or there is no workload.
         """
-        objects, redactor = list(objects), Redactor()
+        # The namespace is in each patch, and is no secret even if no object names it.
+        objects, redactor = list(objects), Redactor({"namespace": self.namespace})
         for version in (objects, self.lifecycle.previous or (), *self.lifecycle.upgrades.values()):
             learn(redactor, version)
         try:
@@ -238,6 +239,7 @@ class Check:
             regressions=None if self.baseline is None else dict(_regressions(trial, self.baseline)),
             warnings=tuple(warning for warning in warnings if warning not in accepted),
             accepted_warnings=tuple(accepted),
+            doubts=tuple(map(redactor.mask, trial.doubts)),
             assumptions=(
                 *(installation.assumptions.sentences(simulated) if intake.given else ()),
                 *installation.sentences(),

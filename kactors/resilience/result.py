@@ -36,6 +36,7 @@ class Result:
             a baseline.
         warnings: a sentence for each part that was not tested.
         accepted_warnings: those that the user has accepted, which ``warnings`` lacks.
+        doubts: the warnings that make the result inconclusive unless they are accepted.
         assumptions: a sentence for each property of the application that was assumed.
         origins: the file of each object.
         redactor: knows the values that no report may show.
@@ -53,6 +54,7 @@ class Result:
     warnings: tuple[str, ...]
     assumptions: tuple[str, ...]
     accepted_warnings: tuple[str, ...]
+    doubts: tuple[str, ...]
     origins: Origins = attrs.field(repr=False)
     redactor: Redactor = attrs.field(repr=False)
     fail_on: Severity
@@ -76,7 +78,7 @@ class Result:
             idle = "not all events were run"
         elif trial.runs and not any(impacts for _, impacts in trial.runs):
             idle = "no event applied to any workload"
-        elif any(self.redactor.mask(doubt) in self.warnings for doubt in trial.doubts):
+        elif any(doubt in self.warnings for doubt in self.doubts):
             idle = "Helm has failed, perhaps only in the simulation"
         coverage = Coverage(runs=len(trial.runs), idle=idle)
         return judge(

@@ -177,3 +177,18 @@ def test_a_warning_is_accepted_by_its_original_text_or_by_the_shown_one(part):
     result = check([*Web().objects, SECRET], accept_warning=[part])
     assert result.accepted_warnings == ("login with <redacted token> failed",)
     assert "<redacted" not in str(result.warnings)
+
+
+@pytest.mark.parametrize("namespace", ["default", "shop-prod"])
+def test_a_patch_keeps_the_namespace_that_a_secret_repeats(namespace):
+    test_whole_release.add_policy(web := Web())
+    login = plain("Secret", "login") | {"stringData": {"user": namespace}}
+    (finding,) = check([*web.objects, login], namespace=namespace).as_json()["findings"]
+    assert finding["patch"][0]["document"]["metadata"]["namespace"] == namespace
+
+
+def test_the_verdict_does_not_depend_on_the_values_of_later_renderings():
+    with patch.object(Trial, "doubts", [QUOTE]):
+        result = check(Web().objects)
+        result.redactor.add(SECRET)
+        assert result.judgement.verdict == "inconclusive"
