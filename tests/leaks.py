@@ -2,7 +2,8 @@
 
 Python warns of an unclosed object only when it collects it, which may be many tests later. A full
 collection after each test would take hours, so only young garbage is collected. Sockets and files
-of any age are found by their descriptors.
+of any age are found by their descriptors. Other objects, such as a coroutine or a temporary
+directory, can still warn in a later test if they have survived a collection.
 """
 
 import gc
@@ -10,6 +11,7 @@ import io
 import os
 import stat
 import threading  # noqa: TID251 - live tests start threads
+import time  # noqa: TID251 - those threads run in real time
 from contextlib import suppress
 
 import pytest
@@ -30,35 +32,35 @@ def _descriptors():
     return found - _of_shared_fixtures
 
 
-def _check_closed(owner, descriptors, older_threads):
-    for thread in set(threading.enumerate()) - older_threads:
-        if any(stat.S_ISSOCK(kind) for *_, kind in descriptors & _descriptors()):
-            thread.join(THREAD_SECONDS)  # It may be about to close its connection.
+def _check_closed(owner, descriptors):
     if not descriptors or descriptors.isdisjoint(_descriptors()):
         return
     gc.unfreeze()
     gc.collect()
-    objects = gc.get_objects()
-    files = {o.fileno(): o for o in objects if type(o) is io.FileIO and not o.closed}
+    files = {}
+    for file in (o for o in gc.get_objects() if type(o) is io.FileIO):
+        with suppress(ValueError):  # It is closed.
+            files[file.fileno()] = str(file)
     # Other descriptors never warn, and libraries keep some for good, as the fork server does.
-    leaks = [
-        str(files.get(number, f"the socket with descriptor {number}"))
-        for number, _inode, kind in sorted(descriptors & _descriptors())
-        if number in files or stat.S_ISSOCK(kind)
-    ]
-    if leaks:
-        _kept_alive[:] = objects  # Or whatever owns them would warn in a later test, too.
-        pytest.fail(f"{owner} has not closed {', '.join(leaks)}.", pytrace=False)
+    leaks = {one for one in descriptors if one[0] in files or stat.S_ISSOCK(one[2])}
+    # A thread may be about to close them. It cannot be joined, because that of a pool never ends.
+    deadline = time.monotonic() + THREAD_SECONDS
+    while leaks & _descriptors() and threading.active_count() > 1 and time.monotonic() < deadline:
+        time.sleep(0.01)
+    if leaks := sorted(leaks & _descriptors()):
+        _kept_alive[:] = gc.get_objects()  # Or whatever owns them would warn in a later test, too.
+        names = (files.get(number, f"the socket with descriptor {number}") for number, *_ in leaks)
+        pytest.fail(f"{owner} has not closed {', '.join(names)}.", pytrace=False)
 
 
 @pytest.fixture(autouse=True)
 def _nothing_leaks(request):
     """Check a test after all fixtures of its own have ended."""
-    descriptors, threads = _descriptors(), set(threading.enumerate())
+    descriptors = _descriptors()
     yield
     request.node.funcargs.clear()  # pytest would keep their values until after this collection
     gc.collect(1)
-    _check_closed("This test", _descriptors() - descriptors, threads)
+    _check_closed("This test", _descriptors() - descriptors)
 
 
 @pytest.hookimpl(wrapper=True)
@@ -66,11 +68,11 @@ def pytest_fixture_setup(fixturedef, request):
     """Let a fixture that tests share keep what it opens until its own end."""
     if fixturedef.scope == "function":
         return (yield)
-    descriptors, threads, opened = _descriptors(), set(threading.enumerate()), set()
+    descriptors, opened = _descriptors(), set()
 
     def check():
         _of_shared_fixtures.difference_update(opened)
-        _check_closed(f"The fixture {fixturedef.argname}", opened, threads)
+        _check_closed(f"The fixture {fixturedef.argname}", opened)
 
     request.addfinalizer(check)  # The first finalizer runs last.
     try:

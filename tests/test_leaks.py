@@ -7,7 +7,8 @@ import sys
 from pathlib import Path
 
 TESTS = """
-import gc, socket, tempfile
+import gc, socket, tempfile, time
+from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 kept = []
@@ -63,6 +64,17 @@ def test_collects_everything():
     kept.clear()
     gc.unfreeze()
     gc.collect()
+
+@pytest.fixture(scope="module")
+def pool():
+    with ThreadPoolExecutor(1) as pool:
+        pool.submit(int)
+        yield pool
+
+@pytest.mark.parametrize("opener", [socket.socket, tempfile.TemporaryFile])
+def test_lets_a_slow_thread_close_it(pool, opener):
+    pool.submit(time.sleep, 0.2)
+    pool.submit(opener().close)
 """
 
 
