@@ -9,6 +9,7 @@ from typing import Any
 from kactors.play.directory import PlayDirectory
 from kactors.play.server import Opened, PlayServer
 from kactors.play.world_process import WorldSettings, run_world
+from kactors.preloading import preload
 from kactors.runtime.live import run
 
 
@@ -38,6 +39,7 @@ def play(
         server.leave_to_parent()
         run_world(directory.world, settings)
 
+    preload()
     world = multiprocessing.get_context("fork").Process(target=simulate, daemon=True)
     world.start()  # before there is a second thread, which would not be copied
 

@@ -37,7 +37,6 @@ from kactors.play.pace import IDLE, Pace
 from kactors.play.picture import Picture
 from kactors.play.played_cluster import PlayedCluster
 from kactors.play.questions import Questions
-from kactors.preloading import preload
 from kactors.runtime.clock import NANOSECONDS
 from kactors.scenario.runner.run_environment import RunEnvironment
 
@@ -355,7 +354,6 @@ class _World:
         self._flush_frames()
         sys.stdout.flush()
         sys.stderr.flush()
-        preload()
         gc.freeze()  # a search for garbage would write to every object, and copy all memory
         pid = os.fork()
         if pid:
