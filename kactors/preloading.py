@@ -15,7 +15,7 @@ _ON_DEMAND: Final = {
         scenario.campaigns.branches scenario.campaigns.futures scenario.load.clients
         scenario.oracles.busy_loops scenario.report.page scenario.storms.fault_patterns
         scenario.storms.member_faults scenario.storms.outages scenario.storms.selection
-        api.manifest_folders cluster.http_front
+        scenario.chart_copies api.manifest_folders cluster.http_front
     """,
     "cluster.plan": """
         cluster.cloud cluster.fast_etcd.member images.loading images.writing
@@ -37,7 +37,7 @@ _ON_DEMAND: Final = {
         api.cron_schedule api.custom.rules api.custom.validation
         api.kinds.admission_registration api.kinds.batch api.kinds.extensions
         api.kinds.flow_control api.kinds.networking api.kinds.resource_claims
-        api.kinds.storage_migration
+        api.kinds.runtime_class api.kinds.storage_migration
     """,
     "checking": "checking.history checking.linearizability",
     "faults": "faults.text",
@@ -56,10 +56,3 @@ def preload() -> None:
     while missing := [name for name in modules_on_demand() if name not in sys.modules]:
         for name in missing:
             import_module(name)
-
-
-def preload_everything() -> None:
-    """Import all that scenarios and simulated clusters may need."""
-    for name in ("run_files", "yaml_format.files", "campaigns.seed_runs"):
-        import_module(f"kactors.scenario.{name}")
-    preload()

@@ -48,6 +48,11 @@ MODULES: Final[Mapping[str, str]] = {
     "whatif.dump": "api.dumps.dump",
 }
 
+
+def _kinds(*names: str) -> dict[str, str]:
+    return {name: f"api.kinds.on_demand:{name}" for name in names}
+
+
 #: Classes, functions and constants, by their module; ``module:name`` is one of another module.
 NAMES: Final[Mapping[str, Mapping[str, str]]] = {
     "actors": {
@@ -57,6 +62,32 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
         "Restart": "RestartCondition",
     },
     "actors.supervision": {"Restart": "RestartCondition"},
+    "api.kinds.admission_registration": _kinds(
+        "MUTATING_ADMISSION_POLICY",
+        "MUTATING_ADMISSION_POLICY_BINDING",
+        "MUTATING_WEBHOOK_CONFIGURATION",
+        "VALIDATING_ADMISSION_POLICY",
+        "VALIDATING_ADMISSION_POLICY_BINDING",
+        "VALIDATING_WEBHOOK_CONFIGURATION",
+    ),
+    "api.kinds.batch": _kinds("JOB", "CRON_JOB"),
+    "api.kinds.extensions": _kinds("CUSTOM_RESOURCE_DEFINITION", "API_SERVICE"),
+    "api.kinds.flow_control": _kinds("FLOW_SCHEMA", "PRIORITY_LEVEL_CONFIGURATION"),
+    "api.kinds.networking": _kinds(
+        "INGRESS", "INGRESS_CLASS", "NETWORK_POLICY", "SERVICE_CIDR", "IP_ADDRESS"
+    ),
+    "api.kinds.pod_classes": {
+        **_kinds("RUNTIME_CLASS"),
+        "RuntimeClassStrategy": "api.kinds.runtime_class:RuntimeClassStrategy",
+    },
+    "api.kinds.resource_claims": _kinds(
+        "RESOURCE_CLAIM",
+        "RESOURCE_CLAIM_TEMPLATE",
+        "DEVICE_CLASS",
+        "RESOURCE_SLICE",
+        "DEVICE_TAINT_RULE",
+    ),
+    "api.kinds.storage_migration": _kinds("STORAGE_VERSION_MIGRATION"),
     "api.patch": {"UnknownDirective": "api.errors:UnknownDirective"},
     "bench": {"Record": "WorkloadRecord"},
     "bench.record": {"Record": "WorkloadRecord"},
@@ -70,6 +101,7 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
     "runtime": {"RuntimeFaceError": "RuntimeInterfaceError"},
     "runtime.live": {"LiveWorld": "LiveHostGroup"},
     "runtime.live.world": {"LiveWorld": "LiveHostGroup"},
+    "scenario.storms.storm": {"STORM_FAULTS": "scenario.storms.selection:STORM_FAULTS"},
     "search": {"Outcome": "SubjectOutcome", "shrink": "shrink_schedule"},
     "search.subject": {"shrink": "shrink_schedule"},
     "testing": {

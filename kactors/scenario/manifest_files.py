@@ -15,7 +15,6 @@ from kactors.api.manifests import MalformedManifest, ManifestEntry, manifest_ent
 from kactors.api.objects import Object, deep_copy, field
 from kactors.errors import UntestedWarning
 from kactors.plain_text import listed
-from kactors.scenario.chart_copies import templates_of
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_rendering import (
     ChartOptions,
@@ -153,6 +152,8 @@ def read_source(path: Path, options: ChartOptions | None = None) -> Source:
 
 
 def _read_chart(chart: Path, options: ChartOptions) -> Source:
+    from kactors.scenario.chart_copies import templates_of
+
     source = _rendered(chart, options)
     # Helm installs the folder crds before it renders, and an upgrade sees all earlier definitions.
     known = [obj for obj in source.objects if options.is_upgrade or source.is_in_crds(obj)]

@@ -21,7 +21,6 @@ from kactors.api.objects import Object
 from kactors.api.redaction import REDACTED, Redactor
 from kactors.api.releases import DEFAULT_RELEASE, full_version, minor_of, public_registry
 from kactors.safe_output import shell_command
-from kactors.scenario.chart_copies import copy_for_cluster
 from kactors.scenario.errors import InvalidScenario
 from kactors.wire.documents import MalformedDocument, decoded, read_documents
 
@@ -100,6 +99,8 @@ def render_chart(chart: Path, options: ChartOptions) -> bytes:
     Raises:
         InvalidScenario: ``helm`` is missing, or refuses the chart or the values.
     """
+    from kactors.scenario.chart_copies import copy_for_cluster
+
     helm = _program(("helm",), chart, "a Helm chart", "https://helm.sh/docs/intro/install/")
     minor = minor_of(options.kubernetes)
     versions = [*_api_versions(minor), *options.definitions]

@@ -49,6 +49,7 @@ from kactors.api.kinds.on_demand import (
     RESOURCE_CLAIM,
     RESOURCE_CLAIM_TEMPLATE,
     RESOURCE_SLICE,
+    RUNTIME_CLASS,
     SERVICE_CIDR,
     STORAGE_VERSION_MIGRATION,
     VALIDATING_ADMISSION_POLICY,
@@ -56,7 +57,7 @@ from kactors.api.kinds.on_demand import (
     VALIDATING_WEBHOOK_CONFIGURATION,
 )
 from kactors.api.kinds.pod import POD
-from kactors.api.kinds.pod_classes import PRIORITY_CLASS, RUNTIME_CLASS
+from kactors.api.kinds.pod_classes import PRIORITY_CLASS
 from kactors.api.kinds.reviews import BINDING, COMPONENT_STATUS, REVIEWS
 from kactors.api.kinds.service import ENDPOINT_SLICE, ENDPOINTS, SERVICE
 from kactors.api.kinds.storage import (

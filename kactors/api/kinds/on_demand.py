@@ -106,6 +106,8 @@ DEVICE_TAINT_RULE = served(
     "resource.k8s.io/v1 devicetaintrules", "resource_claims:DeviceTaintRuleStrategy"
 )
 
+RUNTIME_CLASS = served("node.k8s.io/v1 runtimeclasses", "runtime_class:RuntimeClassStrategy")
+
 STORAGE_VERSION_MIGRATION = served(
     "storagemigration.k8s.io/v1 storageversionmigrations",
     "storage_migration:StorageVersionMigrationStrategy",

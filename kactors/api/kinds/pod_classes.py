@@ -1,4 +1,4 @@
-"""PriorityClass and RuntimeClass.
+"""PriorityClass.
 
 Source: kubernetes pkg/registry/scheduling/priorityclass/strategy.go.
 """
@@ -11,8 +11,6 @@ from kactors.api.validation.core import (
     validate_priority_class,
     validate_priority_class_update,
 )
-from kactors.api.validation.volume_warnings import runtime_class_warnings
-from kactors.api.validation.webhooks import validate_runtime_class, validate_runtime_class_update
 
 
 class PriorityClassStrategy(Strategy):
@@ -33,25 +31,3 @@ class PriorityClassStrategy(Strategy):
 PRIORITY_CLASS = served(
     "scheduling.k8s.io/v1 priorityclasses", PriorityClassStrategy(), short_names=("pc",)
 )
-
-
-class RuntimeClassStrategy(Strategy):
-    """The rules of RuntimeClasses, which select a container runtime.
-
-    Source: kubernetes pkg/registry/node/runtimeclass/strategy.go.
-    """
-
-    rules = Rules(
-        validate_runtime_class,
-        validate_runtime_class_update,
-        finalizers=False,
-        rechecked=("metadata", "change"),
-        warnings=runtime_class_warnings,
-    )
-    namespaced = False
-    has_status = False
-    allow_create_on_update = True
-    allow_unconditional_update = False
-
-
-RUNTIME_CLASS = served("node.k8s.io/v1 runtimeclasses", RuntimeClassStrategy())

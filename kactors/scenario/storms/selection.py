@@ -8,6 +8,8 @@ from kactors.faults.names import choose_faults
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.storms.storm import Storm, storm_fault_names
 
+STORM_FAULTS = storm_fault_names()
+
 
 def storm_faults(names: Sequence[str]) -> tuple[str, ...]:
     """Return the faults that a user has named, by their present names.
@@ -15,7 +17,7 @@ def storm_faults(names: Sequence[str]) -> tuple[str, ...]:
     Raises:
         UnknownFault: storms have no fault of one of the names.
     """
-    return choose_faults(names, storm_fault_names(), "a scenario")
+    return choose_faults(names, STORM_FAULTS, "a scenario")
 
 
 def with_only_faults(scenario: Scenario, names: Sequence[str]) -> Scenario:
