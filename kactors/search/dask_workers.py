@@ -58,7 +58,7 @@ class DaskWorkers:
         try:
             return _count_cores(client, self.address)
         finally:
-            client.close()
+            _close(client)
 
     def run_series(
         self,
@@ -112,7 +112,7 @@ class DaskWorkers:
         finally:
             with suppress(Exception):  # the cluster may be gone: then so is the work
                 client.cancel(list(getattr(running, "futures", ())), force=True)
-            client.close()
+            _close(client)
 
     def _connect_client(self) -> Any:
         try:
@@ -121,16 +121,27 @@ class DaskWorkers:
             raise EngineError(
                 "the package 'distributed' is not installed: pip install 'kactors[dask]'"
             ) from problem
+        # In two steps, because a client that cannot connect keeps its thread and its sockets.
+        client = object.__new__(distributed.Client)
         try:
-            return distributed.Client(self.address, timeout=_CONNECT_WITHIN_S, set_as_default=False)
+            client.__init__(self.address, timeout=_CONNECT_WITHIN_S, set_as_default=False)
         except (OSError, TimeoutError, ValueError) as problem:
+            _close(client)
             raise EngineError(
                 f"there is no Dask scheduler at {self.address}: start one with 'dask scheduler'"
             ) from problem
+        return client
 
 
 Workers = int | DaskWorkers
 """Processes on this machine, by their number, or those of a Dask cluster."""
+
+
+def _close(client: Any) -> None:
+    client.close()
+    # A client that has given up its connection counts as closed, although its loop still runs.
+    with suppress(AttributeError):
+        client._loop_runner.stop()
 
 
 def _count_cores(client: Any, address: str) -> int:

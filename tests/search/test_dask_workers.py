@@ -2,6 +2,7 @@
 
 import os
 import signal
+import socket
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -119,9 +120,15 @@ def files_beside(name: str) -> dict[str, str]:
     return {file.name: file.read_text() for file in Path(name).parent.iterdir()}
 
 
-def test_a_cluster_that_is_not_there_is_named() -> None:
-    with pytest.raises(EngineError, match="start one with 'dask scheduler'"):
-        DaskWorkers("127.0.0.1:1").cores()
+@pytest.mark.parametrize(
+    "address", ["127.0.0.1:{}", "unknown://127.0.0.1:{}", "127.0.0.1:x", ":::"]
+)
+def test_a_cluster_that_is_not_there_is_named(address, monkeypatch) -> None:
+    monkeypatch.setattr("kactors.search.dask_workers._CONNECT_WITHIN_S", 0.5)
+    with socket.socket() as not_listening:
+        not_listening.bind(("127.0.0.1", 0))
+        with pytest.raises(EngineError, match="start one with 'dask scheduler'"):
+            DaskWorkers(address.format(not_listening.getsockname()[1])).cores()
 
 
 def workload_and_place(path):
