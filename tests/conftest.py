@@ -7,7 +7,6 @@ import os
 import re
 from collections.abc import Generator
 from contextlib import nullcontext
-from functools import cache
 from itertools import filterfalse
 from multiprocessing import forkserver
 from pathlib import Path
@@ -19,20 +18,17 @@ from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
 from kactors.forks.forked_process import in_copy
-from tests.seeds import PROFILE
+from kactors.preloading import modules_on_demand, preload
+from tests.seeds import PROFILE, usually
 
 pytest_plugins = ["tests.leaks"]
 
 WORLD_KINDS = ("sim", "trio", "asyncio")
-#: The folders whose tests get the marker ``unit``.
-UNIT_FOLDERS = frozenset({
-    "actors", "api", "checking", "client", "controllers", "evidence", "faults", "raft",
-    "replication", "runtime", "scheduler", "storage", "transport", "wire",
-})  # fmt: skip
+SLOW_MODULE = re.compile(rb"^pytestmark = \[?\s*pytest\.mark\.slow\b", re.MULTILINE)
 
 settings.register_profile(
     "kactors",
-    max_examples={"quick": 10, "default": 40, "nightly": 400}[PROFILE],
+    max_examples=usually(40, nightly=400),
     derandomize=PROFILE != "nightly",
     database=None,
     # A busy machine is no failure.
@@ -72,6 +68,7 @@ def pytest_collection_finish() -> None:
     Else the first hunt would decide what is imported, and workers of others would take seconds.
     All workers would also keep the environment variables of that hunt's test.
     """
+    preload()
     server = forkserver._forkserver
     server.ensure_running = patch.dict(os.environ, dict(os.environ), clear=True)(
         server.ensure_running
@@ -81,17 +78,10 @@ def pytest_collection_finish() -> None:
             "kactors.scenario.campaigns.shrink_file",
             "kactors.testing.raft",
             "kactors.operators.planted_bugs",
+            *modules_on_demand(),
         ]
     )
     forkserver.set_forkserver_preload = lambda *_, **__: None
-
-
-@cache
-def _is_unit(path: Path) -> bool:
-    tests = Path(__file__).parent
-    return path.is_relative_to(tests) and any(
-        name in UNIT_FOLDERS for name in path.relative_to(tests).parts[:1]
-    )
 
 
 def _is_nightly(item: pytest.Item) -> bool:
@@ -99,17 +89,19 @@ def _is_nightly(item: pytest.Item) -> bool:
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Do not import the other folders if only unit tests are selected, because that is slow."""
+    """Spare ``tox`` and ``tox -e full`` the import of modules that have no test for them."""
     selection = config.option.markexpr
-    only_units = re.fullmatch(r"unit( and not \w+)*", selection)
-    is_folder_of_tests = collection_path.parent == Path(__file__).parent
-    return True if only_units and is_folder_of_tests and not _is_unit(collection_path) else None
+    if selection not in {"slow", "not slow"} or not collection_path.match("test_*.py"):
+        return None
+    source = collection_path.read_bytes()
+    is_left_out = b"mark.slow" not in source if selection == "slow" else SLOW_MODULE.search(source)
+    return True if is_left_out else None
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    """Mark the tests of `UNIT_FOLDERS`."""
-    if _is_unit(item.path):
-        item.add_marker(pytest.mark.unit)
+    """Refuse a slow test that `pytest_ignore_collect` would leave out of both runs."""
+    if item.get_closest_marker("slow") and b"mark.slow" not in item.path.read_bytes():
+        raise pytest.UsageError(f"{item.nodeid} inherits the marker slow: mark it in its own file")
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 Test = Callable[..., None]
 T = TypeVar("T")
 
-#: ``default`` gives the same answer every time, ``quick`` tries less, and ``nightly`` explores.
+#: ``default`` gives the same answer every time, and ``nightly`` explores.
 PROFILE = os.environ.get("KACTORS_TEST_PROFILE", "default")
 
 

@@ -5,6 +5,8 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
+import pytest
+
 ROOT = Path(__file__).parents[1]
 FOLDERS = ("kactors", "tests", "benchmarks", "docs", "scenarios", "tools")
 OPENING = re.compile(r"(What|How|Which|Who|Whom|Whose|Where|When|Whether|Why)\b")
@@ -38,6 +40,7 @@ def test_a_question_word_is_objected_to() -> None:
     assert list(objections("a.py", "x = 'What'")) == []
 
 
+@pytest.mark.slow
 def test_every_module_names_its_subject() -> None:
     """Of the package, its tests, and everything else that is written here."""
     files = [path for folder in FOLDERS for path in sorted((ROOT / folder).rglob("*.py"))]
@@ -87,6 +90,7 @@ def test_what_does_not_exist_is_objected_to() -> None:
     ]
 
 
+@pytest.mark.slow
 def test_docstrings_refer_to_what_exists() -> None:
     """Modules move and are renamed; the texts that lead to them follow."""
     paths = sorted((ROOT / "kactors").rglob("*.py"))
@@ -112,6 +116,7 @@ def test_a_variable_called_each_is_objected_to() -> None:
     assert vague_names("a.py", "for pod in pods: ...  # each of them") == []
 
 
+@pytest.mark.slow
 def test_no_variable_is_called_each() -> None:
     files = [path for folder in FOLDERS for path in sorted((ROOT / folder).rglob("*.py"))]
     assert [line for path in files for line in vague_names(str(path), path.read_text())] == []

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = pytest.mark.live
+pytestmark = [pytest.mark.slow, pytest.mark.live]
 
 ROOT = Path(__file__).parents[1]
 MACOS = {**os.environ, "PYTHONPATH": str(ROOT / "tests/imitations/macos")}

@@ -47,6 +47,7 @@ def test_the_first_sign_belongs_to_the_whole_duration():
     assert parse_seconds("-1h30m", signed=True) == -5400
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("unit", "end"), [("9", "x"), ("9", "h"), ("1s", "!"), ("0", ":"), (" ", "")]
 )

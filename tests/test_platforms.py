@@ -23,6 +23,7 @@ DEPENDS_ON_PLATFORM = re.compile(
 )
 
 
+@pytest.mark.slow
 def test_only_one_module_depends_on_the_platform():
     sources = {str(path.relative_to(PACKAGE)): path.read_text() for path in PACKAGE.rglob("*.py")}
     dependent = [name for name, text in sources.items() if DEPENDS_ON_PLATFORM.search(text)]
@@ -75,6 +76,7 @@ main(["run", "master-loss"])
 """
 
 
+@pytest.mark.slow
 def test_on_windows_one_line_points_to_wsl2():
     command = [sys.executable, "-c", _ON_WINDOWS]
     done = subprocess.run(command, capture_output=True, text=True, check=False)

@@ -26,6 +26,8 @@ from tests.testing.etcd.test_watching import BROKEN_WATCHES
 from tests.testing.etcd.test_watching import model as log_of_watches
 from tests.testing.maelstrom.test_workloads import CASES, finding
 
+pytestmark = pytest.mark.slow
+
 
 def _members(*logs: list[int], term: int = 1, **last: object) -> Callable[[], RaftObserver]:
     """Return a cluster whose first member takes one more step."""

@@ -160,6 +160,7 @@ def test_a_thread_sees_the_context_variables_of_its_handler(stage: Stage) -> Non
     assert stage.results == [("nobody", "ada", True)] * 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", ["timeout", "wait_for", "cancel", "group"])
 def test_a_cancelled_request_cancels_the_work_for_it(stage: Stage, how: str) -> None:
     async def work(actor: Actor) -> Any:
@@ -214,6 +215,7 @@ def test_a_deadline_cancels_an_asyncio_wait_once_so_that_cleanup_can_wait(stage:
     assert stage.results == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["sim", "asyncio"])
 def test_a_swallowed_cancellation_is_repeated(kind: str) -> None:
     async def work(actor: Actor) -> Any:

@@ -177,6 +177,7 @@ async def use_all(system: System, host: str) -> list[str]:
     return [await use(system, method, host) for method in LIBRARIES]
 
 
+@pytest.mark.slow
 def test_libraries_run_in_the_simulation_and_the_seed_decides_everything() -> None:
     def run(seed: int) -> Any:
         with World(seed) as world:
@@ -188,6 +189,7 @@ def test_libraries_run_in_the_simulation_and_the_seed_decides_everything() -> No
     assert gc.isenabled()
 
 
+@pytest.mark.slow
 @pytest.mark.live
 @pytest.mark.parametrize("loop", ["asyncio", "uvloop"])
 def test_libraries_run_live(loop: str) -> None:
@@ -303,6 +305,7 @@ def test_pauses_and_crashes_of_a_host_reach_its_asyncio_tasks() -> None:
     assert ticks == [(1, 1), (1, 2), (1, 4), (1, 5), (1, 6), (2, 10), (2, 11)]
 
 
+@pytest.mark.slow
 def test_an_actor_on_the_loop_can_crash_its_own_host_or_another() -> None:
     async def crash_both(system: System) -> None:
         with pytest.raises(DeadlineExceededError):
@@ -402,6 +405,7 @@ def test_replaced_classes_of_the_standard_library_remain_classes() -> None:
     assert isinstance(threading.Lock(), threading.Lock | None)
 
 
+@pytest.mark.slow
 def test_closed_worlds_are_collected_when_memory_has_grown(monkeypatch: pytest.MonkeyPatch) -> None:
     """Otherwise a hypothesis test would keep every one of its worlds."""
 

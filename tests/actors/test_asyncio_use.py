@@ -180,6 +180,7 @@ with World() as world:
 """
 
 
+@pytest.mark.slow
 @pytest.mark.ordinary_way("it runs in another process")
 def test_the_framework_loads_asyncio_only_on_demand_and_kubernetes_never() -> None:
     done = subprocess.run(

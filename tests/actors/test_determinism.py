@@ -16,7 +16,7 @@ from kactors.wire import encode
 from tests.actors.cast import Note
 from tests.actors.determinism_program import PLANTED_AT, run
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.slow
 
 ROOT = Path(__file__).parents[2]
 HASH_SEEDS = ("0", "1", "4242")

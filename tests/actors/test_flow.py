@@ -68,6 +68,7 @@ def warnings(caplog):
     return [record.getMessage() for record in caplog.records if record.levelno == logging.WARNING]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", [str, tuple, "ref"])
 def test_an_address_may_be_a_text_or_a_reference_everywhere(form):
     found = []
@@ -101,6 +102,7 @@ def test_what_is_no_address_is_refused_with_the_forms_of_one():
         world.hosts["a"].system.ref(7)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("request_", [Ask(9), SlowAsk(9, 0.0)])
 @pytest.mark.parametrize(("actor", "order"), [(Slow, [9, -1, -2]), (Ordered, [-1, -2, 9])])
 def test_a_request_overtakes_async_handlers_unless_the_mailbox_is_ordered(actor, order, request_):
@@ -166,6 +168,7 @@ class Sink(Actor):
         self.count += 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("pauses", "lost"), [(False, 10), (True, 0)])
 def test_the_same_burst_is_lost_in_every_world(world_kind, caplog, pauses, lost):
     lives = Lives(Sink)

@@ -2,11 +2,8 @@
 
 from pathlib import Path
 
-import pytest
 from sybil import Sybil
 from sybil.parsers.markdown import PythonCodeBlockParser
-
-pytestmark = pytest.mark.thorough
 
 GUIDE = Path(__file__).parents[2] / "docs" / "guides" / "actors.md"
 

@@ -42,6 +42,7 @@ def run_in(kind: str, build: Callable[[Any], None], main: Callable[..., Any]) ->
         return world.call("client", main, world)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["kernel", "simulated loop", "asyncio", "uvloop", "trio"])
 def test_no_context_variable_reaches_another_host_request_or_the_test(kind: str) -> None:
     seen = []
@@ -97,6 +98,7 @@ def test_no_context_variable_reaches_another_host_request_or_the_test(kind: str)
 LOOPS = pytest.mark.parametrize("kind", ["simulated loop", "asyncio", "uvloop"])
 
 
+@pytest.mark.slow
 @LOOPS
 @pytest.mark.parametrize("end", ["kill", "stop"])
 def test_the_tasks_and_timers_of_a_life_end_with_it(kind: str, end: str) -> None:
@@ -150,6 +152,7 @@ def test_a_cancellation_is_repeated_after_the_actor_that_caused_it_has_ended() -
         assert ended == ["deaf"]
 
 
+@pytest.mark.slow
 @LOOPS
 @pytest.mark.parametrize("scheme", ["http", "https"])
 def test_a_restarted_actor_binds_its_port_again_and_the_old_one_is_silent(

@@ -138,6 +138,7 @@ def read(world: Any, sizes: tuple[int, ...]) -> list[int]:
 class TestAnswers:
     """Answers that no envelope holds."""
 
+    @pytest.mark.slow
     @every_world
     @KINDS
     def test_an_answer_of_20_mb_arrives(self, kind: type[Bulky]) -> None:
@@ -149,6 +150,7 @@ class TestAnswers:
         assert world.hosts["b"].system.large_answers.kept_bytes == 0
         assert world.hosts["b"].system.failures == 0
 
+    @pytest.mark.slow
     @every_world
     @KINDS
     @pytest.mark.usefixtures("small")
@@ -196,6 +198,7 @@ class TestAnswers:
         with pytest.raises(AnswerGoneError, match="request 7"):
             world.call("a", fetch)
 
+    @pytest.mark.slow
     @every_world
     @pytest.mark.usefixtures("small")
     def test_the_timeout_counts_anew_with_each_part(self) -> None:
@@ -249,6 +252,7 @@ class TestRequests:
 class TestEvents:
     """Events of streams."""
 
+    @pytest.mark.slow
     @every_world
     def test_an_event_of_20_mb_arrives_between_others(self) -> None:
         world = small_world()
@@ -266,6 +270,7 @@ class TestEvents:
 
         assert read(world, (10_000, 1, 2_000, 700, 999)) == [10_000, 1, 2_000, 700, 999]
 
+    @pytest.mark.slow
     @every_world
     @pytest.mark.usefixtures("small")
     def test_many_readers_of_one_large_event_take_turns(self) -> None:
@@ -293,6 +298,7 @@ class TestEvents:
         assert finished == [20_000] * 16
         assert world.time < 60
 
+    @pytest.mark.slow
     @every_world
     def test_a_slow_reader_of_many_events_costs_a_bounded_number_of_bytes(self) -> None:
         """Events that it has not read are not sent, however many its window allows."""

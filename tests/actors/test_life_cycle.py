@@ -143,6 +143,7 @@ class Buffer(Actor):
         self.ref(self.target).send(Note(8))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("hosts", ["aa", "ab", "ba"])
 @pytest.mark.parametrize("error", [None, KeyError])
 def test_an_actor_that_stops_can_use_those_that_were_deployed_before(run, hosts, error):

@@ -187,6 +187,7 @@ if __name__ == "__main__":
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("runner", [(), ("-m", "pytest", "-p", "no:cacheprovider")])
 @pytest.mark.ordinary_way("it runs in another process")
 def test_a_crash_is_shown_without_any_configuration(runner: tuple[str, ...], tmp_path: Any) -> None:

@@ -119,6 +119,7 @@ class TestAnswers:
         assert isinstance(error, EncodeError)
         assert world.hosts["a"].system.pending == 0
 
+    @pytest.mark.slow
     @every_world
     @pytest.mark.parametrize("answer", [None, 5, object()])
     def test_an_answer_that_cannot_be_encoded_fails_the_actor(self, answer: Any) -> None:
@@ -484,6 +485,7 @@ class TestTheNetwork:
 
         assert isinstance(ask(world, Ask(1), timeout=1.0), DeadlineExceededError)
 
+    @pytest.mark.slow
     @every_world
     def test_a_duplicated_request_is_carried_out_once(self) -> None:
         world = small_world()
@@ -538,6 +540,7 @@ class TestTheNetwork:
 
         assert ask(world, SlowAsk(5, 0.5)) == Answer(5)
 
+    @pytest.mark.slow
     @every_world
     @pytest.mark.parametrize(
         ("kind", "payload"),

@@ -27,6 +27,8 @@ from kactors.actors.large_messages import ENVELOPE_BYTES_MAX
 from tests.actors.cast import Note, ask, serve, small_world
 from tests.loops import every_world
 
+pytestmark = pytest.mark.slow
+
 
 @dataclasses.dataclass
 class Job:

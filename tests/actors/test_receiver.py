@@ -184,6 +184,7 @@ class TestTurnedAway:
         assert server.asked == [1]
         assert world.hosts["b"].system.dead_letters.counts == {"from an earlier life": 3}
 
+    @pytest.mark.slow
     @pytest.mark.ordinary_way("it delivers envelopes itself")
     @settings(max_examples=80, deadline=None)
     @given(
@@ -352,6 +353,7 @@ class TestTooEarly:
         counts = world.hosts["b"].system.dead_letters.counts
         assert counts == {"waiting to be restarted": 2}
 
+    @pytest.mark.slow
     def test_not_everything_can_wait(self) -> None:
         """Ten thousand envelopes are enough."""
         world = small_world()

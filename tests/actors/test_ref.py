@@ -24,6 +24,7 @@ def test_it_asks_for_somebody() -> None:
     assert system.ref("b/x", source=Address("a", "me")).source == Address("a", "me")
 
 
+@pytest.mark.slow
 @every_world
 @pytest.mark.parametrize("text", ["", "b", "/x", "b/", "/"])
 def test_half_an_address_is_refused(text: str) -> None:

@@ -20,6 +20,8 @@ from kactors.runtime import move_on_after, sleep, stream
 from tests.actors.cast import Answer, Ask, Server, SlowAsk, serve, small_world
 from tests.actors.test_stream_properties import CALM, Below, Storm, begin, draw_storm, end
 
+pytestmark = pytest.mark.slow
+
 ASKERS = 4
 EACH = 12
 
@@ -113,7 +115,6 @@ def check(storm: Storm) -> Ledger:
     return ledger
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("deadly", [False, True])
 def test_seeded_storms(deadly: bool) -> None:
     """The broad search; it meets every way in which a request can end."""
@@ -134,7 +135,6 @@ def storms(draw: st.DrawFn) -> Storm:
     return draw_storm(below, deadly=draw(st.booleans()))
 
 
-@pytest.mark.thorough
 @settings(max_examples=50, deadline=None)
 @given(storms())
 def test_any_storm(storm: Storm) -> None:

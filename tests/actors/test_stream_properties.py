@@ -18,6 +18,8 @@ from kactors.runtime import Random, sleep, stream
 from kactors.transport.link import LinkRule
 from tests.actors.cast import Count, serve, small_world
 
+pytestmark = pytest.mark.slow
+
 CALM = 300.0
 """Seconds after the storm, in which everything has to come to its end."""
 
@@ -180,7 +182,6 @@ def _draw_rule(below: Below, *, deadly: bool) -> LinkRule:
     )
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("deadly", [False, True])
 def test_seeded_storms(deadly: bool) -> None:
     """The broad search. It meets both ends of a stream, and if deadly also its breaking."""
@@ -200,7 +201,6 @@ def storms(draw: st.DrawFn) -> Storm:
     return draw_storm(lambda bound: draw(st.integers(0, bound - 1)), deadly=draw(st.booleans()))
 
 
-@pytest.mark.thorough
 @settings(max_examples=40, deadline=None)
 @given(storms())
 def test_any_storm(storm: Storm) -> None:
@@ -208,7 +208,6 @@ def test_any_storm(storm: Storm) -> None:
     check(storm)
 
 
-@pytest.mark.thorough
 def test_a_storm_repeats() -> None:
     """The same seed, the same deliveries: what was found can be found again."""
 

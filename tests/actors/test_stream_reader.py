@@ -195,6 +195,7 @@ class TestReading:
 class TestPartitions:
     """The effect of a cut on a stream depends on how long it lasts."""
 
+    @pytest.mark.slow
     @every_world
     @pytest.mark.parametrize(("source", "target"), [("a", "b"), ("b", "a"), ("*", "*")])
     def test_one_that_heals_in_time_is_only_felt(self, source: str, target: str) -> None:
@@ -212,6 +213,7 @@ class TestPartitions:
         assert found["ended"]
         assert forgotten(world)
 
+    @pytest.mark.slow
     @every_world
     @pytest.mark.parametrize(("source", "target"), [("a", "b"), ("b", "a"), ("*", "*")])
     def test_one_that_lasts_breaks_the_stream_on_both_sides(self, source: str, target: str) -> None:
@@ -233,6 +235,7 @@ class TestPartitions:
         assert server.stopped_streams == 1
         assert forgotten(world)
 
+    @pytest.mark.slow
     @every_world
     @pytest.mark.parametrize("host", ["a", "b"])
     def test_a_pause_is_a_partition_too(self, host: str) -> None:
@@ -313,6 +316,7 @@ class TestCrashes:
         assert server.stopped_streams == 1
         assert world.hosts["b"].system.streams.count == 0
 
+    @pytest.mark.slow
     @every_world
     def test_a_restarted_reader_reads_from_the_beginning(self) -> None:
         """Its numbers begin anew, too, and are not taken for the former life's."""

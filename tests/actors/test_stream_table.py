@@ -18,6 +18,7 @@ from tests.actors.test_stream_writer import Feed, Follow, forgotten, read
 from tests.loops import every_world
 
 
+@pytest.mark.slow
 def test_an_idle_stream_costs_heartbeats_only() -> None:
     """A message each way about every ten seconds, for a thousand between the same two actors."""
     world = small_world("a", "b", "c")
@@ -44,6 +45,7 @@ def test_an_idle_stream_costs_heartbeats_only() -> None:
     assert messages == pytest.approx(2 * seconds / 10, rel=0.1)
 
 
+@pytest.mark.slow
 @every_world
 def test_an_idle_stream_survives_a_lossy_network() -> None:
     """An end that misses a heartbeat asks more often: only true silence breaks a stream."""
@@ -129,6 +131,7 @@ def test_a_sparse_stream_costs_one_grant_an_event() -> None:
     assert messages <= 20 * 2 + 8  # opening, end, and some heartbeats
 
 
+@pytest.mark.slow
 @every_world
 @pytest.mark.parametrize("heartbeat", [0.1, 0.3, 1.7, 10.0])
 @pytest.mark.ordinary_way("it counts heartbeats")

@@ -115,6 +115,7 @@ def forgotten(world: World, seconds: float = 0.1) -> bool:
 class TestEnds:
     """Ends of a stream: nothing of it is left."""
 
+    @pytest.mark.slow
     @every_world
     @pytest.mark.parametrize("upto", [0, 1, 3, 64, 65, 1000])
     def test_a_clean_end_comes_after_every_event(self, upto: int) -> None:
@@ -270,6 +271,7 @@ class TestFlowControl:
         assert max(ahead) == 4
         assert len(server) == 1
 
+    @pytest.mark.slow
     @every_world
     def test_a_reader_that_does_not_read_blocks_the_sender(self) -> None:
         """For as long as it likes: it is slow, not gone."""
@@ -550,6 +552,7 @@ class TestTiming:
 class TestRepeating:
     """Lost messages are sent again."""
 
+    @pytest.mark.slow
     @every_world
     @pytest.mark.parametrize("kind", [kind for kind in Kind if kind.name.startswith("STREAM")])
     @pytest.mark.parametrize("end", ["", "declared"])

@@ -5,6 +5,7 @@ import json
 import ssl
 from typing import Any, ClassVar
 
+import pytest
 import trustme
 
 from kactors.actors import Actor, Address
@@ -192,6 +193,7 @@ def test_its_kinds_are_discovered() -> None:
     play(story)
 
 
+@pytest.mark.slow
 def test_its_openapi_documents_are_found() -> None:
     """Beside the apiserver's own, in the form that the client accepts."""
 
@@ -246,6 +248,7 @@ def test_an_old_openapi_document_is_converted() -> None:
     play(story, OldTea)
 
 
+@pytest.mark.slow
 def test_an_openapi_document_of_another_structure_is_left_out() -> None:
     """The server is available all the same."""
 
@@ -278,6 +281,7 @@ def test_requests_are_passed_on_with_their_user() -> None:
     play(story)
 
 
+@pytest.mark.slow
 def test_rights_are_checked_first() -> None:
     """The server does not see what its client may not do."""
 
@@ -290,6 +294,7 @@ def test_rights_are_checked_first() -> None:
     play(story)
 
 
+@pytest.mark.slow
 def test_a_server_that_is_away_is_unavailable() -> None:
     """Its APIService says so, and requests end at once; other unknown groups are not found."""
     away = {**SERVICE, "metadata": {"name": "v2.tea.example.com"},

@@ -234,6 +234,7 @@ def test_stored_objects_get_defaults_that_are_newer_than_they() -> None:
     run(story)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("spec", "faults"),
     [

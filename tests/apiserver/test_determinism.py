@@ -14,6 +14,8 @@ from tests.apiserver.cluster import Api, Cluster, config_map, pod, service_accou
 from tests.apiserver.subresources.test_subresources import deployment
 from tests.seeds import usually
 
+pytestmark = pytest.mark.slow
+
 PROGRAM = """
 from tests.apiserver.test_determinism import digest
 print(digest())

@@ -263,6 +263,7 @@ def test_a_replica_leaves_a_member_that_says_nothing() -> None:
         cluster.run(story)
 
 
+@pytest.mark.slow
 def test_a_replica_that_has_lost_etcd_keeps_nobody_in_the_dark() -> None:
     """Its watches end and it refuses to answer from what it knows, until etcd is there again."""
     with Cluster(members=3, replicas=2) as cluster:

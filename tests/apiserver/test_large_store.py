@@ -2,7 +2,11 @@
 
 import os
 
+import pytest
+
 from tests.apiserver.cluster import Api, Cluster, config_map, items
+
+pytestmark = pytest.mark.slow
 
 #: Objects of a megabyte each; more than eight do not fit into one message between actors.
 MANY = int(os.environ.get("KACTORS_LARGE_MB", "9"))

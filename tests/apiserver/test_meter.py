@@ -43,6 +43,7 @@ def timed(cluster, query):
     return cluster.world.call("admin", run)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("query", "real_ms"),
     [
@@ -67,6 +68,7 @@ def test_only_the_cache_has_an_index_by_node(cluster) -> None:
     assert timed(cluster, of_node)[0] > 150
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("per_second", "keeps_up"), [(6.5, True), (8.5, False)])
 def test_two_cores_serve_seven_lists_a_second(cluster, per_second, keeps_up) -> None:
     took = []
@@ -87,6 +89,7 @@ def test_two_cores_serve_seven_lists_a_second(cluster, per_second, keeps_up) -> 
     assert (max(took) < 0.4) if keeps_up else (max(took) > 1.5)
 
 
+@pytest.mark.slow
 def test_lists_hold_memory_and_make_health_checks_time_out(cluster) -> None:
     hardware = cluster.world.hardware["m1"]
     before = hardware.used_bytes
@@ -107,6 +110,7 @@ def test_lists_hold_memory_and_make_health_checks_time_out(cluster) -> None:
     assert hardware.used_bytes == pytest.approx(before, rel=0.01)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("make", "message"),
     [

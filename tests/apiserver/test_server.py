@@ -29,6 +29,8 @@ from tests.apiserver.cluster import (
     service_account,
 )
 
+pytestmark = pytest.mark.slow
+
 A1 = Address("a1", "apiserver")
 
 

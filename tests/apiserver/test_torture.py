@@ -17,7 +17,7 @@ from tests.apiserver.cluster import Api, Cluster, config_map
 from tests.apiserver.torture import KNOBS, OBJECTS, Load, check, torture
 from tests.seeds import usually
 
-pytestmark = pytest.mark.usefixtures("without_default_roles")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("without_default_roles")]
 
 UPDATES = int(os.environ.get("KACTORS_TORTURE", usually("600", nightly="1000")))
 #: The more there are, the faster: they have to last for some crashes.

@@ -39,6 +39,7 @@ def test_the_chance_is_that_of_all_orders() -> None:
     assert chance_of(before, now) == pytest.approx(expected)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rounds", [2, 3, 6])
 def test_the_interval_of_a_ratio_contains_the_truth_in_95_of_100_tries(rounds):
     noise = np.random.default_rng(rounds).lognormal(0, 0.1, (600, 2, rounds))

@@ -20,6 +20,8 @@ from kactors.bench.record import WorkloadRecord
 from kactors.bench.template import Template
 from tests.bench.objects import CHURNED, LARGE, check_whole, pod, with_barriers
 
+pytestmark = pytest.mark.slow
+
 NODE = Template(
     Path("node.yaml"),
     "",

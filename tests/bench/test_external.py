@@ -131,6 +131,7 @@ def replay(trace, *options):
     return result, json.loads(written)["policies"] if written else []
 
 
+@pytest.mark.slow
 def test_a_year_with_a_slow_scheduler_shows_its_delay_and_skips_idle_time():
     trace = (
         "event,name,namespace,arrival,duration,cpu,gpu_model\n"
@@ -147,6 +148,7 @@ def test_a_year_with_a_slow_scheduler_shows_its_delay_and_skips_idle_time():
     assert theirs["makespan_s"] == pytest.approx(365 * 86400 + 3600, abs=1.01)
 
 
+@pytest.mark.slow
 def test_a_scheduler_that_overfills_a_node_fails():
     result, _ = replay("arrival,cpu,replicas\n0,40,2\n", "--nodes=2", f"--scheduler={POLLING}")
 
@@ -154,6 +156,7 @@ def test_a_scheduler_that_overfills_a_node_fails():
     assert "was bound to node-0, which lacks cpu" in result.output
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "complaint"),
     [
@@ -200,7 +203,6 @@ def test_kube_scheduler_preempts_the_pod_that_started_last_in_the_trace():
 
 
 @needs_kube_scheduler
-@pytest.mark.slow
 def test_the_own_cpu_time_of_kube_scheduler_shows_how_many_nodes_it_scores():
     options = []
     for share in (10, 100):
@@ -213,6 +215,7 @@ def test_the_own_cpu_time_of_kube_scheduler_shows_how_many_nodes_it_scores():
     assert every["scheduler_cpu_seconds"] > 1.3 * few["scheduler_cpu_seconds"]
 
 
+@pytest.mark.slow
 def test_all_timestamps_in_the_api_are_those_of_the_trace(monkeypatch):
     bound = []
     monkeypatch.setattr(ExternalReplay, "_on_delete", lambda _self, pod: bound.append(pod))
@@ -247,6 +250,7 @@ def test_the_own_cpu_time_of_a_scheduler_is_without_its_start_and_the_simulation
     assert theirs["cpu_seconds"] > 0
 
 
+@pytest.mark.slow
 def test_a_scheduler_without_a_process_is_said_not_to_be_measured(monkeypatch):
     monkeypatch.setattr("kactors.bench.traces.external_replay._traced_processes", set)
 

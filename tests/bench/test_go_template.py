@@ -90,6 +90,7 @@ def mutated(chance):
     return source
 
 
+@pytest.mark.slow
 def test_any_text_gives_an_output_or_an_error_with_a_line(monkeypatch):
     monkeypatch.setattr(execution, "STEPS_MAX", 100)
     chance, outputs = stream(1, "templates"), 0

@@ -59,6 +59,7 @@ def contents(kubeconfig):
     return names, spaces - {"default", "kube-system"}
 
 
+@pytest.mark.slow
 def test_a_cluster_is_measured_and_left_as_it_was(plane):
     kubeconfig, pid = plane
     before = contents(kubeconfig)
@@ -83,6 +84,7 @@ def test_a_cluster_is_measured_and_left_as_it_was(plane):
     assert contents(kubeconfig) == before
 
 
+@pytest.mark.slow
 def test_pods_keep_off_the_nodes_of_a_cluster_in_use(plane):
     kubeconfig, _ = plane
     api = LiveApi(kubeconfig)
@@ -116,6 +118,7 @@ def test_objects_are_removed_after_an_interrupt_or_an_error(plane, monkeypatch, 
     assert contents(kubeconfig) == before
 
 
+@pytest.mark.slow
 def test_leftovers_are_reported_and_can_be_removed(plane, monkeypatch):
     kubeconfig, _ = plane
     before = contents(kubeconfig)
@@ -141,6 +144,7 @@ def test_without_a_terminal_a_foreign_cluster_needs_the_flag(foreign, monkeypatc
     assert "add --yes" in " ".join(result.output.split())
 
 
+@pytest.mark.slow
 def test_a_second_default_scheduler_is_refused(foreign):
     # A cluster is ready before its scheduler holds the Lease. After it has bound pods, it does.
     assert run(*SMALL, f"--kubeconfig={foreign}", "--yes").exit_code == 0
@@ -161,6 +165,7 @@ def test_a_rival_without_a_lease_is_refused(plane, monkeypatch):
     assert "takes pods with the schedulerName default-scheduler" in result.output
 
 
+@pytest.mark.slow
 def test_a_rival_that_is_late_shows_in_the_executables_own_count(plane, monkeypatch):
     monkeypatch.setattr(live_run, "LEASES", "/apis/coordination.k8s.io/v1/namespaces/none/leases")
     monkeypatch.setattr(live_run._LiveRun, "_check_for_rival", lambda *_: sleep(0))
@@ -172,6 +177,7 @@ def test_a_rival_that_is_late_shows_in_the_executables_own_count(plane, monkeypa
     assert "has bound 4 of the 4 measured pods" in result.output
 
 
+@pytest.mark.slow
 def test_an_executables_own_figures_cover_only_the_measured_pods(plane):
     polling = f"--scheduler=env WITH_METRICS=1 {POLLING} --scheduler-name=polling"
 
@@ -186,6 +192,7 @@ def test_an_executables_own_figures_cover_only_the_measured_pods(plane):
     assert set(items["CPUTime"]) == {"Scheduler", "ControlPlane", "Meter"}
 
 
+@pytest.mark.slow
 def test_an_executable_is_measured_on_a_new_control_plane_whatever_the_environment_says(
     plane, monkeypatch
 ):

@@ -11,6 +11,8 @@ from kactors.bench.record import WorkloadRecord
 from kactors.bench.run import METERS, frozen_heap, run_workload
 from tests.bench.objects import workload
 
+pytestmark = pytest.mark.slow
+
 SIMULATED = [meter for meter in METERS if meter != "live"]
 
 

@@ -54,6 +54,7 @@ def test_what_makes_no_object_is_refused(tmp_path: Path, text: str) -> None:
         read_template(written(tmp_path, text))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "value",
     ["{{.Index}}", "0{{.Index}}", "1.{{.Index}}", "-{{.Index}}", "{{.Index}}m", "a{{.Index}}1",

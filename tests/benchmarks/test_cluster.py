@@ -4,6 +4,8 @@ import pytest
 
 from benchmarks import cluster
 
+pytestmark = pytest.mark.slow
+
 
 def test_five_minutes_are_five_minutes() -> None:
     """The standard life ends at five virtual minutes, also in a world with faults."""

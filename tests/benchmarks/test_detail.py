@@ -1,10 +1,13 @@
 """The comparison of the levels of detail objects when they disagree."""
 
 import attrs
+import pytest
 from click.testing import CliRunner
 
 from benchmarks import detail
 from tests.scenario.tiny import LINES
+
+pytestmark = pytest.mark.slow
 
 #: Holds only at ``exact``, as if ``fast`` had a bug.
 DISAGREEING = f"""{LINES}

@@ -8,6 +8,8 @@ from click.testing import CliRunner
 from benchmarks import event_loops
 from tests.benchmarks.quick_runs import follows
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.live
 def test_asyncio_is_compared_with_trio_locally_and_over_tcp(

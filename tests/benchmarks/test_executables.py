@@ -26,6 +26,7 @@ def test_the_start_is_not_counted_in_the_speed(monkeypatch: pytest.MonkeyPatch) 
     assert [row["ratio"] for row in rows] == pytest.approx([20, 5, None])
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(shutil.which("etcd") is None, reason="apt-get install etcd-server")
 def test_etcd_with_clients_and_redis_are_measured() -> None:
     try:

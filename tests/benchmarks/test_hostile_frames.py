@@ -26,22 +26,26 @@ def findings() -> Findings:
 class TestAttack:
     """Over real sockets."""
 
+    @pytest.mark.slow
     def test_nothing_broke(self, findings: Findings) -> None:
         """Nothing crashed or leaked, and honest peers were served throughout."""
         assert findings.problems == []
         assert findings.frames >= FRAMES
         assert len(findings.latencies_ms) >= HONEST
 
+    @pytest.mark.slow
     def test_nothing_leaked(self, findings: Findings) -> None:
         """Tasks and descriptors are what they were before."""
         assert findings.after.tasks == findings.before.tasks
         assert findings.after.descriptors == findings.before.descriptors
 
+    @pytest.mark.slow
     def test_every_connection_ended_as_its_bytes_deserve(self, findings: Findings) -> None:
         """The listener's counts are the expected ones, to the last connection."""
         assert findings.counted == findings.expected
         assert sum(findings.counted.values()) == findings.sessions
 
+    @pytest.mark.slow
     def test_many_reasons_were_met(self, findings: Findings) -> None:
         """The attack is varied: each reason that bytes can give was given several times."""
         for reason in (

@@ -11,6 +11,7 @@ from benchmarks.http_api import Server
 pytestmark = pytest.mark.live
 
 
+@pytest.mark.slow
 def test_honest_clients_are_served_throughout() -> None:
     """Beside malformed requests and connections that do not go on."""
     findings = attack(400, seed=1)

@@ -1,5 +1,7 @@
 """The benchmark of HTTP/2 serves the same calls with both, and keeps its contract."""
 
+import pytest
+
 from benchmarks import http2
 from benchmarks.http2 import ours, theirs, traffic
 from tests.benchmarks.quick_runs import follows, quick_report
@@ -11,6 +13,7 @@ def test_both_answer_every_call() -> None:
         assert 4000 < serve(pieces, bytes(1000)) < 4600
 
 
+@pytest.mark.slow
 def test_every_row_has_a_ratio_that_follows_from_its_numbers() -> None:
     """Above one is better: fewer nanoseconds."""
     report = quick_report(http2)

@@ -42,6 +42,7 @@ def test_ratios_follow_from_the_numbers(report: Any) -> None:
     assert report["rows"][0]["baseline"] == BUDGET
 
 
+@pytest.mark.slow
 def test_a_schedule_is_played_to_its_end(monkeypatch: pytest.MonkeyPatch) -> None:
     """Five members, thirty seconds, clients that are answered."""
     worlds: list[World] = []
@@ -65,6 +66,7 @@ def test_drawn_schedules_are_those_of_the_hunt() -> None:
     assert drawn(4).knobs.members == MEMBERS
 
 
+@pytest.mark.slow
 def test_the_blind_observer_sees_nothing_and_the_other_does(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -13,6 +13,7 @@ from benchmarks.cluster_life import Phase
 from benchmarks.scale import Checkout
 
 
+@pytest.mark.slow
 def test_a_cluster_starts_idles_is_updated_and_loses_a_zone() -> None:
     done = CliRunner().invoke(scale.main, ["--quick", "--json", "--masters", "1"])
 
@@ -47,6 +48,7 @@ def test_a_folder_that_is_no_checkout_is_refused(tmp_path: Path) -> None:
     assert "is no checkout of kactors" in done.output
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux lets a process adopt orphans")
 def test_the_cpu_time_of_a_command_includes_a_process_that_nobody_waits_for() -> None:
     orphan = "import os, time\nwhile not os.fork():\n while time.process_time() < 0.2: pass\n break"

@@ -8,7 +8,7 @@ from benchmarks import transport_requests, transports
 from benchmarks.transports import KINDS
 from tests.benchmarks.quick_runs import follows, quick_report
 
-pytestmark = pytest.mark.live
+pytestmark = [pytest.mark.slow, pytest.mark.live]
 
 
 @pytest.fixture(scope="module")

@@ -21,6 +21,7 @@ def report() -> Any:
         return quick_report(watch)
 
 
+@pytest.mark.slow
 def test_every_fan_out_is_measured_in_both_ways(report: Any) -> None:
     """Three kinds, three numbers of watchers: the put alone, and with delivery."""
     assert report["benchmark"] == "watch"
@@ -34,6 +35,7 @@ def test_every_fan_out_is_measured_in_both_ways(report: Any) -> None:
     ]
 
 
+@pytest.mark.slow
 def test_every_row_has_a_ratio(report: Any) -> None:
     """Puts against a store without watchers, delivery against the loop."""
     for row in report["rows"]:
@@ -42,6 +44,7 @@ def test_every_row_has_a_ratio(report: Any) -> None:
         assert min(row["ours"], row["baseline"], row["ratio"]) > 0
 
 
+@pytest.mark.slow
 def test_a_loop_over_ten_thousand_prefixes_is_left_far_behind() -> None:
     """It asks all of them for each put."""
 

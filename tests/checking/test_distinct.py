@@ -49,6 +49,7 @@ def agree(history: list[Operation]) -> bool:
     return quick.blocked is None
 
 
+@pytest.mark.slow
 def test_the_shortcut_agrees_with_the_search() -> None:
     """On drawn histories the two block at the same operation, or not at all."""
     verdicts = [

@@ -119,6 +119,7 @@ def test_an_undecided_check_says_how_much_was_left() -> None:
     assert "parts not decided within the budget: 1" in page
 
 
+@pytest.mark.slow
 def test_a_long_prefix_is_cut_at_the_front() -> None:
     """Of three thousand operations the last ones are drawn, and the page says what is left out."""
     history = broken_load(3000)
@@ -143,6 +144,7 @@ def check_geometry(layout: Layout) -> None:
     assert all(lane.bottom <= layout.height for lane in layout.lanes)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("most", [3, 12, MOST_DRAWN])
 def test_the_geometry_of_random_failures(most: int) -> None:
     """Nothing overlaps, for any history, and however much of it is shown."""

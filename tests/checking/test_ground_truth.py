@@ -102,6 +102,7 @@ def test_an_honest_history_breaks_nothing() -> None:
     assert breaches(LOG, HONEST) == []
 
 
+@pytest.mark.slow
 @for_seeds(range(30))
 def test_recorded_runs_break_nothing(seed: int) -> None:
     """Neither does a long run, with every kind of operation and with timeouts."""
@@ -315,6 +316,7 @@ def test_a_log_that_contradicts_itself_is_refused(log: list[Applied], found: str
         check_ground_truth(log, [])
 
 
+@pytest.mark.slow
 def test_ten_thousand_operations_pass_in_linear_time() -> None:
     """A long run is judged without a search."""
     history = load(stream(1), operations=10_000, clients=20, keys=10, values=5, unknown=0)

@@ -55,6 +55,7 @@ def test_what_is_written_is_read(seed: int) -> None:
     assert parse(text(*history)) == history
 
 
+@pytest.mark.slow
 @settings(max_examples=80)
 @given(
     st.binary(max_size=8),
@@ -233,6 +234,7 @@ def test_a_line_that_is_not_an_object_is_named(raw: bytes, found: str) -> None:
         parse(raw)
 
 
+@pytest.mark.slow
 @settings(max_examples=150, deadline=None)
 @given(st.randoms(use_true_random=False), st.data())
 def test_damaged_text_never_raises_anything_else(chance: Random, data: st.DataObject) -> None:

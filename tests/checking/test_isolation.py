@@ -136,6 +136,7 @@ def executed(transactions, write):
     return results
 
 
+@pytest.mark.slow
 @for_seeds(range(usually(300, nightly=20_000)))
 @pytest.mark.parametrize("write", [A, W])
 def test_the_verdicts_agree_with_a_search_of_all_orders(write, seed):

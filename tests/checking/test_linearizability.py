@@ -42,6 +42,7 @@ def agree(history: Sequence[Operation]) -> Verdict:
     return outcome.verdict
 
 
+@pytest.mark.slow
 def test_agreement_with_brute_force() -> None:
     """On small histories the checker says what all permutations say."""
     seeds = range(usually(1000, nightly=10_000))
@@ -57,6 +58,7 @@ def test_agreement_with_brute_force_as_hypothesis_draws(chance: Random) -> None:
     agree(small_history(Random(chance.getrandbits(64))))
 
 
+@pytest.mark.slow
 @for_seeds(range(20))
 def test_a_store_that_is_correct_passes(seed: int) -> None:
     """A history made by letting each operation act at one instant is linearizable."""
@@ -246,6 +248,7 @@ def test_trailing_timeouts_among_swaps_do_not_explode() -> None:
     assert outcome.steps < 200_000
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("values", "cas"), [(0, 0.0), (5, 0.2)])
 def test_ten_thousand_operations_on_many_keys_take_few_steps(values: int, cas: float) -> None:
     """Ten thousand operations of twenty clients on a hundred keys are decided, right or wrong."""
@@ -264,6 +267,7 @@ def test_ten_thousand_operations_on_many_keys_take_few_steps(values: int, cas: f
     assert right.steps + wrong.steps < 30_000
 
 
+@pytest.mark.slow
 def test_a_long_history_of_one_key_does_not_recurse() -> None:
     """Twenty thousand operations on one key, each found by the search, stay off the call stack."""
     history = load(stream(4), operations=20_000, clients=6, keys=1, values=50, cas=0.2, unknown=0)

@@ -85,6 +85,7 @@ def is_linearizable(history):
     return check(history).verdict is Verdict.LINEARIZABLE
 
 
+@pytest.mark.slow
 def test_the_checker_agrees_with_brute_force_on_coarse_clocks():
     violations = 0
     for seed in range(1200):
@@ -106,6 +107,7 @@ def test_a_coarse_clock_never_makes_a_correct_store_look_wrong():
         assert is_linearizable(without_numbers(history)), seed
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("keys", "tick"), [(1, 100), (1, 10_000), (5, 100)])
 def test_a_long_history_with_a_coarse_clock_needs_few_steps(keys, tick):
     history = [

@@ -76,6 +76,7 @@ def test_workloads_of_a_file_are_chosen(tmp_path: Path) -> None:
     assert names("--label-filter", "-performance") == ["A/small/namespace-1"]
 
 
+@pytest.mark.slow
 def test_upstreams_threshold_is_in_the_data_of_a_whole_control_plane(tmp_path: Path) -> None:
     config = str(written(tmp_path, CONFIG.replace("threshold: 100", "threshold: 100000000")))
 
@@ -202,6 +203,7 @@ def test_workloads_are_listed_with_their_labels(tmp_path: Path) -> None:
     assert run("--config", config, "--workload", "A/small").exit_code == 0
 
 
+@pytest.mark.slow
 def test_a_baseline_of_a_workload_with_the_same_name_and_another_size_is_refused(
     tmp_path: Path,
 ) -> None:

@@ -47,6 +47,7 @@ def balancing(resource):
     return {"pluginConfig": [{"name": BALANCED, "args": {"resources": [{"name": resource}]}}]}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("profile", "option"),
     [({"plugins": NO_SCORES}, "--policy=bin-packing"), (most(GPU), "--share-gpus")],
@@ -66,6 +67,7 @@ def test_a_rate_limit_for_an_executable_gets_a_warning(workload):
     assert "clientConnection.qps in c.yaml is ignored" in result.output
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("profiles", "options", "warning"),
     [
@@ -101,6 +103,7 @@ def test_sharing_gpus_without_fractions_gives_a_warning():
     assert "--share-gpus shares nothing" in run(*ON_NODES, "--share-gpus").stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("option", "difference"),
     [

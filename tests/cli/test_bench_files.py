@@ -84,6 +84,7 @@ def test_fields_may_be_written_in_any_case(config):
     assert signatures == ["signature-label-0"] * 3 + ["signature-label-1"] * 2
 
 
+@pytest.mark.slow
 @METERS
 def test_pods_that_never_fit_do_not_hold_up_others_in_their_namespace(config, meter):
     barrier = "opcode: barrier, stageRequirement: Attempted"
@@ -95,6 +96,7 @@ def test_pods_that_never_fit_do_not_hold_up_others_in_their_namespace(config, me
     assert (result.exit_code, "warning" in result.stderr) == (0, False)
 
 
+@pytest.mark.slow
 def test_churn_does_not_keep_a_hopeless_wait_alive(config):
     result = bench(config(NODES, CHURN.replace("namespace: a", "namespace: b"), HUGE, MEASURED))
 
@@ -103,6 +105,7 @@ def test_churn_does_not_keep_a_hopeless_wait_alive(config):
     assert "3 Insufficient cpu" in result.stderr
 
 
+@pytest.mark.slow
 @METERS
 def test_a_wait_that_other_pods_have_ended_is_reported(config, meter):
     result = bench(config(NODES, MEASURED, HUGE), meter)

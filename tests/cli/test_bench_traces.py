@@ -98,6 +98,7 @@ def test_an_interrupt_keeps_the_results(monkeypatch):
     ]
 
 
+@pytest.mark.slow
 def test_longer_waits_fail_only_with_the_option():
     run(*ON_NODES, "--policy=bin-packing", "--rounds=4", "--json=old.json")
     compared = (*ON_NODES, "--rounds=4", "--baseline=old.json")
@@ -112,6 +113,7 @@ def test_longer_waits_fail_only_with_the_option():
     assert run(*checked, "--policy=bin-packing").exit_code == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("rate", "status"), [(1e12, 1), (1e-3, 0)])
 def test_a_slower_workload_fails_only_with_the_option(rate, status):
     small = ("--nodes=3", "--pods=4", "--rounds=4")
@@ -124,6 +126,7 @@ def test_a_slower_workload_fails_only_with_the_option(rate, status):
     assert run(*small, "--baseline=old.json").exit_code == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workload", [ON_NODES, ("--nodes=3", "--pods=4")])
 def test_a_check_that_could_not_fail_is_refused(workload):
     run(*workload, "--json=old.json")
@@ -155,6 +158,7 @@ def test_mistakes_are_usage_errors(arguments, message):
     assert message in result.stderr
 
 
+@pytest.mark.slow
 def test_two_halves_run_on_one_gpu_only_if_it_is_shared():
     header = (
         "name,cpu_milli,memory_mib,num_gpu,gpu_milli,creation_time,deletion_time,scheduled_time"
@@ -224,6 +228,7 @@ def test_a_plugin_scores_even_if_the_configuration_disables_all_scores():
     assert json.loads(result.stdout)["policies"][0]["waiting_s"]["max"] == 0
 
 
+@pytest.mark.slow
 def test_a_round_that_is_interrupted_counts_for_no_policy():
     Path("stop_plugin.py").write_text(
         "from kactors.bench import ReplayPlugin\nfrom fullest_plugin import Fullest\n"

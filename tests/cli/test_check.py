@@ -138,6 +138,7 @@ def test_a_malformed_history_exits_2(tmp_path: Path, history: str, found: str) -
     assert f"history.jsonl: {found}" in result.output
 
 
+@pytest.mark.slow
 def test_the_time_limit_counts_reading(tmp_path: Path) -> None:
     """A history that takes longer to read is of unknown consistency."""
     line = '{"client":"a","op":"put","key":"k","value":"1","call":1,"return":2}\n'

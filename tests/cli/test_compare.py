@@ -24,6 +24,7 @@ def scenario(tmp_path: Path) -> str:
     return str(file)
 
 
+@pytest.mark.slow
 def test_ends_that_are_alike_end_with_0(scenario: str) -> None:
     words = ["compare", scenario, "--controllers", PROGRAM, "--kind", "pods", "--json", "-"]
     result = CliRunner().invoke(main, words)

@@ -8,6 +8,8 @@ from click.testing import CliRunner, Result
 
 from kactors.cli.main import main
 
+pytestmark = pytest.mark.slow
+
 
 def call(*arguments: object) -> Result:
     """Call the command."""

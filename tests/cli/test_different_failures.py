@@ -85,6 +85,7 @@ def hunt(source, options):
     return text, {failure["signature"]: failure for failure in failures}
 
 
+@pytest.mark.slow
 def test_a_failure_in_every_run_does_not_hide_a_rare_one():
     source = SHOP.replace("BODY", ALWAYS_LOST_AND_SELDOM_DOUBLE)
     text, failures = hunt(source, "--seeds 0:6 --report hunt.html --shrink")
@@ -101,6 +102,7 @@ def test_a_failure_in_every_run_does_not_hide_a_rare_one():
     assert DOUBLE in failing(other)
 
 
+@pytest.mark.slow
 def test_two_assertions_of_a_client_are_two_failures_whatever_their_values():
     _, failures = hunt(SHOP.replace("BODY", TWO_ASSERTIONS), "--seeds 0:6")
     assert sorted(failures) == [
@@ -109,6 +111,7 @@ def test_two_assertions_of_a_client_are_two_failures_whatever_their_values():
     ]
 
 
+@pytest.mark.slow
 def test_the_merged_failures_of_an_earlier_journal_are_told_apart():
     source, options = SHOP.replace("BODY", ALWAYS_LOST_AND_SELDOM_DOUBLE), "--seeds 0:2 --resume j"
     _, failures = hunt(source, options)

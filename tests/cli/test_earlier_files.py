@@ -125,6 +125,7 @@ def test_a_command_that_fails_leaves_its_files_alone(name: str, arguments: str) 
     assert contents() == before
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("jobs_here", "verified_here")
 @pytest.mark.parametrize(
     ("name", "arguments"),
@@ -173,6 +174,7 @@ def test_a_full_disk_costs_no_saved_session(monkeypatch) -> None:
     assert_that_a_full_disk_is_reported(["play", "save", "out/session.py"])
 
 
+@pytest.mark.slow
 def test_an_interrupted_check_keeps_the_files_that_later_commands_read(monkeypatch) -> None:
     words = ["run", "web.yaml", "--event", "rollout", "--json", "out/baseline.json"]
     words += ["--patches", "out/patches", "--write-events", "out/events.yaml"]
@@ -193,6 +195,7 @@ def test_an_interrupted_check_keeps_the_files_that_later_commands_read(monkeypat
     assert Path("out/patches/kustomization.yaml") in before
 
 
+@pytest.mark.slow
 def test_a_baseline_is_renewed_only_by_a_check_that_ran_and_a_failure_says_so() -> None:
     words = ["--event", "node-loss", "--no-fixes", "--json", "baseline.json"]
     Path("baseline.json").write_text(earlier := '{"findings": [], "workloads": []}')

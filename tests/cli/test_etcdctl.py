@@ -78,8 +78,8 @@ def as_json(processes: Processes, *arguments: str) -> Any:
     return json.loads(control(processes, "--json", *arguments).stdout)
 
 
-@pytest.mark.live
 @pytest.mark.slow
+@pytest.mark.live
 def test_a_story_from_the_shell(processes: Processes, tmp_path: Path) -> None:
     """Keys, transactions, leases, watches, members, snapshots: all from the command line."""
     assert control(processes, "put", "fruit", "apple").output == "OK\n"

@@ -43,6 +43,7 @@ def call(*arguments: object) -> Result:
     )
 
 
+@pytest.mark.slow
 def test_a_hunt_finds_failures_once_each(tmp_path: Path) -> None:
     (tmp_path / "tiny.py").write_text(LINES)
     (tmp_path / "failing.py").write_text(FAILING.replace('"tiny"', '"failing"'))
@@ -70,6 +71,7 @@ def test_a_hunt_finds_failures_once_each(tmp_path: Path) -> None:
     assert call("replay", file).exit_code == 1
 
 
+@pytest.mark.slow
 def test_a_worker_that_is_killed_costs_a_repetition(tmp_path: Path) -> None:
     text = LINES.replace("\nSCENARIO", DEADLY + KILL + "\nSCENARIO").replace(
         'Ready("web")', "Kill()"
@@ -94,6 +96,7 @@ if parent is not None:
 
 
 # The next test sends SIGINT.
+@pytest.mark.slow
 @pytest.mark.parametrize("signal", usually(["SIGTERM"], nightly=["SIGINT", "SIGTERM"]))
 def test_an_interrupt_leaves_what_is_known(tmp_path: Path, signal: str) -> None:
     """Ctrl-C or SIGTERM ends the hunt with 1 and a partial result."""
@@ -116,6 +119,7 @@ def test_an_interrupt_leaves_what_is_known(tmp_path: Path, signal: str) -> None:
     assert found["violated"] == 0
 
 
+@pytest.mark.slow
 def test_an_interrupt_loses_no_failure(tmp_path: Path) -> None:
     """A failure is on the disk before the hunt ends, and in its result."""
     runs = tmp_path / "runs"
@@ -139,6 +143,7 @@ def test_seeds_are_a_number_or_a_range(tmp_path: Path, seeds: str) -> None:
     assert "is not a range A:B with A below B" in " ".join(done.output.split())
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("jobs_here")
 def test_a_hunt_counts_runs_and_starts_of_clusters(tmp_path: Path) -> None:
     """A number of seeds is spread over starts; a range shares one. Runs can go on when violated."""
@@ -162,6 +167,7 @@ def json_virtual_s(done: Result) -> float:
     return float(done.stdout.splitlines()[-1].partition(" virtual s")[0])
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("jobs_here")
 def test_a_directory_that_cannot_be_written_costs_the_files_alone(tmp_path: Path) -> None:
     """The result is on the terminal, with a command that repeats the run."""
@@ -179,6 +185,7 @@ def test_a_directory_that_cannot_be_written_costs_the_files_alone(tmp_path: Path
     assert f"Warning: cannot write '{nowhere}': " in done.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("jobs_here", "runs_not_cut_off")
 def test_shrinking_does_not_begin_after_the_time_limit(tmp_path: Path) -> None:
     (tmp_path / "failing.py").write_text(FAILING)
@@ -190,6 +197,7 @@ def test_shrinking_does_not_begin_after_the_time_limit(tmp_path: Path) -> None:
     assert "The time limit ended the shrinking" in done.stderr
 
 
+@pytest.mark.slow
 def test_shrinking_ends_at_its_time_with_the_smallest_run_so_far(tmp_path: Path) -> None:
     (tmp_path / "failing.py").write_text(FAILING)
 
@@ -207,6 +215,7 @@ def test_broken_files_are_found_before_the_hunt(tmp_path: Path) -> None:
     assert "b.py: SCENARIO is not a Scenario" in done.output
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("jobs_here")
 def test_a_hunt_goes_on_where_an_earlier_one_ended(tmp_path: Path) -> None:
     """Finished runs are not repeated, but for those of a scenario that has changed."""
@@ -227,6 +236,7 @@ def test_a_hunt_goes_on_where_an_earlier_one_ended(tmp_path: Path) -> None:
     assert len(notes.read_text(encoding="utf-8").splitlines()) == 4
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("jobs_here")
 def test_a_budget_of_time_ends_a_hunt(tmp_path: Path) -> None:
     (tmp_path / "tiny.py").write_text(LINES)

@@ -60,6 +60,7 @@ def kactors(folder, monkeypatch):
     return lambda line: CliRunner().invoke(main, line.split(), catch_exceptions=False)
 
 
+@pytest.mark.slow
 def test_a_replay_file_remembers_the_images_and_warns_of_others(kactors, folder):
     failed = json.loads(kactors("run page.py --images closed.tar --replays run --json -").stdout)
     assert failed["real_images"] == ["web:1"]
@@ -76,6 +77,7 @@ def test_a_replay_file_remembers_the_images_and_warns_of_others(kactors, folder)
     assert "it called Service web: refused; the Service has no ready endpoints" in mended.stdout
 
 
+@pytest.mark.slow
 def test_the_workers_of_a_hunt_get_the_images(kactors):
     line = "hunt page.py --images closed.tar --seeds 0:2 -j 1 --replays hunt --json -"
     done = subprocess.run(
@@ -85,6 +87,7 @@ def test_the_workers_of_a_hunt_get_the_images(kactors):
     assert "b'closed'" in failure["text"]
 
 
+@pytest.mark.slow
 def test_shrinking_keeps_the_images(kactors):
     kactors("shrink page.py --images closed.tar --runs 2 --out small.py")
     end = Path("small.py").read_text().partition("as it was run")[2]

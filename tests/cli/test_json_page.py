@@ -30,6 +30,8 @@ from kactors.testing.stores.report import as_json as store_json
 from tests.resilience.releases import Web
 from tests.scenario.tiny import tiny
 
+pytestmark = pytest.mark.slow
+
 PAGE = Path(__file__).parents[2] / "docs" / "json.md"
 _NAMES = re.compile(r"`([a-z_A-Z]+)`")
 

@@ -34,6 +34,7 @@ def test_no_cluster(tmp_path: Path, words: tuple[str, ...]) -> None:
     assert "kactors up" in said
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "said"),
     [
@@ -67,6 +68,7 @@ def test_nothing_to_apply(data: Path) -> None:
     assert (status, "no objects" in said) == (1, True)
 
 
+@pytest.mark.slow
 def test_nobody_answers(data: Path) -> None:
     """A cluster that does not run is unavailable, after the time that was given."""
     status, said = run("get", "pods", "--data", str(data), "--request-timeout", "0.3")
@@ -74,6 +76,7 @@ def test_nobody_answers(data: Path) -> None:
     assert "no replica has served it within 0.3 s" in said
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "said"),
     [

@@ -19,7 +19,7 @@ import pytest
 from kactors.testing.maelstrom.process import why_no_tracer
 from tests.scenario.tiny import LINES
 
-pytestmark = pytest.mark.live
+pytestmark = [pytest.mark.slow, pytest.mark.live]
 
 GUIDES = Path(__file__).parents[2] / "docs" / "guides"
 LAUNCHER = """

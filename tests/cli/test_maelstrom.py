@@ -47,6 +47,7 @@ def test_a_mistake_is_a_usage_error(arguments: list[str], problem: str) -> None:
     assert problem in output
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(bool(why_no_tracer()), reason="needs Linux and a C compiler")
 def test_a_store_that_cannot_be_written_to_costs_the_files_alone(tmp_path: Path) -> None:
     """The result is on the terminal, with its own exit status."""
@@ -60,6 +61,7 @@ def test_a_store_that_cannot_be_written_to_costs_the_files_alone(tmp_path: Path)
     assert "logs:" not in output
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(bool(why_no_tracer()), reason="needs Linux and a C compiler")
 def test_a_failure_ends_with_the_command_that_repeats_it(tmp_path: Path) -> None:
     plan = tmp_path / "plan.yaml"

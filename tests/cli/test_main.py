@@ -51,6 +51,7 @@ def test_each_main_command_is_listed_with_its_own_help(name: str) -> None:
     assert f"  {name:<8}{command.get_short_help_str(400)}\n" in listed
 
 
+@pytest.mark.slow
 def test_help_loads_no_command() -> None:
     """``--help`` need not wait for the import of all commands."""
     code = (

@@ -129,6 +129,7 @@ INTERRUPTIBLE = (
 )
 
 
+@pytest.mark.slow
 @pytest.mark.live
 def test_an_interrupt_shows_what_is_known(tmp_path: Path) -> None:
     """Ctrl-C ends the workers at once; table and JSON hold what was found before."""

@@ -115,6 +115,7 @@ def test_links_and_permissions_survive(tmp_path: Path) -> None:
     assert file.stat().st_mode & 0o777 == 0o640
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("renames", [True, False], ids=["renamed", "written in place"])
 def test_a_full_disk_changes_none_of_the_files_that_belong_together(tmp_path, renames) -> None:
     files = [tmp_path / "large", tmp_path / "small"]
@@ -208,6 +209,7 @@ def test_an_interruption_before_any_result_is_inconclusive(monkeypatch) -> None:
     assert CliRunner().invoke(main, ["run", "master-loss"]).exit_code == 3
 
 
+@pytest.mark.slow
 @given(st.lists(st.text(st.characters(codec="utf-8", exclude_characters="\0")), max_size=3))
 def test_a_shell_passes_on_the_words_of_a_command(words: list[str]) -> None:
     command = shell_command("printf", r"%s\0", *words, Path("-file"))
@@ -217,6 +219,7 @@ def test_a_shell_passes_on_the_words_of_a_command(words: list[str]) -> None:
     assert printed.decode().split("\0") == [*words, "./-file", ""]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "words",
     [("list", "--scenarios"), ("run", "--seed", "0"), ("check",)],
@@ -235,6 +238,7 @@ def test_neither_a_file_nor_its_name_controls_the_terminal(tmp_path: Path, words
     assert not re.search("[\x1b\a]", done.output)
 
 
+@pytest.mark.slow
 def test_commands_print_only_through_the_filter_of_control_characters() -> None:
     package = Path(kactors.__file__).parent
     printing = {

@@ -14,6 +14,8 @@ from kactors.scenario.loader import load
 from kactors.scenario.replay import replay_source
 from tests.cli.tiny import LINES
 
+pytestmark = pytest.mark.slow
+
 
 def test_an_interrupted_search_reports_the_runs_until_then(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -44,6 +44,7 @@ def run(*arguments: str) -> Result:
     return result
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("aimed", [False, True])
 def test_an_odd_number_is_an_aimed_storm_only_if_the_command_says_so(aimed: bool) -> None:
     """So the commands that earlier releases have printed keep their schedules."""
@@ -56,6 +57,7 @@ def test_an_odd_number_is_an_aimed_storm_only_if_the_command_says_so(aimed: bool
     assert ("Moment." in result.stdout) == aimed
 
 
+@pytest.mark.slow
 def test_a_hunt_lists_the_states_that_it_never_reached(tmp_path: Path) -> None:
     """They are information, so no warning names them."""
     file = tmp_path / "hunt.json"
@@ -100,6 +102,7 @@ def test_faults_that_were_never_felt_are_named() -> None:
     assert "never had an effect, so they were not tested: " in result.stdout.splitlines()[1]
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("jobs_here")
 def test_a_plain_class_is_not_warned_of_torn_writes_that_it_cannot_have(
     monkeypatch: pytest.MonkeyPatch,
@@ -113,6 +116,7 @@ def test_a_plain_class_is_not_warned_of_torn_writes_that_it_cannot_have(
     assert "torn-write" not in " ".join(body["warnings"])
 
 
+@pytest.mark.slow
 def test_another_raft_is_hunted_and_replayed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -166,7 +170,6 @@ def test_what_is_no_raft_is_refused(name: str, problem: str) -> None:
     assert problem in " ".join(result.stderr.split())
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("jobs_here")
 def test_what_a_hunt_finds_is_explained(tmp_path: Path) -> None:
     """Shrunk schedule, transcript and page; the JSON holds the same text, alone on stdout."""
@@ -182,6 +185,7 @@ def test_what_a_hunt_finds_is_explained(tmp_path: Path) -> None:
     assert str(page) in body["explanation"]
 
 
+@pytest.mark.slow
 def test_an_interrupted_hunt_reports_what_it_has(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
@@ -226,6 +230,7 @@ def test_a_failure_is_on_disk_before_it_is_shrunk(
     assert "Schedule(" in result.stdout
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("jobs_here")
 def test_shrinking_shows_its_progress_and_ends_at_the_time_limit(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
@@ -241,6 +246,7 @@ def test_shrinking_shows_its_progress_and_ends_at_the_time_limit(
     assert "Schedule(" in result.stdout
 
 
+@pytest.mark.slow
 @pytest.mark.live
 def test_ctrl_c_ends_a_hunt_in_processes(tmp_path: Path) -> None:
     """The workers end with it, and it says how far it came."""
@@ -260,6 +266,7 @@ def test_ctrl_c_ends_a_hunt_in_processes(tmp_path: Path) -> None:
     assert json.loads(file.read_text())["interrupted"] is True
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("jobs_here", "runs_not_cut_off")
 def test_a_time_limit_ends_a_hunt() -> None:
     """The number of schedules is no limit then."""
@@ -404,6 +411,7 @@ def trace_of(tmp_path: Path, number: int) -> list[dict[str, Any]]:
     return [line["event"] for line in lines]
 
 
+@pytest.mark.slow
 def test_a_trace_has_the_names_and_fields_of_the_specification(tmp_path: Path) -> None:
     """Every event, message and field that it may ask for is there, and nothing else."""
     events = [event for number in TRACED for event in trace_of(tmp_path, number)]
@@ -430,6 +438,7 @@ def test_a_trace_has_the_names_and_fields_of_the_specification(tmp_path: Path) -
     )
 
 
+@pytest.mark.slow
 def test_a_trace_keeps_the_order_of_causes(tmp_path: Path) -> None:
     """Every received message was sent before, and every member begins with its initial state."""
     sent: set[str] = set()
@@ -445,6 +454,7 @@ def test_a_trace_keeps_the_order_of_causes(tmp_path: Path) -> None:
             assert message in sent
 
 
+@pytest.mark.slow
 def test_what_the_specification_does_not_know_is_said(tmp_path: Path) -> None:
     """A trace that TLC must refuse is no surprise."""
     result = run("replay", str(TRACED[0]), "--trace", str(tmp_path / "trace.ndjson"))

@@ -2,10 +2,13 @@
 
 from pathlib import Path
 
+import pytest
 from click.testing import CliRunner
 
 from kactors.cli.main import main
 from tests.cli.tiny import LINES
+
+pytestmark = pytest.mark.slow
 
 
 def test_run_and_replay_draw_the_same_page(tmp_path: Path) -> None:

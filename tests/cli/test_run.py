@@ -56,6 +56,7 @@ def test_a_scenario_that_holds_ends_with_0(folder: Path) -> None:
     assert found["replay"] in done.output
 
 
+@pytest.mark.slow
 def test_a_run_is_a_test_for_continuous_integration(folder: Path) -> None:
     out = folder / "junit.xml"
     call("run", folder / "failing.py", "--seed", 1, "--junit", out)
@@ -65,6 +66,7 @@ def test_a_run_is_a_test_for_continuous_integration(folder: Path) -> None:
     assert f"--scenarios={folder / 'failing.py'}" in text
 
 
+@pytest.mark.slow
 def test_a_scenario_that_does_not_ends_with_1(folder: Path) -> None:
     done = call("run", folder / "failing.py", "--seed", 1, "--json", "-")
     assert done.exit_code == 1
@@ -74,6 +76,7 @@ def test_a_scenario_that_does_not_ends_with_1(folder: Path) -> None:
     assert names == ["failing_1_goal_all_run.html", "failing_1_goal_all_run.py"]
 
 
+@pytest.mark.slow
 def test_a_run_that_goes_on_has_saved_its_first_violation(folder: Path) -> None:
     """The replay file is there before the run ends; the text says what users felt."""
     done = call("run", folder / "failing.py", "--seed", 1, "--keep-going")
@@ -83,6 +86,7 @@ def test_a_run_that_goes_on_has_saved_its_first_violation(folder: Path) -> None:
     assert "A node goes and comes." in done.stdout
 
 
+@pytest.mark.slow
 def test_ctrl_c_ends_a_run_with_a_result(folder: Path) -> None:
     """The goals that were not judged are named, and the files of options are whole."""
     press = (
@@ -116,6 +120,7 @@ def test_a_broken_file_ends_with_2(folder: Path) -> None:
     assert call("list", "--scenarios", folder).exit_code == 2
 
 
+@pytest.mark.slow
 def test_faults_of_a_manifest_are_repeated_and_an_error_if_they_strike_nothing(
     folder: Path,
 ) -> None:
@@ -137,6 +142,7 @@ def test_faults_of_a_manifest_are_repeated_and_an_error_if_they_strike_nothing(
     assert f"the faults of {manifest} affected nothing: no pod" in missed.stderr
 
 
+@pytest.mark.slow
 def test_a_trace_and_a_timeline_are_written_if_wanted(folder: Path) -> None:
     lines, perfetto, timeline = (folder / name for name in ("a.jsonl", "a.json", "t.json"))
     call("run", folder / "tiny.py", "--trace", lines, "--timeline", timeline)
@@ -208,7 +214,6 @@ def test_a_run_that_repeats_is_verified(folder: Path, monkeypatch: pytest.Monkey
 
 
 @pytest.mark.nightly
-@pytest.mark.slow
 def test_a_run_that_depends_on_hashes_is_found_out(
     folder: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -227,6 +232,7 @@ def test_a_run_that_depends_on_hashes_is_found_out(
     assert_that_it_does_not_repeat(folder, program)
 
 
+@pytest.mark.slow
 def test_the_first_event_in_which_runs_differ_is_named(
     folder: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -268,6 +274,7 @@ def assert_that_it_does_not_repeat(folder: Path, program: Path) -> None:
     assert "differ at event" in saved.read_text()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("finished", [0, 1])
 def test_an_interrupted_verification_says_what_it_knows(
     folder: Path, monkeypatch: pytest.MonkeyPatch, finished: int

@@ -173,12 +173,13 @@ def _in_own_folder(tmp_path, monkeypatch, jobs_here):
     monkeypatch.setattr(sys, "path", [str(ROOT), *filter(None, sys.path)])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "fail",
     [
         of_a_scenario,
-        pytest.param(of_an_operator, marks=[pytest.mark.slow, pytest.mark.nightly]),
-        pytest.param(of_a_test, marks=pytest.mark.slow),
+        pytest.param(of_an_operator, marks=pytest.mark.nightly),
+        of_a_test,
         of_our_raft,
         of_another_raft,
         pytest.param(of_a_store, marks=TRACED),

@@ -115,6 +115,7 @@ def test_the_time_limit_of_maelstrom_is_still_virtual():
     assert (context.params["time_limit"], context.params["max_time"]) == (5, None)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("line", "message"),
     [
@@ -154,6 +155,7 @@ def test_scenarios_and_raft_use_the_names_of_the_one_table():
     assert kinds_named(["crash"], OURS) == (Kind.LONG_BOUNCE, Kind.BOUNCE_AT_STEP, Kind.BOUNCE)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", sorted(set(NAMES.values())))
 def test_a_raft_hunt_draws_only_the_named_fault(name):
     subject = RaftSubject(scope=AIMED).with_faults([name])
@@ -163,6 +165,7 @@ def test_a_raft_hunt_draws_only_the_named_fault(name):
     assert {NAMES[kind] for kind in kinds - set(OPERATIONS)} == {name}
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("jobs_here")
 def test_a_hunt_replaces_the_faults_of_a_scenario_and_its_token_says_so(tmp_path):
     (tmp_path / "tiny.py").write_text(LINES)
@@ -195,6 +198,7 @@ def test_a_subject_gets_every_option(tmp_path):
     assert "is for scenarios" in call("hunt", "toy_options.py", "--reference").stderr
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("jobs_here")
 def test_runs_limit_the_hunts_for_planted_bugs_and_the_plans_of_perturb(tmp_path):
     (tmp_path / "tiny.py").write_text(LINES)

@@ -15,6 +15,8 @@ from kactors.safe_output import PRIVATE
 from tests.cli.commands import COMMANDS, output_words
 from tests.seeds import usually
 
+pytestmark = pytest.mark.slow
+
 pytest_plugins = "pytester"
 
 MARK = "hunter2xyz"

@@ -108,6 +108,7 @@ def invoke(tmp_path, monkeypatch, young_garbage_only):
     return run
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CLUSTERS)
 def test_every_question_has_an_answer_or_an_error(invoke, name):
     for command in COMMANDS:

@@ -26,6 +26,7 @@ for command in {sorted(COMMANDS)}:
 """
 
 
+@pytest.mark.slow
 def test_help_loads_no_part_of_a_cluster() -> None:
     """Of any command; the first one that loads something slow is named with it."""
     printed = subprocess.run(

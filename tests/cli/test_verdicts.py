@@ -47,6 +47,7 @@ def file(source, name="s.py"):
     return name
 
 
+@pytest.mark.slow
 def test_a_warning_is_directly_below_the_verdict_and_in_every_format():
     formats = ("--json", "r.json", "--junit", "r.xml", "--report", "r.html")
 
@@ -62,6 +63,7 @@ def test_a_warning_is_directly_below_the_verdict_and_in_every_format():
     assert "did you mean `web`?" in Path("r.html").read_text()
 
 
+@pytest.mark.slow
 def test_strict_makes_a_warning_inconclusive():
     done = call("run", file(MISSPELT), "--strict", "--junit", "r.xml")
 
@@ -69,6 +71,7 @@ def test_strict_makes_a_warning_inconclusive():
     assert "strict" in ET.parse("r.xml").find(".//error").get("message")
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("jobs_here")
 @pytest.mark.parametrize("command", [["run"], ["hunt", "--seeds", "0:2"]])
 def test_a_fault_after_the_end_of_the_run_is_inconclusive(command):
@@ -80,6 +83,7 @@ def test_a_fault_after_the_end_of_the_run_is_inconclusive(command):
     assert "it begins at 90 s, but the faults end at 8 s" in result["warnings"][0]
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("jobs_here", "runs_not_cut_off")
 def test_a_time_limit_says_how_many_runs_it_left_out():
     done = call("hunt", file(LINES), "--seeds", "0:9", "--time-limit", "0.001s")
@@ -115,6 +119,7 @@ def test_a_hunt_that_loses_its_dask_scheduler_reports_the_runs_so_far(monkeypatc
     assert "the Dask scheduler has gone away" in done.stderr
 
 
+@pytest.mark.slow
 def test_the_command_in_junit_repeats_the_failure():
     call("run", file(FAILING, "my file.py"), "--junit", "r.xml")
     command = ET.parse("r.xml").find(".//failure").text.splitlines()[-1]
@@ -122,6 +127,7 @@ def test_the_command_in_junit_repeats_the_failure():
     assert call(*shlex.split(command)[1:]).exit_code == 1
 
 
+@pytest.mark.slow
 def test_perturb_counts_the_plans_that_its_budget_left_out(monkeypatch):
     now = [0.0]
     monkeypatch.setattr("kactors.search.limits.monotonic", lambda: now[0])
@@ -137,6 +143,7 @@ def test_perturb_counts_the_plans_that_its_budget_left_out(monkeypatch):
     assert result["warnings"] == [f"only 1 of {result['plans']} plans were run"]
 
 
+@pytest.mark.slow
 def test_perturb_of_a_program_that_hangs_is_inconclusive():
     program = f"python {file(WAITING, 'waiting.py')}"
 
@@ -162,6 +169,7 @@ def busybox(tmp_path):
     return busybox_root(tmp_path / "busybox")
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("busybox")
 @pytest.mark.parametrize(("others", "status"), [((), 3), (("db:1=busybox",), 0)])
 def test_an_image_that_no_pod_used_is_named_beside_the_simulated_one(others, status):
@@ -178,6 +186,7 @@ def test_an_image_that_no_pod_used_is_named_beside_the_simulated_one(others, sta
     assert ("HorizontalPodAutoscaler default/db sees the CPU" in done.stdout) == bool(others)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("busybox")
 def test_the_last_words_of_a_container_are_in_every_format_without_control_characters():
     fields = r"""images=[Image(names=["web"], root="busybox")], workload=[

@@ -9,6 +9,8 @@ from click.testing import CliRunner, Result
 from kactors.cli.main import main
 from tests.cli.tiny import LINES
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def scenario(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:

@@ -10,11 +10,10 @@ import pytest
 from tests.client.determinism_program import run
 from tests.seeds import usually
 
-pytestmark = pytest.mark.thorough
-
 ROOT = Path(__file__).parents[2]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("hash_seed", usually(["4242"], nightly=["0", "4242"]))
 def test_another_process_gives_the_same_digest(hash_seed: str) -> None:
     done = subprocess.run(

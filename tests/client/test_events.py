@@ -144,6 +144,7 @@ def test_a_slow_apiserver_holds_up_one_writer(writers: int, written: int) -> Non
         assert len(stored(cluster)) == written
 
 
+@pytest.mark.slow
 def test_an_event_waits_for_an_apiserver() -> None:
     """Not for ever, and what is too many is dropped."""
 

@@ -3,6 +3,7 @@
 from collections.abc import Awaitable, Callable
 
 import attrs
+import pytest
 
 from kactors.actors import System
 from kactors.actors.requester import HostRequester
@@ -297,6 +298,7 @@ def test_a_resync_tells_of_everything_again() -> None:
     assert often.told == ["initial default/a"] + ["resync default/a"] * 12
 
 
+@pytest.mark.slow
 @for_seeds(range(usually(25, nightly=100)))
 def test_a_copy_that_is_cut_off_at_random_equals_the_store_when_all_is_quiet(seed: int) -> None:
     """Replicas crash, lag and restart, links are cut, watches end, history is compacted."""

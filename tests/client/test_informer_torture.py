@@ -32,7 +32,7 @@ from tests.apiserver.cluster import ADMIN, CLIENT, Api, config_map
 from tests.client.ledger import Lists, Watched, Witness, judge
 from tests.seeds import for_seeds
 
-pytestmark = [pytest.mark.thorough, pytest.mark.usefixtures("without_default_roles")]
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("without_default_roles")]
 
 SEEDS = range(int(os.environ.get("KACTORS_INFORMER_SEEDS", "10")))
 CUT = LinkRule(cut=True)

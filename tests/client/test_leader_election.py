@@ -126,6 +126,7 @@ def test_one_candidate_leads_and_the_others_wait() -> None:
     assert lease["spec"]["renewTime"] > lease["spec"]["acquireTime"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(5))
 def test_a_crashed_leader_is_followed_when_its_lease_is_over(seed: int) -> None:
     """Fifteen seconds after a candidate has seen its last renewal.
@@ -197,6 +198,7 @@ def test_a_leader_that_is_cut_off_stops_before_another_begins() -> None:
     assert witness.terms[1].at - cut_at >= 13.0
 
 
+@pytest.mark.slow
 def test_a_dead_apiserver_does_not_end_a_term() -> None:
     """The leader renews at another replica, in time."""
     with FakeCluster() as cluster:
@@ -265,7 +267,7 @@ def disturb(cluster: FakeCluster, witness: Witness, chance: Random) -> None:
         rules.set(name, name, ANY, CUT)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @for_seeds(range(usually(4, nightly=20)))
 def test_never_two_leaders(seed: int) -> None:
     """Clocks that are up to 15 % wrong (a ratio of 1.35 of 1.5 allowed), and everything else.

@@ -3,6 +3,8 @@
 from collections.abc import Awaitable, Callable
 from functools import partial
 
+import pytest
+
 from kactors.actors import System
 from kactors.actors.requester import HostRequester
 from kactors.api.errors import ApiError, Expired
@@ -164,6 +166,7 @@ def test_watches_leave_a_dead_replica_within_seconds(seed: int) -> None:
     assert seconds_until_seen(seed, busy=False) < 7.5
 
 
+@pytest.mark.slow
 @for_seeds(range(10))
 def test_watches_leave_a_dead_replica_sooner_if_requests_fail_there(seed: int) -> None:
     """A request that is overdue makes the client ask about its watches, too."""

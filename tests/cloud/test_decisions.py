@@ -2,6 +2,7 @@
 
 from ipaddress import IPv4Network
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -46,6 +47,7 @@ def test_the_shutdown_taint_comes_and_goes() -> None:
     assert not is_ready(off)
 
 
+@pytest.mark.slow
 @settings(max_examples=30)
 @given(st.lists(st.integers(0, 15), max_size=12), st.integers(20, 24))
 def test_ranges_never_overlap(taken: list[int], prefix: int) -> None:

@@ -2,6 +2,8 @@
 
 from typing import Any
 
+import pytest
+
 from kactors.actors import Address
 from kactors.api.meta import get_condition
 from kactors.api.objects import Object
@@ -158,6 +160,7 @@ def test_a_service_gets_a_load_balancer_and_takes_it_along() -> None:
         assert not found["metadata"]["finalizers"]
 
 
+@pytest.mark.slow
 def test_a_cloud_in_trouble_is_asked_again() -> None:
     """Errors, silence and quotas cost time, and nothing is done twice."""
     with CloudCluster("n1", "n2", "n3") as cluster:

@@ -10,6 +10,8 @@ from kactors.cluster.manifests import AddonManager, AddonManagerConfig, ensure_e
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import Topology
 
+pytestmark = pytest.mark.slow
+
 CONFIG: Object = {
     "apiVersion": "v1",
     "kind": "ConfigMap",

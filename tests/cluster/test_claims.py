@@ -1,9 +1,13 @@
 """Pods with claimed volumes in a whole cluster."""
 
+import pytest
+
 from kactors.api.objects import Object
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import Topology
 from tests.cluster.running import ready_pods, run_until
+
+pytestmark = pytest.mark.slow
 
 STORAGE: tuple[Object, ...] = (
     {

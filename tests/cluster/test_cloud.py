@@ -15,6 +15,8 @@ from kactors.cluster.traffic import CallOutcome, TrafficTarget
 from tests.cluster.manifests import deployment, service
 from tests.cluster.running import ready_pods, run_until
 
+pytestmark = pytest.mark.slow
+
 
 @contextmanager
 def in_the_cloud(masters: int, nodes: int, pods: int) -> Iterator[SimulatedCluster]:

@@ -8,7 +8,7 @@ import pytest
 from kactors.cluster import ClusterError, InvalidTopology, SimulatedCluster, Topology
 from kactors.programs.errors import ProgramError
 
-pytestmark = pytest.mark.own_copy
+pytestmark = [pytest.mark.slow, pytest.mark.own_copy]
 
 COMPONENT = f"python3 {Path(__file__).parents[1]}/programs/control_plane.py"
 REPLICA_SET = {

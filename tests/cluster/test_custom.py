@@ -24,7 +24,7 @@ from kactors.faults.errors import UnknownHostError
 from kactors.scenario import deployment
 from kactors.scheduler.framework.plugin import ScorePlugin
 
-pytestmark = pytest.mark.own_copy
+pytestmark = [pytest.mark.slow, pytest.mark.own_copy]
 
 
 class Labeller(Controller):

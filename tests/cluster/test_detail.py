@@ -166,6 +166,7 @@ def exact():
     return observe("exact")
 
 
+@pytest.mark.slow
 def test_fast_writes_the_same_and_fails_for_as_long_as_exact():
     fast = observe("fast")
     assert differences(exact(), fast) == []
@@ -174,6 +175,7 @@ def test_fast_writes_the_same_and_fails_for_as_long_as_exact():
     assert fast.outages_s["the leader crashes"] > 1 > fast.outages_s["a follower crashes"] - 1
 
 
+@pytest.mark.slow
 def test_the_comparison_objects_to_a_store_that_drops_events_and_needs_no_quorum(monkeypatch):
     def grant_none_for_events(member, command):
         if isinstance(command, LeaseGrant) and command.ttl > 600:
@@ -188,6 +190,7 @@ def test_the_comparison_objects_to_a_store_that_drops_events_and_needs_no_quorum
     assert "outage when the masters are cut apart" in found
 
 
+@pytest.mark.slow
 def test_a_lean_cluster_stores_no_events_and_no_status_of_a_pod_that_starts_quickly():
     with SimulatedCluster(Topology.of(1, 1, detail="fast", lean=True, dns_replicas=0)) as cluster:
         changes, unstored = [], []

@@ -1,5 +1,7 @@
 """The objects of a cluster's DNS."""
 
+import pytest
+
 from kactors.api.registry import REGISTRY
 from kactors.cluster import SimulatedCluster, Topology
 from kactors.cluster.addresses import DNS_IP
@@ -23,6 +25,7 @@ def test_dns_is_as_kubeadm_has_it() -> None:
     assert template["spec"]["containers"][0]["image"].startswith(COREDNS + ":")
 
 
+@pytest.mark.slow
 def test_the_servers_answer_if_their_image_has_a_digest() -> None:
     image = f"{COREDNS}:v1.12.1@sha256:{'0' * 64}"
     patch = {"spec": {"template": {"spec": {"containers": [{"name": "coredns", "image": image}]}}}}

@@ -3,6 +3,7 @@
 import re
 from pathlib import Path
 
+import pytest
 from sybil import Sybil
 from sybil.parsers.markdown import PythonCodeBlockParser
 
@@ -11,6 +12,7 @@ from kactors.cluster.knobs import COMPONENTS
 PAGE = Path(__file__).parents[2] / "docs" / "cluster.md"
 
 
+@pytest.mark.slow
 def test_every_block_of_the_page_runs() -> None:
     examples = list(Sybil(parsers=[PythonCodeBlockParser()]).parse(PAGE).examples())
     assert len(examples) >= 4

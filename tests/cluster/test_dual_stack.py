@@ -12,6 +12,8 @@ from kactors.cluster.traffic import CallOutcome, TrafficTarget
 from tests.cluster.manifests import before_web, deployment
 from tests.cluster.running import ready_pods, run_until, served
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def cluster() -> Iterator[SimulatedCluster]:

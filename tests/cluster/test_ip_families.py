@@ -18,7 +18,7 @@ from kactors.cluster.traffic import CallOutcome, Traffic, TrafficTarget
 from tests.cluster.manifests import before_web, deployment
 from tests.cluster.running import ready_pods, run_until, served
 
-pytestmark = pytest.mark.own_copy
+pytestmark = [pytest.mark.slow, pytest.mark.own_copy]
 
 
 def addresses_of(cluster: SimulatedCluster, name: str) -> list[str]:

@@ -6,6 +6,8 @@ from kactors.cluster.http_front import serve_http
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import NodePool, Topology
 
+pytestmark = pytest.mark.slow
+
 #: Its failure ends the process, which the host's supervisor starts again.
 FATAL = "etcd"
 

@@ -38,6 +38,7 @@ def test_storms_turn_knobs_of_every_component_but_endpoints_and_timing() -> None
     assert set(COMPONENTS) - {"endpoints", "timing"} == {name.partition(".")[0] for name in KNOBS}
 
 
+@pytest.mark.slow
 @settings(max_examples=usually(25, nightly=60), deadline=None)
 @given(st.fixed_dictionaries({}, optional={
     name: st.sampled_from((knob.default, *knob.extremes)) for name, knob in KNOBS.items()

@@ -14,7 +14,7 @@ from kactors.transport.http.client import HttpClient
 from kactors.transport.http.messages import MalformedMessage
 from kactors.transport.streams import StreamError, network_of
 
-pytestmark = pytest.mark.own_copy
+pytestmark = [pytest.mark.slow, pytest.mark.own_copy]
 
 RBAC = "rbac.authorization.k8s.io"
 PAGES = {

@@ -16,7 +16,7 @@ from kactors.node.kubelet import Kubelet
 from tests.cluster.manifests import deployment, service
 from tests.cluster.running import all_run, ready_pods, run_until
 
-pytestmark = pytest.mark.own_copy
+pytestmark = [pytest.mark.slow, pytest.mark.own_copy]
 
 REVISION = "deployment.kubernetes.io/revision"
 

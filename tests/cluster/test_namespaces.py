@@ -12,6 +12,8 @@ from kactors.cluster.topology import Topology
 from tests.cluster.manifests import deployment, service, statefulset
 from tests.cluster.running import ready_pods, run_until
 
+pytestmark = pytest.mark.slow
+
 KINDS = (
     "configmaps", "controllerrevisions", "deployments", "endpoints", "endpointslices", "events",
     "persistentvolumeclaims", "pods", "replicasets", "secrets", "serviceaccounts", "services",

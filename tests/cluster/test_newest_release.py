@@ -58,6 +58,7 @@ def patch(cluster, resource, name, change, namespace="", subresource=""):
     )
 
 
+@pytest.mark.slow
 def test_a_claim_reports_when_its_last_pod_is_gone(cluster):
     def unused():
         data = stored(cluster, "persistentvolumeclaims", "data", "default")
@@ -69,6 +70,7 @@ def test_a_claim_reports_when_its_last_pod_is_gone(cluster):
     run_until(cluster, lambda: unused() == "True", 60)
 
 
+@pytest.mark.slow
 def test_a_pod_goes_to_the_node_with_more_free_storage(cluster):
     def capacity(node, size):
         return named(
@@ -186,6 +188,7 @@ def test_a_taint_rule_evicts_the_users_of_a_shared_and_an_extended_device(cluste
     assert not any(is_running(cluster, name) for name in ("training", "serving"))
 
 
+@pytest.mark.slow
 def test_an_autoscaler_scales_to_zero_and_back_by_the_metric_of_an_object(cluster):
     def state():
         autoscaler = stored(cluster, "horizontalpodautoscalers", "x", "default")
@@ -255,6 +258,7 @@ def test_a_migration_stores_custom_objects_in_the_new_version(cluster):
     assert first < migrated < last
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("release", "is_new"), [("1.36", False), ("1.37", True)])
 def test_roles_and_controllers_follow_the_release(release, is_new):
     with SimulatedCluster(Topology.of(1, 1, dns_replicas=0, kubernetes=release)) as cluster:

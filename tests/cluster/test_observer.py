@@ -15,7 +15,7 @@ from kactors.etcd.server.member import EtcdMember
 from kactors.faults import At, Bounce, FaultPlan, For, Isolate, LoseDisk
 from tests.cluster.manifests import deployment, service
 
-pytestmark = pytest.mark.own_copy
+pytestmark = [pytest.mark.slow, pytest.mark.own_copy]
 
 
 @pytest.fixture(scope="module")

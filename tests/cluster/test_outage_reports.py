@@ -20,7 +20,7 @@ from kactors.scenario import deployment
 from kactors.transport.http.client import client_context
 from kactors.transport.streams import StreamError, TlsHandshakeFailed, network_of
 
-pytestmark = pytest.mark.own_copy
+pytestmark = [pytest.mark.slow, pytest.mark.own_copy]
 
 ZONE = "topology.kubernetes.io/zone"
 TWO_ZONES = {"key": ZONE, "values": ["b", "x"]}

@@ -11,6 +11,8 @@ from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import Topology
 from kactors.node.kubelet import Kubelet
 
+pytestmark = pytest.mark.slow
+
 LABELS = {"app": "web"}
 DEPLOYMENT: Object = {
     "apiVersion": "apps/v1",

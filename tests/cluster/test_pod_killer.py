@@ -10,7 +10,7 @@ from kactors.cluster.topology import Topology
 from kactors.faults import At, DeletePods, FaultPlan, For, KillContainers, KillProcess, OutOfMemory
 from kactors.scenario.workload import deployment
 
-pytestmark = pytest.mark.own_copy
+pytestmark = [pytest.mark.slow, pytest.mark.own_copy]
 
 
 @pytest.fixture(scope="module")

@@ -10,7 +10,7 @@ from kactors.node.proxy.dataplane import POD_NETWORK_FAULT
 from kactors.scenario.chaos_manifests import read_chaos_manifests
 from tests.node.test_program_routes import Network, pod
 
-pytestmark = pytest.mark.own_copy
+pytestmark = [pytest.mark.slow, pytest.mark.own_copy]
 
 WHEN = {"start": At(0), "end": For(30)}
 EXPERIMENT = """

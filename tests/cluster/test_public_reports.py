@@ -7,6 +7,8 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any
 
+import pytest
+
 from kactors.api.meta import finalizers_of, is_true, name_of, uid_of
 from kactors.api.objects import Object, deep_copy
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
@@ -15,6 +17,8 @@ from kactors.cluster.traffic import CallOutcome, TrafficTarget
 from kactors.node.runtime.behaviour import PREFIX
 from tests.cluster.manifests import deployment, service
 from tests.cluster.running import ready_pods, run_until
+
+pytestmark = pytest.mark.slow
 
 PROBE = {"tcpSocket": {"port": 80}, "periodSeconds": 1}
 

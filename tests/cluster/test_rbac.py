@@ -10,6 +10,7 @@ from types import MappingProxyType
 from typing import Any
 
 import attrs
+import pytest
 
 from kactors.actors import Address
 from kactors.api.codec import decode, encode_value
@@ -27,6 +28,8 @@ from kactors.apiserver.policy import default_objects
 from kactors.controllers.controller_manager import CONTROLLERS as KINDS
 from tests.apiserver.cluster import AUTHORITY, Api, Cluster, config_map, pod, service_account
 from tests.cluster.rbac_table import COMPONENTS, CONTROLLERS, FOREIGN, VERBS, Rows
+
+pytestmark = pytest.mark.slow
 
 MIRROR = "kubernetes.io/config.mirror"
 _NO_NAME = ("list", "watch", "create", "deletecollection")

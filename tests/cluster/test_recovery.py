@@ -8,6 +8,8 @@ from kactors.faults import At, Bounce, Crash, FaultPlan, For, StopActor
 from kactors.scenario import deployment, service
 from tests.cluster.running import ready_pods, run_until
 
+pytestmark = pytest.mark.slow
+
 
 def started(*faults, masters=1, nodes=3, detail="fast", **timing):
     """Return a ready cluster in which some faults begin now."""

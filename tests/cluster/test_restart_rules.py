@@ -2,11 +2,15 @@
 
 from typing import Any
 
+import pytest
+
 from kactors.api.objects import Object
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import Topology
 from kactors.node.runtime.behaviour import PREFIX
 from tests.cluster.running import run_until
+
+pytestmark = pytest.mark.slow
 
 
 def pod(name: str, action: str, **spec: Any) -> Object:

@@ -14,6 +14,8 @@ from kactors.cluster.traffic import CallOutcome, TrafficTarget
 from tests.cluster.manifests import service, statefulset, template
 from tests.cluster.running import ready_pods, run_until
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def cluster() -> Iterator[SimulatedCluster]:

@@ -77,6 +77,7 @@ def outcome_of(number):
     return run(attrs.evolve(schedule, plan=FaultPlan(tuple(faults)), workers=workers), FastCluster)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", range(20))
 def test_the_shared_store_keeps_the_promises_of_etcd_in_a_storm(number):
     outcome = outcome_of(number)
@@ -125,6 +126,7 @@ def first_violation():
     return next((outcome.violation for outcome in outcomes if outcome.violation), None)
 
 
+@pytest.mark.slow
 def test_the_checks_object_to_reads_from_the_past_of_a_member_that_is_cut_off(monkeypatch):
     monkeypatch.setattr(SharedStore, "confirm", lambda _s, _a, _since, reader: reader.wake(True))
     assert "nothing is older" in str(first_violation())
@@ -141,6 +143,7 @@ def test_the_checks_object_to_watches_that_skip_events(monkeypatch):
     assert "watch" in str(first_violation()).lower()
 
 
+@pytest.mark.slow
 def test_the_checks_object_to_a_store_that_never_elects_a_second_leader(monkeypatch):
     wins = Quorum._wins
     monkeypatch.setattr(

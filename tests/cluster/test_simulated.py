@@ -8,6 +8,8 @@ from kactors.cluster.errors import InvalidTopology, NotReady
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import Topology
 
+pytestmark = pytest.mark.slow
+
 
 async def node_zones(client: Client) -> dict[str, str]:
     """Return each node's zone, as its labels say it."""

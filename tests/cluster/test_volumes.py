@@ -1,9 +1,13 @@
 """Tests of volumes that follow their pods through a whole cluster."""
 
+import pytest
+
 from kactors.api.meta import get_condition
 from kactors.api.objects import Object, field
 from kactors.client.rest import Client
 from kactors.cluster import SimulatedCluster, Topology
+
+pytestmark = pytest.mark.slow
 
 CLASS = {
     "apiVersion": "storage.k8s.io/v1",

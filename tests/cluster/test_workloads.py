@@ -12,6 +12,8 @@ from kactors.cluster.topology import Topology
 from tests.cluster.manifests import deployment
 from tests.cluster.running import ready_pods, run_until
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def cluster() -> Iterator[SimulatedCluster]:

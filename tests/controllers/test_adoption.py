@@ -1,11 +1,15 @@
 """Tests of workloads that take over the pods of a deleted one, in a whole cluster."""
 
+import pytest
+
 from kactors.api.meta import name_of, uid_of
 from kactors.api.objects import Object
 from kactors.client.rest import Client
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import Topology
 from tests.controllers.objects import template
+
+pytestmark = pytest.mark.slow
 
 KINDS = ("StatefulSet", "DaemonSet")
 

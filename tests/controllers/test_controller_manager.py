@@ -2,6 +2,8 @@
 
 from functools import partial
 
+import pytest
+
 from kactors.actors import Address, System
 from kactors.client.config import ClientConfig
 from kactors.client.controller import ControllerContext
@@ -48,6 +50,7 @@ def leaders(plane: ControlPlane) -> list[str]:
             and report(plane, host).leading]  # fmt: skip
 
 
+@pytest.mark.slow
 def test_a_standby_takes_over() -> None:
     """Work goes on after the host of the leader has crashed, and when it is back, one leads."""
     with ControlPlane() as plane:
@@ -69,6 +72,7 @@ def test_a_standby_takes_over() -> None:
         assert report(plane, first).leader == report(plane, second).leader
 
 
+@pytest.mark.slow
 def test_a_leader_that_is_cut_off_stops_and_begins_anew() -> None:
     """Cut off from the apiservers a manager ends its term; later it leads again."""
     with ControlPlane() as plane:
@@ -159,6 +163,7 @@ def test_events_come_from_upstreams_components() -> None:
     assert {name: component for name, component in named.items() if component} == COMPONENTS
 
 
+@pytest.mark.slow
 def test_a_controller_in_the_manager_tells_events_under_its_own_name() -> None:
     with ControlPlane() as plane:
         start(plane)

@@ -1,5 +1,7 @@
 """Tests of controllers with kinds that users have defined, before a real apiserver."""
 
+import pytest
+
 from kactors.api.errors import NotFound
 from kactors.api.meta import name_of, namespace_of, uid_of
 from kactors.api.objects import Object
@@ -37,6 +39,7 @@ def owned_by(owner: Object, name: str) -> Object:
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata}
 
 
+@pytest.mark.slow
 def test_what_a_custom_object_owns_goes_with_it() -> None:
     plane = RealPlane()
 

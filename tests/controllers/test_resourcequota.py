@@ -77,6 +77,7 @@ def test_a_pod_that_cannot_end_counts_until_its_grace_period_is_over() -> None:
         assert used(plane) == {"pods": "0"}
 
 
+@pytest.mark.slow
 def test_everything_is_counted_anew_every_five_minutes() -> None:
     """What was charged for an object that was never written is given back."""
     with ControlPlane() as plane:

@@ -1,9 +1,13 @@
 """Controllers before objects whose statuses others have written, with the least that is allowed."""
 
+import pytest
+
 from kactors.api.objects import Object
 from kactors.controllers.controller_manager import CONTROLLERS
 from tests.controllers.cluster import ControlPlane
 from tests.controllers.objects import deployment, make, pod, replica_set, template
+
+pytestmark = pytest.mark.slow
 
 CONDITIONS = (
     "Ready", "Available", "Progressing", "ReplicaFailure", "Complete", "Failed", "Approved",

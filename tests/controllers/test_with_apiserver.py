@@ -4,6 +4,8 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any, TypeVar
 
+import pytest
+
 from kactors.actors import Address, System
 from kactors.actors.requester import HostRequester as ClientAsker
 from kactors.api.errors import ApiError, Conflict, NotFound
@@ -28,6 +30,8 @@ from kactors.controllers.controller_manager import (
 )
 from kactors.runtime import current_host, sleep
 from tests.apiserver.cluster import ADMIN, AUTHORITY, CLIENT, Cluster
+
+pytestmark = pytest.mark.slow
 
 ResultT = TypeVar("ResultT")
 

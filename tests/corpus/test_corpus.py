@@ -21,6 +21,7 @@ def test_a_bug_is_asked_for_by_its_id() -> None:
     assert set(ids.values()) == {1}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("planted", PLANTED, ids=lambda planted: planted.id)
 def test_every_bug_can_be_planted(planted: Planted) -> None:
     """The code that it changes is there, as the corpus knows it, twice in a row."""
@@ -29,6 +30,7 @@ def test_every_bug_can_be_planted(planted: Planted) -> None:
             pass
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name", ["k8s#24597", pytest.param("k8s#55587", marks=pytest.mark.nightly)]
 )
@@ -53,6 +55,7 @@ def _has_bug(name: str) -> bool:
     return any(planted.breaks.startswith(f"{name}: ") for planted in PLANTED)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", sorted(SCENARIOS.glob("[!_]*.py")), ids=lambda path: path.stem)
 def test_every_scenario_shows_a_bug(path: Path) -> None:
     """It can be read, is named as its file is, and stands in the corpus."""

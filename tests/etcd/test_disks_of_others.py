@@ -49,6 +49,7 @@ def test_a_member_refuses_a_copy_of_another_members_disk() -> None:
         cluster.run(fill)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("place", [2000, 600])
 def test_a_member_with_a_damaged_log_says_how_it_is_replaced(place: int) -> None:
     """Nothing may be put in the place of its disk that remembers less than it did."""

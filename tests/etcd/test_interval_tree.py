@@ -34,6 +34,7 @@ def check(node: _Node[int] | None) -> int:
     return node.height
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(st.lists(st.tuples(st.booleans(), ranges), max_size=60), st.lists(keys, max_size=10))
 def test_it_answers_as_brute_force_does(steps: list[tuple[bool, Name]], asked: list[bytes]) -> None:
@@ -65,6 +66,7 @@ def test_a_range_is_in_it_once() -> None:
         tree.remove(b"a", b"b")
 
 
+@pytest.mark.slow
 def test_ten_thousand_ranges_stay_shallow_and_lookups_cheap(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -14,6 +14,8 @@ from kactors.faults import At, For, Isolate
 from kactors.runtime import open_nursery
 from tests.etcd.cluster import Cluster
 
+pytestmark = pytest.mark.slow
+
 MB = 1_000_000
 #: Of a megabyte each: more than one envelope holds (8 MiB).
 MANY = int(os.environ.get("KACTORS_LARGE_MB", "12"))

@@ -255,12 +255,14 @@ def lateness(seed: int, broken: str = "") -> int:
     return world.now - world.owned_until
 
 
+@pytest.mark.slow
 @for_seeds(range(100))
 def test_no_lease_ends_early_by_true_time(seed: int) -> None:
     """With clocks ten percent wrong, leaders that change unnoticed, and remainders."""
     assert lateness(seed) >= 0
 
 
+@pytest.mark.slow
 def test_leases_do_end() -> None:
     late = [lateness(seed) for seed in range(50)]
 

@@ -21,7 +21,7 @@ from kactors.etcd.client_errors import ClusterUnavailable, OutcomeUnknown
 from kactors.etcd.errors import EtcdError, LearnerNotReady, NoSpace, NotEnoughStarted
 from tests.etcd.processes import Processes
 
-pytestmark = [pytest.mark.live, pytest.mark.slow]
+pytestmark = [pytest.mark.slow, pytest.mark.live]
 
 PUTS = int(os.environ.get("KACTORS_LIVE_PUTS", "300"))
 CLIENTS = 20

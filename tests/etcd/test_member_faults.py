@@ -33,6 +33,8 @@ from kactors.storage.wal import Wal
 from tests.etcd.cluster import CLIENT, Cluster
 from tests.seeds import for_seeds, usually
 
+pytestmark = pytest.mark.slow
+
 SMALL: dict[str, Any] = {
     "snapshot_entries": 50,
     "catch_up_entries": 10,

@@ -42,6 +42,7 @@ STORMS: dict[str, tuple[Any, ...]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("storm", STORMS)
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_no_lease_ends_early(storm: str, seed: int) -> None:
@@ -74,6 +75,7 @@ def test_a_lease_that_is_kept_alive_does_not_end() -> None:
         cluster.run(keep, timeout=2.9, attempt_timeout=0.5)
 
 
+@pytest.mark.slow
 def test_remainders_survive_a_change_of_leaders() -> None:
     """A long lease goes on with its checkpointed remainder, not with all of its time."""
 

@@ -3,6 +3,8 @@
 from contextlib import suppress
 from typing import Any
 
+import pytest
+
 from kactors.actors import Address
 from kactors.etcd.client import EtcdClient
 from kactors.etcd.client_errors import OutcomeUnknown
@@ -26,6 +28,7 @@ async def put_many(client: EtcdClient, begin: int, end: int) -> None:
             await client.put(b"key-%d" % (number % 40), b"value-%d" % number)
 
 
+@pytest.mark.slow
 def test_a_lagging_member_gets_a_snapshot() -> None:
     """A member that was cut off for longer than the log reaches back catches up in chunks."""
     with Cluster(3, seed=1, **SMALL) as cluster:
@@ -54,6 +57,7 @@ def test_a_restarted_member_begins_with_its_snapshot() -> None:
         assert store.mvcc.hash_from_scratch() == before
 
 
+@pytest.mark.slow
 def test_the_log_stays_short() -> None:
     """Segments that a snapshot covers are deleted, and at most two snapshots are kept."""
     with Cluster(1, seed=3, **SMALL) as cluster:
@@ -69,6 +73,7 @@ def test_the_log_stays_short() -> None:
         assert len(segments) < 5
 
 
+@pytest.mark.slow
 def test_a_member_that_lost_its_disk_has_no_vote() -> None:
     """It is sent everything again and serves, but it counts for nothing until it is voted in."""
     with Cluster(3, seed=4, **SMALL) as cluster:
@@ -88,6 +93,7 @@ def test_a_member_that_lost_its_disk_has_no_vote() -> None:
         assert cluster.leader() is None
 
 
+@pytest.mark.slow
 def test_a_wiped_member_is_replaced() -> None:
     """Removed, and another added and promoted, the cluster is whole again."""
     with Cluster(3, seed=5, **SMALL) as cluster:
@@ -119,6 +125,7 @@ def test_a_wiped_member_is_replaced() -> None:
         assert cluster.wait_for_leader() in cluster.names
 
 
+@pytest.mark.slow
 def test_a_wiped_member_is_replaced_under_its_name() -> None:
     """Added anew at its old place before it is back, it learns its new ID from the others."""
     with Cluster(3, seed=5, **SMALL) as cluster:
@@ -145,6 +152,7 @@ def test_a_wiped_member_is_replaced_under_its_name() -> None:
         assert cluster.wait_for_leader() in cluster.names
 
 
+@pytest.mark.slow
 def test_a_member_is_replaced_while_a_replaced_one_leads() -> None:
     """The new member's configuration does not have the leader's ID, and it answers all the same."""
     with Cluster(3, seed=5, **SMALL) as cluster:
@@ -170,6 +178,7 @@ def test_a_member_is_replaced_while_a_replaced_one_leads() -> None:
             assert cluster.leader() == name
 
 
+@pytest.mark.slow
 def test_members_that_have_forgotten_all_begin_no_new_cluster() -> None:
     """All lose their disks, then two do so again: the third, though empty, knows what is new."""
     with Cluster(3, seed=8, **SMALL) as cluster:
@@ -224,6 +233,7 @@ def test_who_still_opens_its_disk_does_not_say_what_it_has_seen() -> None:
         cluster.await_agreement()
 
 
+@pytest.mark.slow
 def test_a_disk_that_is_lost_again_is_missed_again() -> None:
     """The progress of the member's last disk does not count: it gets all once more."""
     with Cluster(3, seed=9, **SMALL) as cluster:
@@ -258,6 +268,7 @@ def test_defragmenting_removes_what_is_compacted() -> None:
         assert status.first_index > 120
 
 
+@pytest.mark.slow
 def test_a_bounce_while_a_snapshot_comes_in_does_no_harm() -> None:
     """A receiver that loses power in the midst of a transfer begins it anew."""
     with Cluster(3, seed=7, **{**SMALL, "snapshot_chunk_bytes": 100}) as cluster:

@@ -77,6 +77,7 @@ WATCHES = (
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_watches_keep_their_guarantees(seed: int) -> None:
     """Through crashes, pauses, loss and partitions, watches are whole, ordered and never repeat."""
@@ -222,6 +223,7 @@ def test_a_watch_of_the_future_waits_idly() -> None:
     run(story, progress_seconds=0.5)
 
 
+@pytest.mark.slow
 def test_a_thousand_watchers_all_hear() -> None:
     """One write reaches every watcher, and the writer does not wait for them."""
     count = 1000

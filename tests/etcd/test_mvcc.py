@@ -57,6 +57,7 @@ def check_every_revision(store: Store, model: ModelStore) -> None:
     assert {lease.id for lease in store.lessor} == model.leases
 
 
+@pytest.mark.slow
 @for_seeds(range(usually(50, nightly=150)))
 def test_the_store_does_what_the_model_does(seed: int) -> None:
     """Puts, deletions, nested transactions, leases, compactions and reads, at random."""

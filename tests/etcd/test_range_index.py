@@ -18,6 +18,7 @@ ranges = st.one_of(
 steps = st.lists(st.tuples(ranges, st.integers(0, 2)), max_size=40)
 
 
+@pytest.mark.slow
 @settings(max_examples=100, deadline=None)
 @given(steps, st.lists(keys, max_size=10))
 def test_it_answers_as_if_it_asked_every_range(
@@ -41,6 +42,7 @@ def test_it_answers_as_if_it_asked_every_range(
         assert set(found) == {step for step in held if key in step[0]}
 
 
+@pytest.mark.slow
 @settings(max_examples=50, deadline=None)
 @given(st.lists(st.tuples(ranges, st.integers(0, 2)), max_size=20, unique=True))
 def test_nothing_is_left_of_ranges_that_went(added: list[tuple[KeyRange, int]]) -> None:

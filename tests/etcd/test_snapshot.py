@@ -54,6 +54,7 @@ def busy(seed: int, commands: int = 60) -> tuple[Store, ModelStore, Drawer]:
     return store, model, drawer
 
 
+@pytest.mark.slow
 @for_seeds(range(40))
 def test_a_store_comes_back_as_it_was(seed: int) -> None:
     """Every readable revision, the log, the leases; and it goes on as the other would."""
@@ -75,6 +76,7 @@ def test_a_store_comes_back_as_it_was(seed: int) -> None:
     assert again.mvcc.size_bytes == store.mvcc.size_bytes
 
 
+@pytest.mark.slow
 @for_seeds(range(20))
 def test_members_at_one_index_write_the_same_bytes(seed: int) -> None:
     """However much each has scrubbed, and whether it came from a snapshot itself."""

@@ -70,6 +70,7 @@ def test_nothing_but_transactions_is_taken() -> None:
         cluster.run(story)
 
 
+@pytest.mark.slow
 def test_what_was_acknowledged_is_there_when_leaders_crash() -> None:
     acknowledged: list[bytes] = []
 

@@ -217,6 +217,7 @@ def record(recorded: Recorded) -> checking.Watch:
     )
 
 
+@pytest.mark.slow
 @for_seeds(range(usually(40, nightly=150)))
 def test_every_watch_keeps_every_guarantee(seed: int) -> None:
     """Ordered, unique, atomic, reliable, resumable, bookmarkable, right in every detail."""
@@ -456,6 +457,7 @@ def work_of_writes(watches: list[Watch]) -> int:
     return lines_executed(lambda: apply(store, *commands))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "kind",
     [

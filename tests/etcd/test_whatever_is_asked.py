@@ -58,6 +58,7 @@ def questions() -> list[type]:
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(usually(1, nightly=8)))
 def test_no_request_ends_a_member(seed: int) -> None:
     """Every entry of the log can be read again after a restart, too."""

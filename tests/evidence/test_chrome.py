@@ -134,6 +134,7 @@ def test_pauses_and_crashes_are_spans_of_their_host() -> None:
     assert [event["name"] for event in named(events, "i")] == ["resume"]
 
 
+@pytest.mark.slow
 @given(st.lists(any_record, max_size=8))
 def test_any_trace_has_the_shape(found: list[Record]) -> None:
     """The names of the records make no difference."""

@@ -26,6 +26,7 @@ def digest_of(found: list[DigestEvent], every: int = 4096) -> Digest:
     return digest
 
 
+@pytest.mark.slow
 @given(st.lists(events), st.integers(0, 40))
 def test_looking_at_the_digest_does_not_change_it(found: list[DigestEvent], when: int) -> None:
     digest = Digest()
@@ -38,6 +39,7 @@ def test_looking_at_the_digest_does_not_change_it(found: list[DigestEvent], when
     assert digest.events == len(found)
 
 
+@pytest.mark.slow
 @given(st.lists(events, max_size=10), st.lists(events, max_size=10))
 def test_only_equal_runs_have_equal_digests(
     one: list[DigestEvent], other: list[DigestEvent]
@@ -46,6 +48,7 @@ def test_only_equal_runs_have_equal_digests(
     assert (digest_of(one).hexdigest() == digest_of(other).hexdigest()) == (one == other)
 
 
+@pytest.mark.slow
 @given(st.lists(events, min_size=1, max_size=5), st.data())
 def test_a_change_in_any_field_shows(found: list[DigestEvent], data: st.DataObject) -> None:
     """Time, sequence, source, target and payload all count."""
@@ -106,6 +109,7 @@ print(digest.hexdigest())
 """
 
 
+@pytest.mark.slow
 def test_another_process_gives_the_same_digest() -> None:
     """Hash randomisation does not leak into it, and neither does the release."""
     digests = set()

@@ -88,6 +88,7 @@ def test_a_trace_of_nothing_is_refused() -> None:
         recorder(capacity=0)
 
 
+@pytest.mark.slow
 @given(st.lists(records, max_size=5))
 def test_a_file_holds_what_was_written(written: list[Record]) -> None:
     file = io.StringIO()

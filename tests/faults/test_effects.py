@@ -159,6 +159,7 @@ def test_every_kind_of_fault_has_its_entries() -> None:
         assert getattr(kactors.faults, kind.__name__) is kind
 
 
+@pytest.mark.slow
 def test_a_fault_without_an_effect_is_refused(new_world: NewWorld) -> None:
     """The error names the table; a fault below a known one has that one's effect."""
 
@@ -185,6 +186,7 @@ def needs(fault: Fault) -> tuple[Fault, ...]:
             return ()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ONE_OF_EACH, ids=lambda fault: fault.kind)
 def test_every_kind_fires_is_felt_and_is_healed(fault: Fault, new_world: NewWorld) -> None:
     world = new_world()
@@ -210,6 +212,7 @@ def test_every_kind_fires_is_felt_and_is_healed(fault: Fault, new_world: NewWorl
         assert repr(world.disks[name].faults) == repr(DiskFaults(torn_writes=False))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ONE_OF_EACH, ids=lambda fault: fault.kind)
 def test_a_fault_that_comes_too_late_is_armed_and_nothing_else(
     fault: Fault, new_world: NewWorld
@@ -267,6 +270,7 @@ def test_faults_of_disks_need_a_disk_that_can_fail(new_world: NewWorld) -> None:
             world.run(FaultPlan((fault,)), 1)
 
 
+@pytest.mark.slow
 def test_a_cut_parts_two_and_ends(new_world: NewWorld) -> None:
     """From its start to its end nothing passes, before and after everything."""
     world = new_world()
@@ -304,6 +308,7 @@ def test_a_bounced_host_keeps_what_it_synced_and_a_lost_disk_nothing(new_world: 
     assert len(world.disks["a"].content("log")) > kept
 
 
+@pytest.mark.slow
 def test_a_host_restarted_meanwhile_is_not_restarted_again(new_world: NewWorld) -> None:
     """A bounce brings up only the life that it has ended."""
     world = new_world()
@@ -406,6 +411,7 @@ def test_faults_of_one_disk_come_together(new_world: NewWorld) -> None:
     assert faults.slowdown == 1
 
 
+@pytest.mark.slow
 def test_held_messages_arrive_in_order_when_the_hold_ends(new_world: NewWorld) -> None:
     world = new_world()
     plan = FaultPlan((Hold(Messages(source="a", target="b"), start=AT, end=LASTS),))

@@ -46,6 +46,7 @@ from tests.faults import strategies
 AT = At(1)
 
 
+@pytest.mark.slow
 @given(strategies.faults)
 def test_a_fault_prints_as_source_code(fault: Fault) -> None:
     assert eval(repr(fault), vars(faults)) == fault

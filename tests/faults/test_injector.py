@@ -1,5 +1,7 @@
 """The injector: when faults begin and end, how a world is healed, and chance."""
 
+import pytest
+
 from kactors.evidence.trace import Recorder
 from kactors.faults import (
     ActorDied,
@@ -164,6 +166,7 @@ def test_a_symbol_is_resolved_when_the_fault_begins(new_world: NewWorld) -> None
     assert injector.counts()["Crash"] == Counts(armed=2, fired=1, felt=1)
 
 
+@pytest.mark.slow
 def test_at_one_instant_ends_come_first_and_the_plan_decides_the_rest(new_world: NewWorld) -> None:
     """The world's own order of events of one instant makes no difference."""
     for seed in range(5):
@@ -186,6 +189,7 @@ def test_at_one_instant_ends_come_first_and_the_plan_decides_the_rest(new_world:
 # -- healing -----------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_healing_ends_everything_and_nothing_begins_again(new_world: NewWorld) -> None:
     """Armed faults do not fire any more."""
     world = new_world()
@@ -242,6 +246,7 @@ def test_a_core_is_healed_and_the_rest_stays_broken_for_good(new_world: NewWorld
 # -- chance ------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_a_plan_repeats(new_world: NewWorld) -> None:
     """Same seed, same plan, same run."""
     plan = FaultPlan((Loss("*", "*", 0.3, start=AT, end=LASTS), Bounce("a", start=AT, end=LASTS)))
@@ -268,6 +273,7 @@ def test_one_fault_less_leaves_the_chance_of_the_others(new_world: NewWorld) -> 
     assert len(lost[0]) < 90
 
 
+@pytest.mark.slow
 def test_equal_faults_have_chances_of_their_own(new_world: NewWorld) -> None:
     lossy = Loss("a", "b", 0.5, start=At(0), end=For(1))
     arrived = []

@@ -30,12 +30,14 @@ def crash(host: str, at: float = 1) -> Crash:
     return Crash(host, start=At(at))
 
 
+@pytest.mark.slow
 @given(strategies.plans)
 def test_a_plan_prints_as_source_code(plan: FaultPlan) -> None:
     assert eval(repr(plan), vars(faults)) == plan
     assert eval(plan.to_python(), vars(faults)) == plan
 
 
+@pytest.mark.slow
 @given(st.data(), strategies.plans)
 def test_the_order_in_which_faults_are_given_does_not_matter(
     data: st.DataObject, plan: FaultPlan
@@ -84,6 +86,7 @@ def test_a_fault_can_be_replaced() -> None:
     assert plan.replaced(0, crash("c", 5)).faults == (crash("b", 2), crash("c", 5))
 
 
+@pytest.mark.slow
 @given(strategies.plans, st.integers(1, 8))
 def test_parts_and_complements_make_up_the_whole(plan: FaultPlan, count: int) -> None:
     """Delta debugging tries them: no part is empty, none is lost."""

@@ -21,16 +21,19 @@ from tests.faults import strategies
 from tests.seeds import usually
 
 
+@pytest.mark.slow
 @given(strategies.plans)
 def test_yaml_there_and_back(plan: FaultPlan) -> None:
     assert from_yaml(to_yaml(plan)) == plan
 
 
+@pytest.mark.slow
 @given(strategies.plans)
 def test_json_there_and_back(plan: FaultPlan) -> None:
     assert from_json(to_json(plan)) == plan
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", FAULTS, ids=lambda kind: kind.__name__)
 @settings(max_examples=usually(6, nightly=100))
 @given(data=st.data())
@@ -86,6 +89,7 @@ DELAY = """faults:
 CRASH = "faults:\n- kind: Crash\n  host: a\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "says"),
     [
@@ -180,6 +184,7 @@ def test_whatever_is_no_plan_ends_in_one_error(value: object) -> None:
     assert from_plain(to_plain(plan)) == plan
 
 
+@pytest.mark.slow
 @given(st.text(), st.integers(0, 200))
 def test_garbled_yaml_ends_in_one_error(noise: str, where: int) -> None:
     """A file with a typo in any place is refused properly, or still a plan."""

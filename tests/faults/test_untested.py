@@ -110,6 +110,7 @@ def test_a_role_that_nobody_defines_is_refused(role, remedy):
             world.inject(Crash(role, start=NOW))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "reason"),
     [
@@ -224,6 +225,7 @@ def hunted(*faults, injects=True):
     return campaign.judgement
 
 
+@pytest.mark.slow
 def test_a_hunt_in_a_subject_reports_the_faults_that_never_started():
     struck = Crash("@leader", start=NOW)
 
@@ -237,6 +239,7 @@ def test_a_hunt_in_a_subject_reports_the_faults_that_never_started():
         hunted(Crash("@leeder", start=NOW))
 
 
+@pytest.mark.slow
 def test_a_hunt_reports_a_missed_role_that_only_some_schedules_name():
     def warnings(*plans):
         campaign = Campaign()

@@ -12,6 +12,7 @@ from kactors.runtime import stream
 from kactors.testing.maelstrom.messages import Line
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::kactors.faults.UntestedWarning")  # its hosts are idle
 @pytest.mark.parametrize("name", VOCABULARY)
 @pytest.mark.parametrize("size", [1, 2, 3, 5])

@@ -215,6 +215,7 @@ def test_every_kind_has_a_plan() -> None:
     assert {type(fault) for plan in PLANS for fault in plan} == set(FAULTS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("faults", PLANS, ids=lambda faults: type(faults[-1]).__name__)
 def test_a_fault_fires_is_felt_and_heals(faults: tuple[Fault, ...]) -> None:
     """A world of actors notices each kind of fault, and talks again when it is healed."""
@@ -238,6 +239,7 @@ async def ask(system: System, host: str) -> int:
     return (await system.ref(f"{host}/scribe").request(Kept())).number
 
 
+@pytest.mark.slow
 def test_the_same_plan_gives_the_same_run() -> None:
     """A plan and a seed are all there is to a run."""
 

@@ -53,12 +53,14 @@ def plan_test(examples: int) -> Any:
     return settings(SEARCH, max_examples=examples)(arguments(body))
 
 
+@pytest.mark.slow
 def test_the_counter_passes_both_tests() -> None:
     plan_test(15)()
     machine = names_of("hypothesis")["CounterMachine"]
     run_state_machine_as_test(machine, settings=settings(SEARCH, max_examples=5))
 
 
+@pytest.mark.slow
 def test_without_syncs_the_plan_shrinks_to_one_power_failure(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -24,6 +24,7 @@ def test_every_file_that_is_named_is_there() -> None:
     assert unknown((ROOT / "ARCHITECTURE.md").read_text(encoding="utf-8")) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["no_such_module.py", "raft/no_such_module.py", "no_such_folder/"])
 def test_a_file_that_has_gone_is_found(name: str) -> None:
     """The check objects."""

@@ -8,6 +8,8 @@ from kactors.scenario.loader import load
 from kactors.testing.raft import Fault, Kind, PropertyBroken, Schedule, survives
 from tests.guides.programs import ROOT
 
+pytestmark = pytest.mark.slow
+
 FOUND = ROOT / "docs" / "found"
 
 

@@ -19,6 +19,7 @@ def test_there_are_five_recipes_of_twenty_lines() -> None:
     assert max(len(recipe.splitlines()) for recipe in RECIPES.values()) <= 20
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", usually(["policy"], nightly=RECIPES))
 def test_a_recipe_violates_its_goal_and_its_remedy_holds(name: str) -> None:
     names = {}

@@ -106,6 +106,7 @@ def options_missing_from_help(line):
     return [option for option in options if not re.search(rf"{option}(?![\w-])", shown)]
 
 
+@pytest.mark.slow
 def test_commands_are_shown_only_with_the_options_of_their_help():
     """So no page teaches an option that was renamed, or that does not exist."""
     assert options_missing_from_help("run a.py --seed 1 --sede 2") == ["--sede"]

@@ -34,6 +34,7 @@ def history_and_targets(text):
     return [found[0] for found in HISTORY_AND_TARGETS.finditer(" ".join(text.split()))]
 
 
+@pytest.mark.slow
 def test_no_page_has_a_commit_of_kactors_an_earlier_version_or_a_target():
     found = {
         str(page.relative_to(ROOT)): phrases

@@ -4,8 +4,9 @@ import pytest
 
 from tests.guides.programs import load
 
+pytestmark = pytest.mark.slow
 
-@pytest.mark.slow
+
 def test_a_crash_between_two_steps_of_an_operator_doubles_its_object() -> None:
     guide = load("programs")
 

@@ -41,6 +41,7 @@ def is_public(path):
     return path in PUBLIC_MODULES or (module in PUBLIC_MODULES and name in exported_names(module))
 
 
+@pytest.mark.slow
 def test_guides_use_only_public_names():
     found = {path.name: private_names(path.read_text(encoding="utf-8")) for path in FILES}
 
@@ -71,6 +72,7 @@ def test_every_exported_name_exists(module_name):
     assert set(names) <= set(dir(module))
 
 
+@pytest.mark.slow
 def test_a_name_is_imported_when_it_is_first_used():
     code = """if True:
         import sys, kactors.actors

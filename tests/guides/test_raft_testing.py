@@ -3,6 +3,7 @@
 import re
 from typing import Any
 
+import pytest
 from sybil import Sybil
 from sybil.parsers.markdown import PythonCodeBlockParser
 
@@ -11,6 +12,7 @@ from tests.guides.programs import GUIDES, load
 GUIDE = GUIDES / "raft_testing.md"
 
 
+@pytest.mark.slow
 def test_every_block_runs_and_prints_what_is_shown(capsys: Any) -> None:
     """In order, each after those before it; the failure it shows is the one it prints."""
     load("minimal_raft")

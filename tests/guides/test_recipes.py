@@ -9,6 +9,8 @@ from kactors.cli.scenarios import show
 from kactors.scenario.loader import load
 from tests.seeds import usually
 
+pytestmark = pytest.mark.slow
+
 GUIDE = Path(__file__).parents[2] / "docs" / "guides" / "recipes.md"
 RECIPES = {
     match[1]: block

@@ -18,6 +18,7 @@ async def _skip(*_: object) -> None:
     """Leave a sync out."""
 
 
+@pytest.mark.slow
 @for_seeds(range(usually(4, nightly=12)))
 def test_replicas_agree_on_every_acknowledged_increment(seed: int) -> None:
     """After the storm all replicas say the same, and nothing acknowledged is missing."""
@@ -27,6 +28,7 @@ def test_replicas_agree_on_every_acknowledged_increment(seed: int) -> None:
     assert len(set(report.values)) == 1
 
 
+@pytest.mark.slow
 def test_the_same_seed_gives_the_same_run() -> None:
     """The digest covers every delivery."""
     first = guide.simulate(5)
@@ -59,6 +61,7 @@ def test_a_hunt_finds_the_power_failure_that_loses_an_increment(tmp_path, monkey
     assert "is not between" in repeated.stdout
 
 
+@pytest.mark.slow
 @pytest.mark.live
 def test_the_same_actors_run_in_processes_over_tls() -> None:
     """A replica killed with SIGKILL comes back with its own count."""

@@ -45,7 +45,6 @@ def test_hypothesis_finds_nothing_under_partitions_and_crashes(tmp_path: Path) -
     assert done.returncode == 0, done.stdout[-3000:]
 
 
-@pytest.mark.slow
 @pytest.mark.nightly
 def test_hypothesis_finds_a_snapshot_that_forgets_the_counter(tmp_path: Path) -> None:
     (tmp_path / "conftest.py").write_text(
@@ -185,8 +184,6 @@ async def operate(group: Deployment, admin: ReplicaClient) -> None:
 
 
 @pytest.mark.live
-@pytest.mark.slow
-@pytest.mark.thorough
 @pytest.mark.skipif(not hasattr(resource, "prlimit"), reason="only Linux can limit another process")
 @pytest.mark.nightly
 def test_real_processes_lose_no_event_through_upgrades_and_failures(tmp_path: Path) -> None:

@@ -48,6 +48,7 @@ def test_the_guides_shortest_job_first_runs_the_short_job_first():
     assert [it["waiting_s"]["max"] for it in json.loads(result.stdout)["policies"]] == [108, 10]
 
 
+@pytest.mark.slow
 def test_the_commands_of_the_guide_run():
     commands = re.findall(r"^\$ kactors bench scheduler (.*)", GUIDE.read_text(), re.MULTILINE)
 
@@ -57,6 +58,7 @@ def test_the_commands_of_the_guide_run():
     assert "max 1.83 h 0 s" in " ".join(results[0].stdout.split())
 
 
+@pytest.mark.slow
 def test_the_plugin_for_shared_gpus_runs():
     *_, example = Sybil(parsers=[PythonCodeBlockParser()]).parse(GUIDE).examples()
 

@@ -12,8 +12,6 @@ from kactors import faults
 from kactors.programs import ProgramError
 from tests.guides.programs import GUIDES
 
-pytestmark = pytest.mark.thorough
-
 TEXT = (GUIDES / "services.md").read_text()
 EMPTYING_SEED = 3
 """A seed with which the rename survives the power failure, and the data does not."""
@@ -45,6 +43,7 @@ def test_both_bugs_are_found(examples: tuple[Any, Any]) -> None:
         crash()
 
 
+@pytest.mark.slow
 def test_the_fixes_work(examples: tuple[Any, Any]) -> None:
     source = Path("wallet.py").read_text()
     for diff in blocks("diff"):

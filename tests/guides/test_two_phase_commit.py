@@ -10,6 +10,8 @@ import pytest
 from tests.guides.programs import GUIDES, load
 from tests.seeds import for_seeds, usually
 
+pytestmark = pytest.mark.slow
+
 guide = load("two_phase_commit")
 
 

@@ -29,6 +29,7 @@ def assert_prints_what_is_shown(block):
     assert re.search(".*".join(map(re.escape, re.split(r"\.\.\.\n?", shown))), printed, re.DOTALL)
 
 
+@pytest.mark.slow
 def test_the_first_scenario_fails_is_explained_and_passes_with_two_replicas():
     scenario, _ = blocks("first_steps.md", "yaml")
     run, replay, why, _, fixed = blocks("first_steps.md", "console")
@@ -47,7 +48,6 @@ def test_the_scenario_of_the_readme_fails_as_shown():
     assert_prints_what_is_shown(blocks(ROOT / "README.md", "console")[2])
 
 
-@pytest.mark.slow
 @pytest.mark.nightly
 def test_shrinking_removes_the_faults_that_the_guide_adds():
     scenario, faults = blocks("first_steps.md", "yaml")

@@ -45,6 +45,7 @@ def folder(tmp_path, monkeypatch):
     return tmp_path / "tests"
 
 
+@pytest.mark.slow
 def test_the_example_holds_and_a_typo_gives_the_error_of_the_guide(folder):
     example = blocks("scenarios.md", "yaml")[0]
     Path("zone-down.yaml").write_text(example)
@@ -59,6 +60,7 @@ def test_the_fault_of_a_pods_network_is_valid():
     assert load(Path("a.yaml"), text=HEADER + faults).scenario.plan.faults[0].probability == 0.3
 
 
+@pytest.mark.slow
 def test_a_failure_is_replayed_by_its_token_and_without_its_manifests(folder):
     output = kactors("run", "tests/events.yaml:dies").output
     digest = re.search(r"digest \w+", output)[0]

@@ -51,6 +51,7 @@ def test_the_least_recently_used_image_is_removed_first(tmp_path, monkeypatch):
     assert Path(load_images(tmp_path / "b.tar").find("app:1").root, "b").exists()
 
 
+@pytest.mark.slow
 def test_images_in_use_stay_beyond_the_limit(tmp_path, monkeypatch):
     monkeypatch.setenv(SIZE_VARIABLE, "0")
     code = "import sys, kactors.images as i; kept = i.load_images(sys.argv[1]); print(); input()"
@@ -66,6 +67,7 @@ def test_images_in_use_stay_beyond_the_limit(tmp_path, monkeypatch):
     assert cached() == ["own"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "pattern", ["*/usr/base", "*/usr", "*/app", "*.contents", "*.json", "*.use", "*", ".."]
 )
@@ -78,6 +80,7 @@ def test_an_image_is_complete_again_after_any_part_of_the_cache_was_deleted(tmp_
     assert (root / "app").exists()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("account", ["ordinary user", "ordinary user with subuid"])
 def test_an_ordinary_user_recovers_from_a_deletion_that_modes_have_stopped(account, tmp_path):
     layer = tar(member("bin", kind=FOLDER, mode=0o555, uid=7), member("bin/sh"), member("app"))

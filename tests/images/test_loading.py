@@ -226,6 +226,7 @@ def test_damaged_and_foreign_files_are_refused(tmp_path, cache, content, complai
     assert [path for path in cache.glob("*/images/*") if path.is_dir()] == []
 
 
+@pytest.mark.slow
 def test_mutated_archives_end_in_images_or_in_an_error(tmp_path):
     chance = random.Random(1)
     words = [b"null", b"[]", b"{}", b"7", b'"', b"../", b"\0", b"\xff", b".wh."]
@@ -251,6 +252,7 @@ def test_mutated_archives_end_in_images_or_in_an_error(tmp_path):
     assert outcomes == {"read", "refused"}
 
 
+@pytest.mark.slow
 def test_processes_that_load_at_once_unpack_once(tmp_path):
     layer = tar(*(member(f"file-{number}", b"x") for number in range(300)))
     path = packed(tmp_path / "a.tar", saved([layer]))

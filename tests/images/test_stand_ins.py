@@ -81,6 +81,7 @@ time.sleep(1000)
 """
 
 
+@pytest.mark.slow
 def test_pods_get_ready_when_a_program_has_started_their_stand_ins(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -114,6 +115,7 @@ def test_pods_get_ready_when_a_program_has_started_their_stand_ins(
     assert lines == ["503 not started ", "503 not started ", '{"started": [true, true]}']
 
 
+@pytest.mark.slow
 def test_a_container_that_ends_closes_its_connections(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -133,6 +135,7 @@ def test_a_container_that_ends_closes_its_connections(
     assert capsys.readouterr().out == "closed\n"
 
 
+@pytest.mark.slow
 def test_a_stand_in_speaks_its_own_protocol_with_and_without_tls_and_reads_secrets(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

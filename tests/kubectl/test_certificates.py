@@ -12,7 +12,7 @@ from cryptography.x509.oid import NameOID
 
 from tests.kubectl.programs import PATIENCE, Program
 
-pytestmark = pytest.mark.live
+pytestmark = [pytest.mark.slow, pytest.mark.live]
 
 
 def request(name: str, namespace: str, *usages: str) -> tuple[str, bytes]:

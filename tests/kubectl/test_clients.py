@@ -16,7 +16,7 @@ from kubernetes_asyncio.stream import WsApiClient
 from tests.kubectl.programs import PATIENCE, Program
 from tests.kubectl.test_workloads import POD
 
-pytestmark = pytest.mark.live
+pytestmark = [pytest.mark.slow, pytest.mark.live]
 
 KIND = """
 apiVersion: apiextensions.k8s.io/v1

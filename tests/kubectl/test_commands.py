@@ -10,7 +10,7 @@ import pytest
 from tests.kubectl.programs import PATIENCE, Program
 from tests.kubectl.test_workloads import POD
 
-pytestmark = pytest.mark.live
+pytestmark = [pytest.mark.slow, pytest.mark.live]
 
 MAP = """
 apiVersion: v1

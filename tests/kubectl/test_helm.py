@@ -8,7 +8,7 @@ import pytest
 from tests.kubectl.programs import PATIENCE, Program
 from tests.kubectl.webhook import refusing
 
-pytestmark = pytest.mark.live
+pytestmark = [pytest.mark.slow, pytest.mark.live]
 
 CHART = str(Path(__file__).parent / "chart")
 WAIT = ("--wait", "--timeout", f"{PATIENCE}s")

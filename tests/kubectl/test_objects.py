@@ -9,7 +9,7 @@ import pytest
 from kactors.transport.ca import Authority
 from tests.kubectl.programs import Program
 
-pytestmark = pytest.mark.live
+pytestmark = [pytest.mark.slow, pytest.mark.live]
 
 MAP = """
 apiVersion: v1

@@ -13,6 +13,7 @@ from tests.kubectl.test_workloads import POD
 pytestmark = pytest.mark.live
 
 
+@pytest.mark.slow
 def test_pods_and_services_answer_through_the_apiserver(kubectl: Program, namespace: str) -> None:
     """By name or with a port; what is not there is refused."""
     kubectl("apply", "-f", "-", given=POD.replace("name: p\n", "name: p\n  labels: {app: p}\n"))
@@ -33,6 +34,7 @@ def test_pods_and_services_answer_through_the_apiserver(kubectl: Program, namesp
     assert "not found" in kubectl.refused("get", "--raw", f"{here}/pods/q/proxy/")
 
 
+@pytest.mark.slow
 def test_kubelets_answer_through_the_apiserver(kubectl: Program, namespace: str) -> None:
     kubectl("apply", "-f", "-", given=POD)
     kubectl("wait", "pod/p", "--for=condition=Ready", f"--timeout={PATIENCE}s")

@@ -10,7 +10,7 @@ import pytest
 
 from tests.kubectl.programs import PATIENCE, Program
 
-pytestmark = pytest.mark.live
+pytestmark = [pytest.mark.slow, pytest.mark.live]
 
 POD = """
 apiVersion: v1

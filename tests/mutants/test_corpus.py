@@ -16,6 +16,7 @@ def test_names_are_unique() -> None:
     assert len(set(names)) == len(names)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.name)
 def test_every_mutant_applies(mutant: Mutant) -> None:
     """The code that a mutant changes is there, as the mutant knows it, twice in a row."""

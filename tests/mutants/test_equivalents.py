@@ -12,6 +12,8 @@ from kactors.testing.raft import AIMED, Fault, Kind, Knobs, Schedule, Target, hu
 from kactors.testing.raft.rules import Rule
 from tests.seeds import usually
 
+pytestmark = pytest.mark.slow
+
 TIMER = Edit(
     "kactors.raft.election",
     "on_request_vote",

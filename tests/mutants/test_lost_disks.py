@@ -48,6 +48,7 @@ def lost_promotion() -> Schedule:
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("mutant", "inflight"),
     [("words-of-a-lost-disk-counted", 16), ("recovered-disk-looks-like-the-first", 2)],

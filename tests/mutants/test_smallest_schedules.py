@@ -8,6 +8,8 @@ import pytest
 from kactors.testing.mutants.corpus import load_corpus
 from kactors.testing.raft import Calm, Fault, Kind, Knobs, Schedule, Target, run
 
+pytestmark = pytest.mark.slow
+
 CORPUS = load_corpus("tests.mutants")
 #: A leader hands over and is cut off; it is asked to read before it hears of its successor.
 READ_AFTER_TRANSFER = Schedule(

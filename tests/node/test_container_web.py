@@ -12,7 +12,7 @@ from kactors.node.kubelet import Kubelet
 from kactors.scenario import deployment, service
 from tests.node.test_logs import Terminal
 
-pytestmark = pytest.mark.own_copy
+pytestmark = [pytest.mark.slow, pytest.mark.own_copy]
 
 
 @pytest.fixture(scope="module")

@@ -405,6 +405,7 @@ def test_a_namesake_is_another_pod() -> None:
         assert cluster.ready()
 
 
+@pytest.mark.slow
 def test_one_seed_gives_one_story() -> None:
     """Every write is the same, at the same revision; another seed tells another story."""
 

@@ -33,6 +33,7 @@ def cut_power(cluster):
     cluster.world.run_for(30)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("policy", "main", "phase", "count"),
     [
@@ -94,6 +95,7 @@ def test_an_ephemeral_container_does_not_run_again_after_a_power_cut():
         assert is_in(cluster, "debug", "terminated")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("policy", "action", "restarted"),
     [

@@ -142,6 +142,7 @@ def test_a_sidecar_is_held_to_its_limit_on_disk() -> None:
     )
 
 
+@pytest.mark.slow
 def test_a_full_disk_costs_unused_images_before_pods() -> None:
     capacity = {"cpu": "4", "memory": "16Gi", "pods": "10", "ephemeral-storage": "2Gi"}
     with NodeCluster(capacity=capacity) as cluster:

@@ -17,6 +17,8 @@ from kactors.transport.http.client import HttpClient
 from kactors.transport.streams import ConnectionRefused
 from kactors.transport.streams.sim.network import SimStreamNetwork
 
+pytestmark = pytest.mark.slow
+
 LOCAL = {"type": "NodePort", "externalTrafficPolicy": "Local"}
 
 

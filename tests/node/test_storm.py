@@ -2,12 +2,16 @@
 
 from itertools import pairwise
 
+import pytest
+
 from kactors.api.codec import decode
 from kactors.api.errors import ServiceUnavailable
 from kactors.api.objects import Object
 from kactors.runtime.random import stream
 from tests.node.cluster import NodeCluster
 from tests.seeds import for_seeds, usually
+
+pytestmark = pytest.mark.slow
 
 QUICK = {"pull-seconds": "uniform(0.1,2)", "stop-seconds": "uniform(0.1,3)"}
 BEHAVIOURS: list[tuple[dict[str, str], str]] = [

@@ -49,6 +49,7 @@ def lives(cluster, count=20):
     return mean(starts), mean(stops)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("config", "start", "stop"),
     [
@@ -65,6 +66,7 @@ def test_starting_and_stopping_take_time(config, start, stop):
     assert stop[0] < stopped < stop[1]
 
 
+@pytest.mark.slow
 def test_many_pods_of_one_node_start_more_slowly_than_one():
     with settled() as cluster:
         names = [f"web-{number}" for number in range(30)]
@@ -91,6 +93,7 @@ def test_a_pod_that_has_its_final_phase_has_made_room():
         cluster.until_ready("new")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("config", "probes", "seconds"),
     [

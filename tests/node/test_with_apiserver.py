@@ -4,6 +4,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any, Self
 
 import attrs
+import pytest
 
 from kactors.actors import Address
 from kactors.api.errors import NotFound
@@ -33,6 +34,8 @@ from kactors.runtime import current_time, sleep
 from tests.apiserver.cluster import AUTHORITY, Api, Cluster
 from tests.node.objects import pod
 from tests.node.proxy.services import endpoint, endpoint_slice, service
+
+pytestmark = pytest.mark.slow
 
 QUICK = {"pull-seconds": "0.1", "up-seconds": "0", "stop-seconds": "0.1"}
 

@@ -27,7 +27,6 @@ def perturbed(arguments: str, *options: str) -> tuple[Result, Any]:
     return done, json.loads(Path("out.json").read_text()) if done.exit_code != 2 else None
 
 
-@pytest.mark.slow
 @pytest.mark.nightly
 @pytest.mark.usefixtures("deploy")
 def test_a_crash_is_tried_between_all_objects_and_random_values_raise_no_alarm() -> None:
@@ -50,7 +49,6 @@ def test_a_crash_is_tried_between_all_objects_and_random_values_raise_no_alarm()
     assert failure["text"] in replayed.stdout
 
 
-@pytest.mark.slow
 @pytest.mark.nightly
 @pytest.mark.usefixtures("deploy")
 def test_the_past_comes_back_to_an_operator_that_runs_as_its_deployment_says() -> None:
@@ -67,7 +65,6 @@ def test_the_past_comes_back_to_an_operator_that_runs_as_its_deployment_says() -
     assert "deleting the password of db" in [line["text"] for line in failure["log"]]
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("deploy", "quick_findings")
 def test_a_slow_operator_works_for_a_resource_that_is_gone() -> None:
     _, result = perturbed("goes-on", "--pattern=slow", "--workload=recreate")
@@ -76,6 +73,7 @@ def test_a_slow_operator_works_for_a_resource_that_is_gone() -> None:
     assert "Secret db was created after the last finalizer" in failure["text"]
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("deploy")
 def test_work_for_a_resource_that_is_gone_is_a_warning_if_it_needs_no_fault() -> None:
     _, result = perturbed("goes-on uncached", "--pattern=leaders", "--workload=recreate")
@@ -108,6 +106,7 @@ def test_runs_without_faults_wait_for_the_timer_of_an_operator() -> None:
     assert (result["failures"], result["runs"]) == ([], 3), done.stdout
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("widgets", "quick_findings")
 def test_a_run_ends_as_soon_as_it_has_rejoined_the_run_without_faults():
     ends: dict[str, float] = {}
@@ -127,6 +126,7 @@ def test_a_run_ends_as_soon_as_it_has_rejoined_the_run_without_faults():
     assert "Service w without faults:" in report
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("deploy")
 def test_an_upgrade_is_a_workload() -> None:
     options = ("--upgrade-from=python manager.py old", "--pattern=crash", "--workload=upgrade")
@@ -136,7 +136,6 @@ def test_an_upgrade_is_a_workload() -> None:
     assert "1 of 1: db-upgrade: crash after patch configmaps, number 1 (db): held" in done.stderr
 
 
-@pytest.mark.slow
 @pytest.mark.nightly
 def test_a_kind_with_the_plural_of_a_built_in_one_is_followed(deploy: Path) -> None:
     for file in (deploy / "crd.yaml", Path("manager.py")):
@@ -147,6 +146,7 @@ def test_a_kind_with_the_plural_of_a_built_in_one_is_followed(deploy: Path) -> N
     assert "stands still after patch jobs, number 1 (db): held" in done.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("deploy")
 def test_no_run_begins_after_the_budget() -> None:
     done, result = perturbed("", "--budget=0.001s")
@@ -157,6 +157,7 @@ def test_no_run_begins_after_the_budget() -> None:
     assert "all ended in the same state" not in done.stdout
 
 
+@pytest.mark.slow
 def test_a_cluster_that_never_comes_up_is_said_once_for_all_workloads() -> None:
     stuck = deployment("web", 1, container={"resources": {"requests": {"cpu": "999"}}})
     topology = Topology.of(masters=1, nodes=1, dns_replicas=0)
@@ -168,6 +169,7 @@ def test_a_cluster_that_never_comes_up_is_said_once_for_all_workloads() -> None:
     assert notes == ["stuck: running without faults"]
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("short_recovery")
 def test_a_program_that_ends_at_every_start_is_refused_once_for_all_samples(deploy: Path) -> None:
     other = "{apiVersion: example.com/v1, kind: Database, metadata: {name: other}}"
@@ -180,6 +182,7 @@ def test_a_program_that_ends_at_every_start_is_refused_once_for_all_samples(depl
     assert "src/missing.py" in done.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("deploy")
 def test_a_program_that_ignores_the_sample_is_refused() -> None:
     Path("manager.py").write_text("import time; print('no such namespace'); time.sleep(1000)")
@@ -190,6 +193,7 @@ def test_a_program_that_ignores_the_sample_is_refused() -> None:
     assert "no such namespace" in done.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("deploy")
 def test_an_error_that_lasts_without_faults_and_streaming_lists_are_named() -> None:
     source = Path("manager.py").read_text()
@@ -215,6 +219,7 @@ def test_a_change_that_the_schema_forbids_is_not_tried(deploy: Path) -> None:
     assert "--workload matches none of db-create" in done.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("short_recovery")
 def test_missing_permissions_are_named_and_granted(deploy: Path) -> None:
     binding = {
@@ -234,6 +239,7 @@ def test_missing_permissions_are_named_and_granted(deploy: Path) -> None:
     ) in result["warnings"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "said"),
     [

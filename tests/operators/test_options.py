@@ -76,7 +76,6 @@ def test_a_port_that_switches_an_object_gets_faults_and_the_baseline_accepts_the
     assert Path("out.json").read_text() == earlier
 
 
-@pytest.mark.slow
 @pytest.mark.nightly
 def test_an_operator_that_asks_again_before_it_deletes_is_not_accused(perturb):
     options = "--fault stale --workload off-and-on --runs 1"
@@ -110,7 +109,6 @@ def test_an_option_about_deletion_gets_its_own_recreation_and_the_other_switches
     }
 
 
-@pytest.mark.slow
 @pytest.mark.nightly
 @pytest.mark.parametrize(
     ("switch", "workload"), [("wipeData", "g-wipeData-recreate"), ("tidy", "g-switches-recreate")]

@@ -107,6 +107,7 @@ def test_an_operator_that_starts_slowly_replaces_data_for_its_old_spec(deploy: P
     assert result.found[0].outcome.signature == "end state: data was deleted"
 
 
+@pytest.mark.slow
 def test_a_third_field_of_one_sort_waits_for_the_other_sorts(deploy: Path) -> None:
     spec = "{a: {storage: 1Gi}, b: {storage: 1Gi}, c: {storage: 1Gi}, d: {enabled: true}}"
     (deploy / "sample.yaml").write_text(
@@ -118,6 +119,7 @@ def test_a_third_field_of_one_sort_waits_for_the_other_sorts(deploy: Path) -> No
     assert [workload.scenario.name[3] for workload in further] == ["a", "b", "d", "c"]
 
 
+@pytest.mark.slow
 def test_endpoints_follow_a_pod_at_once(deploy: Path) -> None:
     """As upstream's do: operators read them when a pod gets ready, and may not look again."""
     (creation,) = Samples("python manager.py", ("deploy",)).workloads()

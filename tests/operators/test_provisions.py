@@ -74,6 +74,7 @@ def test_the_nodes_and_the_secret_that_a_sample_asks_for_are_supplied():
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("short_recovery")
 def test_an_operator_gets_the_crd_of_another_project_without_which_it_does_not_start():
     _, result = perturbed("monitors", "--budget=0.001s")
@@ -108,6 +109,7 @@ def test_a_sample_gets_past_a_webhook_that_nobody_serves_and_into_the_watched_na
     assert "the sample in other, so it was moved to system" in warnings
 
 
+@pytest.mark.slow
 def test_the_schema_comes_from_the_crd_that_the_operator_creates():
     definition, sample = rewrite()
     Path("crd.json").write_text(json.dumps(definition))

@@ -121,6 +121,7 @@ def test_the_operator_runs_with_the_programs_and_files_of_its_image(deploy):
         Installation("", [str(deploy)], images=["other=root"])
 
 
+@pytest.mark.slow
 def test_the_main_resource_comes_before_its_backups_and_further_samples(deploy):
     backups = DEFINITION.replace("databases", "backups").replace("Database", "Backup")
     samples = [("Backup", "nightly"), ("Database", "first")]
@@ -155,6 +156,7 @@ print(sum(os.times()[2:4]) - own)
 """
 
 
+@pytest.mark.slow
 def test_the_cpu_time_of_an_executable_in_a_copy_is_counted():
     try:
         check_available()

@@ -152,6 +152,7 @@ webhooks:
 """
 
 
+@pytest.mark.slow
 def test_a_webhook_is_served_with_the_certificate_of_the_stand_in(deploy: Path) -> None:
     try:
         check_available()
@@ -270,6 +271,7 @@ def test_labelled_objects_and_those_of_kinds_that_a_sample_defines_are_samples(
     ] == [("shop.example.com", "maker", "shop"), ("jobs", "db", "load-8")]
 
 
+@pytest.mark.slow
 def test_an_object_waits_for_the_definition_that_an_earlier_one_asks_for(deploy: Path) -> None:
     definition, sample = manifests(deploy / "crd.yaml", deploy / "sample.yaml")[:2]
     request = service("maker", selector={"defines": "Database"})
@@ -299,6 +301,7 @@ async def idle() -> None:
     await asyncio.Event().wait()
 
 
+@pytest.mark.slow
 def test_a_step_that_is_held_up_is_not_overtaken_by_the_next_for_its_object() -> None:
     held = Patch("web", kind="services", patch={}, at_s=0, patience_s=4, may_fail=True)
     scenario = Scenario(

@@ -52,6 +52,7 @@ def test_each_rule_finds_its_bug_once_and_the_reports_have_them():
     assert "widget: 5 findings" in Path("report.html").read_text()
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("widgets")
 def test_an_operator_that_declines_a_change_holds_and_a_resumed_campaign_repeats_no_run():
     options = ("--pattern=spec", "--resume=state.jsonl")
@@ -70,6 +71,7 @@ def test_an_operator_that_declines_a_change_holds_and_a_resumed_campaign_repeats
     assert "another command" in perturbed("merges", *options)[0].stderr
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("widgets", "short_recovery")
 def test_an_operator_that_waits_for_a_greeting_is_not_tested_until_a_stand_in_answers():
     done, result = perturbed("greeted", "--workload=service.port-set")
@@ -81,6 +83,7 @@ def test_an_operator_that_waits_for_a_greeting_is_not_tested_until_a_stand_in_an
     assert (done.exit_code, result["stand_ins"]) == (0, None)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("widgets")
 def test_a_config_map_that_is_read_by_name_is_applied_and_its_absence_is_named():
     done, _ = perturbed("defaults", "--budget=0.001s")

@@ -61,6 +61,7 @@ def perturbed(tmp_path, monkeypatch):
     return run
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("short_recovery")
 def test_a_value_that_sends_the_operator_into_a_busy_loop_is_a_finding_that_replays(perturbed):
     (failure,) = perturbed("spins", "period-empty")["failures"]
@@ -71,6 +72,7 @@ def test_a_value_that_sends_the_operator_into_a_busy_loop_is_a_finding_that_repl
     assert (replayed.exit_code, failure["text"] in replayed.stdout) == (1, True)
 
 
+@pytest.mark.slow
 def test_a_correct_operator_holds_and_a_job_that_comes_and_goes_is_an_effect(perturbed):
     """It is also the counterpart of the operators with a busy loop and with an ignored change."""
     result = perturbed("updates jobs polls", "period-empty", "labels")
@@ -78,6 +80,7 @@ def test_a_correct_operator_holds_and_a_job_that_comes_and_goes_is_an_effect(per
     assert (result["verdict"], result["runs"], result["warnings"]) == ("held", 2, [])
 
 
+@pytest.mark.slow
 def test_changes_that_are_refused_or_have_no_effect_test_nothing(perturbed):
     result = perturbed("updates", "period-set", "zone-set")
     refused, ineffective = result["warnings"]

@@ -32,6 +32,7 @@ def fits(printed: str, expected: str) -> bool:
     return re.fullmatch(".*".join(parts), " ".join(printed.split())) is not None
 
 
+@pytest.mark.slow
 def test_the_guide_is_a_session_that_happens(
     tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -126,6 +127,7 @@ def test_a_partition_is_drawn_on_the_page_and_another_leads(door: Door, tmp_path
         assert browser.problems == []
 
 
+@pytest.mark.slow
 def test_a_command_is_run_against_a_fresh_cluster(tmp_path: Path) -> None:
     """Its time passes while the command waits; the exit status is the command's."""
     command = "kubectl wait --for=delete pod/none; kubectl rollout status deploy/web && exit 3"

@@ -14,7 +14,7 @@ from kactors.play.incidents import INCIDENTS
 from tests.play.browser import wait
 from tests.play.conftest import COMMAND, Door, variables
 
-pytestmark = [pytest.mark.live, pytest.mark.slow]
+pytestmark = [pytest.mark.slow, pytest.mark.live]
 
 
 def test_every_incident_is_felt_and_mended_by_its_remedy(tmp_path: Path) -> None:

@@ -26,7 +26,7 @@ from kactors.scenario.runner.run import Options, run
 from tests.play.players import Player
 from tests.scenario.tiny import tiny
 
-pytestmark = pytest.mark.own_copy
+pytestmark = [pytest.mark.slow, pytest.mark.own_copy]
 
 PODS = "/api/v1/namespaces/default/pods"
 

@@ -38,6 +38,7 @@ def done(
     return AnsweredRequest(5.0, Request(method, path, headers, data), 200, node)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("request_", "step"),
     [

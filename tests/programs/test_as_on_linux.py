@@ -52,6 +52,7 @@ def statuses() -> dict[Path, tuple[int, int]]:
     return {path: (path.lstat().st_mode, path.lstat().st_mtime_ns) for path in Path().rglob("*")}
 
 
+@pytest.mark.slow
 def test_a_console_script_is_imported_on_its_host(
     world: World, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -43,6 +43,7 @@ def fail_later() -> None:
     sys.exit("out of luck")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("lines", "output"),
     [
@@ -65,6 +66,7 @@ def test_a_failure_at_the_start_fails_the_test(lines, output, restart_after) -> 
     assert "at its start" in str(raised.value)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("retries", [False, True])
 def test_a_client_reports_the_failure_and_does_not_wait_forever(retries: bool) -> None:
     async def connect(_system: Any) -> None:

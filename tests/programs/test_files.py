@@ -103,6 +103,7 @@ def _append(path: str, text: str) -> None:
         file.write(text)
 
 
+@pytest.mark.slow
 @settings(deadline=None, max_examples=40, suppress_health_check=list(HealthCheck))
 @given(st.lists(st.tuples(st.sampled_from(list(_STEPS)), _NAMES, _NAMES), max_size=15))
 def test_files_behave_as_real_ones_and_leave_the_project_alone(steps: list[Any]) -> None:
@@ -154,6 +155,7 @@ def replace(*, sync_file: bool = False, sync_folder: bool = False) -> None:
         os.fsync(os.open(STATE.parent, os.O_RDONLY))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("main", "outcomes"),
     [
@@ -169,10 +171,12 @@ def test_a_power_failure_may_lose_what_is_not_synced(main: Any, outcomes: set[by
     assert after_crashes(main) == outcomes
 
 
+@pytest.mark.slow
 def test_old_changes_are_durable_without_a_sync() -> None:
     assert after_crashes(replace, wait=31) == {b"new"}
 
 
+@pytest.mark.slow
 def test_a_killed_process_loses_only_its_buffers_and_does_not_clean_up() -> None:
     def main() -> None:
         try:
@@ -327,6 +331,7 @@ def test_temporary_names_repeat_and_the_files_outlive_the_world_only_in_memory()
     assert len(names) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:unclosed database:ResourceWarning")
 def test_forgotten_connections_to_sqlite_do_not_use_up_the_descriptors() -> None:
     def main() -> None:

@@ -12,6 +12,8 @@ from kactors.cluster import SimulatedCluster
 from kactors.cluster.topology import Topology
 from kactors.evidence.digest import Digest
 
+pytestmark = pytest.mark.slow
+
 ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
 
 

@@ -116,7 +116,6 @@ def test_it_runs(cluster: Any, name: str) -> None:
         assert cluster.get("cm", "map")["data"] == {"seen": "yes"}
 
 
-@pytest.mark.slow
 @pytest.mark.kactors(storm=None, seeds=1, nodes=0)
 def test_an_operator_is_asked_before_an_object_is_stored(cluster: Any, tmp_path: Path) -> None:
     """Over HTTPS, with certificates that are made for its host."""

@@ -12,6 +12,8 @@ from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import NodePool, Topology
 from tests.programs.operators.seen import SEEN
 
+pytestmark = pytest.mark.slow
+
 OPERATORS = Path(__file__).parent / "operators"
 OPERATOR = OPERATORS / "handlers_of_every_kind.py"
 
@@ -47,7 +49,6 @@ def config_map(value: str) -> Any:
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"a": value}}
 
 
-@pytest.mark.slow
 def test_handlers_of_every_kind_are_called() -> None:
     """Created with two failures, changed, deleted; timers and daemons beside; then SIGTERM."""
     SEEN.clear()
@@ -76,7 +77,6 @@ def test_handlers_of_every_kind_are_called() -> None:
     assert [ending.status for ending in operator.exits] == [0]
 
 
-@pytest.mark.slow
 def test_an_operator_serves_a_custom_resource() -> None:
     """Defined and made by another program, with kubernetes_asyncio, while the operator runs."""
     found = []

@@ -38,6 +38,7 @@ time.sleep(100.0)
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("line", ["python -m shop", "python {}/start.py"])
 def test_a_new_life_knows_nothing_of_the_last(
     world: World, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, line: str

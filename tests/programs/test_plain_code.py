@@ -139,6 +139,7 @@ assert Job() != Job()
 """
 
 
+@pytest.mark.slow
 def test_functions_that_were_stored_before_the_first_simulation_are_virtual_too() -> None:
     subprocess.run([sys.executable, "-c", BOUND_EARLY], check=True)
 
@@ -166,6 +167,7 @@ assert random.uniform(0, 1) != random.uniform(0, 1)
 """
 
 
+@pytest.mark.slow
 def test_mocks_in_the_first_test_hold_there_and_do_not_affect_the_next() -> None:
     subprocess.run([sys.executable, "-c", MOCKED_AT_FIRST], check=True)
 
@@ -190,6 +192,7 @@ assert "does not know the function objects" in str(caught[0].message)
 """
 
 
+@pytest.mark.slow
 def test_functions_of_an_unknown_layout_are_replaced_by_name_with_a_warning() -> None:
     subprocess.run([sys.executable, "-c", OTHER_LAYOUT], check=True)
 

@@ -188,6 +188,7 @@ def test_a_thread_outside_of_the_simulation_is_not_taken_for_the_program(world: 
     assert identity == real
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("channel", ["pair", "closed pair", "pipe"])
 @pytest.mark.parametrize("waiting", ["select", "poll", "recv"])
 def test_a_thread_wakes_another_through_a_local_descriptor(world, channel, waiting):

@@ -16,6 +16,8 @@ from kactors.runtime.clock import NANOSECONDS
 from kactors.scenario import Always, Gone
 from kactors.transport.link import LinkRule
 
+pytestmark = pytest.mark.slow
+
 SETTINGS = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "settings"}}
 
 

@@ -13,6 +13,8 @@ from kactors.operators.scripted.options import Options
 from kactors.operators.scripted.schedule import Replay
 from kactors.scenario import deployment, service
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def failures():

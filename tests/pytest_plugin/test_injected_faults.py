@@ -37,6 +37,8 @@ from kactors.operators.scripted.schedule import Replay
 from kactors.scenario import Eventually, Leads
 from tests.seeds import usually
 
+pytestmark = pytest.mark.slow
+
 
 class Forgetful(Controller):
     """Creates a Secret for the ConfigMap `task`, and remembers that in memory alone."""

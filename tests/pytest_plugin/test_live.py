@@ -6,6 +6,8 @@ import pytest
 
 from kactors.errors import KactorsError
 
+pytestmark = pytest.mark.slow
+
 PASSWORDS = ("hunter1", "hunter2")
 
 
@@ -20,7 +22,6 @@ def pod(password):
     return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "login"}, "spec": spec}
 
 
-@pytest.mark.slow
 @pytest.mark.live
 @pytest.mark.kactors(live=True, nodes=0, chaos=1.0)
 def test_a_program_finds_a_live_cluster_and_a_refused_update_shows_no_password(cluster, tmp_path):

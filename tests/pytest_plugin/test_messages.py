@@ -4,6 +4,8 @@ import pytest
 
 from tests.pytest_plugin.test_plugin import imported, run, start
 
+pytestmark = pytest.mark.slow
+
 __all__ = ["imported", "run", "start"]
 pytest_plugins = "pytester"
 

@@ -102,6 +102,7 @@ def test_runs_once(cluster):
 """
 
 
+@pytest.mark.slow
 def test_a_failure_has_all_that_is_needed_to_understand_and_repeat_it(run, start, pytester):
     """Timeline, report, the line that replays it, and a test to paste; in the XML, too."""
     result = run(FINDS, "--junitxml=result.xml")
@@ -136,6 +137,7 @@ def test_a_failure_has_all_that_is_needed_to_understand_and_repeat_it(run, start
     start("test_kept.py").assert_outcomes(passed=1)
 
 
+@pytest.mark.slow
 def test_the_regression_test_of_the_guide_fails_until_the_bug_is_mended(start, pytester):
     shutil.copytree(OPERATORS / "ci", pytester.path, dirs_exist_ok=True)
     broken = start("tests/test_regression.py")
@@ -148,7 +150,6 @@ def test_the_regression_test_of_the_guide_fails_until_the_bug_is_mended(start, p
     start("tests/test_regression.py").assert_outcomes(passed=1)
 
 
-@pytest.mark.slow
 @pytest.mark.nightly
 @pytest.mark.parametrize(
     ("folder", "operator"),
@@ -205,6 +206,7 @@ def test_terminated(cluster):
     )
 
 
+@pytest.mark.slow
 def test_explicit_faults_goals_and_what_is_pending(run):
     """A retry is waited for, however late it comes; what never ends is named."""
     result = run(
@@ -268,6 +270,7 @@ def test_goals(cluster):
     )
 
 
+@pytest.mark.slow
 def test_examples_of_hypothesis_begin_with_the_same_cluster(run):
     """What one example has created is not there in the next."""
     result = run(
@@ -294,6 +297,7 @@ def test_examples(cluster, names):
     result.stdout.fnmatch_lines(["*assert 2 < 2", "*names={'?', '?'}*"])
 
 
+@pytest.mark.slow
 def test_other_tests_are_left_alone(run):
     result = run(
         """
@@ -339,6 +343,7 @@ def test_idle(cluster):
 """
 
 
+@pytest.mark.slow
 def test_a_test_that_tested_nothing_is_inconclusive_and_an_untested_part_is_a_warning(
     run, pytester
 ):
@@ -353,6 +358,7 @@ def test_a_test_that_tested_nothing_is_inconclusive_and_an_untested_part_is_a_wa
     run(UNTESTED, "--kactors-strict", "-k", "partly").assert_outcomes(failed=1)
 
 
+@pytest.mark.slow
 def test_seeds_do_not_delete_the_temporary_folders_of_each_other(run):
     tests = """
 import os

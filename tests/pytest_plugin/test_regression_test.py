@@ -6,6 +6,8 @@ from kactors.pytest_plugin.regression_test import FaultsOfPart, regression_test
 from kactors.scenario import Topology
 from kactors.scenario.oracles import ORACLES
 
+pytestmark = pytest.mark.slow
+
 pytest_plugins = "pytester"
 
 CRASH = "Crash('m1', start=At(1))"

@@ -39,6 +39,7 @@ def walk(start: Configuration, steps: list[ConfChange]) -> list[Configuration]:
     return passed
 
 
+@pytest.mark.slow
 @given(_STEPS)
 def test_every_reachable_configuration_keeps_the_invariants(steps: list[ConfChange]) -> None:
     """Somebody votes, learners do not, staged learners vote only in the outgoing half."""
@@ -59,6 +60,7 @@ def test_every_reachable_configuration_keeps_the_invariants(steps: list[ConfChan
             assert list(group) == sorted(set(group))
 
 
+@pytest.mark.slow
 @given(_STEPS)
 def test_quorums_of_successive_configurations_overlap(steps: list[ConfChange]) -> None:
     """Safety of a change: a quorum before and a quorum after share a member."""
@@ -68,6 +70,7 @@ def test_quorums_of_successive_configurations_overlap(steps: list[ConfChange]) -
         assert all(old & new for old in quorums(before) for new in quorums(after))
 
 
+@pytest.mark.slow
 @given(_STEPS, _CHANGES)
 def test_the_way_through_joint_leads_where_the_changes_say(
     steps: list[ConfChange], changes: tuple[MemberChange, ...]

@@ -3,10 +3,6 @@
 import re
 from pathlib import Path
 
-import pytest
-
-pytestmark = pytest.mark.thorough
-
 
 def test_the_guide_names_what_exists() -> None:
     """Every place in the table of decisions can be replaced there."""

@@ -21,6 +21,8 @@ from kactors.raft.errors import ConfChangeRefused
 from kactors.runtime.random import Random, stream
 from tests.raft.node import Disk, Node
 
+pytestmark = pytest.mark.slow
+
 _VOTERS = (1, 2, 3)
 _WIPED = 4
 

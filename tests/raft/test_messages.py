@@ -2,6 +2,7 @@
 
 from typing import get_args
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -41,6 +42,7 @@ for _kind, _strategy in (
 _MESSAGES = st.one_of(*map(st.from_type, (*get_args(Message), Entry, HardState)))
 
 
+@pytest.mark.slow
 @given(_MESSAGES)
 @settings(max_examples=100)
 def test_round_trip(message: object) -> None:

@@ -20,6 +20,7 @@ def progress(
     return made
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(st.integers(1, 3), st.integers(0, 60)), max_size=12), st.data())
 def test_inflights_count_what_is_sent_and_not_acknowledged(
     messages: list[tuple[int, int]], data: st.DataObject

@@ -12,7 +12,7 @@ import pytest
 
 from tests.raft.storm import Storm
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.slow
 
 
 @pytest.mark.parametrize("first", range(0, 450, 30))

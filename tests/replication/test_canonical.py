@@ -106,6 +106,7 @@ def disguised(value: Any, random: Any) -> Any:
     return copy.deepcopy(value)
 
 
+@pytest.mark.slow
 @given(VALUES, st.randoms())
 def test_equal_values_have_one_form(value: Any, random: Any) -> None:
     other = disguised(value, random)
@@ -113,6 +114,7 @@ def test_equal_values_have_one_form(value: Any, random: Any) -> None:
     assert text([other, disguised(value, random)]) == text([value, value])
 
 
+@pytest.mark.slow
 @settings(max_examples=40)
 @given(VALUES, VALUES)
 def test_forms_differ_exactly_if_values_do(one: Any, other: Any) -> None:

@@ -44,6 +44,7 @@ def stopped(group: Group) -> dict[str, str]:
     return dict(group.world.given_up)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("leads", [False, True])
 def test_a_replica_that_differs_stops_until_its_directory_is_deleted(leads: bool) -> None:
     group = Group()
@@ -74,6 +75,7 @@ def test_a_replica_that_differs_is_found_in_an_idle_group() -> None:
     assert list(stopped(group)) == ["b"]
 
 
+@pytest.mark.slow
 def test_a_replica_that_differs_is_found_while_commands_keep_coming() -> None:
     group = Group()
     group.apply("first")
@@ -144,6 +146,7 @@ def test_versions_are_compared_only_with_themselves(caplog: pytest.LogCaptureFix
     assert list(stopped(group)) == ["c"]
 
 
+@pytest.mark.slow
 def test_members_that_do_not_answer_stop_nobody_but_are_reported(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:

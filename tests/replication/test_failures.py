@@ -58,6 +58,7 @@ def test_a_real_failure_of_a_disk_in_apply_restarts_the_replica() -> None:
     assert group.replicas["b"].machine.lines == ["line"]
 
 
+@pytest.mark.slow
 def test_a_replica_returns_by_itself_after_its_disk_was_full() -> None:
     group = Group(config=ReplicaConfig())
     group.apply("first")

@@ -22,6 +22,7 @@ from tests.replication.group import HOSTS, Group, Journal
 from tests.seeds import for_seeds
 
 
+@pytest.mark.slow
 def test_all_members_are_replaced_and_the_client_follows() -> None:
     group = Group()
     for old, new in zip(HOSTS, "def", strict=True):
@@ -69,6 +70,7 @@ def test_an_address_survives_snapshots_and_restarts_and_leaves_with_its_member()
     assert addresses() == ["10.0.0.1:7000", None, None, None]
 
 
+@pytest.mark.slow
 @pytest.mark.live
 def test_members_and_clients_reach_a_host_that_only_the_group_knows(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -139,6 +141,7 @@ def test_a_host_that_is_added_again_with_its_old_disk_says_what_to_do(
     assert group.voters() == list(HOSTS)
 
 
+@pytest.mark.slow
 @for_seeds(range(3))
 def test_every_disk_can_be_lost_in_turn(seed: int) -> None:
     group = Group(seed)
@@ -163,6 +166,7 @@ def lose_the_only_reachable_copy() -> object:
     return group.query(timeout=60)
 
 
+@pytest.mark.slow
 def test_a_replica_that_has_lost_its_disk_elects_nobody() -> None:
     assert lose_the_only_reachable_copy() == ["acknowledged"]
 
@@ -186,6 +190,7 @@ def test_first_members_with_different_lists_do_not_start(caplog: pytest.LogCaptu
     assert not group.replicas["y"].leads
 
 
+@pytest.mark.slow
 @for_seeds(range(40))
 def test_a_loss_of_power_at_any_moment_of_the_founding_does_no_harm(seed: int) -> None:
     group = Group(seed)

@@ -74,6 +74,7 @@ class Account:
         self.balance = snapshot.amount
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("hosts", [("a",), ("a", "b"), ("e", "d", "c", "b", "a")])
 def test_the_state_survives_the_loss_of_power_on_all_hosts(hosts: tuple[str, ...]) -> None:
     group = Group(hosts=hosts)
@@ -136,6 +137,7 @@ def test_a_command_that_the_leader_cannot_decode_does_not_enter_the_log() -> Non
         group.world.call("client", submit)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("error", [asyncio.CancelledError, GeneratorExit, BaseException])
 def test_an_error_that_is_no_exception_is_an_answer_too(error: type[BaseException]) -> None:
     class Raises(Journal):
@@ -154,6 +156,7 @@ def test_a_command_that_is_too_large_is_refused_with_advice_that_can_be_followed
         Group().apply(bytes(2 << 20))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("size", "sent"), [(1, 256), (20_000, 8)])
 def test_calls_beyond_a_bound_wait_in_the_client_and_change_nothing_meanwhile(
     size: int, sent: int
@@ -195,6 +198,7 @@ def test_a_snapshot_that_fails_is_logged_and_a_live_replica_continues(
     assert "Forgetful.snapshot has failed" in errors[0]
 
 
+@pytest.mark.slow
 def test_a_replica_that_was_down_gets_a_snapshot_of_many_chunks() -> None:
     group = Group()
     absent = next(host for host in HOSTS if host != group.leader())
@@ -345,6 +349,7 @@ def test_mistakes_are_refused_at_once(machine: Any, members: Any, text: str) -> 
         Replica(machine, members)
 
 
+@pytest.mark.slow
 @pytest.mark.live
 def test_two_groups_share_real_disks_on_every_loop(live_loop: str, tmp_path: Path) -> None:
     config = ReplicaConfig(election_seconds=0.2, snapshots=SnapshotPolicy(entries=3))

@@ -261,6 +261,7 @@ def exercise(machine: Any, commands: int = 3, **options: Any) -> Group:
     return group
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("machine", "text"),
     [
@@ -447,6 +448,7 @@ class Database:
         self.db.deserialize(snapshot)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("machine", [Queue, Untidy, Pickled, Slotted, EmptiesItsSet, Database])
 def test_equal_states_are_not_called_different(machine: type) -> None:
     group = Group(machine=machine)

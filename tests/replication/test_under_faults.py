@@ -17,6 +17,8 @@ from kactors.testing.mutants import Edit, edited
 from tests.replication.group import HOSTS, Group
 from tests.replication.test_members import lose_the_only_reachable_copy
 
+pytestmark = pytest.mark.slow
+
 SECONDS = 10
 #: Two lost disks stop a group for good, and two slowdowns of one disk multiply to many minutes.
 SURVIVABLE = [kind for kind in KINDS if kind not in (LoseDisk, SlowDisk)]

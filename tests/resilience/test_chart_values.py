@@ -112,6 +112,7 @@ def in_container(**fields):
     return {"template": {"spec": {"containers": [{"name": "web", **fields}]}}}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("spec", "values"),
     [
@@ -134,6 +135,7 @@ def test_values_are_found_only_if_they_make_the_whole_change(chart, spec, values
     assert search.found == ({"server": values} if values else {})
 
 
+@pytest.mark.slow
 def test_a_list_is_found_although_its_default_is_an_empty_map(chart):
     (chart / "values.yaml").write_text("tolerations: {}")
     web = Web()
@@ -164,12 +166,14 @@ def test_the_release_gets_all_that_a_value_changes_and_a_setting_in_its_way_is_n
     assert search.overridden_settings() == ["server.replicaCount"]
 
 
+@pytest.mark.slow
 def test_a_setting_shows_the_form_of_a_value_as_the_default_does(chart):
     strategy = {"strategy": {"type": "Recreate", "rollingUpdate": None}}
     values, _ = find(*search_in(chart, "server.strategyType=RollingUpdate"), strategy)
     assert values == {"server": {"strategyType": "Recreate"}}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("setting", "spare", "rule"),
     [
@@ -208,6 +212,7 @@ def rollout(chart):
     return output, fixed, yaml.safe_load(Path("fixed/values.yaml").read_text())
 
 
+@pytest.mark.slow
 def test_a_chart_that_needs_only_recreate_gets_that_one_value_for_all_its_workloads(chart):
     twin = f"{WEB}---{DISK}".replace("web", "api").replace(": data}", ": other}")
     (chart / "templates" / "api.yaml").write_text(twin)

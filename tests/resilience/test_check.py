@@ -42,6 +42,7 @@ def test_only_an_outage_that_ends_leaves_a_quiet_rest_of_its_minute(unending, sh
     assert Impact(event="drain", seconds=seconds, unending=unending).lost_share() == share
 
 
+@pytest.mark.slow
 def test_a_single_pod_is_away_for_its_start_in_a_drain_and_six_minutes_after_a_loss(single):
     row = single.trial.row("web")
     assert 5 <= row["drain"].outage_s <= 15  # 10 s to start and a pull, less the 5 s of its hook
@@ -51,6 +52,7 @@ def test_a_single_pod_is_away_for_its_start_in_a_drain_and_six_minutes_after_a_l
     assert row["control-plane"].calls > 300
 
 
+@pytest.mark.slow
 def test_the_chain_leads_from_the_event_to_the_end_of_the_outage(single):
     chain = [cause.text for cause in single.findings[0].impacts[0].chain]
     assert chain[0] == "node n1 loses power, with the only pod"
@@ -58,6 +60,7 @@ def test_the_chain_leads_from_the_event_to_the_end_of_the_outage(single):
     assert chain[-1] == "the outage has ended"
 
 
+@pytest.mark.slow
 def test_the_same_seed_gives_the_same_result_in_any_number_of_processes():
     events = ("rollout", "drain")
     assert (
@@ -66,6 +69,7 @@ def test_the_same_seed_gives_the_same_result_in_any_number_of_processes():
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("limit", "verdict"),
     [("1m", "held"), ("2s", "violated"), ("web:drain=any", "held"), ("rollout=1m", "violated")],
@@ -75,6 +79,7 @@ def test_an_outage_within_its_limit_is_no_finding(drained, monkeypatch, limit, v
     assert check(SINGLE, max_outage=[limit]).judgement.verdict == verdict
 
 
+@pytest.mark.slow
 def test_lost_calls_within_their_limit_are_no_finding():
     objects = MISTAKES["no_pre_stop_delay"].objects()
     result = check(objects, events=("rollout",), max_lost=["5%"])
@@ -82,17 +87,20 @@ def test_lost_calls_within_their_limit_are_no_finding():
     assert result.findings == ()
 
 
+@pytest.mark.slow
 def test_an_application_that_outlives_sigterm_needs_no_hook():
     objects = MISTAKES["no_pre_stop_delay"].objects()
     assert check(objects, events=("rollout",), assume=["web.stop=5s"]).findings == ()
 
 
+@pytest.mark.slow
 @with_passwords("lost-node-called")
 def test_calls_to_a_lost_node_are_a_finding_only_with_a_limit():
     (finding,) = check(Web().objects, events=("node-loss",), max_lost=["1%"], fixes=True).findings
     assert (finding.cause, finding.remedy, finding.verified) == ("lost-node-called", None, False)
 
 
+@pytest.mark.slow
 def test_the_outage_of_a_dependency_is_one_finding_with_its_dependents():
     objects = [*Web("shop").objects, *MISTAKES["single_replica"].objects(name="shop-db")]
     result = check(objects, assume=["shop.needs=db"])
@@ -101,6 +109,7 @@ def test_the_outage_of_a_dependency_is_one_finding_with_its_dependents():
     assert result.trial.row("shop")["drain"].outage_s == finding.impacts[0].outage_s
 
 
+@pytest.mark.slow
 def test_a_finding_that_a_blocked_upgrade_has_hidden_is_reported():
     blocking = MISTAKES["budget_needs_all_pods"].objects(name="blocking")
     hidden = MISTAKES["budget_for_other_pods"].objects(name="hidden")
@@ -112,6 +121,7 @@ def test_a_finding_that_a_blocked_upgrade_has_hidden_is_reported():
     assert any("the upgrade got stuck at blocking" in warning for warning in result.warnings)
 
 
+@pytest.mark.slow
 def test_a_patch_that_does_not_help_is_not_called_verified(monkeypatch):
     def useless(cause, installation, workload):
         return Remedy("hope", (patch_of(workload.manifest, {"spec": {"minReadySeconds": 1}}),))
@@ -122,6 +132,7 @@ def test_a_patch_that_does_not_help_is_not_called_verified(monkeypatch):
     assert "this remains: web has a single replica" in wording.outlook(result)
 
 
+@pytest.mark.slow
 def test_a_baseline_excuses_known_findings_and_not_a_longer_outage(single):
     baseline = Baseline.parse(json.dumps(single.as_json()), "base.json")
     same = check(SINGLE, baseline=baseline, seed=10)
@@ -131,6 +142,7 @@ def test_a_baseline_excuses_known_findings_and_not_a_longer_outage(single):
     assert list(slower.regressions) == [("web", "drain")]
 
 
+@pytest.mark.slow
 def test_a_workload_that_the_simulation_cannot_start_makes_the_result_inconclusive():
     broken = Web("broken")
     broken.container["image"] = "<your image>"
@@ -139,11 +151,13 @@ def test_a_workload_that_the_simulation_cannot_start_makes_the_result_inconclusi
     assert any("invalid reference format" in warning for warning in judgement.warnings)
 
 
+@pytest.mark.slow
 def test_an_interruption_keeps_the_findings_so_far():
     result = Check(events=("drain",)).run(deep_copy(SINGLE), lambda doing: "verifying" in doing)
     assert (result.judgement.verdict, result.findings[0].verified) == ("violated", False)
 
 
+@pytest.mark.slow
 def test_what_a_release_expects_to_exist_is_made_up_and_named():
     web = Web()
     secret = {"secretKeyRef": {"name": "passwords", "key": "db"}}
@@ -169,6 +183,7 @@ def dump_of(zones, cpu):
     return dump
 
 
+@pytest.mark.slow
 @with_passwords("no-room-for-surge")
 def test_a_given_cluster_without_room_for_a_surge_stops_the_rollout():
     web = Web()
@@ -177,6 +192,7 @@ def test_a_given_cluster_without_room_for_a_surge_stops_the_rollout():
     assert [(f.cause, f.verified) for f in result.findings] == [("no-room-for-surge", True)]
 
 
+@pytest.mark.slow
 def test_a_given_cluster_with_one_zone_loses_none_and_says_so():
     result = check(Web().objects, dump=dump_of("aa", "2"), events=("zone-loss",))
     assert result.judgement.verdict == "inconclusive"
@@ -199,6 +215,7 @@ def test_a_malformed_setting_is_refused_with_a_remedy(settings, message):
         check(SINGLE, **settings)
 
 
+@pytest.mark.slow
 def test_a_removed_version_is_refused_unless_the_release_serves_it():
     web = Web()
     web.objects[2]["apiVersion"] = "policy/v1beta1"
@@ -207,6 +224,7 @@ def test_a_removed_version_is_refused_unless_the_release_serves_it():
     assert check(web.objects, kubernetes="1.24").judgement.verdict == "held"
 
 
+@pytest.mark.slow
 def test_an_undeclared_port_that_an_argument_names_is_assumed_to_be_open():
     web = Web()
     web.container["args"] = ["--admin=:9090"]
@@ -216,6 +234,7 @@ def test_an_undeclared_port_that_an_argument_names_is_assumed_to_be_open():
     assert any("web:9090" in sentence for sentence in result.assumptions)
 
 
+@pytest.mark.slow
 def test_a_workload_without_a_budget_that_survives_by_its_speed_gets_a_warning():
     web = Web()
     web.spec["replicas"] = 6

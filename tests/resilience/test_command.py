@@ -55,6 +55,7 @@ def test_the_example_of_the_guide_has_its_findings_in_every_format():
     assert kactors("run events.yaml:rollout").exit_code == 0
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("kubectl"), reason="needs kubectl")
 def test_the_written_patches_remove_the_findings_when_kustomize_applies_them():
     """They create, delete and change objects."""
@@ -102,6 +103,7 @@ def test_a_misused_option_is_a_usage_error(command, message):
     assert (result.exit_code, message in result.stderr) == (2, True), result.stderr
 
 
+@pytest.mark.slow
 def test_the_text_of_users_stays_text_in_pages_and_summaries():
     web = Web()
     web.add("example.com/v1", "Thing", {}, "<script>|`x`\x1b")

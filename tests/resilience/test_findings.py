@@ -35,6 +35,7 @@ def release_of(*objects):
     return take_in(objects, namespace="default", minor=37).release
 
 
+@pytest.mark.slow
 def test_the_worst_comes_first_and_advice_is_one_entry_for_each_cause(mixed):
     outage, advice = "\n".join(text.finding_lines(mixed)).split("\n\n")[:2]
     assert outage.startswith("\n1. [outage] The strategy Recreate")
@@ -46,6 +47,7 @@ def test_the_worst_comes_first_and_advice_is_one_entry_for_each_cause(mixed):
     assert wording.answer(mixed).startswith("web does not survive every event: 2 findings")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("fail_on", "failures"), [("broken", 0), ("outage", 1), ("advice", 3)])
 def test_a_finding_fails_from_the_chosen_severity_on(mixed, fail_on, failures):
     result = attrs.evolve(mixed, fail_on=Severity(fail_on))
@@ -53,12 +55,14 @@ def test_a_finding_fails_from_the_chosen_severity_on(mixed, fail_on, failures):
     assert text.junit(result).count("<failure") == failures
 
 
+@pytest.mark.slow
 def test_a_worse_cell_fails_only_if_its_finding_would(mixed):
     worse = {("api", "rollout"): "more calls are lost"}
     assert attrs.evolve(mixed, regressions=worse).failing_cells == worse
     assert not attrs.evolve(mixed, regressions=worse, fail_on=Severity.OUTAGE).failing_cells
 
 
+@pytest.mark.slow
 def test_a_finding_is_accepted_for_one_workload_and_gets_no_fix():
     objects = [*WRONG_PORT.objects(name="shop-db"), *WRONG_PORT.objects()]
     result = Check(events=(), accept=["db:service-port", "pinned"]).run(objects)
@@ -73,6 +77,7 @@ def test_a_finding_is_accepted_for_one_workload_and_gets_no_fix():
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("more", "verdict"), [((), "held"), (("Ingress",), "inconclusive")])
 def test_strict_mode_allows_accepted_warnings_and_no_stale_acceptance(more, verdict):
     check = Check(events=("drain",), strict=True, accept_warning=["were not\n  selected", *more])
@@ -80,6 +85,7 @@ def test_strict_mode_allows_accepted_warnings_and_no_stale_acceptance(more, verd
     assert (result.judgement.verdict, len(result.accepted_warnings)) == (verdict, 1)
 
 
+@pytest.mark.slow
 def test_the_table_comes_before_the_search_and_does_not_change():
     seen = []
     result = Check(events=("drain",)).run(
@@ -90,6 +96,7 @@ def test_the_table_comes_before_the_search_and_does_not_change():
     assert seen.index(list(text.table_lines(result))) < seen.index("verifying fixes")
 
 
+@pytest.mark.slow
 @with_passwords("no-budget")
 def test_a_budget_that_selects_nothing_is_named_and_its_selector_is_the_one_fix():
     web = Web()
@@ -132,6 +139,7 @@ def test_an_anti_affinity_is_a_slip_only_if_it_selects_no_workload():
     assert meant_spreading(both, both.workloads[0]) is None
 
 
+@pytest.mark.slow
 def test_sarif_has_the_line_of_the_object_in_a_manifest_or_a_template(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     Path("my web.yaml").write_text(manifests := as_yaml(WRONG_PORT.objects()))
@@ -161,6 +169,7 @@ def test_sarif_has_the_line_of_the_object_in_a_manifest_or_a_template(tmp_path, 
     assert place({("Service", "", "web"): Origin(Path("charts/db/crds/a.yaml"))})[0] == "Chart.yaml"
 
 
+@pytest.mark.slow
 def test_a_baseline_does_not_excuse_a_second_mistake_of_the_same_cause():
     web = Web()
     web.container["args"] = ["--first=web:81"]
@@ -172,6 +181,7 @@ def test_a_baseline_does_not_excuse_a_second_mistake_of_the_same_cause():
     assert "web:82" in text.markdown(result)
 
 
+@pytest.mark.slow
 def test_each_service_with_a_mistake_is_a_finding():
     web = Web()
     web.service["ports"][0]["targetPort"] = "htp"

@@ -61,6 +61,7 @@ def test_a_field_that_the_cluster_would_drop_is_a_warning(minor, count):
     assert ["preStop.sleep of Deployment web" in text for text in warnings] == [True] * count
 
 
+@pytest.mark.slow
 @settings(max_examples=300, deadline=None)
 @given(st.sampled_from(list(MISTAKES)) | st.none(), st.data())
 def test_manifests_with_any_value_in_any_field_are_taken_in_or_refused(name, data):

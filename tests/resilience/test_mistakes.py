@@ -7,6 +7,8 @@ from tests.resilience.passwords import with_passwords
 from tests.resilience.releases import MISTAKES
 from tests.seeds import usually
 
+pytestmark = pytest.mark.slow
+
 #: Further mistakes of a cause that the default run finds and fixes in another mistake or test.
 FURTHER = {
     "autoscaler_down_to_one", "no_pre_stop_delay", "budget_for_other_pods", "budget_needs_all_pods",
@@ -54,7 +56,6 @@ GROUPS = {
 }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("group", usually(["each kind"], nightly=GROUPS))
 def test_the_corrected_twins_survive_the_events_together(group):
     events, objects, assume = usually(("rollout", "upgrade"), nightly=EVENTS), [], []

@@ -9,6 +9,8 @@ from kactors.resilience.check import Check
 from tests.resilience.releases import Web
 from tests.resilience.test_upgrades import add_job
 
+pytestmark = pytest.mark.slow
+
 SERVER = "import socket, time; s = socket.create_server(('', 9000)); time.sleep(1e6)"
 PROGRAMS = {
     "crashing": "raise SystemExit('cannot open ' + 'settings.conf')",

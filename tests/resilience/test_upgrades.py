@@ -77,6 +77,7 @@ def versioned(version, key="version"):
     return web
 
 
+@pytest.mark.slow
 @with_passwords("hook-order", "hook-fails")
 def test_hooks_fail_without_later_objects_and_in_their_own_way_and_deleted_ones_are_no_rows():
     web, setup = Web(), Web("setup").workload
@@ -95,6 +96,7 @@ def test_hooks_fail_without_later_objects_and_in_their_own_way_and_deleted_ones_
     assert [workload.label for workload in result.workloads] == ["web"]
 
 
+@pytest.mark.slow
 @with_passwords("immutable-field")
 def test_a_changed_selector_is_a_finding_and_the_old_one_can_be_upgraded_and_rolled_back():
     old, new = versioned("1"), versioned("2")
@@ -116,6 +118,7 @@ def test_a_changed_selector_is_a_finding_and_the_old_one_can_be_upgraded_and_rol
         assert any("marked as ready" in cause.text for cause in impact.chain)
 
 
+@pytest.mark.slow
 @with_passwords("no-overlap")
 def test_a_renamed_workload_is_down_in_the_upgrade():
     old, new = Web(), Web()
@@ -123,6 +126,7 @@ def test_a_renamed_workload_is_down_in_the_upgrade():
     assert found(check(new, "helm-upgrade", old=old)) == [("outage", "no-overlap", "helm-upgrade")]
 
 
+@pytest.mark.slow
 @with_passwords("immutable-field", "old-release")
 def test_a_job_cannot_change_its_command_and_calls_that_old_pods_lose_are_not_the_new_ones_fault():
     old, new = Web(), Web()
@@ -136,6 +140,7 @@ def test_a_job_cannot_change_its_command_and_calls_that_old_pods_lose_are_not_th
     assert (calls.severity, calls.cause) == ("advice", "old-release")
 
 
+@pytest.mark.slow
 @with_passwords("replicas-reset")
 def test_an_upgrade_resets_the_replicas_of_an_autoscaled_workload():
     web = Web()
@@ -150,6 +155,7 @@ def test_an_upgrade_resets_the_replicas_of_an_autoscaled_workload():
     assert "from 3 to 1" in result.findings[0].problem.effect
 
 
+@pytest.mark.slow
 @with_passwords("no-recovery")
 def test_only_a_parallel_stateful_set_recovers_from_a_bad_rollout():
     web = Web()
@@ -211,6 +217,7 @@ STORED = """{{ with lookup "v1" "Service" "default" "web" }}
 THING = yaml_text(DEFINITION, plain("Thing", "thing"))
 
 
+@pytest.mark.slow
 @needs_helm
 @pytest.mark.parametrize(
     ("template", "problems"),
@@ -517,12 +524,14 @@ def test_a_renamed_stateful_set_loses_its_disks():
     assert between(old, deployment) == ["broken lost-data"]
 
 
+@pytest.mark.slow
 def test_an_upgrade_without_a_common_workload_is_inconclusive():
     result = check(Web("site"), "helm-upgrade", old=Web())
     assert result.judgement.verdict == "inconclusive"
     assert any("the upgrade removes web" in warning for warning in result.warnings)
 
 
+@pytest.mark.slow
 @with_passwords("duplicate-key")
 def test_a_disk_may_grow_and_a_new_protocol_loses_no_calls_but_confuses_helm(monkeypatch):
     monkeypatch.setattr("kactors.resilience.problems.helm_major", lambda: 3)
@@ -650,6 +659,7 @@ def test_an_object_that_is_rendered_only_for_the_installation_is_deleted():
     assert without_a_run([*web.objects, secret], lifecycle) == ["broken deleted-object"]
 
 
+@pytest.mark.slow
 def test_a_hook_gets_no_key_that_its_upgrade_adds_and_a_shared_claim_no_other_class():
     old, new = Web(), Web()
     for web, key in ((old, "user"), (new, "url")):
@@ -667,6 +677,7 @@ def test_a_hook_gets_no_key_that_its_upgrade_adds_and_a_shared_claim_no_other_cl
     assert len(result.marks_in("web", "helm-upgrade")) == 2
 
 
+@pytest.mark.slow
 def test_a_failure_of_helm_without_a_cause_is_inconclusive_unless_it_is_accepted():
     web = Web()
     add_job(web, "migrate", pod={"activeDeadlineSeconds": 1}, hook="post-install")
@@ -684,6 +695,7 @@ def test_helm_4_updates_a_hook_that_is_left_over_and_runs_nothing(monkeypatch):
     assert [problem.severity for problem in install_problems(trial)] == ["advice"]
 
 
+@pytest.mark.slow
 @needs_helm
 @pytest.mark.parametrize(
     ("old", "new", "problems"),
@@ -740,6 +752,7 @@ def in_shop(**annotations):
     return web
 
 
+@pytest.mark.slow
 @with_passwords("deleted-object")
 def test_an_upgrade_deletes_a_namespace_that_has_left_the_release_or_is_one_of_its_hooks():
     new = in_shop()
@@ -750,6 +763,7 @@ def test_an_upgrade_deletes_a_namespace_that_has_left_the_release_or_is_one_of_i
     assert without_a_run(in_shop(hook="pre-install").objects) == []
 
 
+@pytest.mark.slow
 @needs_helm
 @pytest.mark.parametrize(
     ("annotations", "namespace", "problems"),
@@ -769,6 +783,7 @@ def test_a_hook_needs_its_namespace_to_come_first(tmp_path, annotations, namespa
     assert without_a_run(source.objects, lifecycle) == problems
 
 
+@pytest.mark.slow
 @with_passwords("refused")
 def test_the_events_go_on_without_a_service_that_the_cluster_refuses():
     web = Web()
@@ -783,6 +798,7 @@ def test_the_events_go_on_without_a_service_that_the_cluster_refuses():
         check(web, "rollout")
 
 
+@pytest.mark.slow
 @needs_helm
 @pytest.mark.parametrize("origin", ["https://example.com/crd.yaml", "operator/templates/crds.yaml"])
 def test_a_comment_with_the_origin_of_a_crd_is_not_taken_for_its_file(tmp_path, origin):

@@ -199,6 +199,7 @@ IN_RUNS = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("edit", "event", "severity", "cause"),
     [
@@ -218,6 +219,7 @@ def test_a_mistake_shows_in_a_run_and_is_gone_with_its_patch(edit, event, severi
     assert (finding.severity, finding.cause, finding.verified) == (severity, cause, fixes)
 
 
+@pytest.mark.slow
 def test_a_rollout_loses_no_call_with_a_right_policy_a_webhook_and_an_autoscaler():
     web = Web()
     add_policy(web, "http")

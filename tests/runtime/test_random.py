@@ -57,6 +57,7 @@ def test_a_seed_means_the_same_in_every_release() -> None:
     assert stream(1, "x").below(1000) == 510
 
 
+@pytest.mark.slow
 def test_a_seed_means_the_same_in_every_process() -> None:
     """Python's own hashes, which differ from process to process, have no part in it."""
     program = "from kactors.runtime.random import derive_seed; print(derive_seed(3, 'a', 4))"

@@ -58,6 +58,7 @@ def reader(history):
         time.sleep(0.5)
 
 
+@pytest.mark.slow
 def test_failed_operations_are_counted_and_explained(run):
     violations, (row,) = run(Clients(reader, count=2), faults=BOUNCE)
     assert not violations
@@ -74,6 +75,7 @@ def forgetful(history):
         read.result = None
 
 
+@pytest.mark.slow
 def test_a_lost_write_is_told_with_the_faults_in_between(run):
     (text,), _ = run(Clients(forgetful), faults=BOUNCE)
     assert "forgetful-1 asked for get 'order'" in text
@@ -114,6 +116,7 @@ def unreachable(history):
         urlopen("http://web:81", timeout=1).close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("clients", "text"),
     [

@@ -2,6 +2,8 @@
 
 from typing import Any
 
+import pytest
+
 from kactors.checking.actions import Get, Put
 from kactors.checking.availability import Availability, merge
 from kactors.checking.operation import Operation
@@ -80,6 +82,7 @@ def test_runs_are_merged_by_their_worst_gap() -> None:
     assert both.not_served_from == {"n2": 5, "n1": 2}
 
 
+@pytest.mark.slow
 def test_a_run_says_what_users_felt() -> None:
     outcome = tiny(
         topology=Topology.of(1, 2),

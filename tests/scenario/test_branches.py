@@ -19,6 +19,8 @@ from kactors.scenario.runner.run_environment import SHARED, beginning_of
 from kactors.search.campaign import Run
 from tests.scenario.tiny import LINES, tiny
 
+pytestmark = pytest.mark.slow
+
 
 def whole(outcome: Outcome) -> Outcome:
     """Keep everything."""

@@ -31,6 +31,7 @@ def test_calls_without_a_pause_are_a_loop_in_spite_of_rare_delays(objects):
     assert is_loop(lambda number: number % objects, lambda number: 50 * (number % 200 == 0))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("objects", "pause_ms"), [(1, 10), (1, 18), (5, 20), (20, 50), (300, 100), (1000, 1000)]
 )
@@ -64,6 +65,7 @@ def prints(count):
     time.sleep(1000)
 
 
+@pytest.mark.slow
 def test_printing_without_a_pause_is_a_violation_only_for_a_program_that_must_pause(monkeypatch):
     monkeypatch.setattr("kactors.scenario.oracles.busy_loops._LINES_MAX", 100)
     (violation,) = violations(lambda: prints(None))
@@ -78,6 +80,7 @@ def computes():
         pass
 
 
+@pytest.mark.slow
 def test_an_endless_computation_is_reported_with_its_place(monkeypatch):
     monkeypatch.setitem(Kernel.__init__.__kwdefaults__, "step_seconds_max", 0.4)
     (violation,) = violations(computes)
@@ -85,6 +88,7 @@ def test_an_endless_computation_is_reported_with_its_place(monkeypatch):
     assert (violation.signature, " in computes" in violation.text) == (BUSY_LOOP, True)
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("awk"), reason="needs awk")
 def test_an_executable_that_computes_between_its_system_calls_is_reported(monkeypatch):
     try:
@@ -97,6 +101,7 @@ def test_an_executable_that_computes_between_its_system_calls_is_reported(monkey
     assert (violation.signature, "has computed" in violation.text) == (BUSY_LOOP, True)
 
 
+@pytest.mark.slow
 def test_connections_that_succeed_are_a_loop_too():
     def calls_itself():
         with socket.create_server(("127.0.0.1", 7000)) as server:

@@ -8,6 +8,8 @@ from kactors.scenario.oracle import Oracle
 from kactors.scenario.runner.run import Options, run
 from tests.scenario.tiny import tiny
 
+pytestmark = pytest.mark.slow
+
 #: With these, leaders and nodes outlast the outage, so the cluster settles soon after it.
 PATIENT = {
     "election.lease_duration": 600,

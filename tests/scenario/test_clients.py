@@ -15,6 +15,8 @@ from kactors.scenario.clients import ApiLoad
 from kactors.scenario.runner.run import run
 from kactors.testing.mutants import Edit, edited
 
+pytestmark = pytest.mark.slow
+
 #: The cache of the only apiserver is a little late all the time.
 BUSY = Scenario(
     name="busy",

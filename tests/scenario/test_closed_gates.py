@@ -1,8 +1,12 @@
 """Input that the API server drops because its feature gate is off gets a warning."""
 
+import pytest
+
 from kactors.api.objects import replaced
 from kactors.scenario import deployment
 from tests.scenario.tiny import tiny
+
+pytestmark = pytest.mark.slow
 
 
 def test_the_group_of_a_workloads_pods_is_ignored_with_a_warning():

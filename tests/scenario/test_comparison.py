@@ -112,6 +112,7 @@ def _compared(**options: Any) -> Comparison:
     return compare(SCENARIO, 1, kinds=("pods", "replicasets", "serviceaccounts"), **options)
 
 
+@pytest.mark.slow
 def test_a_manager_that_reconciles_ends_alike() -> None:
     """Service accounts that only controllers of programs need do not count."""
     found = _compared(controller_manager=PROGRAM)
@@ -119,12 +120,14 @@ def test_a_manager_that_reconciles_ends_alike() -> None:
     assert found.alike
 
 
+@pytest.mark.slow
 def test_a_manager_that_makes_too_many_pods_does_not() -> None:
     found = _compared(controller_manager=f"{PROGRAM} --extra=1")
     assert Difference("pods of ReplicaSet web", "", 2, 3) in found.differences
     assert not found.alike
 
 
+@pytest.mark.slow
 def test_an_interrupted_comparison_keeps_what_there_is() -> None:
     found = _compared(controller_manager=PROGRAM, each_second=lambda _: True)
     assert found.ours is None

@@ -12,6 +12,8 @@ from kactors.scenario.report import draw
 from tests.cluster.test_custom import Labeller
 from tests.scenario.tiny import tiny
 
+pytestmark = pytest.mark.slow
+
 SOURCE = '''"""A controller of my own, whose host goes away."""
 
 from kactors.client import Controller

@@ -74,6 +74,7 @@ def test_an_oracle_can_ask_for_exact():
     assert drawn.exact_because == "fast cannot express the oracle 'raft logs'"
 
 
+@pytest.mark.slow
 def test_the_knobs_that_a_storm_draws_do_not_make_it_exact():
     drawn = [tiny(topology=FAST, faults=Storm(), chaos_s=60).drawn(seed) for seed in range(40)]
     assert {scenario.topology.detail for scenario in drawn} == {"exact", "fast"}
@@ -101,11 +102,13 @@ def test_a_token_restores_the_level_of_its_run_whatever_the_file_says(detail, le
     assert ("." in str(token).rpartition(":")[2]) == (detail == "fast" or lean)
 
 
+@pytest.mark.slow
 def test_a_trace_and_separate_copies_do_not_change_a_run_at_fast():
     scenario = tiny(topology=Topology.of(1, 1, detail="fast", dns_replicas=0))
     assert run(scenario, 1, Options(trace=True, paranoid=True))[0].digest == scenario.run(1).digest
 
 
+@pytest.mark.slow
 def test_results_and_replay_files_name_the_level_of_each_run_of_a_hunt(tmp_path):
     file, result, junit = tmp_path / "tiny.py", tmp_path / "hunt.json", tmp_path / "hunt.xml"
     file.write_text(LINES.replace('Ready("web"), after=5', 'Ready("web", replicas=3), within=1'))

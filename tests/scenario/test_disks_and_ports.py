@@ -46,6 +46,7 @@ def with_volume(step, *more, zones=("a",), mode="ReadWriteOnce"):
 ROLLOUT = SetImage("app", image="app:2", at_s=1)
 
 
+@pytest.mark.slow
 def test_a_rollout_with_a_zonal_disk_hangs_and_names_multi_attach():
     outcome = with_volume(ROLLOUT, zonal_disks())
     assert "Multi-Attach error" in outcome.violations[0].text
@@ -59,11 +60,13 @@ def test_a_volume_of_the_default_class_on_two_nodes_is_a_warning():
     assert "PVC default/data was used on two nodes at once" in warning
 
 
+@pytest.mark.slow
 def test_a_volume_of_the_default_class_that_changes_its_zone_is_a_warning():
     (warning,) = with_volume(Drain("n1", at_s=1), zones=("a", "b")).warnings
     assert "followed its pod to another zone" in warning
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("zones", "mode"), [(("a",), "ReadWriteOnce"), (("a", "b"), "ReadWriteMany")]
 )
@@ -87,10 +90,12 @@ def call_database(*ports):
     ).run()
 
 
+@pytest.mark.slow
 def test_the_only_port_of_a_service_is_called():
     assert call_database(5432).verdict == "held"
 
 
+@pytest.mark.slow
 def test_a_port_that_the_service_lacks_is_named():
     text = call_database(5432, 9187).violations[0].text
     assert "Service db has no port 80, only 5432, 9187" in text

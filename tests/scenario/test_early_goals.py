@@ -30,6 +30,8 @@ from kactors.scenario.loader import load
 from kactors.scenario.report.answer import answer_of
 from tests.scenario.tiny import tiny
 
+pytestmark = pytest.mark.slow
+
 UP = Ready("web")
 FILE = """
 apiVersion: kactors.dev/v1

@@ -21,6 +21,8 @@ from kactors.scenario import (
 )
 from kactors.scenario.runner.run import run
 
+pytestmark = pytest.mark.slow
+
 #: One master's disk is lost, its member replaced, and then another master goes.
 REPLACED = Scenario(
     name="replaced",

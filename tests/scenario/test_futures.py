@@ -109,6 +109,7 @@ def test_a_failure_along_three_copies_is_repeated_by_its_token_in_a_new_process(
     assert run(small.scenario, 4)[0].signature == found.signature
 
 
+@pytest.mark.slow
 def test_the_same_seed_has_the_same_futures() -> None:
     """Whether or not other seeds were run before; and each is what it is alone."""
     # A mild storm may lead to no new state, and so to no future; more pods always do.
@@ -138,6 +139,7 @@ def test_the_same_seed_has_the_same_futures() -> None:
     assert run(last.scenario, 1)[0].digest == last.digest
 
 
+@pytest.mark.slow
 def test_a_hunt_counts_a_run_and_its_futures_as_one(tmp_path: Path) -> None:
     """It has their sums; if a future fails, its signature and token, too."""
     # Of seed 5 only a future fails; the others are for the day on which that changes.
@@ -162,6 +164,7 @@ def test_a_hunt_counts_a_run_and_its_futures_as_one(tmp_path: Path) -> None:
     assert run(again.scenario, found.seed)[0].replay == small.replay
 
 
+@pytest.mark.slow
 def test_copies_end_with_their_branches() -> None:
     with Branches(copies_max=1) as branches:
         for second in (2, 4):

@@ -7,6 +7,8 @@ from kactors.cluster.topology import Topology
 from kactors.etcd.server.member import EtcdMember
 from kactors.scenario.runner.ground_truth import Change, GroundTruth
 
+pytestmark = pytest.mark.slow
+
 
 def config_map(name: str, value: str) -> dict[str, object]:
     """Return a ConfigMap with one value."""

@@ -59,6 +59,7 @@ def test_hooks_are_ordered_by_weight_and_then_by_name_and_a_bad_weight_is_0():
     assert [hook["metadata"]["name"] for hook in hooks_in_order(hooks, "pre-install")] == [*"dceab"]
 
 
+@pytest.mark.slow
 def test_a_release_is_installed_around_its_hooks_and_an_upgrade_deletes_what_it_lacks():
     old = [
         hook_job("after", hook="post-install"),
@@ -99,6 +100,7 @@ def test_a_hook_that_needs_an_ordinary_object_keeps_the_release_from_coming_up()
         assert "pre-install: Job migrate: it has not ended after 80 s" in run.violations[0].text
 
 
+@pytest.mark.slow
 @needs_helm
 def test_a_scenario_sets_values_and_warns_of_a_chart_that_renders_differently_each_time(tmp_path):
     template = CONFIG_MAP % "{{ .Values.word }}" + "data: {key: {{ randAlpha 9 }} }"
@@ -118,6 +120,7 @@ script:
     assert "renders differently each time" in loaded.warnings[0]
 
 
+@pytest.mark.slow
 @needs_helm
 def test_lookup_finds_the_installed_objects(tmp_path):
     template = """\

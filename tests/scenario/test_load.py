@@ -70,6 +70,7 @@ def test_every_outage_has_a_remedy_and_both_are_values() -> None:
         assert (scenario.name, eval(repr(scenario), vars(kactors.scenario))) == (name, scenario)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", usually(CHEAP, nightly=OUTAGES))
 def test_an_outage_violates_a_goal_and_its_remedy_holds(name: str) -> None:
     violation = outcome_of(name).violations[0]
@@ -100,6 +101,7 @@ def test_a_copied_remedy_has_its_outage_beside_it(tmp_path, monkeypatch) -> None
     assert load(Path("etcd_full_remedy.py")).scenario.name == "etcd-full-remedy"
 
 
+@pytest.mark.slow
 def test_clients_run_as_long_as_their_pods_and_their_times_say() -> None:
     scenario = calm(
         load=(
@@ -116,6 +118,7 @@ def test_clients_run_as_long_as_their_pods_and_their_times_say() -> None:
     assert [samples[at_s]["timed"].done for at_s in (2, 4, 7)] == [0, 2, 0]
 
 
+@pytest.mark.slow
 def test_clients_end_with_their_node_and_return_with_it() -> None:
     outcome = tiny(load=(Listers("agent", count=3, period_s=1),)).run()
 
@@ -124,12 +127,14 @@ def test_clients_end_with_their_node_and_return_with_it() -> None:
     assert [samples[at_s]["agent"].done for at_s in (2, 4, 9)] == [3, 0, 3]
 
 
+@pytest.mark.slow
 def test_a_goal_about_an_unknown_load_says_so() -> None:
     outcome = calm(goals=(Always("served", LoadServed("agent")),)).run()
 
     assert "there is no load agent" in outcome.violations[0].text
 
 
+@pytest.mark.slow
 def test_a_load_that_the_api_refuses_ends_the_run() -> None:
     broken = {**CONFIG_MAP, "metadata": {"name": "No Name"}}
 
@@ -159,6 +164,7 @@ def test_an_impossible_load_is_refused(make, message) -> None:
         make()
 
 
+@pytest.mark.slow
 def test_a_noisy_client_writes_only_in_its_time() -> None:
     client = noisy_client(writers=2, pause_s=0.1, start_s=3, until_s=5)
 

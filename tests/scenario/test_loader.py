@@ -16,6 +16,7 @@ def line_of(text: str, part: str) -> int:
     return next(number for number, line in enumerate(text.splitlines(), 1) if part in line)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("old", "new", "at", "problem"),
     [
@@ -54,6 +55,7 @@ def test_the_line_and_the_remedy_are_named(
     assert str(broken.value).startswith(f"{path}:{broken.value.line}:" if at else f"{path}: ")
 
 
+@pytest.mark.slow
 def test_a_goal_that_raises_is_found_in_the_file(tmp_path: Path) -> None:
     path = tmp_path / "odd.py"
     predicate = '''
@@ -122,6 +124,7 @@ def test_a_broken_file_can_be_told_by_another_process() -> None:
 SOURCE = f'"""Größe."""\n{LINES}'
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "data",
     [

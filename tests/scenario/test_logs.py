@@ -78,6 +78,7 @@ def violation(outcome, beginning):
     return match
 
 
+@pytest.mark.slow
 def test_only_the_goals_that_are_wrong_are_violated(outcome):
     broken = [goal.name for goal in outcome.goals if goal.standing != "yes"]
 
@@ -85,6 +86,7 @@ def test_only_the_goals_that_are_wrong_are_violated(outcome):
     assert outcome.warnings == ()
 
 
+@pytest.mark.slow
 def test_a_goal_sees_only_the_lines_from_its_own_time_on(outcome):
     times = {goal.name: goal.at_s for goal in outcome.goals}
 
@@ -92,6 +94,7 @@ def test_a_goal_sees_only_the_lines_from_its_own_time_on(outcome):
     assert 14 < times["started again"] < 18
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("goal", "text"),
     [
@@ -105,6 +108,7 @@ def test_a_violation_says_what_was_seen(outcome, goal, text):
     assert text in violation(outcome, f"{goal}: ").text
 
 
+@pytest.mark.slow
 def test_a_failure_has_the_last_lines_of_what_it_involves(outcome):
     (tail,) = violation(outcome, "no restart").logs
 
@@ -114,6 +118,7 @@ def test_a_failure_has_the_last_lines_of_what_it_involves(outcome):
     assert tail.lines[1].at_s > 14
 
 
+@pytest.mark.slow
 def test_a_command_in_a_pod_gives_its_output_or_fails_its_step(outcome):
     good, bad = outcome.timeline.steps
 
@@ -122,6 +127,7 @@ def test_a_command_in_a_pod_gives_its_output_or_fails_its_step(outcome):
     assert "exit status 4: broken" in violation(outcome, "Exec(").text
 
 
+@pytest.mark.slow
 def test_the_report_has_all_logs_as_text(outcome):
     listed = draw(outcome).partition('id="logs"')[2].partition("</ol>")[0]
 
@@ -129,6 +135,7 @@ def test_the_report_has_all_logs_as_text(outcome):
     assert r"hello \x1b]0;title\x07&lt;script&gt;" in listed
 
 
+@pytest.mark.slow
 def test_control_characters_of_a_program_do_not_reach_the_terminal(capsys):
     tiny(clients=(Clients(shopper),), faults=FaultPlan(), chaos_s=1).run()
 

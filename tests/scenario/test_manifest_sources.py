@@ -41,6 +41,7 @@ def names(objects):
     return [obj["metadata"]["name"] for obj in objects]
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("helm"), reason="needs helm")
 def test_a_chart_is_rendered_with_its_values(chart, tmp_path):
     values = write(tmp_path, {"mine.yaml": "word: mine\n"}) / "mine.yaml"
@@ -124,6 +125,7 @@ ANSWERS = "data:\n  revision: '{{ .Release.Revision }} {{ .Release.IsUpgrade }}'
 )
 
 
+@pytest.mark.slow
 @needs_helm
 @pytest.mark.parametrize(
     ("options", "answers"),
@@ -149,6 +151,7 @@ def test_templates_see_the_apis_of_the_cluster_also_in_packaged_dependencies(
     ]
 
 
+@pytest.mark.slow
 @needs_helm
 def test_a_values_file_may_have_any_name_and_overrides_win_over_settings(chart, tmp_path):
     values = write(tmp_path, {"a,b 100%.yaml": "word: mine\n"}) / "a,b 100%.yaml"

@@ -204,6 +204,7 @@ def aliases(levels, first="[a]", level="[{0}, {0}, {0}, {0}, {0}]"):
     return f"k0: &k0 {first}\n{''.join(lines)}"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "problem"),
     [

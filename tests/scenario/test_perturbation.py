@@ -60,6 +60,7 @@ def one_reference(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(end_state, "VARIANTS", usually(1, nightly=end_state.VARIANTS))
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("one_reference")
 def test_a_controller_that_trusts_its_copy_ends_in_another_way() -> None:
     """Its second life reads caches that do not have yet what the first has created."""
@@ -99,6 +100,7 @@ def secret(name: str) -> Object:
     return {"apiVersion": "v1", "kind": "Secret", "metadata": metadata}
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("one_reference")
 def test_a_controller_that_relies_on_the_order_of_lists_ends_in_another_way() -> None:
     script = (Apply((secret("guard"),), at_s=0), Apply((dict(NEWS),), at_s=0.5))

@@ -13,6 +13,8 @@ from kactors.scenario.corpus.planted_bugs import Planted, catching
 from kactors.search.delta_debugging import ddmin
 from kactors.testing.mutants import Edit, edited
 
+pytestmark = pytest.mark.slow
+
 
 class Announcer(Controller):
     """Creates a Secret for the ConfigMap ``news``, unless an apiserver has one."""
@@ -57,7 +59,6 @@ SCENARIO = """
 """
 
 
-@pytest.mark.slow
 def test_a_bug_is_found_by_perturbing_its_component(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

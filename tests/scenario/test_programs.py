@@ -11,6 +11,8 @@ from kactors.programs import Exit
 from kactors.programs.endings import ends_at_every_start, last_output, panic_of
 from kactors.scenario import Apply, CustomProgram, Scenario, Topology
 
+pytestmark = pytest.mark.slow
+
 
 def with_program(program: CustomProgram, **more: Any) -> Scenario:
     """Return a short scenario with a program."""

@@ -25,6 +25,8 @@ from kactors.scenario.loader import load
 from kactors.scenario.replay import replay_source
 from kactors.scenario.runner.run import run
 
+pytestmark = pytest.mark.slow
+
 SMALL = Topology.of(masters=1, nodes=1, dns_replicas=0)
 
 

@@ -58,6 +58,7 @@ def stormy(tmp_path: Path) -> Path:
     return path
 
 
+@pytest.mark.slow
 def test_a_replay_file_is_the_same_run(stormy: Path, tmp_path: Path) -> None:
     loaded = load(stormy)
     outcome, _ = run(loaded.scenario, 3)
@@ -78,6 +79,7 @@ def test_a_replay_file_is_the_same_run(stormy: Path, tmp_path: Path) -> None:
     assert load(path).scenario == outcome.scenario
 
 
+@pytest.mark.slow
 def test_a_replay_file_has_what_is_not_usual_of_a_topology(tmp_path: Path) -> None:
     (tmp_path / "tiny.py").write_text(LINES)
     loaded = load(tmp_path / "tiny.py")
@@ -92,6 +94,7 @@ def test_a_replay_file_has_what_is_not_usual_of_a_topology(tmp_path: Path) -> No
     assert load(tmp_path / "replay.py").scenario.topology == small.topology
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "kept",
     [["print"], ["print", "print-2"], ["print-2", "operator"], ["sleep", "getcwd"], ["sleep"]],
@@ -172,10 +175,12 @@ def test_a_failing_run_is_shrunk_to_what_it_needs() -> None:
     assert run(small, seed)[0].signature == "goal: all pods run"
 
 
+@pytest.mark.slow
 def test_what_holds_cannot_be_shrunk() -> None:
     assert shrink(tiny(), 1, ddmin) is None
 
 
+@pytest.mark.slow
 def test_shrinking_stops_when_it_may_run_no_more() -> None:
     """The result so far is a run that failed."""
     scenario = tiny(goals=(Always("all pods run", Running("web", 2)),))
@@ -285,6 +290,7 @@ def test_a_campaign_tells_failures_apart_by_their_signatures() -> None:
     }
 
 
+@pytest.mark.slow
 def test_a_run_of_a_campaign_is_a_value(stormy: Path) -> None:
     """A run that held needs no replay file; one that failed has one."""
     (held,) = run_file(str(stormy), (0,))

@@ -44,6 +44,8 @@ from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import Options, run
 from tests.scenario.tiny import tiny
 
+pytestmark = pytest.mark.slow
+
 
 def outcome_of(seed: int = 1, **fields: Any) -> Outcome:
     """Run a tiny scenario."""

@@ -71,6 +71,7 @@ def test_beyond_the_budget_a_fault_may_last_for_ever() -> None:
     assert tiny(faults=FaultPlan((fault,)), budget="beyond").plan.faults == (fault,)
 
 
+@pytest.mark.slow
 def test_only_a_storm_is_drawn() -> None:
     """A plan stays what it is; a storm becomes a plan and knobs, the same for the same seed."""
     assert tiny().drawn(3) is not None

@@ -13,6 +13,8 @@ from kactors.scenario.loader import find_files, load
 from kactors.scenario.runner.run import run
 from tests.seeds import usually
 
+pytestmark = pytest.mark.slow
+
 FOLDER = Path(scenarios.__file__).parent
 FILES = find_files([FOLDER])
 #: Some seconds of CPU time each; the first is the cheapest.

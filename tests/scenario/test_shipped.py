@@ -49,6 +49,7 @@ def test_a_scenario_is_copied_to_start_from() -> None:
     assert (again.exit_code, "already exists" in again.output) == (1, True)
 
 
+@pytest.mark.slow
 def test_the_list_has_names_that_can_be_run() -> None:
     """The list is that of the package if the user has no folder of scenarios."""
     done = CliRunner().invoke(main, ["list"])
@@ -57,6 +58,7 @@ def test_the_list_has_names_that_can_be_run() -> None:
     assert "  master-loss  " in done.output
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("file", ["a folder/my shop's tiny-two.py", "-dash.py"])
 def test_the_line_that_makes_a_run_again_works_for_any_file(tmp_path: Path, file: str) -> None:
     """The names of the file and of its scenario make no difference."""

@@ -95,6 +95,7 @@ def test_a_size_that_fits_or_is_never_reached_is_accepted(case):
     assert Scenario(name=case, **LARGE[case]).name == case
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("objects", "limit"),
     [
@@ -127,6 +128,7 @@ def test_a_long_invalid_cell_is_refused_with_a_short_message(tmp_path):
     assert len(str(caught.value)) < 1000
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("piece", ["1", " ", "1.", "a.", "-", "1s", "1,000"])
 def test_parsers_of_values_take_linear_time(piece):
     """Quadratic time would be minutes for this length."""

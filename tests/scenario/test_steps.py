@@ -48,6 +48,8 @@ from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import run
 from tests.scenario.tiny import tiny
 
+pytestmark = pytest.mark.slow
+
 TWO = Topology.of(1, 2, dns_replicas=0)
 
 

@@ -60,6 +60,7 @@ def test_never_more_than_a_minority_of_masters_is_down(seed: int, masters: int) 
         assert len(down) <= (masters - 1) // 2, drawn.plan.to_python()
 
 
+@pytest.mark.slow
 @settings(max_examples=40, deadline=None)
 @given(seed=st.integers(0, 1 << 40))
 def test_every_fault_begins_in_chaos_and_ends(seed: int) -> None:
@@ -109,6 +110,7 @@ def test_default_storms_stop_hosts_and_only_unlimited_ones_bounce_all_masters() 
     assert max(map(most_down_at_once, plans(unlimited=True))) == 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["cut", "loss", "flapping-link"])
 @pytest.mark.filterwarnings("ignore::kactors.faults.UntestedWarning")  # drawn faults may miss
 def test_faults_of_links_strike_links_with_traffic(name: str) -> None:
@@ -175,6 +177,7 @@ def test_a_storm_without_knobs_leaves_the_scenarios_own_as_they_are() -> None:
     assert scenario.drawn(1).topology == topology
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("gust", "most"), [("bounce", 3), ("lose-disk", 2)])
 def test_beyond_the_budget_more_masters_are_lost(gust: str, most: int) -> None:
     """Sometimes all of them are down, and all but one forget."""
@@ -260,6 +263,7 @@ def test_one_master_always_remembers() -> None:
     assert not FaultBudget(("m1",), unlimited=True).permits("m1", 0, 1, forgets=True)
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(seed=st.integers(0, 1 << 40), unlimited=st.booleans())
 def test_who_wrote_to_a_lying_disk_comes_back_with_an_empty_one(seed: int, unlimited: bool) -> None:

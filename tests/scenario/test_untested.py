@@ -104,6 +104,7 @@ def test_a_step_that_matches_nothing_gets_a_warning(outcome, kind):
     assert any(text.startswith(expected) for text in outcome.warnings), outcome.warnings
 
 
+@pytest.mark.slow
 def test_a_misspelled_field_of_a_patch_and_a_misspelled_reason_get_warnings():
     script = [vocabulary.Patch("web", patch={"spec": {"replica": 0}}, at_s=1)]
     goals = [Always("no crashes", Not(vocabulary.Waiting("web", "CrashloopBackoff")))]
@@ -114,6 +115,7 @@ def test_a_misspelled_field_of_a_patch_and_a_misspelled_reason_get_warnings():
     assert "did you mean `CrashLoopBackOff`?" in warnings
 
 
+@pytest.mark.slow
 def test_a_probe_of_a_port_that_the_container_does_not_declare_gets_a_warning():
     def probed(name, port):
         probe = {"httpGet": {"port": port}}
@@ -125,6 +127,7 @@ def test_a_probe_of_a_port_that_the_container_does_not_declare_gets_a_warning():
     assert "of deployments/web is probed on port 8008, which it does not declare" in warning
 
 
+@pytest.mark.slow
 def test_an_object_for_a_namespace_that_does_not_exist_fails_its_step():
     lost = deployment("web", 1)
     lost["metadata"]["namespace"] = NOWHERE
@@ -213,6 +216,7 @@ def test_a_goal_that_watched_nothing_is_not_judged(misspelt):
     assert unjudged == ["kept", "down", "deleted", "late"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("changes", "reason"),
     [
@@ -230,6 +234,7 @@ def test_a_run_that_tested_nothing_is_inconclusive(changes, reason):
     assert (judgement.verdict, judgement.reason) == ("inconclusive", reason)
 
 
+@pytest.mark.slow
 def test_a_seed_of_a_storm_that_draws_no_fault_holds():
     drawn = tiny(faults=Storm()).drawn(0)
 
@@ -238,6 +243,7 @@ def test_a_seed_of_a_storm_that_draws_no_fault_holds():
     assert (outcome.verdict, outcome.warnings) == ("held", ("the storm started no fault",))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("release", "warnings"), [("1.16", 1), ("1.28", 1), ("1.29", 0)])
 def test_a_field_that_the_release_did_not_have_is_a_warning(release, warnings):
     sidecar = {"name": "proxy", "image": "proxy", "restartPolicy": "Always"}

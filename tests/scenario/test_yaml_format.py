@@ -152,6 +152,7 @@ def test_every_exported_goal_condition_step_and_fault_survives_a_round_trip():
         assert repr(read(scenarios_to_yaml(scenario))) == repr(scenario), name
 
 
+@pytest.mark.slow
 def test_shipped_scenarios_without_python_code_keep_their_digest():
     only_python = []
     for name, path in shipped_scenarios().items():
@@ -168,6 +169,7 @@ def test_shipped_scenarios_without_python_code_keep_their_digest():
     assert len(only_python) < len(shipped_scenarios()) / 4, only_python
 
 
+@pytest.mark.slow
 def test_the_plans_of_storms_keep_their_digest():
     storm = load(shipped_scenarios()["storm"]).scenario
     for seed in range(12):
@@ -232,6 +234,7 @@ def test_an_error_names_the_line_and_the_fix(body, line, problem):
     assert caught.value.line == line
 
 
+@pytest.mark.slow
 def test_damaged_files_give_a_scenario_or_an_error_with_a_line():
     chance = random.Random(7)
     texts = [BY_HAND] * 40 + [scenarios_to_yaml(one) for one in example_scenarios().values()]

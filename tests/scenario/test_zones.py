@@ -72,6 +72,7 @@ def test_a_zone_without_such_hosts_and_a_misspelt_zone_are_errors():
         Scenario(name="x", faults=FaultPlan((Bounce("zonea", **WHEN),)))
 
 
+@pytest.mark.slow
 def test_only_the_nodes_of_a_silenced_zone_are_lost():
     outcome = as_run(
         faults=FaultPlan((Drop(Messages(source="b"), start=At(1), end=For(60)),)),

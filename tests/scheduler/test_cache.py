@@ -129,6 +129,7 @@ STEPS = st.lists(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=60)
 @given(STEPS)
 def test_sums_are_those_of_the_pods(steps: list[tuple[str, int, str]]) -> None:

@@ -9,7 +9,7 @@ import pytest
 
 from tests.seeds import usually
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.slow
 
 PROGRAM = """
 from hashlib import blake2b

@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from kactors.actors import Actor
 from kactors.runtime import current_time, sleep
 from kactors.scheduler.config import SchedulerConfig
@@ -33,6 +35,7 @@ class LastNode(Actor):
         return Response(200, json.dumps({"NodeNames": [max(names)]}).encode())
 
 
+@pytest.mark.slow
 def test_an_extender_is_asked_over_http() -> None:
     """Its choice holds; a pod that comes while it thinks is scheduled afterwards."""
     config = SchedulerConfig.from_object(

@@ -77,6 +77,7 @@ ROWS: list[tuple[str, int, int, int]] = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("vector", [False, True])
 @pytest.mark.parametrize(("cores", "pods", "minimum", "run"), ROWS)
 def test_enough_of_them_or_none(

@@ -2,6 +2,7 @@
 
 from typing import Any
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -41,6 +42,7 @@ def pod(number: int, namespace: str, labels: dict[str, str]) -> PodInfo:
     return PodInfo.of(making.pod(f"p{number}", namespace=namespace, labels=labels))
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(
     pods=st.lists(st.tuples(NAMESPACES, LABELS), max_size=12),

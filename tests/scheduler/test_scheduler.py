@@ -28,6 +28,8 @@ from tests.apiserver.policy.rules import cluster_role_binding, user_subject
 from tests.scheduler import making
 from tests.seeds import usually
 
+pytestmark = pytest.mark.slow
+
 
 def with_schedulers(
     count: int = 1,

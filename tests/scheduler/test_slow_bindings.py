@@ -31,6 +31,7 @@ def place_of(cluster, name):
     return field(stored, "spec", "nodeName"), field(stored, "status", "nominatedNodeName")
 
 
+@pytest.mark.slow
 def test_a_restarted_scheduler_keeps_the_room_of_a_pod_that_waits_for_its_volume(cluster):
     slowly = {"behaviour.kactors.dev/provision-seconds": "60"}
     slow = replaced(storage_class("slow", "disk.example.com"), slowly, "metadata", "annotations")
@@ -75,6 +76,7 @@ def report(cluster, condition):
     )
 
 
+@pytest.mark.slow
 def test_a_pod_is_bound_when_the_binding_conditions_of_its_device_are_true(cluster):
     wait_for_device(cluster)
     assert place_of(cluster, "p") == (None, "n1")
@@ -96,6 +98,7 @@ def test_a_failure_condition_releases_the_device_for_another_attempt(cluster):
     assert place_of(cluster, "p") == (None, "n1")
 
 
+@pytest.mark.slow
 def test_a_device_that_is_not_ready_in_time_is_released():
     profile = Profile(plugin_args={"DynamicResources": {"bindingTimeout": "30s"}})
     knobs = {"scheduler.profiles": (profile,)}

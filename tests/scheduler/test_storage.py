@@ -10,7 +10,7 @@ from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import Topology
 from tests.cluster.running import run_until
 
-pytestmark = pytest.mark.own_copy
+pytestmark = [pytest.mark.slow, pytest.mark.own_copy]
 
 STORAGE = {"storage": "1Gi"}
 

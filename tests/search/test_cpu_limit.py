@@ -37,6 +37,7 @@ def test_code_that_never_ends_is_interrupted() -> None:
         limited(spin, 0.05)
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
 def test_an_interruption_that_was_lost_comes_again() -> None:
     with pytest.raises(TookTooLong):
@@ -51,6 +52,7 @@ def spin_and_catch() -> None:
             pass
 
 
+@pytest.mark.slow
 def test_a_loop_that_catches_everything_is_interrupted() -> None:
     with pytest.raises(TookTooLong):
         limited(spin_and_catch, 0.05)

@@ -20,6 +20,7 @@ def spin():
         pass
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "clock"), [("until", monotonic), ("until_cpu_s", family_cpu_s)])
 def test_either_limit_interrupts_an_endless_loop_and_leaves_the_earlier_handler(name, clock):
     before = signal.getsignal(signal.SIGALRM)
@@ -60,6 +61,7 @@ def test_the_first_run_of_a_subject_gets_longer_before_it_may_be_endless(
     ]
 
 
+@pytest.mark.slow
 def test_each_job_is_finished_with_its_own_result():
     results = {}
     jobs = [Job(str(n), partial(pow, n, 2), partial(results.__setitem__, n)) for n in range(4)]

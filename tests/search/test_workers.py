@@ -17,7 +17,7 @@ from kactors.forks.forked_process import Death, in_copy
 from kactors.search.dask_workers import Workers
 from kactors.search.workers import JobResult, run_series
 
-pytestmark = pytest.mark.live
+pytestmark = [pytest.mark.slow, pytest.mark.live]
 
 T = TypeVar("T")
 

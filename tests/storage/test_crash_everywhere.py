@@ -44,7 +44,7 @@ from tests.storage.crash_story import (
     Violation,
 )
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.slow
 
 #: A prime, so that the sample does not follow the period of the faults or of the outcomes.
 STRIDE = int(os.environ.get("KACTORS_CRASH_STRIDE", "7"))
@@ -100,7 +100,6 @@ def test_the_story_survives_any_mishap(space: Space) -> None:
     assert not any(reports)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("space", [GROWING, FILLED, AHEAD])
 def test_the_recovery_survives_any_mishap(space: Space) -> None:
     """Another mishap and another crash at any step of the recovery change nothing of that."""
@@ -112,7 +111,6 @@ def test_the_recovery_survives_any_mishap(space: Space) -> None:
     assert not any(reports)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("space", [GROWING, FILLED, AHEAD])
 @pytest.mark.parametrize("kind", sorted(SILENT))
 def test_a_lying_disk_is_found_out(kind: str, space: Space) -> None:

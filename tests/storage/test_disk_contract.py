@@ -197,6 +197,7 @@ FAILURES: dict[str, tuple[int, Callable[[Disk], Awaitable[object]]]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("what", FAILURES)
 def test_a_failure_says_why(run: Run, what: str) -> None:
     """An impossible call fails with the error number that POSIX has for it."""

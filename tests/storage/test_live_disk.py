@@ -33,6 +33,7 @@ def test_a_directory_is_open_once(tmp_path: Path) -> None:
     LiveDisk(tmp_path).close()
 
 
+@pytest.mark.slow
 def test_another_process_is_named(tmp_path: Path) -> None:
     """The error says who has the directory; when that process is gone, even killed, it is free."""
     command = [sys.executable, "-c", HOLD_THE_LOCK, str(tmp_path)]

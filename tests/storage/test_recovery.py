@@ -111,6 +111,7 @@ def test_the_log_is_whole_before_it_is_damaged(closed: bool) -> None:
     assert len(disk.paths()) > 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("closed", [True, False])
 def test_a_flipped_bit_anywhere_is_reported_or_harmless(closed: bool) -> None:
     """Every byte of every record is guarded, those that the last sync has covered included."""

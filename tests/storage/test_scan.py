@@ -106,6 +106,7 @@ def test_a_file_that_ends_too_early_is_torn() -> None:
             assert segment.judge() == (1, len(segment.data.rstrip(b"\0")) - begin)
 
 
+@pytest.mark.slow
 def test_a_flipped_bit_is_never_a_torn_write() -> None:
     """In the last record too: every sector of it was written, so it was not torn."""
     segment = Segment()

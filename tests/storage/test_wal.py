@@ -22,6 +22,7 @@ SLOW = SsdLatency(sync_min_ns=10_000_000, sync_extra_ns_mean=0, slow_one_in=1 <<
 """A sync takes ten milliseconds."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("preallocate", [False, True])
 def test_what_was_synced_is_there_when_it_is_opened_again(run: Run, preallocate: bool) -> None:
     """Records come back in order and as they were, through all segments, in either world."""
@@ -351,6 +352,7 @@ def test_records_are_refused_before_any_is_taken() -> None:
     assert run_simulated(main) == 0
 
 
+@pytest.mark.slow
 def test_the_largest_record_fits() -> None:
     """A frame holds 16 MiB but one byte, in a segment that grows for it."""
 

@@ -11,7 +11,7 @@ from kactors.storage.recovery import Recovery
 from kactors.storage.wal import Wal
 from tests.loops import run_chosen
 
-pytestmark = pytest.mark.live
+pytestmark = [pytest.mark.slow, pytest.mark.live]
 
 WRITER = """
 import asyncio, itertools, sys

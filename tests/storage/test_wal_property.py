@@ -14,7 +14,7 @@ from kactors.storage.sim_disk import SimDisk
 from kactors.storage.wal import Wal
 from tests.storage.driver import drive, immediate
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.slow
 
 ALWAYS = 1_000_000
 CARRIED = (1, 2, TYPE_MAX)

@@ -64,10 +64,12 @@ def simulate(actor: type[Actor]) -> None:
         world.call("a", lambda system: system.ref("a/it").request(Ask(1)))
 
 
+@pytest.mark.slow
 def test_a_deterministic_program_passes_although_it_iterates_over_a_set() -> None:
     check_repeatable(simulate, Sums, processes=1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("actor", "line"),
     [(Hashes, "return Answer(hash("), (Branches, "if os.getenv("), (Counts, "self.number = next(")],
@@ -128,7 +130,7 @@ check_repeatable(simulate, 1)
 """
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_script_with_asyncio_can_be_checked(tmp_path: Path) -> None:
     (tmp_path / "script.py").write_text(SCRIPT)
 

@@ -68,6 +68,7 @@ def mistakes(scenario, detail, seeds):
     return found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", usually(EACH_KIND, nightly=SCENARIOS))
 def test_the_simulation_does_what_a_real_cluster_did(name):
     # The levels of detail differ in etcd's replication, which matters only with several members.
@@ -76,6 +77,7 @@ def test_the_simulation_does_what_a_real_cluster_did(name):
     assert mistakes(SCENARIOS[name], detail, seeds_of(name)) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "loses_calls"),
     [("e5-changes-after-apiserver", True), ("e6-changes-after-power", False)],
@@ -87,6 +89,7 @@ def test_calls_are_lost_after_refused_connections_but_not_after_silence(name, lo
     assert any("shrink" in run.outages for run in runs) == loses_calls
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "knob", "value", "change"),
     [

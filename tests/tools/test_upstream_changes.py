@@ -49,6 +49,7 @@ def test_a_citation_may_name_alternatives_neighbours_and_functions():
     assert cited.names == {"syncPod"}
 
 
+@pytest.mark.slow
 def test_every_module_names_the_folder_of_the_files_that_it_cites():
     assert without_folders('"""Source: ``types.go`` of Kubernetes."""') == ["types.go"]
     for module, cited in cited_by_modules().items():

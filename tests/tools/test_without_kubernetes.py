@@ -16,6 +16,7 @@ def test_the_packages_are_those_of_the_import_contract():
     assert forbidden == [f"kactors.{name}" for name in KUBERNETES_PACKAGES]
 
 
+@pytest.mark.slow
 def test_the_model_cannot_be_imported_in_the_copy(tmp_path, capfd):
     without_kubernetes.copy_without_kubernetes(tmp_path)
 
@@ -23,7 +24,6 @@ def test_the_model_cannot_be_imported_in_the_copy(tmp_path, capfd):
     assert "kactors.api belongs to the Kubernetes model" in capfd.readouterr().err
 
 
-@pytest.mark.slow
 @pytest.mark.nightly
 def test_all_their_tests_are_collected_and_a_sample_passes():
     """``tox -e framework`` runs all of them, which takes minutes."""

@@ -75,6 +75,7 @@ def test_round_trip(original: Envelope) -> None:
     assert isinstance(decoded.target, Address)
 
 
+@pytest.mark.slow
 @given(st.lists(any_frame, max_size=6), st.lists(st.integers(min_value=0), max_size=12))
 def test_cuts_do_not_matter(frames: list[Frame], cuts: list[int]) -> None:
     """The same frames come out however the stream was cut into pieces."""
@@ -102,6 +103,7 @@ def test_byte_by_byte() -> None:
     assert decoded == frames
 
 
+@pytest.mark.slow
 def test_single_bytes_of_a_long_frame_are_not_copied_again_and_again() -> None:
     """While a frame is incomplete its bytes are stored, and looked at only when it is whole."""
     data = encode([envelope("a", "b", payload=bytes(2**20))])
@@ -118,6 +120,7 @@ def test_single_bytes_of_a_long_frame_are_not_copied_again_and_again() -> None:
     assert decoder.next_frame() == envelope("a", "b", payload=bytes(2**20))
 
 
+@pytest.mark.slow
 @given(st.lists(any_frame, min_size=1, max_size=4), st.data())
 def test_mutated_bytes_raise_nothing_else(frames: list[Frame], data: st.DataObject) -> None:
     """A damaged stream is understood, waits for more, or raises the typed error."""
@@ -151,6 +154,7 @@ def test_random_bodies_raise_nothing_else(body: bytes) -> None:
         assert len(decode(frame(body))) == 1
 
 
+@pytest.mark.slow
 @given(st.lists(any_frame, max_size=3), st.lists(st.integers(min_value=0), max_size=6))
 def test_frames_before_a_bad_one_come_out(frames: list[Frame], cuts: list[int]) -> None:
     """Frames before a bad one are delivered, and nothing after it, for any pieces."""

@@ -320,6 +320,7 @@ async def test_a_half_open_connection(kind: str, tmp_path: Path) -> None:
             assert await mute.hear() is Control.PING
 
 
+@pytest.mark.slow
 @on_both_loops
 async def test_a_slow_reader_holds_up_nobody(kind: str, tmp_path: Path) -> None:
     """A guest that does not read fills its own queue; the others are served meanwhile."""
@@ -355,6 +356,7 @@ async def test_a_body_that_is_msgpack_but_no_envelope(kind: str, tmp_path: Path)
         await here.server.wait_counted("closed: malformed frame")
 
 
+@pytest.mark.slow
 @on_both_loops
 async def test_a_crowd_of_strangers(kind: str, tmp_path: Path) -> None:
     """Many broken connections at one time end for themselves."""

@@ -23,6 +23,7 @@ def fed(data: bytes) -> FrameDecoder:
     return decoder
 
 
+@pytest.mark.slow
 @given(st.builds(Hello, hosts, st.integers(min_value=0, max_value=2**63 - 1), hosts))
 def test_round_trip(hello: Hello) -> None:
     """Decoding inverts encoding."""

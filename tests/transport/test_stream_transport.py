@@ -30,6 +30,7 @@ def accounted(station: Station) -> int:
     return counts["sent"] + counts["pending"] + dropped
 
 
+@pytest.mark.slow
 @on_both_loops
 async def test_envelopes_arrive_once_and_in_order(kind: str, tmp_path: Path) -> None:
     """Over one connection nothing is lost, doubled or overtaken, in neither direction."""
@@ -51,6 +52,7 @@ async def test_envelopes_arrive_once_and_in_order(kind: str, tmp_path: Path) -> 
         assert (a.count("dialled"), a.count("accepted"), a.count("open")) == (1, 1, 2)
 
 
+@pytest.mark.slow
 @on_both_loops
 async def test_envelopes_arrive_whole(kind: str, tmp_path: Path) -> None:
     """Megabytes, with small ones between them, arrive as they were sent."""
@@ -374,6 +376,7 @@ async def test_a_guest_that_gets_an_endpoint_is_dialled(kind: str, tmp_path: Pat
         assert a.count("dialled") == 1
 
 
+@pytest.mark.slow
 @on_both_loops
 async def test_draining_lets_everything_leave(kind: str, tmp_path: Path) -> None:
     """Messages queued when a transport closes arrive if there is time, and it ends in order."""
@@ -439,6 +442,7 @@ async def test_draining_does_not_wait_for_what_was_given_up(kind: str, tmp_path:
         assert a.count("dropped: unreachable") == 1
 
 
+@pytest.mark.slow
 @on_both_loops
 async def test_closing_without_draining_accounts_for_everything(kind: str, tmp_path: Path) -> None:
     """Every envelope handed over was sent or is counted as dropped."""

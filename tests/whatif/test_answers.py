@@ -70,6 +70,7 @@ def test_a_workload_that_is_there_is_replaced() -> None:
     assert [row["node"] for row in found] == ["n1"] * 3
 
 
+@pytest.mark.slow
 def test_the_answer_is_what_a_cluster_then_does() -> None:
     """Nodes with the same load are equally good, so their names are not compared."""
     with SimulatedCluster(Topology.of(1, 4, dns_replicas=0), seed=1) as cluster:
@@ -162,6 +163,7 @@ def test_a_misspelt_field_is_refused(tmp_path: Path) -> None:
         cluster_of(node("n1")).add(path)
 
 
+@pytest.mark.slow
 def test_a_lost_zone_is_replaced_when_its_pods_are_given_up(tmp_path: Path) -> None:
     """That is 350 s after the last heartbeat, which is up to 10 s older than the loss."""
     pods = [pod(f"web-{number}", f"n{number % 2 + 1}", "web") for number in range(2)]
@@ -178,6 +180,7 @@ def test_a_lost_zone_is_replaced_when_its_pods_are_given_up(tmp_path: Path) -> N
         load(path).lose("zone=c", 600)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("zones", ["ab", pytest.param("aab", marks=pytest.mark.nightly)])
 def test_what_is_computed_for_large_clusters_is_what_a_simulation_shows(zones: str) -> None:
     """The same pods, within seconds."""
@@ -200,6 +203,7 @@ def test_what_is_computed_for_large_clusters_is_what_a_simulation_shows(zones: s
     assert foretold.seconds == pytest.approx(drained.seconds, abs=20)
 
 
+@pytest.mark.slow
 def test_pods_of_one_controller_may_have_labels_of_their_own(tmp_path: Path) -> None:
     """Binding gives a pod the zone of its node as a label; operators number their pods."""
     pods = [pod(f"web-{number}", f"n{number % 2 + 1}", "web") for number in range(4)]
@@ -214,6 +218,7 @@ def test_pods_of_one_controller_may_have_labels_of_their_own(tmp_path: Path) -> 
     assert (found.pods, found.left, found.pending) == (2, (), {})
 
 
+@pytest.mark.slow
 def test_a_budget_that_blocks_a_drain_is_named(tmp_path: Path) -> None:
     """The other pod goes."""
     items = [node("n1"), node("n2"), pod("web-0", "n1", "web"), pod("db-0", "n1", "db")]

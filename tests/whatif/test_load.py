@@ -182,6 +182,7 @@ def test_useless_metrics_are_refused_with_the_reason(report_of, texts, message) 
         report_of(*texts)
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None, derandomize=True)
 @given(st.integers(0, len(METRICS)), st.integers(0, 9), st.text('{}",= \\\n0-e.#x', max_size=4))
 def test_damaged_metrics_end_in_an_answer_or_in_an_error(report_of, at, cut, text) -> None:

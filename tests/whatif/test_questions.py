@@ -201,6 +201,7 @@ def test_a_pod_that_needs_another_one_waits_for_it() -> None:
     assert places["shop/a"] == places["shop/b"] != ""
 
 
+@pytest.mark.slow
 def test_a_drain_names_the_new_node_of_each_pod(tmp_path: Path) -> None:
     """Simulated and computed alike; a pod without a controller is lost."""
     items = [
@@ -223,6 +224,7 @@ def test_a_drain_names_the_new_node_of_each_pod(tmp_path: Path) -> None:
     assert computed.moves == {"shop/web-0": "n3", "shop/alone": ""}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", [simulation, forecast])
 def test_a_zone_is_lost_and_drained_by_its_name(way) -> None:
     nodes = [node("n1", "east"), node("n2", "east"), node("n3", "west")]
@@ -234,6 +236,7 @@ def test_a_zone_is_lost_and_drained_by_its_name(way) -> None:
     assert way.lose(dump, "east", 10).nodes == ("n1", "n2")
 
 
+@pytest.mark.slow
 def test_a_budget_that_never_allows_an_eviction_says_so(tmp_path: Path) -> None:
     items = [node("n1"), node("n2"), pod("db-0", "n1", "db")]
 

@@ -131,6 +131,7 @@ def test_what_cannot_be_read_says_why_and_where(text: str | bytes, problem: str,
     assert caught.value.line == line
 
 
+@pytest.mark.slow
 def test_aliases_of_aliases_end_quickly() -> None:
     """A few lines could stand for billions of values."""
     names = "abcdefghijkl"

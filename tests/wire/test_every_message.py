@@ -12,8 +12,6 @@ from kactors.wire import REGISTRY
 from tests.seeds import usually
 from tests.wire.strategies import as_data, instances
 
-pytestmark = pytest.mark.thorough
-
 
 def _declared() -> list[type]:
     """Import every module, and return what they registered; tests register messages too."""

@@ -19,8 +19,6 @@ from kactors.wire import (
 from tests.wire.strategies import messages, plain_values
 from tests.wire.zoo import ZOO, Place, Tree
 
-pytestmark = pytest.mark.thorough
-
 #: What hypothesis draws seldom: lengths that promise gigabytes, timestamps, half a character.
 NASTY = [
     b"",
@@ -79,6 +77,7 @@ def test_random_bytes(data: bytes) -> None:
     _decode_every_way(data, Limits(depth=8))
 
 
+@pytest.mark.slow
 @settings(max_examples=150, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(message=messages(ZOO), data=st.data())
 def test_mutated_messages(message: Any, data: st.DataObject) -> None:
@@ -91,6 +90,7 @@ def test_mutated_messages(message: Any, data: st.DataObject) -> None:
     _decode_every_way(bytes(encoded), Limits())
 
 
+@pytest.mark.slow
 @settings(max_examples=100, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(tag=st.sampled_from([*ZOO.registered(), "zoo.unknown"]), fields=st.lists(plain_values()))
 def test_a_known_tag_with_other_fields(tag: str, fields: list[Any]) -> None:
@@ -98,6 +98,7 @@ def test_a_known_tag_with_other_fields(tag: str, fields: list[Any]) -> None:
     _decode_every_way(msgpack.packb([tag, *fields]), Limits())
 
 
+@pytest.mark.slow
 @settings(max_examples=80, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(message=messages(ZOO), data=st.data())
 def test_every_truncation_is_malformed(message: Any, data: st.DataObject) -> None:

@@ -185,6 +185,7 @@ def holding(**fields: Any) -> Everything:
     return dataclasses.replace(Everything(None, None, {}, frozenset(), Box(0.0)), **fields)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", WAYS)
 @settings(max_examples=40)
 @given(EVERYTHING)
@@ -197,6 +198,7 @@ def test_values_arrive_as_they_were_in_a_message_and_on_their_own(
         assert repr(read(write(value))) == repr(value)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", WAYS)
 @settings(max_examples=10)
 @given(EVERYTHING, st.integers(0, 255))

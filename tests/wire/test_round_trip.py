@@ -12,6 +12,7 @@ from tests.wire.strategies import as_data, instances, plain_values
 from tests.wire.zoo import ZOO
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("tag", ZOO.registered())
 @settings(
     max_examples=usually(20, nightly=400),

@@ -126,6 +126,7 @@ def _is_plain(value: Any, depth: int) -> bool:
     return True
 
 
+@pytest.mark.slow
 @settings(max_examples=100)
 @given(
     value=st.recursive(
@@ -155,6 +156,7 @@ def test_the_short_cut_is_taken_by_ordinary_objects() -> None:
     assert decode_value(encode_value(czech)) == czech
 
 
+@pytest.mark.slow
 @given(plain_values())
 def test_what_was_decoded_is_encoded_as_anything_else(value: Any) -> None:
     """Leaving out the look at the keys changes no byte."""

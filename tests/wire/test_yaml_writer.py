@@ -44,17 +44,20 @@ def in_every_position(text):
     return {"mapping": {text: text}, "list": [text, {text: [text]}], text: text}
 
 
+@pytest.mark.slow
 @settings(max_examples=usually(80, nightly=2000), deadline=None)
 @given(texts)
 def test_every_string_survives_our_readers_and_that_of_pyyaml(text):
     assert_survives(in_every_position(text))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("text", LOOKALIKES + SYNTAX + LONG, ids=lambda text: ascii(text[:12]))
 def test_a_difficult_string_survives(text):
     assert_survives(in_every_position(text))
 
 
+@pytest.mark.slow
 @given(st.floats(allow_nan=False, allow_infinity=False) | st.integers(-(2**63), 2**63 - 1))
 def test_every_number_survives(number):
     assert_survives({"numbers": [number, 1e20, 1e-7]})

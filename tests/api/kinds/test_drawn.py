@@ -15,8 +15,6 @@ from kactors.runtime.random import stream
 from tests.api.kinds.drawn import drawn
 from tests.seeds import for_seeds, usually
 
-pytestmark = pytest.mark.thorough
-
 SEEDS = range(usually(15, nightly=200))
 EVERY = pytest.mark.parametrize("resource", tuple(REGISTRY), ids=lambda resource: resource.plural)
 

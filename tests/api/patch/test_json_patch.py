@@ -75,6 +75,7 @@ OPERATIONS = st.fixed_dictionaries(
 )
 
 
+@pytest.mark.slow
 @given(OBJECTS, st.lists(OPERATIONS, max_size=4))
 def test_any_operations_apply_or_fail(old: Object, patch: list[Object]) -> None:
     """Nothing but the two errors comes out, and the object is never changed."""

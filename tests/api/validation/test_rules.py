@@ -100,6 +100,7 @@ def unknown_rows(source: str) -> list[set[str]]:
     return [rows for rows in tables if not any(rows <= fields for fields in structs)]
 
 
+@pytest.mark.slow
 def test_the_rows_of_a_table_are_fields_of_one_struct() -> None:
     """A misspelled optional field would never be checked."""
     sources = [path.read_text("utf-8") for path in Path(k8s.__file__).parent.glob("*.py")]

@@ -258,6 +258,7 @@ def test_a_kubelet_reports_on_its_own_pods_only() -> None:
         cluster.run(story)
 
 
+@pytest.mark.slow
 @pytest.mark.default_roles
 def test_a_kubelet_registers_and_reports_itself_only() -> None:
     """Other nodes, taints, and labels that would attract others' pods are refused."""
@@ -329,6 +330,7 @@ def test_a_mirror_pod_belongs_to_its_node() -> None:
         cluster.run(story)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("what", ["bound", "unbound", "elsewhere", "no-uid"])
 @pytest.mark.default_roles
 def test_a_kubelet_gets_tokens_for_its_pods_only(what: str) -> None:

@@ -38,6 +38,7 @@ async def write(api: Api, name: str, subresource: str, condition: Object) -> Obj
     return await api.update(wanted, subresource=subresource)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("held", "approves", "signs"),
     [

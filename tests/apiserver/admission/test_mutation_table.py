@@ -8,6 +8,8 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+import pytest
+
 from kactors.api.objects import Object
 from kactors.api.registry import REGISTRY
 from kactors.api.schema import conform
@@ -18,6 +20,8 @@ from kactors.apiserver.admission.plugin import AdmissionRequest, Operation
 from kactors.apiserver.admission.policies import BoundPolicy
 from kactors.apiserver.authentication.user import User
 from tests.tables import rows
+
+pytestmark = pytest.mark.slow
 
 TABLE = Path(__file__).parent / "tables" / "mutations.jsonl"
 DEPLOYMENTS = REGISTRY.by_name("deployments")

@@ -217,6 +217,7 @@ def test_a_policy_selects_namespaces_by_their_own_labels() -> None:
     run(story)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("expression", "message", "expected"),
     [
@@ -290,6 +291,7 @@ def test_missing_parameters_deny_whatever_the_actions_are() -> None:
     run(story)
 
 
+@pytest.mark.slow
 @pytest.mark.default_roles
 def test_policies_ask_for_rights() -> None:
     """Those of the request's user, and those of service accounts."""

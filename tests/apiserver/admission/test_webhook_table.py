@@ -21,7 +21,7 @@ from tests.apiserver.cluster import Api, config_map
 from tests.apiserver.http.fronts import Http
 from tests.tables import rows
 
-pytestmark = pytest.mark.usefixtures("without_default_roles")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("without_default_roles")]
 
 TABLE = Path(__file__).parent / "tables" / "webhooks.jsonl"
 MAPS = "/api/v1/namespaces/test/configmaps"

@@ -113,6 +113,7 @@ def test_a_webhook_changes_objects() -> None:
     run(story)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("patch", "policy", "problem"),
     [
@@ -181,6 +182,7 @@ def test_a_webhook_that_does_not_answer(policy: str) -> None:
     run(story)
 
 
+@pytest.mark.slow
 @pytest.mark.default_roles
 def test_a_webhook_sees_the_options_of_a_request() -> None:
     seen: list[Object] = []
@@ -245,6 +247,7 @@ def test_validating_webhooks_are_asked_at_the_same_time() -> None:
     run(story)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("effects", "called"),
     [("None", True), ("NoneOnDryRun", True), ("Some", False), ("Unknown", False)],

@@ -4,6 +4,8 @@ import base64
 import json
 from typing import Any
 
+import pytest
+
 from kactors.api.objects import Object
 from tests.apiserver.admission.test_policies import CREATED, binding
 from tests.apiserver.admission.test_webhooks import GROUP, configuration, webhook
@@ -81,6 +83,7 @@ def test_a_policy_annotates_what_it_sees() -> None:
     assert not two
 
 
+@pytest.mark.slow
 def test_an_annotation_without_a_value_denies() -> None:
     """Unless the policy may fail; what others have annotated is recorded, too."""
     wrong = policy("wrong", here="'yes'", none="string(object.data.none)")
@@ -98,6 +101,7 @@ def test_an_annotation_without_a_value_denies() -> None:
     assert of("configmaps", recorded(CREATIONS % "Metadata", story)) == [{"wrong/here": "yes"}]
 
 
+@pytest.mark.slow
 def test_webhooks_annotate() -> None:
     """What they say themselves, whether they have changed the object, and how."""
     patch = [{"value": "<yes>", "op": "add", "path": "/data/seen"}]
@@ -139,6 +143,7 @@ def test_webhooks_annotate() -> None:
     )
 
 
+@pytest.mark.slow
 def test_pods_are_annotated_by_the_security_standards() -> None:
     """With the level that is enforced, and with what breaks the level of the label ``audit``."""
     prefix = "pod-security.kubernetes.io/"
@@ -163,6 +168,7 @@ def test_pods_are_annotated_by_the_security_standards() -> None:
     }
 
 
+@pytest.mark.slow
 def test_tokens_and_deprecated_versions_are_named() -> None:
     """The id of a new token is that of its bearer in later events."""
 

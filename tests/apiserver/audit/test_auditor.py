@@ -41,6 +41,7 @@ async def write_and_read(http: Http, _: Api) -> None:
     assert (await http.ask("GET", f"{MAPS}/a", impersonate_user="bob"))[0] == 403
 
 
+@pytest.mark.slow
 def test_requests_are_recorded_stage_by_stage() -> None:
     received, created, *_ = events = recorded("- {level: RequestResponse}", write_and_read)
     assert [event["stage"] for event in events] == ["RequestReceived", "ResponseComplete"] * 3

@@ -128,6 +128,7 @@ def test_a_server_gets_batches(tmp_path: Path) -> None:
     assert 10 < second - first <= 30
 
 
+@pytest.mark.slow
 def test_a_failed_list_is_sent_again(tmp_path: Path) -> None:
     """Five times, with growing pauses; then it is lost, and the log says so."""
     receiver = Receiver([500] * 5 + [503, 400])
@@ -151,6 +152,7 @@ def test_a_failed_list_is_sent_again(tmp_path: Path) -> None:
     assert lost == [f"Error in audit plugin 'webhook' affecting 1 audit events: {said}"]
 
 
+@pytest.mark.slow
 def test_a_replica_that_stops_sends_what_it_has(tmp_path: Path) -> None:
     """Lists on their way are tried again, and the events that wait follow."""
     receiver = Receiver([500])
@@ -171,6 +173,7 @@ def test_a_replica_that_stops_sends_what_it_has(tmp_path: Path) -> None:
     assert receiver.names == [["a", "b"], ["c"], ["a", "b"]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("mode", "refused"), [("blocking", False), ("blocking-strict", True)])
 def test_requests_wait_for_a_blocking_server(tmp_path: Path, mode: str, *, refused: bool) -> None:
     """A strict one refuses those whose first event does not arrive."""
@@ -228,6 +231,7 @@ def test_lines_wait_in_batch_mode() -> None:
     assert dropped.endswith("'buffered' affecting 1 audit events: audit buffer queue blocked")
 
 
+@pytest.mark.slow
 def test_large_events_lose_their_bodies() -> None:
     lines: list[bytes] = []
 
@@ -253,6 +257,7 @@ def test_large_events_lose_their_bodies() -> None:
     assert truncated(metadata) == metadata
 
 
+@pytest.mark.slow
 def test_a_log_that_cannot_be_written_stops_no_request() -> None:
     def write(_: bytes) -> None:
         raise OSError(28, "No space left on device")

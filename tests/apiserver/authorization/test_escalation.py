@@ -86,6 +86,7 @@ def test_a_binding_grants_at_most_what_its_author_has() -> None:
     run(story)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "exception",
     [rule("escalate", RBAC, "roles"), rule("bind", RBAC, "clusterroles", "view")],
@@ -149,6 +150,7 @@ def test_owners_and_finalizers_of_a_mightier_role_can_be_changed() -> None:
     run(story)
 
 
+@pytest.mark.slow
 def test_rights_that_were_given_through_another_replica_count_at_once() -> None:
     """A refusal is looked at again when the replica knows all that was written before."""
 
@@ -165,6 +167,7 @@ def test_rights_that_were_given_through_another_replica_count_at_once() -> None:
     run(story, replicas=3)
 
 
+@pytest.mark.slow
 def test_members_of_system_masters_write_any_role() -> None:
     """As the apiserver itself does, when it writes the roles that a cluster begins with."""
 

@@ -242,6 +242,7 @@ SELECTORS = ["", "app=web", "app!=web"]
 FIELDS = ["", "spec.nodeName=n1", "spec.nodeName=", "metadata.name=a", "spec.nodeName!=n1"]
 
 
+@pytest.mark.slow
 @settings(max_examples=60)
 @given(
     steps=steps,

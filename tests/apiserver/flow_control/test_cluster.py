@@ -6,6 +6,8 @@ from kactors.apiserver.storage import Storage
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import Topology
 
+pytestmark = pytest.mark.slow
+
 KNOBS = {"apiserver.flow_control.requests_max": 24}
 POD = {"containers": [{"name": "web", "image": "web:1"}]}
 DEPLOYMENT = {

@@ -97,6 +97,7 @@ async def beside_noise(api: Api, work: Callable[[], Awaitable[Any]]) -> tuple[in
     return refused, took
 
 
+@pytest.mark.slow
 def test_a_noisy_client_does_not_hold_up_elections() -> None:
     async def story(api: Api) -> tuple[float, int, float, int]:
         await until_there(api)
@@ -119,6 +120,7 @@ def test_a_noisy_client_does_not_hold_up_elections() -> None:
     assert run() == found
 
 
+@pytest.mark.slow
 def test_schemas_decide_who_is_held_up() -> None:
     """With elections in the level of the noise, which has one seat and no queues."""
 
@@ -159,6 +161,7 @@ def test_the_defaults_are_kept() -> None:
         cluster.run(story)
 
 
+@pytest.mark.slow
 def test_answers_over_http_name_schema_and_level() -> None:
     """By their uids; a refusal says when to come back."""
 

@@ -41,6 +41,7 @@ def test_a_deletion_obeys_delete_options_alone() -> None:
         cluster.run(story)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("body", "said"),
     [
@@ -162,6 +163,7 @@ def test_subresources_take_bodies_of_their_object_alone() -> None:
         cluster.run(story)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("verb", "where", "subresource", "code"),
     [

@@ -188,6 +188,7 @@ def test_finalizers_hold_an_object() -> None:
         cluster.run(story)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "finalizers"),
     [

@@ -35,6 +35,7 @@ MAPS = "/api/v1/namespaces/default/configmaps"
 BURGER = "\N{HAMBURGER}"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("query", "agent", "manager"),
     [
@@ -54,6 +55,7 @@ def test_the_manager_is_named_or_the_user_agent(query: str, agent: str, manager:
     play(story)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("body", "code"),
     [
@@ -85,6 +87,7 @@ REPLACED = """[
 ]"""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("patch", "error"),
     [
@@ -240,6 +243,7 @@ def test_paths_that_are_forbidden() -> None:
     play(story)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("accepted", "size", "is_compressed"),
     [

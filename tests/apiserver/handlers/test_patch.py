@@ -75,6 +75,7 @@ def test_a_patch_that_names_a_version_is_of_that_version() -> None:
         cluster.run(story)
 
 
+@pytest.mark.slow
 def test_patches_through_all_replicas_at_once_are_all_applied() -> None:
     """A patch without a version is applied again to whatever is there; none is lost."""
 

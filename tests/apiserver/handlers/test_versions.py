@@ -1,5 +1,7 @@
 """Kinds in another version than the one in which they are stored."""
 
+import pytest
+
 from kactors.actors import Address
 from kactors.api.codec import encode_value
 from kactors.api.objects import Object
@@ -33,6 +35,7 @@ async def ask(api: Api, verb: str, path: str, name: str = "", **more: object) ->
     return answer
 
 
+@pytest.mark.slow
 def test_an_autoscaler_is_the_same_in_both_versions() -> None:
     """Fields that the older version lacks are in its annotations, and survive a patch."""
 

@@ -8,7 +8,7 @@ import pytest
 from tests.apiserver.cluster import Api
 from tests.apiserver.http.fronts import Http, play
 
-pytestmark = pytest.mark.usefixtures("without_default_roles")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("without_default_roles")]
 
 MAPS = "/api/v1/namespaces/default/configmaps"
 

@@ -120,6 +120,7 @@ async def messages(
     return chosen, found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("protocol", "expected"),
     [

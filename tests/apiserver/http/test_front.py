@@ -39,6 +39,7 @@ def test_objects_are_created_read_changed_and_deleted() -> None:
     play(story)
 
 
+@pytest.mark.slow
 def test_long_lists_come_in_one_piece() -> None:
     """A list is whole however long it is, unless its client asks for pages."""
 
@@ -59,6 +60,7 @@ def test_long_lists_come_in_one_piece() -> None:
     play(story)
 
 
+@pytest.mark.slow
 @pytest.mark.default_roles
 def test_nobody_gets_more_than_upstream_gives() -> None:
     """Anonymous users see the version; a wrong token is refused everywhere."""
@@ -78,6 +80,7 @@ def test_nobody_gets_more_than_upstream_gives() -> None:
     play(story)
 
 
+@pytest.mark.slow
 @pytest.mark.default_roles
 def test_who_may_can_ask_as_somebody_else() -> None:
     async def story(http: Http, _: Api) -> None:
@@ -162,6 +165,7 @@ def test_answers_take_the_form_that_is_asked_for() -> None:
     play(story)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("content_type", "body", "status"),
     [
@@ -272,6 +276,7 @@ def test_health_and_metrics() -> None:
     play(story)
 
 
+@pytest.mark.slow
 @pytest.mark.default_roles
 def test_the_results_of_health_checks_are_metrics() -> None:
     """Of each check, with those that failed; a check that is excluded or asked alone has none."""
@@ -426,6 +431,7 @@ def test_misspelt_annotations_for_simulated_containers_are_warned_of() -> None:
     play(story)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "code", "said"),
     [

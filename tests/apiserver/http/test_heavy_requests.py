@@ -48,6 +48,7 @@ def heavy() -> dict[str, tuple[str, str, Any, int]]:
     }
 
 
+@pytest.mark.slow
 def test_each_ends_soon_and_others_are_served() -> None:
     async def story(http: Http, api: Api) -> None:
         await api.create(service_account())
@@ -90,6 +91,7 @@ async def note(answers: list[int], http: Http, *request: Any) -> None:
     answers.append((await http.send(method, path, body, content_type=kind)).status)
 
 
+@pytest.mark.slow
 def test_patterns_copies_sets_and_nesting_end_soon() -> None:
     properties = {
         "name": {"type": "string", "pattern": "^(a+)+$"},
@@ -115,6 +117,7 @@ def test_patterns_copies_sets_and_nesting_end_soon() -> None:
     play(story)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("body", "code"),
     [

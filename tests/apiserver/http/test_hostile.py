@@ -12,7 +12,7 @@ from kactors.transport.http.server import Exchange, HttpConnection, HttpLimits
 from kactors.transport.http.websocket import accept_websocket
 from kactors.transport.streams import network_of
 
-pytestmark = pytest.mark.live
+pytestmark = [pytest.mark.slow, pytest.mark.live]
 
 LIMITS = HttpLimits(
     head_bytes=4000, body_bytes=50_000, idle_seconds=2, head_seconds=1, body_seconds=1

@@ -5,6 +5,8 @@ import re
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from kactors.api.objects import field
 from kactors.runtime import sleep
 from tests.apiserver.cluster import Api
@@ -73,6 +75,7 @@ def test_patches_are_answered_as_by_a_real_apiserver() -> None:
     assert play(story, manage_fields=True, minor=36) == []
 
 
+@pytest.mark.slow
 def test_each_kind_has_the_managers_that_it_has_in_a_real_apiserver() -> None:
     """When it is created, applied to and patched, and its status; so it is for JSON patches."""
 

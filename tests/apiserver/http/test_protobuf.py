@@ -98,6 +98,7 @@ def test_a_deployment_is_read() -> None:
     }
 
 
+@pytest.mark.slow
 @given(st.data())
 def test_any_bytes_end_in_an_object_or_in_a_refusal(data: st.DataObject) -> None:
     body = bytearray(b64decode(DEPLOYMENT))

@@ -91,6 +91,7 @@ def test_each_is_refused_in_these_words() -> None:
     play(story)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", ["/healthz", "/readyz"])
 def test_health_needs_no_token(path: str) -> None:
     """Probes have none."""

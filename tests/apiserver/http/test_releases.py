@@ -72,6 +72,7 @@ def test_each_removed_version_keeps_an_object_whole_in_json_and_protobuf():
             assert again.get(name, "") == value, resource.schema
 
 
+@pytest.mark.slow
 def test_clients_see_the_release_and_only_its_versions():
     async def story(http, _api):
         assert (await http.ask("GET", "/version"))[1]["gitVersion"].startswith("v1.18.0+")
@@ -85,6 +86,7 @@ def test_clients_see_the_release_and_only_its_versions():
     play(story, minor=18)
 
 
+@pytest.mark.slow
 def test_an_empty_selector_of_a_beta_budget_selects_no_pod_and_clients_are_warned():
     async def story(http, _api):
         budget = named("b", apiVersion="policy/v1beta1", kind="PodDisruptionBudget")
@@ -100,6 +102,7 @@ def test_an_empty_selector_of_a_beta_budget_selects_no_pod_and_clients_are_warne
     play(story, minor=24)
 
 
+@pytest.mark.slow
 def test_an_ingress_is_one_object_in_both_groups():
     async def story(http, _api):
         old = "/apis/extensions/v1beta1/namespaces/default/ingresses"
@@ -125,6 +128,7 @@ def test_an_ingress_is_one_object_in_both_groups():
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "schema", [None, {"properties": {"spec": {"properties": {"size": {"minimum": 1}}}}}]
 )
@@ -154,6 +158,7 @@ def test_a_beta_definition_needs_no_structural_schema_and_keeps_unknown_fields(s
     play(story, minor=18)
 
 
+@pytest.mark.slow
 def test_beta_versions_have_their_own_defaults_and_fields():
     async def create(http, path, obj):
         status, answer = await http.ask("POST", f"/apis/{path}", obj, **JSON)
@@ -193,6 +198,7 @@ def test_beta_versions_have_their_own_defaults_and_fields():
 CRON_JOB = named("tick", apiVersion="batch/v1beta1", kind="CronJob", **VALID["CronJob"])
 
 
+@pytest.mark.slow
 def test_the_controllers_act_on_objects_of_removed_versions():
     every_minute = {**CRON_JOB, "spec": {**CRON_JOB["spec"], "schedule": "* * * * *"}}
     with SimulatedCluster(Topology.of(1, 1, dns_replicas=0, kubernetes="v1.18.20")) as cluster:
@@ -206,6 +212,7 @@ def test_the_controllers_act_on_objects_of_removed_versions():
         )
 
 
+@pytest.mark.slow
 def test_a_removed_version_is_refused_with_the_releases_that_have_it():
     with SimulatedCluster(Topology.of(1, 0)) as cluster:
         cluster.wait_until_ready()
@@ -235,6 +242,7 @@ def test_a_warning_names_only_a_replacement_that_its_release_serves():
     assert advice[24, "RuntimeClass", "v1beta1"] == advice[24, "Event", "v1beta1"] == ""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("minor", "warns"), [(32, False), (33, True)])
 def test_endpoints_are_deprecated_from_1_33_on(minor, warns):
     async def story(http, _api):

@@ -4,6 +4,8 @@ import json
 from collections.abc import Awaitable, Callable
 from typing import Any
 
+import pytest
+
 from kactors.apiserver.authentication.user import User
 from kactors.apiserver.cache.watch_cache import RingLimits
 from kactors.runtime import open_nursery, sleep
@@ -83,6 +85,7 @@ def test_each_client_gets_every_event_after_its_revision() -> None:
     play(story)
 
 
+@pytest.mark.slow
 def test_a_shared_watch_ends_for_each_client_by_itself() -> None:
     async def story(http: Http, api: Api) -> None:
         path = f"{MAPS}?watch=true&resourceVersion={await revision_of(api)}"
@@ -98,6 +101,7 @@ def test_a_shared_watch_ends_for_each_client_by_itself() -> None:
     play(story)
 
 
+@pytest.mark.slow
 def test_rights_are_checked_for_each_client() -> None:
     async def story(http: Http, api: Api) -> None:
         binding = {
@@ -126,6 +130,7 @@ def test_rights_are_checked_for_each_client() -> None:
     play(story)
 
 
+@pytest.mark.slow
 def test_a_revision_that_is_too_old_is_refused_beside_others() -> None:
     """The client gets the event ERROR with code 410, by which it knows that it has to list."""
 
@@ -149,6 +154,7 @@ def test_a_revision_that_is_too_old_is_refused_beside_others() -> None:
     play(story, ring=RingLimits(fresh_seconds=0.0, least=2))
 
 
+@pytest.mark.slow
 def test_a_client_sees_nothing_older_than_its_revision() -> None:
     async def story(http: Http, api: Api) -> None:
         now = await revision_of(api)

@@ -12,6 +12,8 @@ import pytest
 from tests.apiserver.admission.test_webhooks import configuration, run, webhook
 from tests.apiserver.cluster import Api, config_map, opened
 
+pytestmark = pytest.mark.slow
+
 VALID = {
     "manager": "test",
     "operation": "Apply",

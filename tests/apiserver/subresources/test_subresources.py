@@ -240,6 +240,7 @@ def test_pods_that_serve_nobody_go_whatever_the_budget(phase: str) -> None:
         cluster.run(story)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("policy", "healthy", "goes"), [
     (None, 2, True),
     (None, 0, False),
@@ -304,6 +305,7 @@ async def ask_token(api: Api, **spec: Any) -> Object:
     return await api.post("serviceaccounts", "default", "robot", "token", {"spec": spec})
 
 
+@pytest.mark.slow
 @pytest.mark.default_roles
 def test_a_token_is_its_accounts_until_it_ends() -> None:
     async def story(api: Api) -> None:

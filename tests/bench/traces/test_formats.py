@@ -32,6 +32,7 @@ def calculated(*, gangs):
     return waits, busy / len(NODES) / (max(ends) - JOBS[0].submit)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SAMPLES)
 def test_waits_and_utilization_are_those_of_an_independent_calculation(tmp_path, name):
     sample = SAMPLES[name]
@@ -48,6 +49,7 @@ def test_waits_and_utilization_are_those_of_an_independent_calculation(tmp_path,
     assert used == pytest.approx({name: busy * SHARES[name] for name in sample.resources})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SAMPLES)
 def test_a_damaged_file_gives_a_trace_or_an_error(tmp_path, name):
     random = stream(0, "fuzz", name)

@@ -116,6 +116,7 @@ def places_of_fgd(jobs, counts):
 JOBS = st.tuples(st.sampled_from([500, 3000]), st.sampled_from([0, 250, 470, 810, 1000, 2000]))
 
 
+@pytest.mark.slow
 @settings(max_examples=25, deadline=None, derandomize=True)
 @given(st.lists(JOBS, min_size=1, max_size=25), st.lists(st.integers(1, 4), min_size=1, max_size=4))
 def test_the_example_of_fgd_places_pods_as_a_plain_calculation(tmp_path_factory, jobs, counts):
@@ -126,6 +127,7 @@ def test_the_example_of_fgd_places_pods_as_a_plain_calculation(tmp_path_factory,
     assert [pods[f"p{at}"].node for at in range(len(jobs))] == places_of_fgd(jobs, counts)
 
 
+@pytest.mark.slow
 def test_cached_scores_change_no_decision_while_pods_come_go_and_preempt(tmp_path):
     sizes = (0.3, 1, 0.55, 2, 0.3, 0.8, 0.15)
     rows = [f"p{at},{at},{5 + at * 7 % 31},{sizes[at % 7]},{at % 3},1" for at in range(120)]
@@ -154,6 +156,7 @@ class Emptiest(GpuScorePlugin, ReservePlugin):
     unreserve = reserve
 
 
+@pytest.mark.slow
 def test_a_victim_does_not_take_the_gpu_that_it_has_left(tmp_path):
     rows = ["a,0,100,0.5,1,", "victim,1,100,0.3,0,", "high,2,10,1,1,"]
 

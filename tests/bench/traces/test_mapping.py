@@ -212,6 +212,7 @@ def test_a_mapping_that_is_invalid_or_has_no_effect_is_an_error(tmp_path, mappin
         read(tmp_path, "arrival,cpu\n1,1\n", trace_format=mapped(tmp_path, mapping))
 
 
+@pytest.mark.slow
 def test_a_damaged_mapping_gives_a_trace_or_an_error(tmp_path):
     random = stream(0, "fuzz")
     for _ in range(80):

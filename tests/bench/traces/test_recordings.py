@@ -74,6 +74,7 @@ def test_pods_run_as_long_as_in_the_recording(tmp_path, content, monkeypatch):
     assert "a static pod or a DaemonSet's was ignored" in notes
 
 
+@pytest.mark.slow
 def test_a_recording_may_be_cut_off_anywhere_in_its_last_object(tmp_path):
     start = WATCHED.rindex("\n{\n") + 1
     for end in range(start + 1, len(WATCHED) - 2, 5):
@@ -182,6 +183,7 @@ def test_a_bad_simkube_file_is_an_error(tmp_path, data, message):
         read(tmp_path, data)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("data", [msgpack.packb(SIMKUBE), json.dumps(STATES).encode()], ids="sk")
 def test_damaged_recordings_give_a_trace_or_an_error(tmp_path, data):
     random = stream(0, "fuzz")

@@ -214,6 +214,7 @@ def decisions(trace, *, backlog):
     return {key: result[key] for key in ("pods", "priorities", "makespan_s", "utilization")}, result
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "more",
     ["", *usually([], nightly=["priority=choice(0,5)"]), "gang=choice(1,3),priority=choice(0,5)"],
@@ -230,6 +231,7 @@ def test_the_backlog_saves_attempts_and_changes_no_result(more, seed):
     assert fast["attempt_s"]["count"] < slow["attempt_s"]["count"] / 2
 
 
+@pytest.mark.slow
 def test_memory_follows_the_pods_that_are_alive(monkeypatch):
     monkeypatch.setattr(Cache, "CHANGES_MAX", 20)
     sizes = []
@@ -242,6 +244,7 @@ def test_memory_follows_the_pods_that_are_alive(monkeypatch):
     assert sizes[1] < 1.2 * sizes[0]
 
 
+@pytest.mark.slow
 def test_generated_workloads_follow_their_settings_and_their_seed():
     settings = "rate=30/m,duration=lognormal(1m,1),cpu=uniform(1,3),gpu=choice(0:3,8:1)"
 
@@ -277,6 +280,7 @@ def test_percentiles_are_within_a_percent(values, percent):
     assert sketch.percentile(percent) == pytest.approx(exact, rel=0.01, abs=0)
 
 
+@pytest.mark.slow
 @settings(max_examples=30, deadline=None)
 @given(st.lists(st.tuples(st.integers(1, 10**12), st.integers(0, 99)), min_size=1, max_size=9))
 def test_curves_keep_their_area_in_few_intervals(steps):

@@ -131,6 +131,7 @@ def test_a_bad_file_is_an_error(tmp_path, content, message):
         read(tmp_path, content)
 
 
+@pytest.mark.slow
 def test_damaged_files_give_a_trace_or_an_error(tmp_path):
     random = stream(0, "fuzz")
     for _ in range(300):

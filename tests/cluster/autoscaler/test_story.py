@@ -1,5 +1,7 @@
 """The cloud adds nodes for the pods, whatever befalls it, and takes them back."""
 
+import pytest
+
 from kactors.api.meta import name_of
 from kactors.api.objects import Object, deep_copy, put
 from kactors.cloud.messages import NodeGroup
@@ -9,6 +11,8 @@ from kactors.cluster.topology import NodePool, Topology
 from kactors.faults import At, CloudOutage, CloudQuota, FaultPlan, For, Isolate
 from tests.cluster.manifests import deployment
 from tests.cluster.running import ready_pods, run_until
+
+pytestmark = pytest.mark.slow
 
 
 def hungry(replicas: int) -> Object:

@@ -30,6 +30,7 @@ def test_ends_in_words(tmp_path: Path, status: int, said: str, words: str) -> No
     assert describe(status, log) == words
 
 
+@pytest.mark.slow
 @pytest.mark.live
 def test_what_cannot_run_is_tried_again_until_it_is_stopped(tmp_path: Path) -> None:
     """A process of a cluster that is not there ends at once, says why, and is started again."""

@@ -53,6 +53,7 @@ def test_it_is_the_same_from_wherever_one_looks(
     assert directory.containers_of("n1") == tmp_path / "data" / "containers" / "n1"
 
 
+@pytest.mark.slow
 def test_everybody_has_a_certificate(tmp_path: Path) -> None:
     """Hosts, the supervisor, and as many commands as may run at one time."""
     directory = DataDirectory(tmp_path)

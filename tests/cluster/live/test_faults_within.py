@@ -149,6 +149,7 @@ async def _over_a_channel() -> None:
             here.shutdown(socket.SHUT_RDWR)  # the supervisor ends, and so do both tasks
 
 
+@pytest.mark.slow
 @pytest.mark.live
 def test_changes_are_told_at_once_until_the_supervisor_ends() -> None:
     trio.run(_over_a_channel)

@@ -13,6 +13,8 @@ from kactors.cluster.live import identities, process
 from kactors.cluster.live.access import check_health, connect_to_cluster
 from kactors.cluster.live.data_directory import DataDirectory
 
+pytestmark = pytest.mark.slow
+
 LABELS = {"app": "web"}
 DEPLOYMENT = {
     "apiVersion": "apps/v1",

@@ -21,7 +21,7 @@ from kactors.cluster.live.access import connect_to_cluster
 from kactors.cluster.live.data_directory import DataDirectory
 from tests.cluster.live.running import PATIENCE, Running, up
 
-pytestmark = [pytest.mark.live, pytest.mark.slow]
+pytestmark = [pytest.mark.slow, pytest.mark.live]
 
 ResultT = TypeVar("ResultT")
 
@@ -157,7 +157,6 @@ async def shake(data: Path, client: Client, cluster: Running) -> None:
 
 
 @pytest.mark.nightly
-@pytest.mark.slow
 def test_a_cluster_bears_kills_and_goes_on_after_a_stop(tmp_path: Path) -> None:
     """Acknowledged writes are there, Deployments can be scaled, and pods stay the same pods."""
     data = tmp_path / "cluster"
@@ -229,7 +228,6 @@ def check_commands(data: Path) -> None:
     assert (status, 'services "web" not found' in badly) == (1, True)
 
 
-@pytest.mark.slow
 def test_a_cluster_takes_commands_and_ends_with_its_supervisor(tmp_path: Path) -> None:
     """If the supervisor is killed its processes end, and another goes on with the same pods."""
     data = tmp_path / "cluster"

@@ -185,6 +185,7 @@ def test_jobs_that_never_started_are_the_youngest() -> None:
     assert [name_of(job) for job in found.delete] == ["tick-1", "tick-2"]
 
 
+@pytest.mark.slow
 def test_before_an_apiserver() -> None:
     """Over an hour there is a Job every five minutes, each once, also after a restart."""
     with ControlPlane() as plane:

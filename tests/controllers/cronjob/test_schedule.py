@@ -86,6 +86,7 @@ def test_no_such_zone() -> None:
         parse_schedule("* * * * *", "Nowhere/At_All")
 
 
+@pytest.mark.slow
 @given(
     minute=st.sets(st.integers(0, 59), min_size=1, max_size=3),
     hour=st.sets(st.integers(0, 23), min_size=1, max_size=3),

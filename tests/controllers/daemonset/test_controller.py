@@ -2,6 +2,8 @@
 
 from itertools import pairwise
 
+import pytest
+
 from kactors.api.codec import decode_request
 from kactors.api.errors import Forbidden
 from kactors.api.meta import is_being_deleted
@@ -118,6 +120,7 @@ def test_pods_that_have_ended_go_though_no_others_may_come() -> None:
         assert {"SucceededDaemonPod", "FailedCreate"} <= reasons
 
 
+@pytest.mark.slow
 def test_failed_pods_are_replaced_less_and_less_often() -> None:
     """A kubelet that rejects each of them is left alone for ever longer, until all has been well.
 

@@ -63,6 +63,7 @@ class Store:
                       for end in endpoint_slice["endpoints"])  # fmt: skip
 
 
+@pytest.mark.slow
 @given(rounds=st.lists(st.sets(st.integers(0, 30)), min_size=1, max_size=6), most=st.integers(1, 8))
 def test_slices_hold_what_is_wanted(rounds: list[set[int]], most: int) -> None:
     """After any changes each wanted endpoint is in one slice, none is too large, none empty."""

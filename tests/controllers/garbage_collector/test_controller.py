@@ -1,5 +1,7 @@
 """Tests of the garbage collector before an apiserver."""
 
+import pytest
+
 from kactors.api.errors import ApiError, Conflict
 from kactors.api.meta import owners_of
 from kactors.api.objects import Object
@@ -106,6 +108,7 @@ def test_an_owner_waits_only_for_what_blocks_it() -> None:
         assert plane.names("configmaps") == ["blocks", "held"]
 
 
+@pytest.mark.slow
 def test_orphans_are_released_after_a_conflict() -> None:
     """An owner goes when all have let it go; upstream's ``TestOrphanDependentsFailure``."""
     with ControlPlane() as plane:

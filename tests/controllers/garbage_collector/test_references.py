@@ -55,6 +55,7 @@ def children(plane: ControlPlane) -> set[str]:
     return {names[uid] for uid in found if uid in names}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("late", [False, True], ids=["watching", "begins later"])
 def test_a_child_goes_only_if_its_reference_is_certainly_void(*, late: bool) -> None:
     """Whether the collector learns of the children one by one, or of all at once."""

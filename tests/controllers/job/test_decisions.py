@@ -141,6 +141,7 @@ events = st.lists(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=60)
 @given(events, st.integers(1, 6), st.integers(1, 4), st.booleans())
 def test_every_success_is_counted_once(

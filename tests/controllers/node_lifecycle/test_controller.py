@@ -58,6 +58,7 @@ def bound(name: str, to: str, seconds: int | None = 300) -> Object:
     return pod(name, node=to, ready=True, spec={"nodeName": to, "tolerations": [toleration]})
 
 
+@pytest.mark.slow
 def test_a_silent_node_loses_its_pods_in_time() -> None:
     """After 50 s of silence a node is Unknown and tainted, 300 s later its pods are deleted."""
     with ControlPlane() as plane:
@@ -86,6 +87,7 @@ def test_a_silent_node_loses_its_pods_in_time() -> None:
         assert not is_being_deleted(plane.objects("pods")["default/elsewhere"])
 
 
+@pytest.mark.slow
 def test_a_node_that_comes_back_keeps_its_pods() -> None:
     """Taints are taken back, and no pod is deleted later."""
     with ControlPlane() as plane:
@@ -237,6 +239,7 @@ def test_taints_are_added_before_others_are_removed() -> None:
     assert seen == [["not-ready"], ["not-ready", "unschedulable"], ["unschedulable"]]
 
 
+@pytest.mark.slow
 def test_a_new_leader_taints_silent_nodes_anew_one_in_ten_seconds() -> None:
     with ControlPlane() as plane:
         nodes = Nodes(plane, *"aaaaaaaaaa")

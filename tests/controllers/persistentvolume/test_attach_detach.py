@@ -111,6 +111,7 @@ def test_a_shared_volume_is_attached_everywhere() -> None:
         assert attached(plane) == {"n1": True, "n2": True}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("out_of_service", [False, True])
 def test_a_silent_node_keeps_its_volume_for_six_minutes(*, out_of_service: bool) -> None:
     with ControlPlane() as plane:

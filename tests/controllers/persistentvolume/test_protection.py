@@ -10,6 +10,8 @@ from kactors.controllers.persistentvolume.protection import (
 from tests.controllers.cluster import ControlPlane
 from tests.controllers.objects import make, pod
 
+pytestmark = pytest.mark.slow
+
 BOX, OTHER = ({"name": "v", "persistentVolumeClaim": {"claimName": name}} for name in ("box", "x"))
 EMPTY: Object = {"name": "e", "emptyDir": {}}
 

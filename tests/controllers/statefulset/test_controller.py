@@ -16,6 +16,7 @@ def images(plane: ControlPlane) -> list[str]:
     return [obj["spec"]["containers"][0]["image"] for obj in plane.objects("pods").values()]
 
 
+@pytest.mark.slow
 def test_pods_in_order_with_volumes_and_history() -> None:
     """Pods come one by one with claims of their own; updates leave a history; claims stay."""
     claim = {"metadata": {"name": "data"}, "spec": {"accessModes": ["ReadWriteOnce"]}}

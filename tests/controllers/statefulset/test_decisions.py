@@ -200,6 +200,7 @@ actions = st.lists(
 )
 
 
+@pytest.mark.slow
 @given(actions, st.booleans())
 def test_never_two_of_one_identity_and_always_an_end(
     happenings: list[tuple[str, int]], parallel: bool

@@ -36,6 +36,7 @@ async def refused(client: GrpcEtcdClient, *what: str, **fields: object) -> tuple
 DENIED = (7, "etcdserver: permission denied")
 
 
+@pytest.mark.slow
 def test_users_may_do_what_their_roles_allow_at_every_member() -> None:
     """Leaders and followers agree; a revoked right is gone at once, everywhere."""
 
@@ -77,6 +78,7 @@ def test_users_may_do_what_their_roles_allow_at_every_member() -> None:
             store.ask(as_alice_without, name)
 
 
+@pytest.mark.slow
 def test_a_password_that_has_changed_ends_the_tokens_of_its_user() -> None:
     """Clients are told to log in again."""
 
@@ -130,6 +132,7 @@ def test_our_own_clients_are_users_by_the_names_of_their_hosts() -> None:
         assert isinstance(store.run(write_together, b"a1", b"b1"), PermissionDenied)
 
 
+@pytest.mark.slow
 def test_rights_outlive_snapshots_and_restarts() -> None:
     async def fill(client: GrpcEtcdClient) -> None:
         await set_up(client)

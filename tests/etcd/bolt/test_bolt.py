@@ -1,5 +1,6 @@
 """bbolt files, read back by other code than has written them."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -25,6 +26,7 @@ def written(file: BoltFile) -> bytes:
     return data
 
 
+@pytest.mark.slow
 @given(st.dictionaries(st.binary(min_size=1, max_size=9), contents, min_size=1, max_size=4))
 def test_what_is_written_is_read_back(expected: dict[bytes, dict[bytes, bytes]]) -> None:
     """Empty buckets and items larger than a page as well."""

@@ -11,7 +11,7 @@ from kactors.transport.ca import Authority
 from tests.etcd.grpc.etcdctl import INSTALLED, WHY_NOT, run_session
 from tests.etcd.grpc.processes import ServingMembers
 
-pytestmark = pytest.mark.live
+pytestmark = [pytest.mark.slow, pytest.mark.live]
 
 
 @pytest.mark.skipif(not INSTALLED, reason=WHY_NOT)

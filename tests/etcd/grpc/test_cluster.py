@@ -1,8 +1,12 @@
 """Clients of etcd at the masters of a whole cluster, in virtual time."""
 
+import pytest
+
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
 from kactors.cluster.topology import Topology
 from kactors.etcd.grpc.client import GrpcEtcdClient
+
+pytestmark = pytest.mark.slow
 
 
 def test_a_client_of_etcd_sees_what_the_apiservers_have_written() -> None:

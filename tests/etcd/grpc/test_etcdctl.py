@@ -13,7 +13,7 @@ import pytest
 from tests.etcd.grpc.etcdctl import INSTALLED, WHY_NOT, blocks, commands, run_session
 from tests.etcd.grpc.processes import ServingMembers
 
-pytestmark = [pytest.mark.live, pytest.mark.skipif(not INSTALLED, reason=WHY_NOT)]
+pytestmark = [pytest.mark.slow, pytest.mark.live, pytest.mark.skipif(not INSTALLED, reason=WHY_NOT)]
 
 SESSION = (Path(__file__).parent / "etcdctl_session.txt").read_text()
 

@@ -15,6 +15,8 @@ from tests.etcd.grpc.store import Store
 from tests.etcd.test_member_faults import SMALL, STORMS
 from tests.seeds import usually
 
+pytestmark = pytest.mark.slow
+
 SECONDS = 16.0
 
 

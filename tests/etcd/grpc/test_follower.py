@@ -13,6 +13,8 @@ from kactors.runtime import move_on_after
 from kactors.transport.grpc import GrpcError
 from tests.etcd.grpc.store import Store
 
+pytestmark = pytest.mark.slow
+
 ROUNDS = 20
 
 Write = Callable[[GrpcEtcdClient, int], Awaitable[bool]]

@@ -134,6 +134,7 @@ def test_large_revisions_come_whole_unless_fragments_are_wanted() -> None:
         store.ask(story)
 
 
+@pytest.mark.slow
 def test_a_large_deletion_is_answered_and_watched_with_what_was_there() -> None:
     """The answer is one message; fragments of a watch count the deleted values, too."""
     count, size = 120, 30_000
@@ -180,6 +181,7 @@ def test_a_lease_is_kept_alive_and_takes_its_keys_along() -> None:
         store.ask(story)
 
 
+@pytest.mark.slow
 def test_without_a_quorum_a_write_ends_when_etcd_would_end_it() -> None:
     """After seven seconds, as unavailable; a client that requires a leader hears of it."""
 
@@ -225,6 +227,7 @@ def test_the_same_seed_makes_the_same_run() -> None:
     assert digest() == digest()
 
 
+@pytest.mark.slow
 def test_a_range_of_thirty_megabytes_is_answered() -> None:
     """In one message, as by etcd, while others are served."""
 

@@ -2,6 +2,8 @@
 
 from collections.abc import Awaitable
 
+import pytest
+
 from kactors.etcd.grpc.client import GrpcEtcdClient, WatchStream
 from kactors.runtime import move_on_after, sleep
 from kactors.transport.grpc import GrpcError
@@ -76,6 +78,7 @@ def test_watches_that_begin_at_a_high_rate_miss_nothing() -> None:
             assert found == [(revision, b"k", 0) for revision in range(first, 61)], number
 
 
+@pytest.mark.slow
 def test_a_lease_that_was_revoked_cannot_be_renewed() -> None:
     """etcd#20615: success was answered for a lease that was gone."""
 

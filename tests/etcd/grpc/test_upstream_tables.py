@@ -230,6 +230,7 @@ def test_transactions_and_compactions(store: Store) -> None:
     store.ask(story, follower_of(store))
 
 
+@pytest.mark.slow
 def test_users_and_roles(store: Store) -> None:
     async def story(client: GrpcEtcdClient) -> None:
         for method, fields, wanted in REFUSALS:

@@ -78,6 +78,7 @@ async def write(client: GrpcEtcdClient, rng: Random, steps: int) -> list[Seen]:
     return log
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(usually(2, nightly=6)))
 def test_every_watch_gets_its_events_once_and_in_order(seed: int) -> None:
     """Whether it begins in the past, at once or later, and however slowly its client reads."""

@@ -161,6 +161,7 @@ def apply(made: DnsIndex, now: dict[str, Object], change: tuple[Any, ...]) -> No
             made.remove_slice(now.pop(name, endpoint_slice(name)))
 
 
+@pytest.mark.slow
 @settings(max_examples=60)
 @given(st.lists(changes, max_size=10))
 def test_answers_are_those_of_the_objects_that_there_are(drawn: list[tuple[Any, ...]]) -> None:

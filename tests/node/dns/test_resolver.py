@@ -84,6 +84,7 @@ def test_a_pod_finds_a_service_by_its_name() -> None:
             cluster.look_up("example.org")
 
 
+@pytest.mark.slow
 def test_names_are_found_while_one_server_is_away() -> None:
     """A try that meets the dead one is followed by another; both dead, nobody answers."""
     with DnsCluster() as cluster:

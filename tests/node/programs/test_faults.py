@@ -78,6 +78,7 @@ def run(tell, script):
     return (output + errors).strip()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "left"), [(Bounce, "claim disk node"), (LoseDisk, "claim")], ids=["power", "disk"]
 )
@@ -90,6 +91,7 @@ def test_volumes_outlive_their_node_as_their_kind_does(tell, fault, left):
     assert run(tell, "echo $(cat /*/a)") == left
 
 
+@pytest.mark.slow
 def test_each_volume_is_a_device_of_its_own(tell):
     start(
         tell, "for d in /claim /disk /memory /node /dev/shm; do :> $d/a; done; echo up; sleep 999"
@@ -111,6 +113,7 @@ def test_each_volume_is_a_device_of_its_own(tell):
     assert len(devices) == len(kinds)
 
 
+@pytest.mark.slow
 def test_the_effect_of_each_disk_fault_on_a_container_is_counted(tell):
     work = "dd if=/bin/broken of=/claim/a conv=fsync,notrunc; echo >> /claim/a; cat /claim/a"
     start(tell, f"echo up; while sleep 0.5; do ({work}) >/dev/null 2>&1; done")
@@ -120,6 +123,7 @@ def test_the_effect_of_each_disk_fault_on_a_container_is_counted(tell):
         assert inject(tell, kind("n1", start=NOW, end=For(1)), seconds=1.5)(kind) == 1, kind
 
 
+@pytest.mark.slow
 def test_a_container_without_a_limit_is_killed_at_the_memory_of_its_node(images):
     pool = NodePool(count=1, capacity={"memory": "256Mi"})
     topology = attrs.evolve(Topology.of(1, 1, dns_replicas=0), pools=(pool,))
@@ -146,6 +150,7 @@ def test_a_claim_follows_its_pod_to_another_node(tell):
     assert run(tell, "cat /*/a") == "claim"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("fault", "loses"), [(Bounce, True), (Reboot, False)])
 def test_a_power_failure_takes_back_what_was_not_synced(tell, fault, loses):
     script = """[ -e /claim/synced ] || {
@@ -165,6 +170,7 @@ def test_a_power_failure_takes_back_what_was_not_synced(tell, fault, loses):
     assert (min(others) < 150) == loses
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("seconds", "loses"), [(1, True), (31, False)])
 def test_writes_of_ended_processes_are_safe_after_half_a_minute(tell, seconds, loses):
     append = "for n in $(seq 50); do for file in /claim/{}*; do echo >> $file; done; done"
@@ -178,6 +184,7 @@ def test_writes_of_ended_processes_are_safe_after_half_a_minute(tell, seconds, l
     assert [count < 100 for count in counts] == [loses, loses]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "errors"),
     [
@@ -198,6 +205,7 @@ def test_a_volume_refuses_calls_while_its_fault_lasts(tell, fault, errors):
     assert (run(tell, script), felt(fault)) == ("", 1)
 
 
+@pytest.mark.slow
 def test_a_claim_has_its_capacity_and_a_full_disk_reaches_the_pod(tell):
     start(tell)
     fill = "dd if=/dev/zero of={}/a bs=64k count=20 2>&1 | grep -o 'No space.*'"
@@ -211,6 +219,7 @@ def test_a_claim_has_its_capacity_and_a_full_disk_reaches_the_pod(tell):
     assert run(tell, fill.format("/disk")) == "No space left on device"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [Pause, Stop])
 def test_a_container_has_the_clock_of_its_node_and_stands_still_with_it(tell, kind):
     start(tell, "echo up; while sleep 1; do date +%s; done")
@@ -224,6 +233,7 @@ def test_a_container_has_the_clock_of_its_node_and_stands_still_with_it(tell, ki
     assert [round(step, -1) for step in steps if step > 2] == [10, 500]
 
 
+@pytest.mark.slow
 def test_a_fault_ends_one_process_or_the_container(tell):
     start(tell, "echo up; while :; do sleep 10000; echo sleep ended with $?; done")
 
@@ -237,6 +247,7 @@ def test_a_fault_ends_one_process_or_the_container(tell):
     assert end_of(pod, state="lastState") == [137, "OOMKilled", ""]
 
 
+@pytest.mark.slow
 def test_a_command_that_exceeds_the_memory_limit_ends_the_container(tell):
     async def story(user):
         await user.start(sh("sleep 1000", resources={"limits": {"memory": "16Mi"}}))
@@ -246,6 +257,7 @@ def test_a_command_that_exceeds_the_memory_limit_ends_the_container(tell):
     assert tell(story) == (137, [137, "OOMKilled", ""])
 
 
+@pytest.mark.slow
 def test_a_container_that_writes_more_than_its_limit_is_evicted(tell):
     async def story(user):
         resources = {"limits": {"ephemeral-storage": "1Mi"}}
@@ -255,6 +267,7 @@ def test_a_container_that_writes_more_than_its_limit_is_evicted(tell):
     assert tell(story).startswith("Pod ephemeral local storage usage exceeds")
 
 
+@pytest.mark.slow
 def test_a_command_ends_by_its_key_or_with_its_client_and_may_leave_processes(tell):
     async def story(user):
         await user.start(sh("sleep 1000"))
@@ -268,6 +281,7 @@ def test_a_command_ends_by_its_key_or_with_its_client_and_may_leave_processes(te
     assert tell(story) == (["^C", "", 130], ["sleep 1000", "sleep 60", "ps -o args"])
 
 
+@pytest.mark.slow
 def test_a_probe_that_hangs_is_killed(tell):
     async def story(user):
         probe = {"exec": {"command": ["sleep", "77"]}, "periodSeconds": 5}

@@ -23,6 +23,7 @@ def with_fields(images, **fields):
     return Images([attrs.evolve(images.find(PLAIN), **fields)])
 
 
+@pytest.mark.slow
 def test_fs_group_is_applied_at_each_mount_unless_the_policy_or_the_claim_prevents_it(tell):
     needs_all_users()
     script = "stat -c '%a %g' /data/db; mkdir -p /data/db; chmod 700 /data/db; chmod g-s /data/db"
@@ -41,6 +42,7 @@ def test_fs_group_is_applied_at_each_mount_unless_the_policy_or_the_claim_preven
     assert mode_seen("other-root", fsGroup=8, fsGroupChangePolicy="OnRootMismatch") == ["2770 8"]
 
 
+@pytest.mark.slow
 def test_a_volume_of_the_image_hides_a_claim_above_it_and_keeps_its_owner(images):
     needs_all_users()
     script = "ls /var /var/db; touch /var/kept /var/db/lost; stat -c '%u %a' /srv /var/db"
@@ -52,11 +54,13 @@ def test_a_volume_of_the_image_hides_a_claim_above_it_and_keeps_its_owner(images
     assert seen == ["/var:", "db", "kept", "run", "", "/var/db:", "101 755", "0 755"]
 
 
+@pytest.mark.slow
 def test_an_entrypoint_of_one_empty_word_is_left_out(images):
     with cluster_with(with_fields(images, entrypoint=[""], command=["echo", "ran"])) as tell:
         assert tell(lambda user: user.output({"name": "main", "image": PLAIN})) == ["ran"]
 
 
+@pytest.mark.slow
 def test_what_containerd_refuses_keeps_a_container_waiting(tell):
     async def reason(user, container, **spec):
         await user.start(container, **spec)
@@ -71,6 +75,7 @@ def test_what_containerd_refuses_keeps_a_container_waiting(tell):
     assert "does not exist" in tell(lambda user: reason(user, part, volumes=volumes), "c")
 
 
+@pytest.mark.slow
 def test_a_volume_can_be_read_only_by_its_source(tell):
     container = sh("touch /shared/a", volumeMounts=mounts(shared="/shared"))
     volumes = [{"name": "shared", "nfs": {"server": "files", "path": "/", "readOnly": True}}]
@@ -93,6 +98,7 @@ def test_a_probe_whose_command_is_missing_restarts_nothing(tell):
     assert any(message.startswith("Liveness probe errored") for message in messages)
 
 
+@pytest.mark.slow
 def test_an_http_hook_succeeds_with_any_status(tell):
     async def story(user):
         server = sh("httpd -f -p 80 -h /tmp", name="server")
@@ -176,6 +182,7 @@ LIMITS = (
 )  # fmt: skip
 
 
+@pytest.mark.slow
 def test_each_limit_is_reported_once_for_a_workload(limits):
     assert [word for word in LIMITS if sum(word in text for text in limits) != 1] == []
     assert len(limits) == len(LIMITS)

@@ -1,8 +1,12 @@
 """Containers run on the machine's processor. `tox -e arm64` runs this test on arm64."""
 
+import pytest
+
 from kactors import platforms
 from tests.node.programs.conftest import cluster_with
 from tests.node.programs.user import sh
+
+pytestmark = pytest.mark.slow
 
 
 def test_a_container_for_this_processor_finds_its_node_and_repeats(images):

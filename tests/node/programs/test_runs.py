@@ -16,6 +16,8 @@ from tests.node.programs.conftest import cluster_with
 from tests.node.programs.test_faults import inject, run, start
 from tests.node.programs.user import PLAIN, mounts, sh, status_of
 
+pytestmark = pytest.mark.slow
+
 WRITER = "echo up; while sleep 1; do echo $RANDOM $(date +%s) >> /claim/a; done"
 
 

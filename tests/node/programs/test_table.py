@@ -30,6 +30,7 @@ def observed(images):
     return in_virtual_time(images, EXPECTED)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("row", EXPECTED)
 def test_virtual_time_gives_the_expected_observations(row, observed):
     if row in OF_USERS:
@@ -37,6 +38,7 @@ def test_virtual_time_gives_the_expected_observations(row, observed):
     assert observed[row] == EXPECTED[row]
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("observed")
 @pytest.mark.parametrize("account", ["ordinary user", "ordinary user with subuid"])
 def test_an_ordinary_user_unpacks_images_and_runs_them(account, tmp_path):

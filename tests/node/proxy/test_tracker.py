@@ -1,5 +1,6 @@
 """From objects to the table: the same, however it got there, and only what changed."""
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -44,6 +45,7 @@ def apply(tracker: ServiceTracker, change: tuple[object, ...], now: dict[str, Ob
             tracker.remove_slice(now.pop(name, endpoint_slice(name)))
 
 
+@pytest.mark.slow
 @settings(max_examples=50)
 @given(st.lists(st.tuples(changes, st.booleans()), max_size=12))
 def test_the_table_is_that_of_the_objects_that_there_are(

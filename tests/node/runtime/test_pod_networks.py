@@ -148,6 +148,7 @@ def test_simulated_clients_get_the_answers_of_the_real_program(cluster):
     assert "nameserver" in cluster.world.call(node, lambda _: web.fetch("mixed", 80, "/files"))
 
 
+@pytest.mark.slow
 def test_kubectl_in_a_pod_acts_as_its_service_account(cluster):
     cluster.add_images(Image(names=["kubectl"], root=unpacked(), entrypoint=["/kubectl/kubectl"]))
     binding = {
@@ -212,6 +213,7 @@ def test_a_webhook_in_a_pod_is_called_at_its_target_port_with_its_certificate(cl
         cluster.apply(limits)
 
 
+@pytest.mark.slow
 def test_a_test_of_the_plugin_adds_images_from_beside_its_file(root):
     def run():
         options = Options(storm=None)

@@ -4,6 +4,7 @@ import re
 from typing import Any
 
 import aiohttp
+import pytest
 
 from kactors.operators.services import S3
 
@@ -26,6 +27,7 @@ def codes(answers: Answers) -> list[Any]:
     return [status if name is None else (status, name[1]) for status, name in named]
 
 
+@pytest.mark.slow
 def test_objects_are_written_under_conditions_and_read_in_parts(ask: Any) -> None:
     server = S3("backups")
     chunks = "5;chunk-signature=x\r\nhello\r\n3\r\n, S\r\n0\r\nx-amz-checksum-crc32:x\r\n\r\n"

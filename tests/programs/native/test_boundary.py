@@ -23,6 +23,8 @@ from kactors.programs.native import keeper
 from tests.programs.native.accounts import ACCOUNTS, Account, every_account, run_as
 from tests.programs.native.conftest import Compile, Run, needs_namespaces
 
+pytestmark = pytest.mark.slow
+
 _LIBC = ctypes.CDLL(None)
 _UNSHARE = 97 if platforms.processor() == "aarch64" else 272
 _PIDFD_GETFD, _LANDLOCK = 438, 444

@@ -92,6 +92,7 @@ NEW_FILES = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cc", ["cc", "aarch64-linux-gnu-gcc"])
 @pytest.mark.parametrize("source", NEW_FILES, ids=lambda path: path.name)
 def test_new_c_files_have_no_warnings(source, cc):

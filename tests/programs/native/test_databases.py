@@ -4,6 +4,8 @@ import pytest
 
 from tests.programs.native.databases import NAMES, command_of, is_installed, outcome_of
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(params=NAMES)
 def name(request):

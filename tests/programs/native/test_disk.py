@@ -34,6 +34,7 @@ def test_a_killed_process_leaves_its_writes(host: Any) -> None:
     assert host(power=False) == "life: synced=s-------- unsynced=u renamed=n quick"
 
 
+@pytest.mark.slow
 def test_a_power_failure_takes_back_what_was_not_synced(host: Any) -> None:
     """Of each file a beginning of the writes stays, as the seed says, and all that was synced."""
     host()
@@ -63,6 +64,7 @@ def test_full_slow_and_broken_disks(host: Any) -> None:
     assert host() != before
 
 
+@pytest.mark.slow
 def test_synchronous_writes_survive_a_power_failure(c_program: Compile) -> None:
     """Those of files opened with O_DSYNC, of pwritev2 and of io_submit."""
     with World(seed=5) as world:

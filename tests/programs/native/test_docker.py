@@ -10,7 +10,10 @@ from kactors.programs.native import NativeUnavailable, calls, requirements
 from tests.imitations import docker
 from tests.programs.native.conftest import call_number
 
-pytestmark = pytest.mark.skipif(not calls.names_of_calls(), reason="needs the kernel's headers")
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(not calls.names_of_calls(), reason="needs the kernel's headers"),
+]
 
 _TWO_RUNS = """
 from kactors.actors import World

@@ -51,6 +51,7 @@ def outcomes(start):
     return collect
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "steps",
     [
@@ -76,6 +77,7 @@ def test_a_page_that_was_not_synced_may_be_lost_or_kept(outcomes, steps):
     assert {state[1] for state in outcomes(steps, seeds=6)} == {"x", "."}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "steps",
     [
@@ -93,6 +95,7 @@ def test_a_page_that_was_synced_is_kept(outcomes, steps):
     assert {state[1] for state in outcomes(steps, seeds=6)} == {"x"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("step", ["store", "write"])
 def test_pages_reach_the_disk_in_any_order_and_in_part(outcomes, step):
     steps = f"{MAP} " + " ".join(f"{step} {page}" for page in range(4))
@@ -113,6 +116,7 @@ def test_mapped_pages_reach_the_disk_after_thirty_seconds(outcomes):
     assert all(state[0] == "x" for state in states)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("other", ["fsync 0", f"{MAP} msync 1", "o_dsync 1"])
 def test_another_program_can_sync_a_mapped_page(start, c_program, other):
     for seed in range(4):
@@ -133,6 +137,7 @@ def test_a_stalled_disk_holds_the_call_and_counts_it(start, steps):
         assert program.output == "1\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "steps", "failed"),
     [
@@ -173,6 +178,7 @@ def test_a_page_of_a_failed_sync_stays_lost_after_a_restart(start, c_program, su
         assert pages_after_power_failure(world, machine)[1] == page
 
 
+@pytest.mark.slow
 def test_a_torn_page_is_counted(start):
     counts = {}
     for seed in range(10):

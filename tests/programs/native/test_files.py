@@ -126,6 +126,7 @@ def test_a_copy_of_a_run_has_files_of_its_own() -> None:
 # -- installations ---------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("inside", [False, True], ids=["elsewhere", "in the start folder"])
 @pytest.mark.parametrize("line", ["env python3 -m tool", "sh -c 'python3 -m tool'", "./script"])
 def test_the_active_virtual_environment_is_used(
@@ -166,6 +167,7 @@ def test_the_shim_of_a_version_manager_stands_for_its_choice(
     assert list(installation.shown) == [str(root / "versions/3")]
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("java"), reason="there is no java")
 @pytest.mark.parametrize(("given", "level"), [("", "1"), ("-XX:TieredStopAtLevel=4", "4")])
 def test_java_uses_its_quick_compiler_unless_told_otherwise(run, given, level) -> None:
@@ -260,6 +262,7 @@ def test_named_files_can_be_changed_and_later_programs_see_that(start: Path) -> 
     assert file.read_text() == data.read_text() == "old\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("search", ["{top}/libraries", "$ORIGIN/../libraries"])
 def test_a_program_has_the_libraries_of_its_runpath(search: str, run: Run, start: Path) -> None:
     top = start.parent

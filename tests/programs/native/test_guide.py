@@ -9,8 +9,9 @@ import pytest
 from tests.guides.programs import GUIDES, ROOT
 from tests.programs.native.conftest import Compile
 
+pytestmark = pytest.mark.slow
 
-@pytest.mark.slow
+
 def test_a_crash_after_a_write_doubles_a_secret(go_program: Compile, tmp_path: Path) -> None:
     manager = go_program(GUIDES / "operators" / "native" / "main.go")
     guide = (GUIDES / "operators.md").read_text()

@@ -8,6 +8,8 @@ from kactors.cluster import SimulatedCluster
 from kactors.cluster.topology import NodePool, Topology
 from tests.kubectl.programs import unpacked
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def cluster() -> Iterator[SimulatedCluster]:

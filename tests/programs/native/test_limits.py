@@ -38,6 +38,7 @@ def warnings_of(program):
     return list(program.host.machine.limits_met)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", ["leak", "at_once", "populate", "shared"])
 def test_a_program_is_killed_at_its_share_of_the_machine(run, c_program, share, way):
     share(memory=24 * MIB)
@@ -68,6 +69,7 @@ def test_a_leak_ends_at_the_same_time_in_each_run(run, c_program, share):
     assert first == second
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "status"),
     [
@@ -104,6 +106,7 @@ def test_a_program_that_grows_while_the_machine_is_short_is_killed(run, c_progra
     assert "while this machine was short of memory" in warnings_of(program)[0]
 
 
+@pytest.mark.slow
 def test_only_the_end_of_much_output_is_kept(c_program, monkeypatch):
     with open(os.devnull, "w") as nowhere, World(seed=1) as world:  # noqa: PTH123 - a device
         monkeypatch.setattr(sys, "stderr", nowhere)
@@ -125,6 +128,7 @@ def test_what_is_not_virtual_is_a_warning(run, c_program):
     assert "not simulated (a system call: kcmp)" in warnings_of(program)[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("reuses", [False, True])
 def test_a_port_that_would_be_in_time_wait_is_a_warning(reuses):
     server = (
@@ -171,6 +175,7 @@ def test_a_request_that_waits_for_a_stopped_program_can_be_read_right_after_acce
         assert program.output == "b'request'\n"
 
 
+@pytest.mark.slow
 def test_the_cpu_time_of_programs_in_a_forked_copy_is_counted():
     """The copy ends without closing its world, and the busy process is not the first one."""
     busy = "i=0; while [ $i -lt 200000 ]; do i=$((i + 1)); done; sleep 100"
@@ -201,6 +206,7 @@ with World(seed=1) as world:
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_a_signal_to_the_process_group_reaches_only_the_simulator(number):
     command = [sys.executable, "-c", _INTERRUPTED.format(number=int(number))]

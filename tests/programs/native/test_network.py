@@ -9,6 +9,8 @@ import pytest
 from kactors.actors import World
 from tests.programs.native.conftest import Compile, Run
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def server(go_program: Compile) -> str:

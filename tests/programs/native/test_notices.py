@@ -2,6 +2,8 @@
 
 import shlex
 
+import pytest
+
 from kactors.actors import World
 from tests.programs.native.conftest import Compile, Run
 
@@ -20,6 +22,7 @@ rounds 900
 """
 
 
+@pytest.mark.slow
 def test_a_program_is_told_when_something_happens(run: Run, c_program: Compile) -> None:
     """By timer_create, flock, fcntl, inotify and signalfd; and then it runs 300 threads."""
     first, again = [run(str(c_program("notices"))) for _ in range(2)]

@@ -12,6 +12,8 @@ from kactors.actors import World
 from kactors.programs.native import disk_of
 from tests.programs.native.conftest import Compile, needs_namespaces
 
+pytestmark = pytest.mark.slow
+
 SEEDS = range(12)
 
 

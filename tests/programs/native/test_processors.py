@@ -14,6 +14,7 @@ from tests.programs.native.conftest import SOURCES
 CHECKS = re.findall(r"^CHECK\((\w+)\)", (SOURCES / "processors.c").read_text(), re.MULTILINE)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CHECKS)
 def test_a_check_passes_and_repeats(run, c_program, name):
     first, again = (run(f"{c_program('processors')} {name}") for _ in range(2))
@@ -22,6 +23,7 @@ def test_a_check_passes_and_repeats(run, c_program, name):
     assert again.process.calls == first.process.calls
 
 
+@pytest.mark.slow
 def test_go_gets_shortcuts_for_its_connections(run, go_program):
     """Without them it would still be right, but stop at each read and write."""
     assert run(str(go_program("shortcuts"))).output == "0009 true\n"

@@ -9,6 +9,8 @@ from kactors.actors import World
 from kactors.programs.native import keeper
 from tests.programs.native.conftest import call_number
 
+pytestmark = pytest.mark.slow
+
 
 def test_a_request_that_does_not_complete_is_reported(run, c_program):
     program = run(f"{c_program('slow_kernel')} aio")

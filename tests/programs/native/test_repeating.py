@@ -59,7 +59,6 @@ def test_a_call_with_a_negative_descriptor_fails_and_is_not_named(run: Run) -> N
 
 
 @pytest.mark.nightly
-@pytest.mark.slow
 @pytest.mark.skipif(shutil.which("etcd") is None, reason="apt-get install etcd-server")
 def test_etcd_repeats_in_other_folders_and_processes(tmp_path: Path) -> None:
     found = digests("etcd", [1], [tmp_path / "a", tmp_path / "another folder" / "b"])

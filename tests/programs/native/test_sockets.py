@@ -52,11 +52,13 @@ def facts() -> tuple[str, bytes]:
     return run_facts()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", FACTS)
 def test_a_fact_of_linux_holds(facts: tuple[str, bytes], name: str) -> None:
     assert f"holds {name}\n" in facts[0]
 
 
+@pytest.mark.slow
 def test_the_facts_repeat(facts: tuple[str, bytes]) -> None:
     assert run_facts() == facts
 
@@ -67,6 +69,7 @@ def test_a_host_has_interfaces_with_its_address(run: Run, c_program: Compile) ->
     assert program.output == "lo 127.0.0.1\neth0 198.18.0.1\nlo ::1\n2 2 one three\n"
 
 
+@pytest.mark.slow
 def test_each_address_of_a_port_has_its_listener(world: World) -> None:
     server = """
         own = gethostbyname(gethostname())
@@ -106,6 +109,7 @@ def test_keepalive_ends_a_read_from_a_host_without_power(world: World) -> None:
     assert program.output == "ETIMEDOUT 8\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("milliseconds", "seconds"), [(5000, 5), (0, 925)])
 def test_data_that_do_not_arrive_end_in_a_timeout(
     world: World, milliseconds: int, seconds: int
@@ -140,6 +144,7 @@ def test_a_signal_or_a_timeout_ends_connect(world: World) -> None:
     assert program.output == "EINTR 5\nEINPROGRESS 2\nTrue\nETIMEDOUT 7\n"
 
 
+@pytest.mark.slow
 def test_urgent_data_and_resets_cross_the_network(world: World) -> None:
     server = """
         made = create_server(('', 80)).accept()[0]

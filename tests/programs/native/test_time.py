@@ -7,6 +7,8 @@ import time
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from kactors.actors import World
 from kactors.forks.forked_process import in_copy
 from tests.programs.native.conftest import Compile, Run
@@ -52,6 +54,7 @@ def test_the_seed_decides_everything(run: Run, c_program: Compile, tmp_path: Pat
     assert other.output != first.output
 
 
+@pytest.mark.slow
 def test_a_copy_of_the_world_goes_on_alike(c_program: Compile) -> None:
     """Also from the middle of a life: programs are brought to the same point again."""
 

@@ -10,6 +10,8 @@ import pytest
 from kactors.actors import World
 from tests.programs.native.conftest import Compile, Run
 
+pytestmark = pytest.mark.slow
+
 
 def test_the_table_of_calls_is_true_of_linux(c_program: Compile, tmp_path: Path) -> None:
     kind = subprocess.run(["stat", "-fc%T", tmp_path], capture_output=True, text=True, check=True)

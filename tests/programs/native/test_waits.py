@@ -23,6 +23,7 @@ CHECKS = [
 LARGE = re.compile("hundreds|thousands")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("source", "name"), CHECKS, ids=[name for _, name in CHECKS])
 def test_as_on_linux(run: Run, c_program: Compile, source: str, name: str) -> None:
     """Each check passes, and repeats."""
@@ -48,6 +49,7 @@ def test_a_jump_of_the_clock_ends_waits_for_a_time_of_day(c_program: Compile) ->
     assert [end.status for end in program.exits] == [0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part", ["looks_at_the_clock", "reads_its_own_figures"])
 def test_the_clock_has_jitter_and_figures_have_none(
     run: Run, c_program: Compile, part: str
@@ -58,6 +60,7 @@ def test_the_clock_has_jitter_and_figures_have_none(
     assert (program.output, program.exits[0].status) == ("", 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", ["signal", "semaphore", "queue", "fifo"])
 def test_programs_of_a_host_wake_each_other(c_program: Compile, way: str) -> None:
     with World(seed=1) as world:
@@ -103,6 +106,7 @@ def test_a_first_process_that_fails_ends_the_program(run: Run) -> None:
     assert [(end.status, round(end.at)) for end in program.exits] == [(4, 0)]
 
 
+@pytest.mark.slow
 def test_a_long_read_is_not_taken_for_computing(run: Run) -> None:
     """The halt for a look at a loop would cut it short."""
     assert "1+0 records in" in run("dd if=/dev/zero of=/dev/null bs=500M count=1").output
@@ -140,6 +144,7 @@ def test_a_program_that_computes_for_ever_ends_the_run(
         run(f"{c_program('neighbors')} counts_for_ever", name="counter")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part", ["counts_until_an_alarm", "counts_atomically"])
 def test_a_loop_that_counts_while_it_waits_is_interrupted_and_named(
     run: Run, c_program: Compile, monkeypatch: pytest.MonkeyPatch, part: str

@@ -435,6 +435,7 @@ def test_closing_a_generator_ends_the_nursery_in_it(run: Run) -> None:
     run(main)
 
 
+@pytest.mark.slow
 def test_many_children(run: Run) -> None:
     """A thousand children wait for one event and all end."""
     ended: list[int] = []

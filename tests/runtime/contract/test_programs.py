@@ -3,12 +3,15 @@
 import re
 from typing import Any
 
+import pytest
 from hypothesis import given, settings
 
 from kactors.runtime import sim, stream
 from tests.loops import run_live
 from tests.runtime.contract.programs import Body, Interpreter, large_program, programs
 from tests.seeds import for_seeds
+
+pytestmark = pytest.mark.slow
 
 
 def in_the_simulated_world(body: Body, seed: int) -> Any:

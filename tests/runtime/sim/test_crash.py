@@ -374,6 +374,7 @@ def test_a_dropped_generator_cannot_wait() -> None:
     assert steps == ["cleanup", "cancelled"]
 
 
+@pytest.mark.slow
 def test_crashes_during_work_of_every_kind_leave_a_world_that_runs() -> None:
     """Crash at every instant of a busy host; the rest of the world notices nothing."""
 

@@ -2,10 +2,14 @@
 
 from typing import Any
 
+import pytest
+
 from kactors.runtime import stream
 from kactors.runtime.sim import Simulation, run
 from tests.runtime.contract.programs import Body, Interpreter, large_program
 from tests.seeds import for_seeds
+
+pytestmark = pytest.mark.slow
 
 
 def end_of(simulation: Simulation, body: Body) -> Any:

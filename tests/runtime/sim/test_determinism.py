@@ -6,8 +6,6 @@ import sys
 
 import pytest
 
-pytestmark = pytest.mark.thorough
-
 PROGRAM = """
 import hashlib
 from kactors.runtime import current_host, current_time_ns, move_on_after, open_channel
@@ -80,6 +78,7 @@ def test_something_happens(first: str) -> None:
     assert int(first.split(maxsplit=1)[0]) > 500
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("hash_seed", ["0", "1", "4242"])
 def test_hash_randomisation_does_not_leak(first: str, hash_seed: str) -> None:
     """Another interpreter with other string hashes repeats the same run."""

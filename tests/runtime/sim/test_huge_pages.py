@@ -47,6 +47,7 @@ def test_only_large_private_ranges_without_a_file_are_converted() -> None:
     assert heap_ranges(MAPS) == [range(0x1000000, 0x1800000), range(0x3000000, 0x3400000)]
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux has them")
 def test_pages_are_converted_after_growth_and_in_small_copies_but_not_after_a_large_fork() -> None:
     done = subprocess.run([sys.executable, "-c", PROGRAM], capture_output=True, check=True)

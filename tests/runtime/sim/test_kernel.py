@@ -1,5 +1,6 @@
 """The heap of events, and what the kernel keeps of it."""
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -112,6 +113,7 @@ def test_called_off_events_are_counted_exactly() -> None:
         simulation.run_until_done(simulation.add_host("a").spawn(work, simulation.kernel))
 
 
+@pytest.mark.slow
 @given(st.integers(0, 2**32), st.sampled_from((10**6, 10**9, 10**12)))
 @settings(max_examples=15, deadline=None)
 def test_a_queue_with_time_slots_keeps_the_order_of_time(seed: int, span_ns: int) -> None:

@@ -402,6 +402,7 @@ def test_an_error_that_ends_the_run_comes_out_as_it_is(way: Any, error: Any) -> 
     assert isinstance(error, type) or info.value is error
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", [_directly, _in_a_nursery, _in_a_child])
 def test_an_endless_step_is_reported_wherever_it_is(way: Any) -> None:
     async def think() -> None:
@@ -468,6 +469,7 @@ def test_a_failure_names_the_seed_and_the_time() -> None:
 # -- how it ends well ---------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("closing", ["", "simulation.close()"])
 def test_what_waits_at_the_end_makes_no_noise(closing: str) -> None:
     program = f"""

@@ -261,6 +261,7 @@ def test_the_tables_of_the_guide_have_all_fields() -> None:
     assert [name for name in names if f"`{name.removeprefix('target.')}`" not in text] == []
 
 
+@pytest.mark.slow
 def test_any_values_end_in_a_plan_or_in_a_clear_error() -> None:
     chance = stream(7, "manifests")
     values = [None, "", 0, -1, True, "x", "5", [], ["a"], {}, {"a": 1}, 1e9, "1s", "all", "n1"]
@@ -298,6 +299,7 @@ def test_any_values_end_in_a_plan_or_in_a_clear_error() -> None:
     assert min(results.values()) > 100
 
 
+@pytest.mark.slow
 def test_each_variable_is_used_as_the_table_says() -> None:
     """A variable that is left out is named; one that acts is not."""
     for name, use in LITMUS_VARIABLES.items():

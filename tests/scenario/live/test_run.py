@@ -84,8 +84,8 @@ async def _run(root: Path, scenario: Scenario, progress: Callable[[str], bool]) 
     return outcome
 
 
-@pytest.mark.live
 @pytest.mark.slow
+@pytest.mark.live
 def test_a_scenario_has_its_verdict_and_its_timeline_in_real_time(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

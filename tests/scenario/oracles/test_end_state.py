@@ -279,6 +279,7 @@ def test_a_run_waits_half_a_minute_after_each_new_state_of_a_custom_resource() -
     assert waits == [True, True, False]
 
 
+@pytest.mark.slow
 def test_a_compared_run_goes_on_while_the_pods_of_an_operator_get_ready() -> None:
     definition, resource = cert_manager_definitions()[1], made("Issuer", "ca")
     resource = {**resource, "apiVersion": "cert-manager.io/v1", "spec": {}}
@@ -355,6 +356,7 @@ def test_nothing_is_compared_without_need() -> None:
     assert compared(References(lambda _: None), replica_set()) == []
 
 
+@pytest.mark.slow
 def test_a_run_is_compared_with_itself_without_faults() -> None:
     compared_run, _ = run(tiny(), 1, Options(reference=True))
     alone, _ = run(tiny(), 1)
@@ -364,6 +366,7 @@ def test_a_run_is_compared_with_itself_without_faults() -> None:
     assert tiny().plan != FaultPlan()
 
 
+@pytest.mark.slow
 def test_only_whole_cores_are_compared() -> None:
     """Faults that last for good change the end: with a random core nothing is compared."""
     scenario = attrs.evolve(tiny(), core="random")

@@ -15,6 +15,8 @@ from kactors.client.resources import find_resource
 from kactors.scenario.oracles.informers import Informers
 from tests.scenario.oracles.stage import Stage, pod
 
+pytestmark = pytest.mark.slow
+
 
 @attrs.define(eq=False)
 class Copy:

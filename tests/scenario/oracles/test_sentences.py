@@ -33,6 +33,8 @@ from tests.scenario.oracles.test_linearizability import done as answered
 from tests.scenario.oracles.test_over_commit import node
 from tests.scenario.oracles.test_watch_caches import PREFIX, Replica, tell
 
+pytestmark = pytest.mark.slow
+
 
 def _store() -> Stage:
     stage = Stage(StoreAgreement)

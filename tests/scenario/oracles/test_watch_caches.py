@@ -101,6 +101,7 @@ def test_a_gap_is_found_between_two_looks(stage: Stage, cache: WatchCache) -> No
     assert stage.signatures == ["a watch cache differs from what happened"]
 
 
+@pytest.mark.slow
 def test_a_cache_that_stays_behind_is_objected_to(stage: Stage, cache: WatchCache) -> None:
     tell(cache, 2, 3, 4)
     stage.cluster.world.run_for(3.0)

@@ -29,6 +29,8 @@ from kactors.scenario.report.answer import (
 from kactors.scenario.runner.outcome import Violation
 from tests.scenario.tiny import tiny
 
+pytestmark = pytest.mark.slow
+
 
 @attrs.frozen
 class Anything(Predicate):

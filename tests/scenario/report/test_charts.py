@@ -2,6 +2,7 @@
 
 import re
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -14,6 +15,7 @@ _layers = st.integers(1, 20).flatmap(
 )
 
 
+@pytest.mark.slow
 @given(_layers)
 def test_areas_and_columns_stay_within_the_drawing(found: list[list[float]]) -> None:
     ends = [float(number + 1) for number in range(len(found[0]))]

@@ -3,6 +3,7 @@
 import re
 from itertools import pairwise
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -16,6 +17,7 @@ _spans = st.lists(
 )
 
 
+@pytest.mark.slow
 @given(_spans)
 def test_bars_do_not_overlap(spans: list[tuple[float, float, str]]) -> None:
     """Two bars in one line have a gap between them, and each label is there."""

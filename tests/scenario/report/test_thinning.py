@@ -1,5 +1,6 @@
 """Samples made fewer."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -8,6 +9,7 @@ from kactors.scenario.runner.timeline import ApiSample
 from tests.scenario.report.outcomes import sample
 
 
+@pytest.mark.slow
 @given(st.integers(0, 300), st.integers(1, 50))
 def test_nothing_is_lost(seconds: int, most: int) -> None:
     """Calls and operations add up, the seconds too, and there are not too many stretches."""

@@ -35,6 +35,8 @@ from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.why.calls import api_problem, call_problem
 from kactors.scenario.why.pods import explain
 
+pytestmark = pytest.mark.slow
+
 _TAINT = ("for", "tests", "NoSchedule")
 
 

@@ -32,6 +32,8 @@ from kactors.scenario.runner.run import Options, prepare, resume
 from kactors.scenario.why.pods import explain
 from kactors.scenario.why.records import Records
 
+pytestmark = pytest.mark.slow
+
 _LOST = ("node.kubernetes.io/unreachable", "node.kubernetes.io/not-ready")
 #: Pods with these leave a lost node after a second.
 _HASTY = [

@@ -214,6 +214,7 @@ def test_hints_of_fit() -> None:
 AMOUNTS = st.integers(0, 2**40)
 
 
+@pytest.mark.slow
 @given(
     st.lists(st.tuples(AMOUNTS, AMOUNTS, AMOUNTS, AMOUNTS), min_size=1, max_size=8),
     st.integers(0, 10**6),

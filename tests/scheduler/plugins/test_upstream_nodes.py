@@ -25,6 +25,8 @@ from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.vector.algorithm import VectorAlgorithm
 from tests.scheduler.making import Surroundings
 
+pytestmark = pytest.mark.slow
+
 CASES: Final = sorted((Path(__file__).parent / "cases").glob("*.jsonl"))
 CODES: Final = {Code.UNSCHEDULABLE: "no", Code.UNSCHEDULABLE_AND_UNRESOLVABLE: "never"}
 #: Namespaces that upstream's tests of pod affinity have.

@@ -1,6 +1,7 @@
 """The order of the queue, and the time of the next try."""
 
 import attrs
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -287,6 +288,7 @@ STEPS = st.lists(
 )  # fmt: skip
 
 
+@pytest.mark.slow
 @settings(max_examples=60)
 @given(STEPS)
 def test_no_pod_is_lost(steps: list[tuple[str, int]]) -> None:

@@ -10,6 +10,8 @@ from tests.scheduler.vector.storage_shapes import some_device_claim, some_slice
 from tests.scheduler.vector.twins import Twins
 from tests.seeds import for_seeds
 
+pytestmark = pytest.mark.slow
+
 FPGA = "example.com/fpga"
 SCORED: Object = {"resources": [{"name": "cpu", "weight": 1}, {"name": FPGA, "weight": 1}]}
 ARGS = {"NodeResourcesFit": {"scoringStrategy": SCORED}, "NodeResourcesBalancedAllocation": SCORED}

@@ -16,7 +16,7 @@ from tests.scheduler.vector.twins import ALL_STEPS, STEPS, Twins
 from tests.seeds import for_seeds, usually
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @for_seeds(range(usually(6, nightly=12)))
 def test_storms(seed: int) -> None:
     """Hundreds of pods of all shapes go to the same nodes, while nodes and pods come and go."""
@@ -86,7 +86,7 @@ PROFILES = {
 }
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("name", PROFILES)
 @pytest.mark.parametrize("seed", range(3))
 def test_storms_under_other_profiles(seed: int, name: str) -> None:
@@ -113,6 +113,7 @@ def test_amounts_that_are_too_large() -> None:
     assert twins.vector.counted["scalar"] == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
 def test_counts_that_live_long(seed: int) -> None:
     """While nodes stay as they are, counts are kept up to date pod by pod, and stay right."""
@@ -234,6 +235,7 @@ def test_reasons_that_are_remembered() -> None:
     assert len({text for _, text in said}) == len(steps)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("states", [1, 3, 1000])
 def test_states_that_are_remembered(states: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """However few states of a node's resources are remembered, the answers are the same."""
@@ -255,6 +257,7 @@ def test_states_that_are_remembered(states: int, monkeypatch: pytest.MonkeyPatch
     assert twins.failed
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("percentage", [20, 60, 100])
 def test_windows_around_closed_rows(percentage: int) -> None:
     """Wherever the scan begins, full nodes are passed by, and it stops at the same node."""
@@ -269,6 +272,7 @@ def test_windows_around_closed_rows(percentage: int) -> None:
     assert twins.failed == 10
 
 
+@pytest.mark.slow
 def test_a_scan_that_stops_early() -> None:
     """With more nodes than are wanted, both stop at the same node and go on from there."""
     twins = Twins(3, nodes=130, percentage=20)
@@ -279,7 +283,6 @@ def test_a_scan_that_stops_early() -> None:
     assert len(twins.placed) > 50
 
 
-@pytest.mark.thorough
 @for_seeds(range(usually(4, nightly=10)))
 def test_storms_with_volumes_and_devices(seed: int) -> None:
     """Claims, volumes, limits and devices mean the same to both forms, as they come and go."""

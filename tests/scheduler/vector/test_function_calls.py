@@ -1,6 +1,10 @@
 """The work of one decision does not grow with the cluster, whatever the pod asks for."""
 
+import pytest
+
 from benchmarks.decisions import visits
+
+pytestmark = pytest.mark.slow
 
 FEW, MANY = 30, 200
 LIMIT = 1200

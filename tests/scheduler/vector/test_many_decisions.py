@@ -11,12 +11,13 @@ import pytest
 from tests.scheduler.vector.twins import ALL_STEPS, Twins
 from tests.seeds import usually
 
+pytestmark = pytest.mark.slow
+
 DECISIONS = 1_000
 PARTS = int(os.environ.get("KACTORS_DECISIONS", usually("1000", nightly="20000"))) // DECISIONS
 STEPS = 150
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("part", range(PARTS))
 def test_all_forms_agree(part: int) -> None:
     """Nodes, pods, volumes and devices come, change and go between the decisions."""

@@ -17,6 +17,8 @@ from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.vector.algorithm import VectorAlgorithm
 from tests.scheduler.making import HOSTNAME, ZONE, Surroundings, info, node
 
+pytestmark = pytest.mark.slow
+
 APPS = ("web", "db")
 GPU = "example.com/gpu"
 

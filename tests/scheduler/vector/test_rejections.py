@@ -64,6 +64,7 @@ def change_something(around: Surroundings, name: str, chance: Random) -> None:
             around.place(place.name, some_pod(name, chance, chance.below(4)))
 
 
+@pytest.mark.slow
 @settings(max_examples=15)
 @given(seed=st.integers(0, 2**32), enough=st.sampled_from([1, 5, 100]))
 def test_equal_pods_preempt_as_in_the_plain_form(seed: int, enough: int) -> None:

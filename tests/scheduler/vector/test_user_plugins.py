@@ -121,6 +121,7 @@ def twins_with(plugins, seed=0, nodes=12, *, first=False, storage=False):
     return Twins(seed, nodes=nodes, profile=profile, registry=registry, storage=storage)
 
 
+@pytest.mark.slow
 @settings(max_examples=30, deadline=None, derandomize=True)
 @given(
     plugins=st.lists(st.sampled_from(PLUGINS), min_size=1, max_size=3, unique=True),
@@ -138,6 +139,7 @@ def test_rankings_reasons_and_victims_are_those_of_the_plain_form(plugins, seed,
     assert counted["vector"] + counted["failed"] > 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("plugin", PLUGINS)
 def test_the_search_ends_at_the_same_node_in_a_large_cluster(plugin):
     twins = twins_with([plugin], nodes=0)

@@ -62,10 +62,12 @@ def steps_of_failure(machine: Any) -> list[str]:
     return [line for line in lines if line.startswith(("state.", "#"))]
 
 
+@pytest.mark.slow
 def test_a_correct_system_passes() -> None:
     run_state_machine_as_test(Durable, settings=settings(SEARCH, max_examples=20))
 
 
+@pytest.mark.slow
 def test_a_missing_sync_is_found_in_two_steps() -> None:
     class Careless(Durable):
         syncs = False
@@ -86,6 +88,7 @@ class Proxy(Actor):
             return Answer(0)
 
 
+@pytest.mark.slow
 def test_a_bug_that_needs_a_partition_is_found() -> None:
     class Proxied(WorldMachine):
         max_down = 0

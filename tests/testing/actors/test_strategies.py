@@ -31,6 +31,7 @@ def smallest(condition: Callable[[FaultPlan], bool], seed: int) -> FaultPlan:
     return find(fault_plans(HOSTS), condition, settings=search, random=random.Random(seed))
 
 
+@pytest.mark.slow
 @given(fault_plans(HOSTS, kinds=KINDS, seconds=3))
 def test_after_any_plan_the_world_is_whole_again(plan: FaultPlan) -> None:
     with small_world("a", *HOSTS) as world:
@@ -44,6 +45,7 @@ def test_after_any_plan_the_world_is_whole_again(plan: FaultPlan) -> None:
     assert from_json(to_json(plan)) == plan
 
 
+@pytest.mark.slow
 def test_a_plan_shrinks_to_the_one_fault_that_loses_a_memory() -> None:
     """The server is asked at 4 s, and must remember that at 6 s."""
 
@@ -62,6 +64,7 @@ def test_a_plan_shrinks_to_the_one_fault_that_loses_a_memory() -> None:
     assert round(fault.start.seconds + fault.end.seconds, 3) == 4.1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(usually(1, nightly=2)))
 def test_a_plan_shrinks_to_the_two_faults_that_are_needed(seed: int) -> None:
     def has_both(plan: FaultPlan) -> bool:
@@ -96,6 +99,7 @@ def test_impossible_arguments_are_refused(hosts: Any, options: Any, remedy: str)
         fault_plans(hosts, **options)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", range(usually(1, nightly=3)))
 def test_few_of_the_first_plans_are_empty(number: int) -> None:
     sizes = []
@@ -111,6 +115,7 @@ def test_few_of_the_first_plans_are_empty(number: int) -> None:
     assert sizes[:40].count(0) <= 4
 
 
+@pytest.mark.slow
 def test_a_failure_that_needs_no_fault_shrinks_to_the_least_number() -> None:
     assert smallest(lambda _: True, 0) == FaultPlan()
     assert len(find(fault_plans(HOSTS, min_faults=2), lambda _: True)) == 2

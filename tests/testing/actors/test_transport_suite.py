@@ -195,6 +195,7 @@ class CountsNothing(Queues):
         return {"sent": 0, "received": 0}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "test", "complaint"),
     [

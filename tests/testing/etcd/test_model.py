@@ -83,6 +83,7 @@ COMMANDS: st.SearchStrategy[Command] = st.one_of(
 )
 
 
+@pytest.mark.slow
 @given(st.lists(COMMANDS, max_size=30))
 def test_model_and_store_agree(commands: list[Command]) -> None:
     truth = Truth(lambda: 0)
@@ -101,6 +102,7 @@ def test_model_and_store_agree(commands: list[Command]) -> None:
     assert truth.broken is None, truth.broken
 
 
+@pytest.mark.slow
 @given(st.lists(st.one_of(PUTS, DELETES), max_size=15), RANGES, st.integers(1, 15))
 def test_the_past_is_as_the_store_tells_it(
     commands: list[Command], request: Range, revision: int

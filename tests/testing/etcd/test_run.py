@@ -67,6 +67,7 @@ def test_clients_of_every_sort_are_served(busy: EtcdOutcome) -> None:
     assert busy.virtual_s > 4
 
 
+@pytest.mark.slow
 def test_a_run_repeats_in_another_process(busy: EtcdOutcome) -> None:
     """With another hash seed, too: the digest covers every message."""
     done = subprocess.run(
@@ -80,6 +81,7 @@ def test_a_run_repeats_in_another_process(busy: EtcdOutcome) -> None:
     assert done.stdout.strip() == busy.digest
 
 
+@pytest.mark.slow
 def test_seeded_storms() -> None:
     """A hunt on the real code finds nothing, and sums up what it did."""
     storms = usually(20, nightly=100)
@@ -95,6 +97,7 @@ def test_seeded_storms() -> None:
     assert sum(count.felt > 0 for count in result.counts.values()) > 15
 
 
+@pytest.mark.slow
 def test_a_planted_bug_is_found_and_made_small() -> None:
     """The trial that finds it is shrunk to a schedule that still does."""
     with CORPUS.named("etcd-group-commit-without-sync").apply():
@@ -134,6 +137,7 @@ PLAIN = attrs.evolve(
 )
 
 
+@pytest.mark.slow
 def test_a_lease_that_never_ends_is_late(monkeypatch: pytest.MonkeyPatch) -> None:
     """A lease must end once no client keeps it alive."""
     monkeypatch.setattr("kactors.etcd.lease.keeper.Expiry.expired", lambda *_, **__: ())

@@ -68,6 +68,7 @@ def echo_settings(folder: Path, *arguments: str, **changes: object) -> Settings:
     return settings(folder, "echo", command=command, node_count=1, concurrency=1, **changes)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("pause", ["sleep", "none"])
 def test_an_idle_loop_polls_rarely_and_still_answers_at_once(tmp_path: Path, pause: str) -> None:
     outcome = run_test(echo_settings(tmp_path, pause, time_limit=20.0, rate=0.5))
@@ -150,6 +151,7 @@ def test_a_broken_program_ends_the_test_with_the_reason(
     assert problem in outcome.problems[0]
 
 
+@pytest.mark.slow
 def test_a_message_that_is_sent_once_is_lost_in_a_partition(tmp_path: Path) -> None:
     cut = FaultPlan((Partition((("n0",), ("n1", "n2")), start=At(1), end=For(2)),))
     healthy = run_test(settings(tmp_path / "a", "broadcast", plan=FaultPlan()))
@@ -185,6 +187,7 @@ def test_the_bugs_of_the_examples_are_found(
     pytest.fail("no test has found it")
 
 
+@pytest.mark.slow
 def test_the_named_faults_strike_nodes_by_their_roles(tmp_path: Path) -> None:
     nemesis = ("stop", "bounce-majority", "bridge")
     changes = {"nemesis": nemesis, "nemesis_interval": 0.7, "seed": 1}

@@ -55,6 +55,7 @@ def test_a_fault_waits_at_most_three_timeouts():
     assert outcome.faults["crash"].fired == 1
 
 
+@pytest.mark.slow
 def test_a_few_aimed_storms_reach_many_of_the_listed_states():
     reached = {
         state
@@ -66,6 +67,7 @@ def test_a_few_aimed_storms_reach_many_of_the_listed_states():
     assert len(possible_states(frozenset())) == 11
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("kind", "outcomes"), [(Kind.PAUSE, {True}), (Kind.STOP, {True, False})])
 def test_waiting_input_races_with_timers_only_after_a_stop(kind, outcomes, monkeypatch):
     is_tick_first = set()

@@ -48,6 +48,7 @@ class Polled(serving.Answering):
         return Later()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "style",
     [
@@ -87,6 +88,7 @@ def test_an_immediate_true_only_accepts():
     assert broken(Plain) is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("refusal", [False, (False, 1), {"success": False}, RuntimeError()])
 def test_a_refused_command_must_not_be_forwarded(refusal):
     class Denying(Forwarding):
@@ -149,6 +151,7 @@ def test_an_answer_that_is_not_understood_is_reported():
     )
 
 
+@pytest.mark.slow
 def test_a_waiting_coroutine_dies_with_its_member():
     class Tidy(serving.Awaiting):
         async def propose(self, command):
@@ -167,6 +170,7 @@ def test_a_waiting_coroutine_dies_with_its_member():
     assert not world.clients.is_acknowledged(number)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "state",
     [

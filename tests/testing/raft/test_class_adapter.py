@@ -128,6 +128,7 @@ class Slow(Plain):  # type: ignore[misc]
         self.patience = self.rng.randint(150, 300)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("made", [Plain, Returning, Renamed, Saving])
 def test_classes_of_many_shapes_are_tested_as_they_are(made: Any) -> None:
     implementation = ClassRaft(made)
@@ -148,6 +149,7 @@ class Logging(Slow):
         super().tick()
 
 
+@pytest.mark.slow
 def test_time_is_scaled_to_the_class() -> None:
     """An election takes about as long as with other implementations."""
     assert ClassRaft(Logging).pace == ClassRaft(Slow).pace
@@ -163,6 +165,7 @@ class Forgetful(Plain):  # type: ignore[misc]
         self.voted_for = None
 
 
+@pytest.mark.slow
 def test_a_bug_of_a_plain_class_is_found() -> None:
     """The vote of a term is given twice."""
     found = hunt(0, range(60), ClassRaft(Forgetful)).found
@@ -183,6 +186,7 @@ def _restores_no_log(self: Any) -> None:
     self.patience = self.rng.randint(10, 20)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("methods", "sentence"),
     [
@@ -227,6 +231,7 @@ def test_a_class_that_asks_the_clock_for_chance_is_told_apart() -> None:
         check_adapter(ClassRaft(Chancy))
 
 
+@pytest.mark.slow
 def test_an_endless_loop_is_interrupted() -> None:
     """The message names the line."""
 

@@ -14,6 +14,7 @@ from tests.testing.raft import student_raft
 from tests.testing.raft.student_raft import RaftServer
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("style", "step"),
     [
@@ -38,6 +39,7 @@ def test_a_correct_raft_holds_in_its_own_style_and_unit_of_time(style: str, step
     assert result.acknowledged > 20
 
 
+@pytest.mark.slow
 def test_a_log_that_gets_shorter_is_found_and_shown() -> None:
     """The first line of the failure needs no knowledge of the harness."""
     implementation = ClassRaft(student_raft.Truncating)

@@ -10,6 +10,8 @@ from kactors.testing.raft.injector import Injector
 from kactors.testing.raft.world import World
 from tests.testing.raft.serving_rafts import READS, Leasing, MonotonicLease, adapter
 
+pytestmark = pytest.mark.slow
+
 SECOND = 10**9
 LEASES = Knobs(lease_reads=True, load_ms=50)
 MONOTONIC = adapter(Leasing, capabilities=READS, monotonic_leases=True)

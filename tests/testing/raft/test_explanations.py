@@ -153,6 +153,7 @@ class Fickle(Plain):  # type: ignore[misc]
         super().on_append(sender, term, *rest)
 
 
+@pytest.mark.slow
 def test_a_failure_that_does_not_repeat_is_reported_as_such() -> None:
     status, body = hunted(Fickle, "--no-shrink")
 
@@ -166,6 +167,7 @@ def test_a_cluster_that_commits_nothing_does_not_pass_for_safe() -> None:
     assert (status, body["inconclusive"]) == (3, "no write was ever committed")
 
 
+@pytest.mark.slow
 def test_shrinking_keeps_to_the_sizes_of_the_hunt() -> None:
     five = Schedule(Knobs(members=5), (Fault(Kind.BOUNCE_ALL),), seed=1)
     _, body = hunted(Forgetful, "--members", "4:5", "--no-shrink")
@@ -226,12 +228,14 @@ def test_a_message_is_shown_by_its_own_text_or_by_its_fields(message: Any, text:
     assert describe_message(message) == text
 
 
+@pytest.mark.slow
 def test_a_livelock_of_elections_names_the_candidates() -> None:
     text = str(explain(Schedule(Knobs(members=2), seed=1), Uncounted))
 
     assert re.search(r"Members 1 and 2 campaign in turn: \d\d terms without a leader", text)
 
 
+@pytest.mark.slow
 def test_a_livelock_of_messages_names_the_exchange_of_the_member_that_lags() -> None:
     class Stubborn(Plain):  # type: ignore[misc]
         def on_append(self, sender: int, term: int, *rest: Any) -> None:
@@ -273,6 +277,7 @@ def test_a_member_that_endlessly_messages_itself_is_told_what_repeats() -> None:
     assert re.match(r"Member \d has sent itself 1,000 messages .* was `append 1`\.\n", text)
 
 
+@pytest.mark.slow
 def test_the_option_that_a_report_names_reveals_the_next_failure() -> None:
     _, first = hunted(RaisingTwice, "--no-shrink")
     option = re.search(r"pass (--known '.*?')", first["explanation"])
@@ -292,6 +297,7 @@ def test_the_option_that_a_report_names_reveals_the_next_failure() -> None:
         assert output.count("may be a consequence") == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cls", "text"), [(Raising, "valueerror"), (Unsaved, "durable"), (Uncounted, "liveness")]
 )
@@ -306,6 +312,7 @@ def test_a_known_failure_is_a_warning(cls: type[Any], text: str) -> None:
     assert outcome.virtual_s > 5
 
 
+@pytest.mark.slow
 def test_the_goals_after_a_known_one_are_checked(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(RecoveryPhase, "read", lambda _: False)
     monkeypatch.setattr(RecoveryPhase, "terms", lambda self: [self.world.now_ns])
@@ -330,6 +337,7 @@ def test_known_texts_are_printed_as_python_and_may_not_be_empty() -> None:
     assert kactors("raft", "hunt", "--known", "").exit_code == 2
 
 
+@pytest.mark.slow
 def test_a_class_that_cannot_work_alone_gets_larger_clusters_everywhere() -> None:
     def sizes(cls: type[Any]) -> set[int]:
         return {nth_schedule(0, number, cls).knobs.members for number in range(40)}
@@ -356,6 +364,7 @@ def begun(tested: Any, members: int = 3, **attributes: Any) -> Any:
     return machine
 
 
+@pytest.mark.slow
 def test_the_state_machine_runs_a_plain_class() -> None:
     class Machine(RaftMachine):
         implementation = Plain

@@ -10,6 +10,8 @@ from kactors.testing.raft.recovery_phase import Goal
 from kactors.testing.raft.rules import Rule
 from tests.mutants.planted import raft_mutant
 
+pytestmark = pytest.mark.slow
+
 #: A heartbeat of a leader's former term comes late; its refusal confirms a round of the new term.
 LATE_HEARTBEAT = Schedule(
     knobs=Knobs(members=4, heartbeat_ticks=2, check_quorum=False, echo=30, load_ms=500),

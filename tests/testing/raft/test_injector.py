@@ -8,6 +8,8 @@ from kactors.testing.raft.recovery_phase import run_recovery_phase
 from kactors.testing.raft.schedule import Calm
 from kactors.testing.raft.world import World
 
+pytestmark = pytest.mark.slow
+
 MS = 1_000_000
 #: Faults of the network as a whole, and a wish that waits for somebody to hear it.
 NOBODYS = (

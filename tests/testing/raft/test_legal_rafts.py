@@ -32,6 +32,7 @@ FAULTS = (
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "raft", legal.LEGAL_RAFTS, ids=lambda raft: getattr(raft, "__name__", None) or raft.name
 )
@@ -47,6 +48,7 @@ def test_a_legal_raft_passes(raft):
         assert not outcome.limits
 
 
+@pytest.mark.slow
 def test_a_leader_gets_the_time_to_step_back_through_a_long_log():
     assert run(nth_schedule(69, 74, WallTimeouts), WallTimeouts).violation is None
 
@@ -76,6 +78,7 @@ class _Comparing(WallTimeouts):
         self.deadline = time.time() + self.rng.uniform(0.15, 0.3)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("made", "timeout"),
     [(_Late, 15), (_LatePreVote, 15), (legal.Eager, 225), (_AtOnce, 0.225), (_Comparing, 0.225)],
@@ -86,6 +89,7 @@ def test_time_is_scaled_to_the_timeout_under_a_leader(made, timeout):
     assert 10 <= timeout / (pace.step * pace.calls) <= 22
 
 
+@pytest.mark.slow
 def test_a_stated_timeout_counts_and_is_compared_with_the_measured_one():
     assert not ClassRaft(Plain, election_timeout=15).limits
     stated = ClassRaft(Plain, election_timeout=150)
@@ -120,6 +124,7 @@ def test_a_vote_for_the_winner_must_not_be_cleared():
     assert run(Schedule(), _ClearsAnyVote).violation.invariant == Invariant.VOTE_ONCE
 
 
+@pytest.mark.slow
 def test_a_commit_index_may_go_back_only_if_nothing_is_applied_again():
     schedule = Schedule(
         knobs=Knobs(members=5, latency_ms=50, sync_ms=5),
@@ -142,6 +147,7 @@ def test_the_commit_index_of_a_leader_must_not_go_back():
     assert run(Schedule(), Wavering).violation.invariant == Invariant.MONOTONE_COMMIT
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("answer", "rule"), [(None, None), (True, Guarantee.CONFIRMED_SURVIVES)])
 def test_the_first_checks_let_a_follower_lose_a_command_unless_it_confirms_it(answer, rule):
     class Losing(legal.Answering):

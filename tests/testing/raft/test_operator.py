@@ -116,6 +116,7 @@ def test_a_cluster_of_one_loses_nobody() -> None:
     assert not any(operator.change(kind) for kind in (REMOVE, RETIRE, DEMOTE))
 
 
+@pytest.mark.slow
 def test_members_are_not_added_for_ever() -> None:
     world, operator = world_of()
     for _ in range(8):

@@ -41,6 +41,7 @@ def accept_and_forget(*_):
     return True
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("implementation", "outages"),
     [(OURS, set(Outage)), (Undeclared(), set(Outage) - {Outage.DEAF, Outage.BRIDGED})],

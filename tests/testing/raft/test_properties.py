@@ -14,6 +14,8 @@ from kactors.testing.raft.strategies import PROFILES, raft_schedules
 from tests.guides.programs import load
 from tests.seeds import usually
 
+pytestmark = pytest.mark.slow
+
 FOREIGN: Implementation = load("minimal_raft").MinimalRaft()
 
 

@@ -60,6 +60,7 @@ def test_a_leader_without_an_entry_of_its_term_is_asked_to_write(monkeypatch) ->
     assert asked == [leader]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("pre_vote", [True, False])
 def test_a_majority_is_enough(*, pre_vote: bool) -> None:
     """The others are gone for good, and the rest serves without them."""
@@ -144,6 +145,7 @@ def test_who_answers_no_reads_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     assert missed(world, monkeypatch) == Goal.READS
 
 
+@pytest.mark.slow
 def test_who_does_not_hand_over_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     """A transfer that is asked for again and again must succeed."""
     world = world_of()

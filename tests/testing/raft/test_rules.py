@@ -163,6 +163,7 @@ def broken_rule(schedule, implementation=OURS):
     return violation and violation.invariant
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rule", list(Rule), ids=lambda rule: rule.name.lower())
 def test_every_rule_objects_to_its_mistake(rule):
     schedule = nth_schedule(0, NUMBERS.get(rule, 1), scope=AIMED)

@@ -11,6 +11,8 @@ from kactors.checking import Verdict, check
 from kactors.testing.raft import Calm, Fault, Kind, Knobs, Schedule, Target, nth_schedule, run
 from tests.seeds import usually
 
+pytestmark = pytest.mark.slow
+
 CHAOS = Schedule(
     Knobs(members=5, latency_ms=20, sync_ms=5, loss=10),
     faults=(

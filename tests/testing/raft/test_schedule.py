@@ -21,6 +21,7 @@ from kactors.testing.raft import (
 NAMES: dict[str, Any] = vars(kactors.testing.raft)
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(st.integers(0, 2**32), st.integers(0, 100_000))
 def test_a_schedule_is_its_text(seed: int, number: int) -> None:

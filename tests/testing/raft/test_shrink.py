@@ -1,6 +1,7 @@
 """Delta debugging keeps the property and drops the rest."""
 
 import attrs
+import pytest
 
 from kactors.testing.raft import Fault, Kind, Knobs, Schedule, Target, hunt, run, shrink
 from tests.mutants.planted import raft_mutant
@@ -12,6 +13,7 @@ def test_a_schedule_that_holds_stays() -> None:
     assert shrink(schedule) is schedule
 
 
+@pytest.mark.slow
 def test_what_is_found_is_made_small() -> None:
     """A storm in a large cluster becomes a fault or two in a small one."""
     with raft_mutant("vote-forgotten-at-restart").apply():
@@ -27,6 +29,7 @@ def test_what_is_found_is_made_small() -> None:
     assert len(smallest.faults) <= 4 < len(found.schedule.faults)
 
 
+@pytest.mark.slow
 def test_what_does_not_matter_goes() -> None:
     """Knobs return to their defaults and superfluous faults vanish."""
     schedule = Schedule(

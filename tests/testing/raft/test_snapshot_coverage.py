@@ -126,6 +126,7 @@ def test_only_states_that_can_be_observed_are_listed():
     assert not [state for state in states if "joint" in state or "not needed" in state]
 
 
+@pytest.mark.slow
 @with_and_without_traits
 def test_aimed_storms_elect_a_member_that_has_restarted_with_only_a_snapshot(implementation):
     wanted = "snapshot installed over conflicting entries, then restarted and elected"

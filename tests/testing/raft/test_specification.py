@@ -1,11 +1,14 @@
 """Runs that are compared with the TLA+ specification, step by step."""
 
+import pytest
+
 from kactors.testing.mutants import Edit, edited
 from kactors.testing.raft import Fault, Kind, Knobs, Schedule, Target, nth_schedule, run
 from kactors.testing.raft.specification import DEVIATION
 from kactors.testing.raft.subject import Scope, hunt
 
 
+@pytest.mark.slow
 def test_the_core_follows_the_specification() -> None:
     found = hunt(0, range(3), scope=Scope(specification=True))
 
@@ -28,6 +31,7 @@ def test_a_step_that_is_not_in_it_ends_the_run() -> None:
     assert "Commit of member" in found.violation.text
 
 
+@pytest.mark.slow
 def test_a_refusal_that_leaves_before_its_term_is_durable_is_no_deviation():
     faults = (
         Fault(Kind.CLOCK_JUMP, Target.ANY, pick=21),

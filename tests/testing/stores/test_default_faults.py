@@ -11,6 +11,8 @@ from kactors.faults import At, FaultPlan, For, Stop
 from kactors.testing.stores import Refused, Store
 from kactors.testing.stores.run import Schedule, StoreSubject
 
+pytestmark = pytest.mark.slow
+
 SERVER = Path(__file__).with_name("small_store.py")
 SEED = 1
 

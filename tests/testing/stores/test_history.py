@@ -1,5 +1,6 @@
 """Leaving out the writes that nobody saw changes no verdict."""
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -32,6 +33,7 @@ def histories(draw):
     return history
 
 
+@pytest.mark.slow
 @settings(max_examples=300, deadline=None, derandomize=True)
 @given(histories())
 def test_the_verdict_is_that_of_the_whole_history(history):

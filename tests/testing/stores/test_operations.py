@@ -75,6 +75,7 @@ def test_an_operation_goes_to_the_member_that_accepts_it_and_the_others_are_unte
     assert tuple(outcome.coverage.untested) == ("transfer", "add_learner", "remove")
 
 
+@pytest.mark.slow
 def test_a_store_that_only_reads_after_the_faults_fails():
     outcome = in_memory()[0].run(schedule(("transfer", "m1")))
 
@@ -82,6 +83,7 @@ def test_a_store_that_only_reads_after_the_faults_fails():
     assert "transfer in progress from m2" in outcome.violation
 
 
+@pytest.mark.slow
 def test_shrinking_leaves_the_operation_that_matters():
     class Fresh(StoreSubject):
         def run(self, schedule):
@@ -95,6 +97,7 @@ def test_shrinking_leaves_the_operation_that_matters():
     assert list(map(str, smallest.steps)) == ["at 1 s: transfer('m1'), asking m3 first"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("lagging", "steps", "kind"),
     [
@@ -108,6 +111,7 @@ def test_those_that_belong_to_the_group_have_to_catch_up(lagging, steps, kind):
     assert in_memory(lagging=(lagging,))[0].run(schedule(*steps)).kind == kind
 
 
+@pytest.mark.slow
 def test_a_member_that_ends_is_a_warning_or_a_failure_unless_its_disk_has_failed():
     command = "sh -c 'sleep 1; test $HOSTNAME = m3 || sleep 1000; echo panic: no term; exit 2'"
     broken_disk = DiskWriteError("m3", 0.01, start=At(0), end=For(0.1))

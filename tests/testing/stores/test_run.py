@@ -45,6 +45,7 @@ def servers(go_program: Compile, tmp_path_factory: pytest.TempPathFactory) -> tu
     return go_program(GUIDE / "main.go"), go_program(mended)
 
 
+@pytest.mark.slow
 def test_the_guides_server_answers_stale_reads_until_it_is_mended(
     servers: tuple[Path, Path], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -70,6 +71,7 @@ def test_the_guide_shows_the_store_file_that_is_tested() -> None:
     assert source[source.index("from urllib") :] in GUIDE.with_suffix(".md").read_text("utf-8")
 
 
+@pytest.mark.slow
 @needs_etcd
 def test_etcd_is_linearizable_and_a_run_repeats() -> None:
     subject = StoreSubject(READY_MADE["etcd"])
@@ -81,6 +83,7 @@ def test_etcd_is_linearizable_and_a_run_repeats() -> None:
     assert again.history == first.history
 
 
+@pytest.mark.slow
 @needs_etcd
 def test_serializable_reads_of_etcd_are_stale() -> None:
     """About half of the seeds have a client that reads from the member that is cut off."""
@@ -91,6 +94,7 @@ def test_serializable_reads_of_etcd_are_stale() -> None:
     assert "linearizable" in kinds
 
 
+@pytest.mark.slow
 @needs_etcd
 def test_etcd_revokes_leases_that_are_kept_alive() -> None:
     """The schedule is that of the page about bugs in public programs."""
@@ -105,7 +109,6 @@ def test_etcd_revokes_leases_that_are_kept_alive() -> None:
     assert "after m3 has renewed it" in (outcome.violation or "")
 
 
-@pytest.mark.slow
 @needs_redis
 def test_a_failover_of_redis_loses_acknowledged_writes() -> None:
     store = attrs.evolve(READY_MADE["redis-sentinel"], recovery=16.0)

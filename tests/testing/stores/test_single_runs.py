@@ -55,6 +55,7 @@ def test_the_history_of_a_run_without_faults_can_be_checked(store, tmp_path):
     assert CliRunner().invoke(main, ["check", "history.jsonl"]).exit_code == 0
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("jobs_here")
 @pytest.mark.parametrize(("seconds", "status"), [(0, 0), (6.4, 3)])
 def test_a_hunt_with_hardly_an_answer_is_no_success(store, seconds, status):

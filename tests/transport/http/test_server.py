@@ -3,6 +3,8 @@
 from collections.abc import Callable
 from typing import Any
 
+import pytest
+
 from kactors.runtime import Event, sleep
 from kactors.transport.http.messages import Response
 from kactors.transport.http.server import Exchange, Send
@@ -115,6 +117,7 @@ def test_a_body_that_nobody_reads_is_not_made_any_more(run: Run) -> None:
     run(main)
 
 
+@pytest.mark.slow
 def test_what_is_no_http_is_refused(run: Run) -> None:
     """With a word, and the connection ends; others are served on."""
 
@@ -137,6 +140,7 @@ def test_what_is_no_http_is_refused(run: Run) -> None:
     run(main)
 
 
+@pytest.mark.slow
 def test_who_takes_too_long_is_cut_off(run: Run) -> None:
     """In the middle of a head, of a body, and before anything was said."""
 

@@ -6,12 +6,15 @@ import h2.config
 import h2.connection
 import h2.events
 import hpack
+import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from kactors.transport.http2.connection import Http2Connection
 from kactors.transport.http2.headers import HeaderDecoder, Headers, encode_headers
 from kactors.transport.http2.stream import AnswerTemplate, Stream
+
+pytestmark = pytest.mark.slow
 
 names = st.text("abcdefgh-", min_size=1, max_size=12).map(lambda name: f"x{name}")
 values = st.text(st.characters(codec="ascii", min_codepoint=0x21, max_codepoint=0x7E), max_size=60)

@@ -6,7 +6,7 @@ from sybil.parsers.markdown import PythonCodeBlockParser
 
 from tests.guides.programs import ROOT
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.slow
 
 
 def test_the_example_of_the_page_runs() -> None:

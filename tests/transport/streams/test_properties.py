@@ -5,6 +5,7 @@ from collections.abc import Callable
 from functools import cache
 from typing import Any
 
+import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
@@ -13,6 +14,8 @@ from kactors.runtime import Lock, open_nursery, sleep
 from kactors.transport.latency import Uniform
 from kactors.transport.link import LinkRule, same_everywhere
 from kactors.transport.streams import ByteStream, StreamBroken, listen, network_of
+
+pytestmark = pytest.mark.slow
 
 RULES = st.builds(
     LinkRule,

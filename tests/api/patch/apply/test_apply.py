@@ -88,6 +88,7 @@ def test_what_was_applied_is_there(live: Object, config: Object) -> None:
     assert same == managers
 
 
+@pytest.mark.slow
 @given(PODS, PODS, PODS)
 def test_managers_leave_each_other_what_they_own(
     first: Object, second: Object, last: Object
@@ -106,6 +107,7 @@ def test_managers_leave_each_other_what_they_own(
     assert theirs & changes.modified <= fields_in(POD, last)
 
 
+@pytest.mark.slow
 @given(PODS, PODS)
 def test_nothing_is_left_of_a_manager_that_gives_everything_up(
     live: Object, config: Object
@@ -118,6 +120,7 @@ def test_nothing_is_left_of_a_manager_that_gives_everything_up(
     assert not compare(POD, live, after).added
 
 
+@pytest.mark.slow
 @given(PODS, PODS, PODS)
 def test_an_updated_field_has_one_owner(first: Object, second: Object, third: Object) -> None:
     """After updates alone no field belongs to two, and none is owned that is not there."""

@@ -24,7 +24,7 @@ from kactors.transport.endpoint import split_endpoint
 from tests.cluster.live.running import PATIENCE, up
 from tests.cluster.live.test_up import persistently
 
-pytestmark = [pytest.mark.live, pytest.mark.slow]
+pytestmark = [pytest.mark.slow, pytest.mark.live]
 
 LABELS = {"app": "web"}
 COMMAND = [sys.executable, "-m", "http.server", "$(PORT)", "--bind", "$(HOST)"]

@@ -180,6 +180,7 @@ def test_a_command_runs_beside_the_container(tmp_path: Path) -> None:
     on_node(tmp_path, story)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "limit", "expected"),
     [

@@ -10,7 +10,7 @@ import pytest
 
 from tests.cluster.live.cri.whole import has_figures
 
-pytestmark = [pytest.mark.containers, pytest.mark.live, pytest.mark.slow]
+pytestmark = [pytest.mark.slow, pytest.mark.containers, pytest.mark.live]
 
 Facts = dict[str, Any]
 

@@ -20,7 +20,7 @@ from kactors.transport.latency import Constant
 from kactors.transport.link import ANY, LinkRule
 from tests.cluster.live.cri.conftest import containers_alone, state_after, state_of_machine
 
-pytestmark = [pytest.mark.containers, pytest.mark.live]
+pytestmark = [pytest.mark.slow, pytest.mark.containers, pytest.mark.live]
 
 HOSTS = ("m1", "m2", "m3")
 SETTINGS = LiveSettings(

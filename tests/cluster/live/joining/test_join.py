@@ -43,9 +43,9 @@ def two_machines() -> Iterator[tuple[list[str], list[str]]]:
             holder.communicate()
 
 
+@pytest.mark.slow
 @pytest.mark.containers
 @pytest.mark.live
-@pytest.mark.slow
 def test_a_node_of_another_machine_joins_and_reaches_the_master(tmp_path: Path) -> None:
     module = "tests.cluster.live.joining"
     with containers_alone(), two_machines() as (one, other):

@@ -2,6 +2,7 @@
 
 import json
 
+import pytest
 import yaml
 from hypothesis import given
 from hypothesis import strategies as st
@@ -49,6 +50,7 @@ def test_namespaces_and_kinds() -> None:
     ]
 
 
+@pytest.mark.slow
 @given(VALUES)
 def test_documents_can_be_read(value: object) -> None:
     """Other parsers read the same objects, in both forms."""

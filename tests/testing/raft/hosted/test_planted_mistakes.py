@@ -11,7 +11,7 @@ from tests.seeds import usually
 from tests.testing.raft.hosted.variants import MEASURED, MISTAKES, load_variant, write_variant
 
 pytestmark = [
-    pytest.mark.thorough,
+    pytest.mark.slow,
     pytest.mark.filterwarnings("ignore::kactors.testing.raft.NotChecked"),
 ]
 

@@ -27,10 +27,7 @@ from kactors.testing.raft.transcript import transcript
 from tests.seeds import usually
 from tests.testing.raft.hosted.variants import GUIDES, MISTAKES, STYLES, load_variant, write_variant
 
-pytestmark = [
-    pytest.mark.thorough,
-    pytest.mark.filterwarnings("ignore::kactors.testing.raft.NotChecked"),
-]
+pytestmark = pytest.mark.filterwarnings("ignore::kactors.testing.raft.NotChecked")
 
 STORM = Schedule(
     faults=(
@@ -43,6 +40,7 @@ STORM = Schedule(
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("style", STYLES)
 def test_a_style_is_observed_and_passes(tmp_path, monkeypatch, style):
     """The timeout is measured by default only for one way to talk and one way to name roles."""
@@ -59,6 +57,7 @@ def test_a_style_is_observed_and_passes(tmp_path, monkeypatch, style):
     assert 250 < raft.timeout_ms < 1000
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("style", ["rpc", "threads and UDP", "numbers as roles", "compaction"])
 def test_a_mistake_is_found_in_a_style(tmp_path, monkeypatch, style):
     glue, *replacements = STYLES[style]
@@ -68,6 +67,7 @@ def test_a_mistake_is_found_in_a_style(tmp_path, monkeypatch, style):
     assert "on a quorum" in run(STORM, raft).violation.invariant
 
 
+@pytest.mark.slow
 def test_rules_whose_state_is_missing_are_named_and_the_others_still_run(tmp_path, monkeypatch):
     hidden = "STATE = {'log': None, 'role': None}\n"
     raft = load_variant(tmp_path, monkeypatch, glue=hidden)
@@ -83,6 +83,7 @@ def test_rules_whose_state_is_missing_are_named_and_the_others_still_run(tmp_pat
     assert "linearizability" in run(Schedule(Knobs(load_ms=20)), stale).violation.invariant
 
 
+@pytest.mark.slow
 def test_a_raft_that_writes_no_file_is_not_restarted(tmp_path, monkeypatch):
     raft = load_variant(tmp_path, monkeypatch, glue="Node.save = lambda self: None")
 
@@ -92,6 +93,7 @@ def test_a_raft_that_writes_no_file_is_not_restarted(tmp_path, monkeypatch):
     assert "no member was restarted" in " ".join(run(schedule, raft).limits)
 
 
+@pytest.mark.slow
 def test_an_exception_that_ends_a_task_is_a_warning(tmp_path, monkeypatch):
     failing = (
         "await node.start()",
@@ -105,6 +107,7 @@ def test_an_exception_that_ends_a_task_is_a_warning(tmp_path, monkeypatch):
     assert any("unhandled KeyError in variant_" in text for text in outcome.limits)
 
 
+@pytest.mark.slow
 def test_a_call_that_cannot_be_simulated_ends_a_run_with_a_warning(tmp_path, monkeypatch):
     late = (
         "    def see(self, term):\n",
@@ -118,6 +121,7 @@ def test_a_call_that_cannot_be_simulated_ends_a_run_with_a_warning(tmp_path, mon
     assert "a member calls os.fork" in " ".join(outcome.limits)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("caught", "warning"), [("OSError", "did without"), ("()", "ended early")])
 def test_a_late_import_may_probe_for_a_call(tmp_path, monkeypatch, caught, warning):
     (tmp_path / "probing.py").write_text(f"import os\ntry: os.fork()\nexcept {caught}: pass")
@@ -130,6 +134,7 @@ def test_a_late_import_may_probe_for_a_call(tmp_path, monkeypatch, caught, warni
     assert warning in outcome.limits[-1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("glue", "warning"),
     [
@@ -150,6 +155,7 @@ def test_what_is_not_checked_is_a_warning(tmp_path, monkeypatch, glue, warning):
     assert warning in " ".join(run(attrs.evolve(STORM, calm=Calm.NONE), raft).limits)
 
 
+@pytest.mark.slow
 def test_a_leader_may_compact_its_log_while_it_has_a_backlog(tmp_path, monkeypatch):
     # What remains is longer than the commit index, and none of it is committed.
     glue = """
@@ -170,6 +176,7 @@ STATE, ELECTION_TIMEOUT = {"log": log}, 0.5
     assert "the log was compacted" in " ".join(outcome.limits)
 
 
+@pytest.mark.slow
 def test_a_package_that_kactors_shares_is_named_if_the_raft_brings_its_own(tmp_path, monkeypatch):
     (tmp_path / "pinned").mkdir()
     (tmp_path / "pinned" / "msgpack.py").touch()
@@ -196,6 +203,7 @@ def test_an_exception_crosses_rpc_although_another_module_reduces_it(tmp_path, m
     assert ["unhandled KeyError" in text for text in outcome.limits] == [True]
 
 
+@pytest.mark.slow
 def test_an_entry_that_is_changed_in_place_is_read_again(tmp_path, monkeypatch):
     overwrites = (
         "        if start",
@@ -206,6 +214,7 @@ def test_an_entry_that_is_changed_in_place_is_read_again(tmp_path, monkeypatch):
     assert "state machine safety" in run(STORM, raft).violation.invariant
 
 
+@pytest.mark.slow
 def test_a_raft_that_never_replicates_says_why(tmp_path, monkeypatch):
     broken = ("    def see(self, term):\n", "    def see(self, term):\n        self.trem\n")
     slow = "TIMEOUT = 30"
@@ -234,6 +243,7 @@ def test_ctrl_c_ends_the_test_although_the_raft_catches_it(tmp_path, monkeypatch
         signal.signal(signal.SIGINT, before)
 
 
+@pytest.mark.slow
 def test_a_stub_of_a_module_does_not_make_the_members_share_theirs(tmp_path, monkeypatch):
     stubs = """
 import sys, types
@@ -252,6 +262,7 @@ async def start(address, peers, folder):
     assert load_variant(tmp_path, monkeypatch, glue=stubs).limits == []
 
 
+@pytest.mark.slow
 def test_a_member_shows_its_vote_after_a_restart(tmp_path, monkeypatch):
     raft, recorder = load_variant(tmp_path, monkeypatch), Recorder()
 
@@ -261,6 +272,7 @@ def test_a_member_shows_its_vote_after_a_restart(tmp_path, monkeypatch):
     assert re.search(r"vote (.),", after_restart)[1] != "-"
 
 
+@pytest.mark.slow
 def test_a_library_with_real_sockets_is_refused_wherever_it_is_installed(tmp_path, monkeypatch):
     (tmp_path / "gevent").mkdir()
     (tmp_path / "gevent" / "monkey.py").write_text("def patch_all(): ...")
@@ -269,6 +281,7 @@ def test_a_library_with_real_sockets_is_refused_wherever_it_is_installed(tmp_pat
         load_variant(tmp_path, monkeypatch, glue="from gevent import monkey\nmonkey.patch_all()")
 
 
+@pytest.mark.slow
 def test_members_whose_start_has_not_returned_count_for_a_quorum(tmp_path, monkeypatch):
     late = ("    return node\n", "    await asyncio.sleep(2 * address.number)\n    return node\n")
     raft = load_variant(tmp_path, monkeypatch, late, glue="ELECTION_TIMEOUT = 0.5")
@@ -277,6 +290,7 @@ def test_members_whose_start_has_not_returned_count_for_a_quorum(tmp_path, monke
         assert run(Schedule(warm_up_ms=7000, wind_down_ms=0, seed=seed), raft).violation is None
 
 
+@pytest.mark.slow
 def test_a_raft_for_five_members_is_surveyed_with_five(tmp_path, monkeypatch):
     raft = load_variant(
         tmp_path, monkeypatch, ("await node.start()", "peers[3]\n    await node.start()")
@@ -305,6 +319,7 @@ def test_a_replaced_entry_is_read_again_whatever_its_class(base, term):
     assert reader.read().log == ((2, command_text(2)),)
 
 
+@pytest.mark.slow
 def test_parameters_with_defaults_are_left_alone(tmp_path, monkeypatch):
     glue = (
         "del read\nplain = submit\ndef submit(node, text, key='k'): return plain(node, key, text)"
@@ -317,6 +332,7 @@ def test_parameters_with_defaults_are_left_alone(tmp_path, monkeypatch):
     assert raft.limits == []
 
 
+@pytest.mark.slow
 def test_a_wrong_call_of_rpc_after_a_fault_is_no_pass(tmp_path, monkeypatch):
     glue = STYLES["rpc"][0].replace('"handle", term', '"handle" if term < 3 else "absent", term')
     raft = load_variant(tmp_path, monkeypatch, glue=f"{glue}\nELECTION_TIMEOUT = 0.5")
@@ -343,6 +359,7 @@ def test_a_hunt_whose_runs_all_end_early_is_inconclusive(tmp_path, monkeypatch):
     assert "ended the first checks after 0 of" in judgement.warnings[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("call", "last"), [("os._exit", "bye"), ("os.sys.exit", "SystemExit: 3")])
 def test_a_process_that_exits_is_a_failure(tmp_path, monkeypatch, call, last):
     exits = (
@@ -357,6 +374,7 @@ def test_a_process_that_exits_is_a_failure(tmp_path, monkeypatch, call, last):
     assert f"exited with status 3: {last} (in variant_" in run(STORM, raft).violation.text
 
 
+@pytest.mark.slow
 def test_an_error_in_a_thread_of_the_loop_is_shown_at_its_line_without_addresses(
     tmp_path, monkeypatch
 ):
@@ -382,6 +400,7 @@ def start(address, peers, folder):
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("glue", "message"),
     [
@@ -407,6 +426,7 @@ def test_a_wrong_module_is_refused_with_the_remedy(tmp_path, monkeypatch, glue, 
         load_variant(tmp_path, monkeypatch, glue=glue)
 
 
+@pytest.mark.slow
 def test_the_state_machine_of_hypothesis_takes_the_module(monkeypatch):
     monkeypatch.syspath_prepend(GUIDES)
     worlds = []
