@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        python: ["3.11", "3.14"]
+        python: ["3.11", "3.15"]
     runs-on: ubuntu-24.04
     timeout-minutes: 240
     steps:
@@ -27,4 +27,4 @@ jobs:
       - name: Permit the user namespaces that the tests of images need
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: python -m pip install tox
-      - run: tox run -e ${{ github.event_name == 'schedule' && 'nightly' || 'all' }}
+      - run: tox run -e ${{ github.event_name == 'schedule' && 'nightly' || 'all,full' }}
