@@ -4,7 +4,6 @@ Source: ``pkg/apiserver/schema/cel/validation.go`` of k8s.io/apiextensions-apise
 """
 
 import base64
-import binascii
 import json
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final, TypeAlias
@@ -65,8 +64,9 @@ def _to_double(value: Any) -> Any:
 
 def _to_bytes(value: Any) -> Any:
     try:
-        return base64.urlsafe_b64decode(value)
-    except (binascii.Error, ValueError, TypeError):
+        # Since Python 3.15, `urlsafe_b64decode` needs no padding, and warns of `+` and `/`.
+        return base64.b64decode(value.replace("-", "+").replace("_", "/"))
+    except (ValueError, TypeError, AttributeError):
         raise ExpressionError(f"Invalid byte formatted string {value}") from None
 
 

@@ -3,7 +3,6 @@
 Source: ``staging/src/k8s.io/apiserver/pkg/storage/continue.go`` of Kubernetes.
 """
 
-import binascii
 import json
 import re
 from base64 import urlsafe_b64decode, urlsafe_b64encode
@@ -48,6 +47,10 @@ class Continuation:
             >>> Continuation.parse(Continuation(7, b"default/web\0").token())
             Continuation(revision=7, start=b'default/web\\x00')
         """
+        stray = _STRAY(token)
+        if stray or len(token) % 4 == 1:
+            why = f"illegal base64 data at input byte {stray.start() if stray else len(token) - 1}"
+            raise BadContinueToken(f"continue key is not valid: {why}")
         try:
             text = urlsafe_b64decode(token + "=" * (-len(token) % 4))
             fields = json.loads(text)
@@ -56,11 +59,6 @@ class Continuation:
             raise BadContinueToken(
                 f"continue key is not valid: {detail} looking for beginning of value"
             ) from problem
-        except binascii.Error as problem:
-            stray = _STRAY(token)
-            offset = stray.start() if stray else len(token) - len(token) % 4
-            why = f"illegal base64 data at input byte {offset}"
-            raise BadContinueToken(f"continue key is not valid: {why}") from problem
         except (ValueError, RecursionError) as problem:
             raise BadContinueToken(f"continue key is not valid: {problem}") from problem
         match fields:

@@ -4,6 +4,7 @@ Clients often repeat requests, for instance controllers with the same headers. S
 cached by the raw bytes.
 """
 
+import re
 from base64 import urlsafe_b64decode
 from collections import OrderedDict
 from collections.abc import Mapping, Sequence
@@ -151,7 +152,7 @@ def _token_among_protocols(request: Request) -> str:
     if len(tokens) != 1:
         return " ".join(tokens)
     encoded = tokens[0].removeprefix(TOKEN_PROTOCOL)
-    if len(offered) == 1:
+    if len(offered) == 1 or re.search("[^0-9A-Za-z_-]", encoded):  # Python would skip those
         return tokens[0]
     try:
         return urlsafe_b64decode(encoded + "=" * (-len(encoded) % 4)).decode()
