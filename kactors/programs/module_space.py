@@ -254,6 +254,9 @@ class ModuleSpace:
         table = _TABLE
         if table.owner is self or (self._shared and table.owner is None):
             return
+        if table.owner is not None and not self._shared and table.seen == _import_state():
+            self._take_over(table.owner)
+            return
         leave()
         if self._shared:
             return
@@ -264,6 +267,20 @@ class ModuleSpace:
         table.owner = self
         self._loggers = _exchange_loggers(self._loggers)
         self._warnings = _exchange_warnings(self._warnings)
+
+    def _take_over(self, other: "ModuleSpace") -> None:
+        """Replace a process that has imported nothing in its turn.
+
+        The way through `leave` would install and remove the outside's modules, of which a test run
+        has thousands.
+        """
+        other._modules, other._path = _pop_private_modules(other._modules), list(sys.path)
+        sys.modules.update(self._modules)
+        sys.path[:] = self._path
+        _TABLE.owner, _TABLE.seen = self, _import_state()
+        # The owner keeps the settings of the outside in place of its own.
+        self._loggers, other._loggers = other._loggers, _exchange_loggers(self._loggers)
+        self._warnings, other._warnings = other._warnings, _exchange_warnings(self._warnings)
 
     def put_away(self) -> None:
         """Remove the private modules of this process, and store them."""
