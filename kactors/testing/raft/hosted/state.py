@@ -51,6 +51,7 @@ class Entry(NamedTuple):
     commands: str
 
 
+@lru_cache(maxsize=4096, typed=True)
 def plain_name(name: Any) -> str:
     """Return the name of an attribute without what makes it private or specific.
 

@@ -84,7 +84,7 @@ async def start(address, peers, folder, rpc):
     await node.watch_leader()
 """
 
-#: The guide's plain class, whose thread spins until a datagram or a tick is due.
+#: The guide's plain class, whose thread spins for the last millisecond before each tick.
 _THREADS = (
     (GUIDES / "plain_raft.py").read_text()
     + """
@@ -128,6 +128,7 @@ def start(address, peers, folder):
     due = threading.Event()
     while True:
         threading.Timer(0.04, due.set).start()
+        time.sleep(0.039)
         while not due.is_set():
             pass
         due.clear()
