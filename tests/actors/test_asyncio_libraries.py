@@ -406,6 +406,7 @@ def test_replaced_classes_of_the_standard_library_remain_classes() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.ordinary_way("it sends no request")
 def test_closed_worlds_are_collected_when_memory_has_grown(monkeypatch: pytest.MonkeyPatch) -> None:
     """Otherwise a hypothesis test would keep every one of its worlds."""
 

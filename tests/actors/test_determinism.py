@@ -15,14 +15,22 @@ from kactors.evidence.digest import Digest, DigestEvent
 from kactors.wire import encode
 from tests.actors.cast import Note
 from tests.actors.determinism_program import PLANTED_AT, run
+from tests.seeds import usually
 
 pytestmark = pytest.mark.slow
 
 ROOT = Path(__file__).parents[2]
-HASH_SEEDS = ("0", "1", "4242")
+HASH_SEEDS = usually(("0", "4242"), nightly=("0", "1", "4242"))
 
 
 @cache
+def in_this_process(seed: int) -> Digest:
+    """Return the digest of a run without the planted set."""
+    digest = Digest(every=500)
+    run(seed, digest)
+    return digest
+
+
 def in_another_process(hash_seed: str, *arguments: str) -> Any:
     """Return what the program has printed in an interpreter with this ``PYTHONHASHSEED``."""
     done = subprocess.run(
@@ -44,11 +52,10 @@ def kept(found: Any) -> list[DigestEvent]:
     ]
 
 
-@pytest.mark.parametrize("hash_seed", HASH_SEEDS)
+@pytest.mark.parametrize("hash_seed", usually(["4242"], nightly=HASH_SEEDS))
 def test_another_process_gives_the_same_digest(hash_seed: str) -> None:
     """Although its strings hash differently: thousands of messages, crashes, restarts."""
-    digest = Digest(every=500)
-    run(7, digest)
+    digest = in_this_process(7)
 
     found = in_another_process(hash_seed, "7", "CLEAN")
 
@@ -57,11 +64,7 @@ def test_another_process_gives_the_same_digest(hash_seed: str) -> None:
 
 
 def test_another_seed_gives_another_run() -> None:
-    digests = [Digest(), Digest()]
-    for seed, digest in enumerate(digests):
-        run(seed, digest)
-
-    assert digests[0].hexdigest() != digests[1].hexdigest()
+    assert in_this_process(7).hexdigest() != in_this_process(1).hexdigest()
 
 
 def test_two_runs_of_a_process_do_not_differ() -> None:
@@ -70,7 +73,7 @@ def test_two_runs_of_a_process_do_not_differ() -> None:
 
 def test_a_set_that_an_actor_iterates_over_is_caught() -> None:
     """The runs agree until it does so; then they do not, and the first event is named."""
-    summaries = [in_another_process(hash_seed, "7", "PLANTED") for hash_seed in HASH_SEEDS]
+    summaries = [in_another_process(seed, "7", "PLANTED", "0", "1000000") for seed in HASH_SEEDS]
     assert len({found["digest"] for found in summaries}) == len(HASH_SEEDS)
 
     one, other = summaries[:2]
@@ -78,11 +81,8 @@ def test_a_set_that_an_actor_iterates_over_is_caught() -> None:
         mine == theirs
         for mine, theirs in zip(one["checkpoints"], other["checkpoints"], strict=False)
     )
-    window = str(500 * same), str(500 * (same + 1))
-    difference = first_difference(
-        *(kept(in_another_process(seed, "7", "PLANTED", *window)) for seed in HASH_SEEDS[:2]),
-        first=500 * same,
-    )
+    window = slice(500 * same, 500 * (same + 1))
+    difference = first_difference(kept(one)[window], kept(other)[window], first=window.start)
 
     assert difference is not None
     assert difference.left is not None

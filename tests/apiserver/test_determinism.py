@@ -4,6 +4,7 @@ import os
 import subprocess
 import sys
 from contextlib import nullcontext
+from functools import cache
 
 import pytest
 
@@ -42,6 +43,7 @@ async def story(api: Api) -> None:
         await anext(events)
 
 
+@cache
 def digest(*, separately: bool = False) -> str:
     """Return the digest of a run; everybody may decode separately."""
     with paranoid() if separately else nullcontext(), Cluster(members=3, replicas=2) as cluster:

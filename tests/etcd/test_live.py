@@ -156,7 +156,7 @@ def test_a_put_under_way_to_a_killed_member_ends_at_once() -> None:
         with pytest.raises(OutcomeUnknown, match="is gone"):
             await client.put(b"key", b"2")
 
-    with Processes() as processes:
+    with Processes(2) as processes:
 
         async def play() -> None:
             async with processes.client(timeout=120.0) as client, trio.open_nursery() as nursery:

@@ -138,8 +138,8 @@ def test_members_whose_disks_take_no_time_are_one_store(
 def test_runs_repeat() -> None:
     """The same seed gives the same run, to the last message."""
     storm = STORMS["leaders are cut off"]
-    assert shake(3, 7, *storm)[1] == shake(3, 7, *storm)[1]
-    assert shake(3, 7, *storm)[1] != shake(3, 8, *storm)[1]
+    first, again, other = (shake(3, seed, *storm)[1] for seed in (7, 7, 8))
+    assert first == again != other
 
 
 @pytest.mark.parametrize("disk_latency", [SsdLatency(), NoLatency()])

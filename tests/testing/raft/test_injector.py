@@ -18,9 +18,9 @@ NOBODYS = (
 )
 
 
-def world_of(*, lease_reads: bool = False, drain_ms: int = 0) -> World:
+def world_of(*, lease_reads: bool = False, drain_ms: int = 0, load_ms: int = 50) -> World:
     """Return a cluster that has a leader and some entries."""
-    knobs = Knobs(members=5, load_ms=50, sync_ms=5, lease_reads=lease_reads, drain_ms=drain_ms)
+    knobs = Knobs(members=5, load_ms=load_ms, sync_ms=5, lease_reads=lease_reads, drain_ms=drain_ms)
     world = World(OURS, knobs, seed=4)
     world.begin()
     world.run_for(4000 * MS)
@@ -31,7 +31,7 @@ def world_of(*, lease_reads: bool = False, drain_ms: int = 0) -> World:
 def test_every_kind_is_felt_and_survived(kind: Kind) -> None:
     """It happens to a cluster at work, makes a difference, and the cluster serves again."""
     # Only a write of several records can be torn.
-    world = world_of(drain_ms=200 if kind is Kind.TORN_WRITE else 0)
+    world = world_of(drain_ms=200) if kind is Kind.TORN_WRITE else world_of(load_ms=200)
     injector = Injector(world)
 
     for pick in (0, 3) if kind is Kind.ANY_CHANGE else (0, 1):

@@ -1,5 +1,7 @@
 """Each rule of single steps objects to a mistake, and only if its trait is declared."""
 
+from functools import cache
+
 import attrs
 import pytest
 
@@ -163,11 +165,17 @@ def broken_rule(schedule, implementation=OURS):
     return violation and violation.invariant
 
 
+@cache
+def survived_schedule(number):
+    schedule = nth_schedule(0, number, scope=AIMED)
+    assert broken_rule(schedule) is None
+    return schedule
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("rule", list(Rule), ids=lambda rule: rule.name.lower())
 def test_every_rule_objects_to_its_mistake(rule):
-    schedule = nth_schedule(0, NUMBERS.get(rule, 1), scope=AIMED)
-    assert broken_rule(schedule) is None
+    schedule = survived_schedule(NUMBERS.get(rule, 1))
 
     with planted(rule):
         violation = run(schedule).violation
