@@ -19,6 +19,7 @@ from kactors.actors import RequestError, RestartCondition, RestartPolicy, System
 from kactors.runtime import move_on_after, sleep, stream
 from tests.actors.cast import Answer, Ask, Server, SlowAsk, serve, small_world
 from tests.actors.test_stream_properties import CALM, Below, Storm, begin, draw_storm, end
+from tests.seeds import usually
 
 pytestmark = pytest.mark.slow
 
@@ -118,14 +119,15 @@ def check(storm: Storm) -> Ledger:
 @pytest.mark.parametrize("deadly", [False, True])
 def test_seeded_storms(deadly: bool) -> None:
     """The broad search; it meets every way in which a request can end."""
+    storms = usually(30, nightly=100)
     ledgers = [
-        check(draw_storm(stream(seed, "requests").below, deadly=deadly)) for seed in range(100)
+        check(draw_storm(stream(seed, "requests").below, deadly=deadly)) for seed in range(storms)
     ]
 
-    assert sum(len(ledger.answered) for ledger in ledgers) > 500
-    assert sum(len(ledger.failed) for ledger in ledgers) > 300
-    assert sum(len(ledger.given_up) for ledger in ledgers) > 300
-    assert sum(ledger.begun.total() - ledger.done.total() for ledger in ledgers) > 50
+    assert sum(len(ledger.answered) for ledger in ledgers) > 5 * storms
+    assert sum(len(ledger.failed) for ledger in ledgers) > 3 * storms
+    assert sum(len(ledger.given_up) for ledger in ledgers) > 3 * storms
+    assert sum(ledger.begun.total() - ledger.done.total() for ledger in ledgers) > storms / 2
 
 
 @st.composite

@@ -17,6 +17,7 @@ from kactors.actors import RequestError, StreamTiming, System, World
 from kactors.runtime import Random, sleep, stream
 from kactors.transport.link import LinkRule
 from tests.actors.cast import Count, serve, small_world
+from tests.seeds import usually
 
 pytestmark = pytest.mark.slow
 
@@ -185,14 +186,15 @@ def _draw_rule(below: Below, *, deadly: bool) -> LinkRule:
 @pytest.mark.parametrize("deadly", [False, True])
 def test_seeded_storms(deadly: bool) -> None:
     """The broad search. It meets both ends of a stream, and if deadly also its breaking."""
+    storms = usually(90, nightly=300)
     outcomes = [
-        check(draw_storm(stream(seed, "storm").below, deadly=deadly)) for seed in range(300)
+        check(draw_storm(stream(seed, "storm").below, deadly=deadly)) for seed in range(storms)
     ]
 
     ended = sum(outcome.ended for outcome in outcomes)
     broken = sum(outcome.error is not None for outcome in outcomes)
-    assert ended > 50
-    assert broken > 50 if deadly else ended == len(outcomes)
+    assert ended > storms / 6
+    assert broken > storms / 6 if deadly else ended == len(outcomes)
 
 
 @st.composite

@@ -268,7 +268,7 @@ def disturb(cluster: FakeCluster, witness: Witness, chance: Random) -> None:
 
 
 @pytest.mark.slow
-@for_seeds(range(usually(4, nightly=20)))
+@for_seeds(range(usually(2, nightly=20)))
 def test_never_two_leaders(seed: int) -> None:
     """Clocks that are up to 15 % wrong (a ratio of 1.35 of 1.5 allowed), and everything else.
 

@@ -11,11 +11,12 @@ import sys
 import pytest
 
 from tests.raft.storm import Storm
+from tests.seeds import usually
 
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.parametrize("first", range(0, 450, 30))
+@pytest.mark.parametrize("first", range(0, usually(120, nightly=450), 30))
 def test_storms_are_survived(first: int) -> None:
     committed = leaders = 0
 

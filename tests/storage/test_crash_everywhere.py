@@ -8,6 +8,7 @@ Of the largest searches a sample is tried, which ``KACTORS_CRASH_STRIDE=1`` make
 
 import os
 from collections.abc import Callable, Iterable, Iterator
+from functools import cache
 from itertools import islice
 
 import pytest
@@ -21,6 +22,7 @@ from kactors.storage.recovery import FoundLog
 from kactors.storage.segment import HEADER_BYTES, Framer, read_header
 from kactors.storage.sim_disk import SimDisk, SimFile
 from kactors.storage.wal import Wal
+from tests.seeds import usually
 from tests.storage.crash_harness import (
     LOUD,
     SILENT,
@@ -47,7 +49,7 @@ from tests.storage.crash_story import (
 pytestmark = pytest.mark.slow
 
 #: A prime, so that the sample does not follow the period of the faults or of the outcomes.
-STRIDE = int(os.environ.get("KACTORS_CRASH_STRIDE", "7"))
+STRIDE = int(os.environ.get("KACTORS_CRASH_STRIDE", usually("13", nightly="7")))
 
 
 def mishaps(
@@ -68,6 +70,12 @@ def after_the_story(*, space: Space) -> Iterator[Situation]:
         for mishap in (None, *mishaps(operations, LOUD))
         for stopped in stopped_stories(mishap, space=space)
     )
+
+
+@cache
+def after_the_correct_story(space: Space) -> list[Situation]:
+    """Return `after_the_story` for the tests that plant no bug."""
+    return list(after_the_story(space=space))
 
 
 def after_a_recovery(situations: Iterable[Situation]) -> Iterator[Situation]:
@@ -94,7 +102,7 @@ def after_a_lie(kind: str, *, space: Space, stride: int = 1) -> Iterator[Situati
 @pytest.mark.parametrize("space", [GROWING, FILLED, AHEAD, THROUGH])
 def test_the_story_survives_any_mishap(space: Space) -> None:
     """A stop, an EIO or a full disk at any step, then a crash: nothing acknowledged is lost."""
-    reports = [examine(situation) for situation in after_the_story(space=space)]
+    reports = [examine(situation) for situation in after_the_correct_story(space)]
 
     assert len(reports) > 250, f"only {len(reports)} situations were found"
     assert not any(reports)
@@ -103,7 +111,7 @@ def test_the_story_survives_any_mishap(space: Space) -> None:
 @pytest.mark.parametrize("space", [GROWING, FILLED, AHEAD])
 def test_the_recovery_survives_any_mishap(space: Space) -> None:
     """Another mishap and another crash at any step of the recovery change nothing of that."""
-    situations = after_a_recovery(islice(after_the_story(space=space), 0, None, STRIDE))
+    situations = after_a_recovery(after_the_correct_story(space)[::STRIDE])
 
     reports = [examine(situation) for situation in situations]
 

@@ -12,6 +12,7 @@ from kactors.storage.recovery import Recovery
 from kactors.storage.segment import TYPE_MAX, Record
 from kactors.storage.sim_disk import SimDisk
 from kactors.storage.wal import Wal
+from tests.seeds import usually
 from tests.storage.driver import drive, immediate
 
 pytestmark = pytest.mark.slow
@@ -166,7 +167,7 @@ def chance_of(seed: int, kind: str) -> Chance:
 
 TestWal = WalMachine.TestCase
 TestWal.settings = settings(
-    max_examples=100,
+    max_examples=usually(40, nightly=100),
     stateful_step_count=30,
     deadline=None,
     suppress_health_check=[HealthCheck.too_slow],

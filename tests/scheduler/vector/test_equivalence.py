@@ -114,7 +114,7 @@ def test_amounts_that_are_too_large() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", range(usually(2, nightly=6)))
 def test_counts_that_live_long(seed: int) -> None:
     """While nodes stay as they are, counts are kept up to date pod by pod, and stay right."""
     twins = Twins(seed, nodes=25)

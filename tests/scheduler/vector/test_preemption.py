@@ -16,6 +16,7 @@ from kactors.scheduler.framework.plugin import PostFilterResult
 from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.vector.algorithm import VectorAlgorithm
 from tests.scheduler.making import HOSTNAME, ZONE, Surroundings, info, node
+from tests.seeds import usually
 
 pytestmark = pytest.mark.slow
 
@@ -112,7 +113,7 @@ FEW = {"minCandidateNodesPercentage": 0, "minCandidateNodesAbsolute": 2}
 
 
 @pytest.mark.parametrize("args", [{}, FEW], ids=["all nodes", "until there are two"])
-@settings(max_examples=50)
+@settings(max_examples=usually(25, nightly=50))
 @given(seed=st.integers(0, 2**32))
 def test_the_same_choice(args: Object, seed: int) -> None:
     """Candidates, victims, budgets and the order of the nodes are the plain form's."""
