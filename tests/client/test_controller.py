@@ -87,7 +87,7 @@ def test_a_controller_makes_the_world_like_the_objects() -> None:
 
 
 @pytest.mark.slow
-@for_seeds(range(usually(5, nightly=15)))
+@for_seeds(range(usually(3, nightly=15)))
 def test_a_controller_gets_there_whatever_happens(seed: int) -> None:
     """Apiservers and controllers crash, links are cut, answers lost, history compacted."""
     chance = stream(seed, "test")

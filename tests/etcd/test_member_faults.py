@@ -189,7 +189,7 @@ def test_a_leader_whose_disk_hangs_hands_over(disk_latency: DiskLatency) -> None
 
     with Cluster(3, seed=3, disk_latency=disk_latency) as cluster:
         leader = cluster.wait_for_leader()
-        cluster.inject(StalledDisk(leader, start=At(0), end=For(60)))
+        cluster.inject(StalledDisk(leader, start=At(0), end=For(25)))
         begun = cluster.world.time
         assert cluster.run(put, timeout=3.0) >= 17
         assert cluster.world.time - begun < 20, "the disk still hangs"

@@ -88,7 +88,7 @@ PROFILES = {
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", PROFILES)
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", range(usually(1, nightly=3)))
 def test_storms_under_other_profiles(seed: int, name: str) -> None:
     """Arguments and the choice of plugins mean the same to both forms."""
     twins = Twins(seed, nodes=20, profile=PROFILES[name])
