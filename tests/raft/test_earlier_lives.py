@@ -152,8 +152,8 @@ def test_a_leader_believes_the_present_disk_only() -> None:
 
 
 def test_the_check_objects_to_disks_without_numbers(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A member that does not say which disk it refers to is soon believed too much."""
-    monkeypatch.setattr(recovery, "announced", lambda raft: int(raft.recovering))
+    """A recovered member that does not say which disk it refers to is soon believed too much."""
+    monkeypatch.setattr(recovery, "announced", lambda raft: raft.disk if raft.recovering else 0)
 
-    with pytest.raises(Exception, match=r"has recovered|seed|LogLost|lost"):
+    with pytest.raises(AssertionError, match="the leader believes"):
         test_a_leader_believes_the_present_disk_only()
