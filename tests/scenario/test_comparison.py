@@ -38,7 +38,7 @@ WEB = {
 }
 SCENARIO = Scenario(
     name="sets",
-    topology=Topology.of(masters=1, nodes=2, dns_replicas=0),
+    topology=Topology.of(masters=1, nodes=2, dns_replicas=0, detail="fast"),
     workload=(WEB,),
     goals=(Eventually("pods are ready", Ready("web", kind="replicasets")),),
     chaos_s=10,

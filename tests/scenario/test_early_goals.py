@@ -28,6 +28,7 @@ from kactors.scenario import (
 )
 from kactors.scenario.loader import load
 from kactors.scenario.report.answer import answer_of
+from tests.scenario.shared_starts import branched
 from tests.scenario.tiny import tiny
 
 pytestmark = pytest.mark.slow
@@ -50,18 +51,20 @@ def early(outcome):
 
 
 def test_only_goals_that_were_over_before_the_fault_get_a_warning():
-    outcome = tiny(
-        goals=(
-            Eventually("at once", UP),
-            Eventually("in the instant of the fault", UP, after=2),
-            Always("until the fault", UP, until=2.5),
-            Eventually("the crash itself", Not(Running("web", 1)), after=2),
-            Eventually("recovery", UP, after=5),
-            Always("into the fault", NoPodsDeleted(), until=3),
-            Always("throughout", NoPodsDeleted()),
-            Always("setup", UP, until=1, baseline=True),
+    outcome = branched(
+        tiny(
+            goals=(
+                Eventually("at once", UP),
+                Eventually("in the instant of the fault", UP, after=2),
+                Always("until the fault", UP, until=2.5),
+                Eventually("the crash itself", Not(Running("web", 1)), after=2),
+                Eventually("recovery", UP, after=5),
+                Always("into the fault", NoPodsDeleted(), until=3),
+                Always("throughout", NoPodsDeleted()),
+                Always("setup", UP, until=1, baseline=True),
+            )
         )
-    ).run()
+    )
 
     assert early(outcome) == ["at once", "in the instant of the fault", "until the fault"]
     assert answer_of(outcome) == "All 8 goals held, 4 before and 4 through Bounce n1."
@@ -71,7 +74,7 @@ def test_the_advice_of_the_warning_removes_it(tmp_path):
     def run(addition):
         path = tmp_path / "scenario.yaml"
         path.write_text(FILE % addition)
-        return load(path).scenario.run()
+        return branched(load(path).scenario)
 
     outcome = run("")
     (warning,) = outcome.warnings
@@ -83,12 +86,14 @@ def test_the_advice_of_the_warning_removes_it(tmp_path):
 
 
 def test_the_effect_of_a_step_may_be_checked_before_a_later_fault():
-    outcome = tiny(
-        script=(Scale("web", replicas=3, at_s=1),),
-        faults=FaultPlan((Bounce("n1", start=At(12), end=For(1)),)),
-        goals=(Eventually("scaled", Ready("web", 3)), Eventually("at once", UP)),
-        chaos_s=14,
-    ).run()
+    outcome = branched(
+        tiny(
+            script=(Scale("web", replicas=3, at_s=1),),
+            faults=FaultPlan((Bounce("n1", start=At(12), end=For(1)),)),
+            goals=(Eventually("scaled", Ready("web", 3)), Eventually("at once", UP)),
+            chaos_s=14,
+        )
+    )
 
     assert early(outcome) == ["at once"]
     assert "before the step Scale" in outcome.warnings[0]
@@ -102,7 +107,7 @@ def test_the_effect_of_a_step_may_be_checked_before_a_later_fault():
     ids=["trigger", "storm"],
 )
 def test_if_the_seed_chooses_the_time_the_advice_is_the_end_of_all_faults(faults):
-    outcome = tiny(faults=faults, goals=(Eventually("at once", UP),), chaos_s=30).run(seed=1)
+    outcome = branched(tiny(faults=faults, goals=(Eventually("at once", UP),), chaos_s=30), seed=1)
 
     assert early(outcome) == ["at once"]
     assert "`after: 30s`" in "".join(outcome.warnings)
@@ -111,7 +116,7 @@ def test_if_the_seed_chooses_the_time_the_advice_is_the_end_of_all_faults(faults
 def test_a_fault_that_struck_nobody_is_not_the_first_one():
     faults = (DeletePods("default/app=wbe", start=At(0.5)), Bounce("n1", start=At(4), end=For(1)))
     goals = (Eventually("early", UP, after=2), Eventually("recovery", UP, after=5))
-    outcome = tiny(faults=FaultPlan(faults), goals=goals).run()
+    outcome = branched(tiny(faults=FaultPlan(faults), goals=goals))
 
     assert early(outcome) == ["early"]
     assert "DeletePods" not in answer_of(outcome)
@@ -119,7 +124,7 @@ def test_a_fault_that_struck_nobody_is_not_the_first_one():
 
 def test_a_run_without_faults_has_no_warning_and_does_not_hide_that_of_another():
     goals = (Eventually("at once", UP),)
-    calm, bounced = tiny(faults=FaultPlan(), goals=goals).run(), tiny(goals=goals).run()
+    calm, bounced = branched(tiny(faults=FaultPlan(), goals=goals)), branched(tiny(goals=goals))
 
     assert calm.warnings == ()
     assert calm.coverage.combined(bounced.coverage).warnings == bounced.warnings != ()

@@ -19,7 +19,7 @@ from kactors.scenario import (
     Scenario,
     Topology,
 )
-from kactors.scenario.runner.run import run
+from tests.scenario.shared_starts import branched
 
 pytestmark = pytest.mark.slow
 
@@ -52,7 +52,7 @@ def without(*kinds: type[EtcdStep]) -> Scenario:
 @pytest.mark.nightly
 def test_a_replaced_member_votes() -> None:
     """Removed, added anew under its old name, and promoted, it makes a majority with another."""
-    outcome, _ = run(REPLACED, 3)
+    outcome = branched(REPLACED, 3)
 
     assert outcome.verdict == "held", outcome.violations
     assert [step.done for step in outcome.timeline.steps] == [True, True, True]
@@ -60,14 +60,14 @@ def test_a_replaced_member_votes() -> None:
 
 def test_who_is_not_promoted_does_not_vote() -> None:
     """A learner and a member are no majority of two: nothing is written."""
-    outcome, _ = run(without(PromoteMember), 3)
+    outcome = branched(without(PromoteMember), 3)
 
     assert outcome.signature == "goal: writes go on"
 
 
 @pytest.mark.nightly
 def test_who_lost_its_disk_and_is_not_replaced_does_not_vote() -> None:
-    outcome, _ = run(without(RemoveMember, AddMember, PromoteMember), 3)
+    outcome = branched(without(RemoveMember, AddMember, PromoteMember), 3)
 
     assert outcome.signature == "goal: writes go on"
 
@@ -86,7 +86,7 @@ def test_steps_may_be_repeated() -> None:
             attrs.evolve(promote, at_s=25),
         ),
     )
-    outcome, _ = run(twice, 3)
+    outcome = branched(twice, 3)
 
     assert outcome.verdict == "held", outcome.violations
     assert all(step.done for step in outcome.timeline.steps)
@@ -96,7 +96,7 @@ def test_who_is_no_member_cannot_be_promoted() -> None:
     hasty = attrs.evolve(
         REPLACED, script=(RemoveMember("m2", at_s=1), PromoteMember("m2", at_s=3, patience_s=5))
     )
-    outcome, _ = run(hasty, 3)
+    outcome = branched(hasty, 3)
 
     (promotion,) = [step for step in outcome.timeline.steps if "Promote" in step.step]
     assert not promotion.done

@@ -120,20 +120,21 @@ def test_the_same_seed_has_the_same_futures() -> None:
         chaos_s=usually(12, nightly=24),
     )
 
-    def futures(*seeds: int) -> list[Outcome]:
+    def futures(seed: int, count: int) -> list[Outcome]:
         found = []
-        with Branches(copies_max=COPIES_MAX) as branches:
-            for seed in seeds:
-                for future in run_with_futures(branches, scenario, seed, whole, 3):
-                    assert isinstance(future, Outcome)
-                    found.append(future)
-                    assert len(branches.places) <= COPIES_MAX
-                assert branches.places == []
+        for future in run_with_futures(branches, scenario, seed, whole, count):
+            assert isinstance(future, Outcome)
+            found.append(future)
+            assert len(branches.places) <= COPIES_MAX
+        assert branches.places == []
         return found
 
-    first = futures(1)
+    with Branches(copies_max=COPIES_MAX) as branches:
+        first = futures(1, 3)
+        futures(0, usually(1, nightly=3))
+        again = futures(1, 3)
     assert len({outcome.digest for outcome in first}) == len(first) == 4
-    assert [future.digest for future in futures(0, 1)[-4:]] == [outcome.digest for outcome in first]
+    assert [future.digest for future in again] == [outcome.digest for outcome in first]
     last = first[-1]
     assert last.scenario.later_seeds
     assert run(last.scenario, 1)[0].digest == last.digest

@@ -1,6 +1,5 @@
 """Load in scenarios: the outages that ship, the clients of a load, and what reports say."""
 
-from functools import cache
 from pathlib import Path
 
 import pytest
@@ -18,10 +17,12 @@ from kactors.scenario import (
     Writers,
     noisy_client,
 )
+from kactors.scenario.campaigns.branches import Branches
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.loader import load
 from kactors.scenario.report import draw
 from kactors.scenario.shipped import shipped_scenarios
+from tests.scenario.shared_starts import branched
 from tests.scenario.tiny import tiny
 from tests.seeds import usually
 
@@ -52,11 +53,6 @@ def shipped(name: str):
     return load(shipped_scenarios()[name]).scenario
 
 
-@cache
-def outcome_of(name: str):
-    return shipped(name).run()
-
-
 def calm(**fields):
     return tiny(**{"faults": kactors.scenario.FaultPlan(), "goals": (), **fields})
 
@@ -73,16 +69,21 @@ def test_every_outage_has_a_remedy_and_both_are_values() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("name", usually(CHEAP, nightly=OUTAGES))
 def test_an_outage_violates_a_goal_and_its_remedy_holds(name: str) -> None:
-    violation = outcome_of(name).violations[0]
+    with Branches() as branches:  # most remedies begin with the same cluster
+        outage, remedy = (
+            branches.run(shipped(one), 0, lambda outcome: outcome.violations)
+            for one in (name, f"{name}-remedy")
+        )
+    violation = outage[0]
     lines = [violation.text, *(line for why in violation.why for line in why.lines())]
 
     assert violation.by == "goal"
     assert OUTAGES[name] in "\n".join(lines)
-    assert shipped(f"{name}-remedy").run().violations == ()
+    assert remedy == ()
 
 
 def test_a_kill_is_in_the_report_and_repeats() -> None:
-    outcome = outcome_of("million-events")
+    outcome = shipped("million-events").run()
     page = draw(outcome)
 
     assert [overload.kind for overload in outcome.timeline.overloads] == ["memory"]
@@ -112,7 +113,7 @@ def test_clients_run_as_long_as_their_pods_and_their_times_say() -> None:
         chaos_s=11,
     )
 
-    samples = {sample.at_s: sample.load for sample in scenario.run().timeline.samples}
+    samples = {sample.at_s: sample.load for sample in branched(scenario).timeline.samples}
 
     assert [samples[at_s]["pods"].done for at_s in (3, 9, 15)] == [6, 12, 0]
     assert [samples[at_s]["timed"].done for at_s in (2, 4, 7)] == [0, 2, 0]
@@ -120,7 +121,7 @@ def test_clients_run_as_long_as_their_pods_and_their_times_say() -> None:
 
 @pytest.mark.slow
 def test_clients_end_with_their_node_and_return_with_it() -> None:
-    outcome = tiny(load=(Listers("agent", count=3, period_s=1),)).run()
+    outcome = branched(tiny(load=(Listers("agent", count=3, period_s=1),)))
 
     samples = {sample.at_s: sample.load for sample in outcome.timeline.samples}
 
@@ -129,7 +130,7 @@ def test_clients_end_with_their_node_and_return_with_it() -> None:
 
 @pytest.mark.slow
 def test_a_goal_about_an_unknown_load_says_so() -> None:
-    outcome = calm(goals=(Always("served", LoadServed("agent")),)).run()
+    outcome = branched(calm(goals=(Always("served", LoadServed("agent")),)))
 
     assert "there is no load agent" in outcome.violations[0].text
 
@@ -139,7 +140,7 @@ def test_a_load_that_the_api_refuses_ends_the_run() -> None:
     broken = {**CONFIG_MAP, "metadata": {"name": "No Name"}}
 
     with pytest.raises(InvalidScenario, match=r"the load sync is refused: .*is invalid"):
-        calm(load=(Writers("sync", broken),)).run()
+        branched(calm(load=(Writers("sync", broken),)))
 
 
 @pytest.mark.parametrize(

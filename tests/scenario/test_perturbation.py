@@ -15,9 +15,7 @@ from kactors.scenario import Apply, CustomProgram, Scenario, Topology
 from kactors.scenario.corpus.planted_bugs import load_planted
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.loader import load
-from kactors.scenario.oracles import end_state
 from kactors.scenario.shipped import shipped_scenarios
-from tests.seeds import usually
 
 
 class Announcer(Controller):
@@ -52,12 +50,6 @@ SCENARIO = Scenario(
     chaos_s=8,
     converge_s=60,
 )
-
-
-@pytest.fixture
-def one_reference(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Spare the varied runs without faults, which could only excuse random values."""
-    monkeypatch.setattr(end_state, "VARIANTS", usually(1, nightly=end_state.VARIANTS))
 
 
 @pytest.mark.slow

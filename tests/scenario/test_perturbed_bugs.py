@@ -59,6 +59,7 @@ SCENARIO = """
 """
 
 
+@pytest.mark.usefixtures("one_reference")
 def test_a_bug_is_found_by_perturbing_its_component(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -16,7 +16,7 @@ pytestmark = pytest.mark.slow
 
 def with_program(program: CustomProgram, **more: Any) -> Scenario:
     """Return a short scenario with a program."""
-    topology = Topology.of(masters=1, nodes=0)
+    topology = Topology.of(masters=1, nodes=0, detail="fast")
     return Scenario(name="ends", topology=topology, programs=(program,), **{"chaos_s": 1, **more})
 
 

@@ -41,6 +41,7 @@ from kactors.scenario.token import Token, token_for
 from kactors.search.campaign import Campaign, Run
 from kactors.search.delta_debugging import ddmin
 from tests.scenario.tiny import LINES, tiny
+from tests.seeds import usually
 
 BOUNCE = """FaultPlan((
         Bounce("n1", start=At(2), end=For(3)),
@@ -147,7 +148,9 @@ def test_a_failing_run_is_shrunk_to_what_it_needs() -> None:
         Bounce("n2", start=At(3), end=For(4)),
     )
     scenario = tiny(
-        topology=Topology.of(1, 3, dns_replicas=0, knobs={"kubelet.sync_seconds": 30.0}),
+        topology=Topology.of(
+            1, 3, dns_replicas=0, detail="fast", knobs={"kubelet.sync_seconds": 30.0}
+        ),
         faults=FaultPlan(faults),
         workload=tiny().workload,
         script=(Scale("web", replicas=2, at_s=1),),
@@ -191,7 +194,11 @@ def test_shrinking_stops_when_it_may_run_no_more() -> None:
 
 
 @pytest.mark.slow
-def test_interpreters_with_other_hashes_make_the_same_run(tmp_path: Path) -> None:
+def test_interpreters_with_other_hashes_make_the_same_run(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # With the paranoid interpreter and this one, that still makes three hash seeds.
+    monkeypatch.setattr(verify, "_WAYS", usually(verify._WAYS[1:], nightly=verify._WAYS))
     path = tmp_path / "tiny.py"
     path.write_text(LINES)
     found = verify.verify(path, 2, paranoid=True)

@@ -42,6 +42,7 @@ from kactors.scenario.report import draw
 from kactors.scenario.runner.convergence import core_of
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import Options, run
+from tests.scenario.shared_starts import branched
 from tests.scenario.tiny import tiny
 
 pytestmark = pytest.mark.slow
@@ -49,7 +50,8 @@ pytestmark = pytest.mark.slow
 
 def outcome_of(seed: int = 1, **fields: Any) -> Outcome:
     """Run a tiny scenario."""
-    return run(tiny(**fields), seed)[0]
+    has_own_start = "topology" in fields or "workload" in fields
+    return tiny(**fields).run(seed) if has_own_start else branched(tiny(**fields), seed)
 
 
 def test_a_run_goes_through_its_phases_and_holds() -> None:
@@ -123,7 +125,7 @@ def test_a_run_can_go_on_after_its_first_violation() -> None:
         Eventually("up again", Ready("web"), after=6),
         Always("later still", Ready("web"), after=500),
     )
-    ended, _ = run(tiny(goals=goals), 1)
+    ended = outcome_of(goals=goals)
     gone_on, _ = run(tiny(goals=goals), 1, Options(keep_going=True))
 
     assert ended.violations == gone_on.violations
@@ -190,21 +192,21 @@ def test_a_cluster_must_settle_in_time() -> None:
         "workload": (crowded(2),), "script": (Scale("web", replicas=3, at_s=1),),
         "converge_s": 15, "goals": (),
     }  # fmt: skip
-    outcome = outcome_of(**fields)
+    outcome = branched(tiny(**fields), 1)
     assert outcome.signature == "liveness: did not settle, deployments"
-    assert outcome_of(**fields, budget="beyond").verdict == "held"
+    assert branched(tiny(**fields, budget="beyond"), 1).verdict == "held"
 
 
 def test_crashed_hosts_come_back_when_the_world_is_healed() -> None:
     plan = FaultPlan(tuple(Crash(f"n{number}", start=At(3)) for number in range(1, 5)))
     fields: dict[str, Any] = {"topology": Topology.of(1, 4, dns_replicas=0), "workload": (),
                               "faults": plan, "goals": ()}  # fmt: skip
-    whole = outcome_of(**fields)
+    whole = branched(tiny(**fields), 1)
     assert whole.verdict == "held"
     assert all(span.end_s == 8 for span in whole.timeline.host_spans)
     scenario = tiny(**fields, core="random")
     seed = next(seed for seed in range(50) if len(core_of(scenario, seed)) < 5)
-    core = outcome_of(**fields, core="random", seed=seed)
+    core = branched(scenario, seed)
     assert core.verdict == "held", core.violations
     ends = [span.end_s for span in core.timeline.host_spans]
     assert None in ends

@@ -64,7 +64,8 @@ def test_the_line_that_makes_a_run_again_works_for_any_file(tmp_path: Path, file
     """The names of the file and of its scenario make no difference."""
     path = Path(file)
     path.parent.mkdir(exist_ok=True)
-    path.write_text(LINES.replace('name="tiny"', 'name="my tiny: one"'))
+    fast = LINES.replace("dns_replicas=0", 'dns_replicas=0, detail="fast"')
+    path.write_text(fast.replace('name="tiny"', 'name="my tiny: one"'))
     done = CliRunner().invoke(main, ["run", "--report", "r.html", "--json", "r.json", "--", file])
     assert done.exit_code == 0, done.output
     (line,) = (line for line in done.output.splitlines() if "kactors replay" in line)

@@ -46,6 +46,7 @@ from kactors.scenario import (
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import run
+from tests.scenario.shared_starts import branched
 from tests.scenario.tiny import tiny
 
 pytestmark = pytest.mark.slow
@@ -84,7 +85,8 @@ def outcome_of(*script: Step, goals: Any, seed: int = 1, **fields: Any) -> Outco
     """Run a script on a cluster of two nodes, without faults unless they are given."""
     wanted = {"topology": TWO, "script": script, "goals": goals, "faults": FaultPlan(),
               "chaos_s": 40, **fields}  # fmt: skip
-    return run(tiny(**wanted), seed)[0]
+    has_own_start = "topology" in fields or "workload" in fields
+    return tiny(**wanted).run(seed) if has_own_start else branched(tiny(**wanted), seed)
 
 
 def held(*script: Step, goals: Any, **fields: Any) -> Outcome:
@@ -150,6 +152,7 @@ def test_a_cluster_scoped_object_is_changed_without_its_namespace_being_cleared(
             Eventually("it is gone", Gone("priorityclasses", "urgent"), after=2, within=3),
         ),
         workload=({**urgent, "metadata": {"name": "urgent"}},),
+        chaos_s=5,
     )
 
 
@@ -159,7 +162,7 @@ def test_the_administrator_reaches_a_healed_core() -> None:
         script=(Scale("web", replicas=3, at_s=2, patience_s=40),),
         core="random",
     )
-    assert scenario.run().violations == ()
+    assert branched(scenario).violations == ()
 
 
 def test_objects_are_patched_and_deleted() -> None:
@@ -203,6 +206,7 @@ def test_custom_objects_are_patched_and_deleted() -> None:
         ),
         Delete("floor", kind="lamps.example.com", at_s=3),
         goals=(Eventually("one is left, and lit", OnlyLamp("desk"), after=3),),
+        chaos_s=5,
     )
 
 

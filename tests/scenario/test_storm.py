@@ -110,10 +110,18 @@ def test_default_storms_stop_hosts_and_only_unlimited_ones_bounce_all_masters() 
     assert max(map(most_down_at_once, plans(unlimited=True))) == 3
 
 
+@pytest.fixture(scope="module")
+def cluster():
+    with SimulatedCluster(THREE, 1) as made:
+        made.world.run_for(5)
+        yield made
+
+
 @pytest.mark.slow
+@pytest.mark.own_copy
 @pytest.mark.parametrize("name", ["cut", "loss", "flapping-link"])
 @pytest.mark.filterwarnings("ignore::kactors.faults.UntestedWarning")  # drawn faults may miss
-def test_faults_of_links_strike_links_with_traffic(name: str) -> None:
+def test_faults_of_links_strike_links_with_traffic(cluster: SimulatedCluster, name: str) -> None:
     """Each is replaced by a harmless one, so that they can all share one cluster."""
     faults = [
         Reorder(
@@ -123,11 +131,9 @@ def test_faults_of_links_strike_links_with_traffic(name: str) -> None:
         for seed in range(20)
         for fault in PATTERNS[name](Draw(stream(seed, name), THREE, FaultBudget(()), 5.0))
     ]  # fmt: skip
-    with SimulatedCluster(THREE, 1) as cluster:
-        cluster.world.run_for(5)
-        injector = cluster.world.inject(FaultPlan(faults))
-        cluster.world.run_for(17)
-        counts = injector.counts()["Reorder"]
+    injector = cluster.world.inject(FaultPlan(faults))
+    cluster.world.run_for(17)
+    counts = injector.counts()["Reorder"]
 
     assert counts.felt >= 0.8 * counts.fired > 0
 

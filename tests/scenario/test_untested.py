@@ -35,6 +35,7 @@ from kactors.scenario import (
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.reference_texts import EXAMPLES
 from kactors.scenario.script.steps import Apply, ScriptStep
+from tests.scenario.shared_starts import branched
 from tests.scenario.tiny import tiny
 
 NOWHERE = "nowhere"
@@ -109,7 +110,7 @@ def test_a_misspelled_field_of_a_patch_and_a_misspelled_reason_get_warnings():
     script = [vocabulary.Patch("web", patch={"spec": {"replica": 0}}, at_s=1)]
     goals = [Always("no crashes", Not(vocabulary.Waiting("web", "CrashloopBackoff")))]
 
-    warnings = "\n".join(tiny(script=script, goals=goals, faults=FaultPlan()).run().warnings)
+    warnings = "\n".join(branched(tiny(script=script, goals=goals, faults=FaultPlan())).warnings)
 
     assert 'Patch web has an unknown field "spec.replica", which the API server' in warnings
     assert "did you mean `CrashLoopBackOff`?" in warnings
@@ -229,7 +230,8 @@ def test_a_goal_that_watched_nothing_is_not_judged(misspelt):
     ],
 )
 def test_a_run_that_tested_nothing_is_inconclusive(changes, reason):
-    judgement = tiny(**changes).run().judgement
+    scenario = tiny(**changes)
+    judgement = (scenario.run() if scenario.programs else branched(scenario)).judgement
 
     assert (judgement.verdict, judgement.reason) == ("inconclusive", reason)
 
@@ -238,7 +240,7 @@ def test_a_run_that_tested_nothing_is_inconclusive(changes, reason):
 def test_a_seed_of_a_storm_that_draws_no_fault_holds():
     drawn = tiny(faults=Storm()).drawn(0)
 
-    outcome = attrs.evolve(drawn, faults=FaultPlan(), topology=tiny().topology).run()
+    outcome = branched(attrs.evolve(drawn, faults=FaultPlan(), topology=tiny().topology))
 
     assert (outcome.verdict, outcome.warnings) == ("held", ("the storm started no fault",))
 
@@ -249,7 +251,7 @@ def test_a_field_that_the_release_did_not_have_is_a_warning(release, warnings):
     sidecar = {"name": "proxy", "image": "proxy", "restartPolicy": "Always"}
     web = deployment("web", 1)
     web["spec"]["template"]["spec"]["initContainers"] = [sidecar]
-    topology = Topology.of(1, 1, dns_replicas=0, kubernetes=release)
+    topology = Topology.of(1, 1, dns_replicas=0, kubernetes=release, detail="fast")
 
     outcome = tiny(topology=topology, workload=(web, vocabulary.job("once", completions=1))).run()
 

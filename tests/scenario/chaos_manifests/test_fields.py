@@ -10,6 +10,7 @@ from kactors.runtime.random import stream
 from kactors.scenario.chaos_manifests import InvalidManifest, read_chaos_manifests
 from kactors.scenario.chaos_manifests.fields import CHAOS_MESH, LITMUS_VARIABLES, table
 
+DUMPER = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
 HOSTS = ("m1", "m2", "m3", "n1", "n2", "n3")
 SHOP: dict[str, Any] = {"mode": "one", "selector": {"labelSelectors": {"app": "shop"}}}
 NODE: dict[str, Any] = {"mode": "one", "selector": {"nodes": ["n1"]}}
@@ -18,7 +19,7 @@ NODE: dict[str, Any] = {"mode": "one", "selector": {"nodes": ["n1"]}}
 def read(kind: str, spec: dict[str, Any], until_s: float = 600) -> tuple[list[str], str]:
     """Return the faults of a manifest in the namespace ``shop``, and what it leaves out."""
     document = {"kind": kind, "metadata": {"name": "x", "namespace": "shop"}, "spec": spec}
-    found = read_chaos_manifests(yaml.safe_dump(document), HOSTS, until_s)
+    found = read_chaos_manifests(yaml.dump(document, Dumper=DUMPER), HOSTS, until_s)
     return [repr(fault).replace(".0)", ")") for fault in found.plan], "; ".join(found.ignored)
 
 

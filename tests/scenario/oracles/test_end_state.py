@@ -14,6 +14,7 @@ from kactors.scenario.oracles.end_state import EndRecorder, References, SameEnd
 from kactors.scenario.runner.end_state import EndState
 from kactors.scenario.runner.run import Options, run
 from tests.scenario.oracles.stage import Stage, pod
+from tests.scenario.shared_starts import branched
 from tests.scenario.tiny import tiny
 
 
@@ -359,7 +360,7 @@ def test_nothing_is_compared_without_need() -> None:
 @pytest.mark.slow
 def test_a_run_is_compared_with_itself_without_faults() -> None:
     compared_run, _ = run(tiny(), 1, Options(reference=True))
-    alone, _ = run(tiny(), 1)
+    alone = branched(tiny(), 1)
 
     assert compared_run.violations == ()
     assert compared_run.digest == alone.digest

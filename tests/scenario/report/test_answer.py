@@ -27,6 +27,7 @@ from kactors.scenario.report.answer import (
     workloads_of,
 )
 from kactors.scenario.runner.outcome import Violation
+from tests.scenario.shared_starts import branched
 from tests.scenario.tiny import tiny
 
 pytestmark = pytest.mark.slow
@@ -108,5 +109,5 @@ def test_the_page_and_the_terminal_have_the_same_order(violated, capsys):
 
 def test_a_fault_of_an_actor_is_named_with_the_process_that_it_struck():
     faults = FaultPlan((KillActor("@scheduler/kube-scheduler", start=At(2)),))
-    (killed,) = disturbances_of(tiny(faults=faults).run().timeline)
+    (killed,) = disturbances_of(branched(tiny(faults=faults)).timeline)
     assert killed.text == "KillActor m1/kube-scheduler"
