@@ -190,14 +190,20 @@ def needs(fault: Fault) -> tuple[Fault, ...]:
 @pytest.mark.parametrize("fault", ONE_OF_EACH, ids=lambda fault: fault.kind)
 def test_every_kind_fires_is_felt_and_is_healed(fault: Fault, new_world: NewWorld) -> None:
     world = new_world()
+    plan = FaultPlan((fault, *needs(fault)))
 
-    injector = world.run(FaultPlan((fault, *needs(fault))), 0.9)
+    injector = world.run(plan, 0.4)
+    assert injector.counts().keys() == {planned.kind for planned in plan}
+    assert injector.counts()[fault.kind] == Counts(armed=1, fired=0, felt=0)
+    world.simulation.run_for(0.5)
     assert injector.counts()[fault.kind] == Counts(armed=1, fired=1, felt=1)
     assert injector.active() == ((fault,) if fault.lasting else ())
-    world.simulation.run_for(1)
+    world.simulation.run_for(0.15)
     injector.heal()
-    healed_at = world.simulation.time + 0.5
-    world.simulation.run_for(1)
+    # Pings that are under way arrive first, and a throttled link has a long queue of them.
+    pause_s, window_s = (1.35, 0.5) if fault.kind == "Throttle" else (0.15, 0.05)
+    healed_at = world.simulation.time + pause_s
+    world.simulation.run_for(pause_s + window_s)
 
     assert injector.counts()[fault.kind] == Counts(armed=1, fired=1, felt=1)
     assert injector.active() == ()
@@ -210,19 +216,6 @@ def test_every_kind_fires_is_felt_and_is_healed(fault: Fault, new_world: NewWorl
         assert not world.host(name).paused
         assert world.clock(name).drift_ppm == 0
         assert repr(world.disks[name].faults) == repr(DiskFaults(torn_writes=False))
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("fault", ONE_OF_EACH, ids=lambda fault: fault.kind)
-def test_a_fault_that_comes_too_late_is_armed_and_nothing_else(
-    fault: Fault, new_world: NewWorld
-) -> None:
-    """Counters tell a plan that did nothing from one that did."""
-    world = new_world()
-
-    injector = world.run(FaultPlan((fault,)), 0.4)
-
-    assert injector.counts() == {fault.kind: Counts(armed=1, fired=0, felt=0)}
 
 
 def test_a_fault_that_nobody_meets_is_not_felt(new_world: NewWorld) -> None:

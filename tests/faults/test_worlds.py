@@ -79,8 +79,8 @@ from kactors.wire import message
 from tests.faults.target_world import FakeService
 
 HOSTS = ("a", "b", "c")
-NOW = At(5)
-A_WHILE = For(5)
+NOW = At(1)
+A_WHILE = For(3)
 
 
 @message("test.worlds.note")
@@ -168,7 +168,7 @@ PLANS: tuple[tuple[Fault, ...], ...] = (
     (Drop(Messages(target="b"), start=NOW, end=A_WHILE),),
     (Hold(Messages(target="b"), start=NOW, end=A_WHILE),),
     (Crash("a", start=NOW),),
-    (Crash("a", start=At(3)), Restart("a", start=NOW)),
+    (Crash("a", start=At(0.5)), Restart("a", start=NOW)),
     (Bounce("a", start=NOW, end=A_WHILE),),
     (Reboot("a", start=NOW, end=A_WHILE),),
     (Pause("a", start=NOW, end=A_WHILE),),
@@ -186,7 +186,7 @@ PLANS: tuple[tuple[Fault, ...], ...] = (
     (BitRot("a", start=NOW, end=A_WHILE),),
     (MisdirectedWrite("a", start=NOW, end=A_WHILE),),
     (LostWrite("a", start=NOW, end=A_WHILE),),
-    (TornWrite("a", start=NOW, end=A_WHILE), Bounce("a", start=At(6), end=For(1))),
+    (TornWrite("a", start=NOW, end=A_WHILE), Bounce("a", start=At(2), end=For(1))),
     (LoseDisk("a", start=NOW, end=A_WHILE),),
     (VolumeLost("default/data", start=NOW, end=A_WHILE),),
     (VolumeReadOnly("default/data", start=NOW, end=A_WHILE),),
@@ -224,9 +224,9 @@ def test_a_fault_fires_is_felt_and_heals(faults: tuple[Fault, ...]) -> None:
     world.add_host("asker")
     injector.start()
 
-    world.run_for(20)
-    injector.heal()
     world.run_for(5)
+    injector.heal()
+    world.run_for(1)
 
     for kind, counts in injector.counts().items():
         assert (counts.armed, counts.fired, counts.felt) == (counts.armed,) * 3, kind
