@@ -20,7 +20,7 @@ CONFIG: Object = {
 }
 
 
-@pytest.fixture
+@pytest.fixture(scope="module")
 def cluster() -> Iterator[SimulatedCluster]:
     """Give a control plane without nodes."""
     with SimulatedCluster(Topology.of(masters=1, nodes=0), seed=2) as made:
@@ -36,6 +36,7 @@ def run_manager(cluster: SimulatedCluster, user: User) -> AddonManager:
     return made
 
 
+@pytest.mark.own_copy
 def test_what_is_deleted_comes_back_and_what_is_changed_stays(cluster: SimulatedCluster) -> None:
     """Every ten seconds or so the manager looks, and creates what is missing."""
     manager = run_manager(cluster, admin_user())
@@ -79,6 +80,7 @@ def test_a_claim_that_names_no_class_gets_the_default_one() -> None:
         assert found["status"]["phase"] == "Bound"
 
 
+@pytest.mark.own_copy
 def test_a_manager_tries_until_it_may(cluster: SimulatedCluster) -> None:
     """Refusals are no reason to give up: rights may come."""
     manager = run_manager(cluster, component_user("addons"))
@@ -104,6 +106,7 @@ def test_a_manager_tries_until_it_may(cluster: SimulatedCluster) -> None:
     assert manager.created == 1
 
 
+@pytest.mark.own_copy
 def test_only_who_has_created_says_so(cluster: SimulatedCluster) -> None:
     """The second finds it there."""
     assert cluster.call(lambda client: ensure_exists(client, CONFIG))

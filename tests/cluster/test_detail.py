@@ -97,7 +97,7 @@ async def mean_write_s(_system, cluster):
     return mean(sorted(times)[:-3])  # without the network's rare slow messages
 
 
-def observe(detail, seed=1):
+def observe(detail, seed=1, only=()):
     with SimulatedCluster(Topology.of(3, 2, detail=detail, dns_replicas=1), seed) as cluster:
         world, writes = cluster.world, Counter()
         truth = GroundTruth(cluster)
@@ -112,7 +112,7 @@ def observe(detail, seed=1):
         calm_writes = Counter(writes)
         prober, outages_s = Prober(cluster), {}
         world.hosts["admin"].machine.spawn(prober.run)
-        for name in faults_for("m1"):
+        for name in only or faults_for("m1"):
             began_s = world.time
             world.inject(FaultPlan(faults_for(cluster.observer.etcd_leader())[name]))
             world.run_for(13)
@@ -152,9 +152,9 @@ def differences(exact, fast):
     ]
     # An election takes one to two seconds at either level, and one more if its votes are split.
     found += [
-        f"outage when {name}: {fast.outages_s[name]:.1f} s instead of {seconds:.1f} s"
-        for name, seconds in exact.outages_s.items()
-        if abs(fast.outages_s[name] - seconds) > 2.0
+        f"outage when {name}: {seconds:.1f} s instead of {exact.outages_s[name]:.1f} s"
+        for name, seconds in fast.outages_s.items()
+        if abs(exact.outages_s[name] - seconds) > 2.0
     ]
     if not 0.8 < fast.write_s / exact.write_s < 1.25:
         found.append(f"a write takes {fast.write_s:.5f} s instead of {exact.write_s:.5f} s")
@@ -185,7 +185,7 @@ def test_the_comparison_objects_to_a_store_that_drops_events_and_needs_no_quorum
     write = FastMember.write
     monkeypatch.setattr(FastMember, "write", grant_none_for_events)
     monkeypatch.setattr(Quorum, "one_way_ns", lambda *_: 400_000)
-    found = "\n".join(differences(exact(), observe("fast")))
+    found = "\n".join(differences(exact(), observe("fast", only=["the masters are cut apart"])))
     assert "writes of events: 0 instead of" in found
     assert "outage when the masters are cut apart" in found
 

@@ -164,7 +164,9 @@ def test_programs_connect_by_ipv6(alone: SimulatedCluster) -> None:
 def test_a_load_balancer_follows_the_families_of_its_service(mode: str) -> None:
     """A second address comes and goes with the policy; the first one stays, and all lead there."""
     cloud = CloudOptions(ip_mode=mode)
-    topology = Topology.of(masters=1, nodes=2, dns_replicas=0, cloud=cloud, ip_families="IPv4,IPv6")
+    topology = Topology.of(
+        masters=1, nodes=2, dns_replicas=0, cloud=cloud, ip_families="IPv4,IPv6", detail="fast"
+    )
     with SimulatedCluster(topology, seed=1) as cluster:
         cluster.wait_until_ready()
         cluster.world.run_for(3)

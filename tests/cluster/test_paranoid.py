@@ -29,7 +29,7 @@ DEPLOYMENT: Object = {
 }
 
 
-def run(seed: int, *, paranoid: bool) -> tuple[str, int]:
+def run(seed: int, *, paranoid: bool, seconds: float = 10.0) -> tuple[str, int]:
     """Let a Deployment come up; return the run's digest, and how many pods there are."""
 
     async def begin(client: Client) -> None:
@@ -43,7 +43,7 @@ def run(seed: int, *, paranoid: bool) -> tuple[str, int]:
         cluster.wait_until_ready()
         cluster.world.run_for(2.0)  # until the namespace has its service account
         cluster.call(begin)
-        cluster.world.run_for(10.0)
+        cluster.world.run_for(seconds)
         pods = cluster.call(count)
         return cluster.world.digest, pods
 
@@ -63,8 +63,8 @@ def test_who_changes_a_shared_object_is_found(monkeypatch: pytest.MonkeyPatch) -
     monkeypatch.setattr(Kubelet, "_take", careless(Kubelet._take))
 
     # A seed of its own: what was changed stays so for whoever decodes the same bytes later.
-    shared = run(4, paranoid=False)
-    separate = run(4, paranoid=True)
+    shared = run(4, paranoid=False, seconds=2.0)
+    separate = run(4, paranoid=True, seconds=2.0)
 
     assert shared[0] != separate[0]
     assert separate[1] == 3

@@ -33,6 +33,12 @@ def small_cluster(nodes: int = 1, seed: int = 1) -> Iterator[SimulatedCluster]:
         yield cluster
 
 
+@pytest.fixture(scope="module")
+def cluster() -> Iterator[SimulatedCluster]:
+    with small_cluster() as made:
+        yield made
+
+
 def container(name: str = "web", image: str = "web:1", **more: Any) -> Object:
     """Return a container."""
     return {"name": name, "image": image, **more}
@@ -160,39 +166,44 @@ def test_pods_of_a_deleted_node_come_back() -> None:
         run_until(cluster, is_replaced, 90)
 
 
-def test_a_container_restarts_beside_a_sidecar_after_the_kubelet_did() -> None:
+@pytest.mark.own_copy
+def test_a_container_restarts_beside_a_sidecar_after_the_kubelet_did(
+    cluster: SimulatedCluster,
+) -> None:
     """kubernetes#136910: it stayed down, since the sidecar's startup probe was forgotten."""
     sidecar = container("side", restartPolicy="Always", startupProbe=PROBE)
     behaviour = {"run-seconds.web": "20", "exit-code.web": "1"}
-    with small_cluster() as cluster:
-        cluster.apply(pod(behaviour, initContainers=[sidecar]))
-        run_until(cluster, lambda: len(ready_pods(cluster)) == 1, 30)
-        cluster.world.hosts["n1"].system.kill("kubelet", "a restart")
+    cluster.apply(pod(behaviour, initContainers=[sidecar]))
+    run_until(cluster, lambda: len(ready_pods(cluster)) == 1, 30)
+    cluster.world.hosts["n1"].system.kill("kubelet", "a restart")
 
-        def restarts(of: str) -> int:
-            (found,) = status(cluster, "pods", "web")[of]
-            return int(found["restartCount"])
+    def restarts(of: str) -> int:
+        (found,) = status(cluster, "pods", "web")[of]
+        return int(found["restartCount"])
 
-        run_until(cluster, lambda: restarts("containerStatuses") == 1, 40)
-        assert restarts("initContainerStatuses") == 0
+    run_until(cluster, lambda: restarts("containerStatuses") == 1, 40)
+    assert restarts("initContainerStatuses") == 0
 
 
-def test_a_pod_that_has_succeeded_stays_so_when_the_kubelet_restarts() -> None:
+@pytest.mark.own_copy
+def test_a_pod_that_has_succeeded_stays_so_when_the_kubelet_restarts(
+    cluster: SimulatedCluster,
+) -> None:
     """kubernetes#126343: one that waited for a finalizer became a failed one."""
     waiting = pod({"run-seconds": "2"}, restartPolicy="Never")
     waiting["metadata"]["finalizers"] = ["example.org/wait"]
-    with small_cluster() as cluster:
-        cluster.apply(waiting)
-        run_until(cluster, lambda: bool(with_phase(cluster, "Succeeded")), 30)
-        delete(cluster, "pods", "web", "default")
-        before = status(cluster, "pods", "web")["containerStatuses"]
-        cluster.world.hosts["n1"].system.kill("kubelet", "a restart")
-        cluster.world.run_for(30)
-        assert with_phase(cluster, "Succeeded")
-        assert status(cluster, "pods", "web")["containerStatuses"] == before
+    cluster.apply(waiting)
+    run_until(cluster, lambda: bool(with_phase(cluster, "Succeeded")), 30)
+    delete(cluster, "pods", "web", "default")
+    before = status(cluster, "pods", "web")["containerStatuses"]
+    cluster.world.hosts["n1"].system.kill("kubelet", "a restart")
+    cluster.world.run_for(30)
+    assert with_phase(cluster, "Succeeded")
+    assert status(cluster, "pods", "web")["containerStatuses"] == before
 
 
-def test_policies_outlive_the_pods_of_a_namespace() -> None:
+@pytest.mark.own_copy
+def test_policies_outlive_the_pods_of_a_namespace(cluster: SimulatedCluster) -> None:
     """kubernetes#126587 (CVE-2024-7598): pods that ended slowly could be reached meanwhile."""
     policy = {
         "apiVersion": "networking.k8s.io/v1",
@@ -200,25 +211,27 @@ def test_policies_outlive_the_pods_of_a_namespace() -> None:
         "metadata": {"name": "none", "namespace": "shop"},
         "spec": {"podSelector": {}},
     }
-    with small_cluster() as cluster:
-        cluster.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}})
-        cluster.world.run_for(2)
-        web = pod({"stop-seconds": "8"})
-        web["metadata"]["namespace"] = "shop"
-        cluster.apply(policy, web)
-        run_until(cluster, lambda: len(ready_pods(cluster, "shop")) == 1, 30)
-        delete(cluster, "namespaces", "shop")
+    cluster.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}})
+    cluster.world.run_for(2)
+    web = pod({"stop-seconds": "8"})
+    web["metadata"]["namespace"] = "shop"
+    cluster.apply(policy, web)
+    run_until(cluster, lambda: len(ready_pods(cluster, "shop")) == 1, 30)
+    delete(cluster, "namespaces", "shop")
 
-        def is_open() -> bool:
-            return not cluster.observer.objects("networkpolicies", "shop")
+    def is_open() -> bool:
+        return not cluster.observer.objects("networkpolicies", "shop")
 
-        run_until(cluster, is_open, 30)
-        assert not [
-            container for container in cluster.observer.running() if container.namespace == "shop"
-        ]
+    run_until(cluster, is_open, 30)
+    assert not [
+        container for container in cluster.observer.running() if container.namespace == "shop"
+    ]
 
 
-def test_the_garbage_collector_goes_on_beside_a_kind_that_cannot_be_listed() -> None:
+@pytest.mark.own_copy
+def test_the_garbage_collector_goes_on_beside_a_kind_that_cannot_be_listed(
+    cluster: SimulatedCluster,
+) -> None:
     """kubernetes#125796: a broken conversion webhook stopped it for all kinds."""
     anything = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
     versions = [
@@ -241,17 +254,17 @@ def test_the_garbage_collector_goes_on_beside_a_kind_that_cannot_be_listed() -> 
         },
     }
     thing = {"apiVersion": "example.org/v1", "kind": "Thing"}
-    with small_cluster() as cluster:
-        cluster.apply(definition)
-        cluster.world.run_for(5)
-        cluster.apply({**thing, "metadata": {"name": "one", "namespace": "default"}})
-        cluster.apply(deployment("web", 1))
-        run_until(cluster, lambda: len(ready_pods(cluster)) == 1, 30)
-        delete(cluster, "deployments", "web", "default")
-        run_until(cluster, lambda: not cluster.observer.objects("pods", "default"), 90)
+    cluster.apply(definition)
+    cluster.world.run_for(5)
+    cluster.apply({**thing, "metadata": {"name": "one", "namespace": "default"}})
+    cluster.apply(deployment("web", 1))
+    run_until(cluster, lambda: len(ready_pods(cluster)) == 1, 30)
+    delete(cluster, "deployments", "web", "default")
+    run_until(cluster, lambda: not cluster.observer.objects("pods", "default"), 90)
 
 
-def test_a_pod_with_a_new_deadline_counts_for_the_other_quota() -> None:
+@pytest.mark.own_copy
+def test_a_pod_with_a_new_deadline_counts_for_the_other_quota(cluster: SimulatedCluster) -> None:
     """kubernetes#130060: a quota of pods with a deadline could be passed by later updates."""
 
     def quota(name: str, scope: str) -> Object:
@@ -262,12 +275,11 @@ def test_a_pod_with_a_new_deadline_counts_for_the_other_quota() -> None:
             "spec": {"hard": {"pods": "5"}, "scopes": [scope]},
         }
 
-    with small_cluster() as cluster:
-        cluster.apply(quota("long", "NotTerminating"), quota("short", "Terminating"), pod({}))
-        run_until(cluster, lambda: len(ready_pods(cluster)) == 1, 30)
-        assert status(cluster, "resourcequotas", "short")["used"] == {"pods": "0"}
-        patch(cluster, "pods", "web", {"spec": {"activeDeadlineSeconds": 600}})
-        assert status(cluster, "resourcequotas", "short")["used"] == {"pods": "1"}
+    cluster.apply(quota("long", "NotTerminating"), quota("short", "Terminating"), pod({}))
+    run_until(cluster, lambda: len(ready_pods(cluster)) == 1, 30)
+    assert status(cluster, "resourcequotas", "short")["used"] == {"pods": "0"}
+    patch(cluster, "pods", "web", {"spec": {"activeDeadlineSeconds": 600}})
+    assert status(cluster, "resourcequotas", "short")["used"] == {"pods": "1"}
 
 
 def test_a_rolling_update_grows_what_is_scaled_by_an_average() -> None:
@@ -306,7 +318,10 @@ def test_a_rolling_update_grows_what_is_scaled_by_an_average() -> None:
         run_until(cluster, lambda: size() == 11, 60)
 
 
-def test_a_volume_that_is_deleted_before_its_claim_is_not_forgotten() -> None:
+@pytest.mark.own_copy
+def test_a_volume_that_is_deleted_before_its_claim_is_not_forgotten(
+    cluster: SimulatedCluster,
+) -> None:
     """kubernetes/enhancements#2644: the disk of a volume that had gone was left over."""
     storage_class = {
         "apiVersion": "storage.k8s.io/v1",
@@ -324,21 +339,20 @@ def test_a_volume_that_is_deleted_before_its_claim_is_not_forgotten() -> None:
             "resources": {"requests": {"storage": "1Gi"}},
         },
     }
-    with small_cluster() as cluster:
-        cluster.apply(storage_class, claim)
+    cluster.apply(storage_class, claim)
 
-        def is_bound() -> bool:
-            return status(cluster, "persistentvolumeclaims", "data").get("phase") == "Bound"
+    def is_bound() -> bool:
+        return status(cluster, "persistentvolumeclaims", "data").get("phase") == "Bound"
 
-        run_until(cluster, is_bound, 30)
-        (volume,) = cluster.observer.objects("persistentvolumes")
-        delete(cluster, "persistentvolumes", name_of(volume))
-        cluster.world.run_for(3)
-        (volume,) = cluster.observer.objects("persistentvolumes")
-        held = "external-provisioner.volume.kubernetes.io/finalizer"
-        assert held in finalizers_of(volume)
-        delete(cluster, "persistentvolumeclaims", "data", "default")
-        run_until(cluster, lambda: not cluster.observer.objects("persistentvolumes"), 30)
+    run_until(cluster, is_bound, 30)
+    (volume,) = cluster.observer.objects("persistentvolumes")
+    delete(cluster, "persistentvolumes", name_of(volume))
+    cluster.world.run_for(3)
+    (volume,) = cluster.observer.objects("persistentvolumes")
+    held = "external-provisioner.volume.kubernetes.io/finalizer"
+    assert held in finalizers_of(volume)
+    delete(cluster, "persistentvolumeclaims", "data", "default")
+    run_until(cluster, lambda: not cluster.observer.objects("persistentvolumes"), 30)
 
 
 def test_names_and_policies_outlive_the_masters() -> None:

@@ -17,7 +17,7 @@ from tests.cluster.running import ready_pods, run_until
 pytestmark = pytest.mark.slow
 
 
-@pytest.fixture
+@pytest.fixture(scope="module")
 def cluster() -> Iterator[SimulatedCluster]:
     """Give a cluster of one master and three nodes that is ready."""
     with SimulatedCluster(Topology.of(masters=1, nodes=3), seed=13) as made:
@@ -35,6 +35,7 @@ def daemonset(name: str) -> Object:
     }
 
 
+@pytest.mark.own_copy
 def test_a_daemon_runs_on_every_node_also_on_one_that_joins(cluster: SimulatedCluster) -> None:
     """One pod for each node, within seconds of its joining, and those that were there stay."""
     cluster.apply(daemonset("agent"))
@@ -49,6 +50,7 @@ def test_a_daemon_runs_on_every_node_also_on_one_that_joins(cluster: SimulatedCl
     assert {**first, "n4": after["n4"]} == after
 
 
+@pytest.mark.own_copy
 def test_pods_of_a_stateful_set_begin_one_after_the_other(cluster: SimulatedCluster) -> None:
     """Each waits until the one before it is ready, and has a name of its own in DNS."""
     cluster.apply(service("db", "None"), statefulset("db", 3))

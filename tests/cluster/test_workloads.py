@@ -15,14 +15,15 @@ from tests.cluster.running import ready_pods, run_until
 pytestmark = pytest.mark.slow
 
 
-@pytest.fixture
+@pytest.fixture(scope="module")
 def cluster() -> Iterator[SimulatedCluster]:
     """Give a cluster that is ready."""
-    with SimulatedCluster(Topology.of(masters=1, nodes=2), seed=7) as made:
+    with SimulatedCluster(Topology.of(masters=1, nodes=2, detail="fast"), seed=7) as made:
         made.wait_until_ready()
         yield made
 
 
+@pytest.mark.own_copy
 def test_a_job_completes_exactly_once_each(cluster: SimulatedCluster) -> None:
     """Twenty completions are twenty pods that succeed, and no more."""
     job: Object = {
@@ -53,6 +54,7 @@ def test_a_job_completes_exactly_once_each(cluster: SimulatedCluster) -> None:
     assert Counter(pod["status"]["phase"] for pod in pods) == {"Succeeded": 20}
 
 
+@pytest.mark.own_copy
 def test_pods_of_a_lost_node_run_elsewhere(cluster: SimulatedCluster) -> None:
     """Not before fifty seconds of silence and five minutes of toleration, and soon after them."""
     cluster.apply(deployment("web", 4))

@@ -15,6 +15,12 @@ from tests.cluster.running import ready_pods, run_until
 pytestmark = pytest.mark.slow
 
 
+@pytest.fixture(autouse=True)
+def _short_backoff(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Spare the clusters minutes of idling; `test_decisions` checks the real pauses."""
+    monkeypatch.setattr("kactors.cluster.autoscaler.scaling.FIRST_SECONDS", 30.0)
+
+
 def hungry(replicas: int) -> Object:
     """Return a Deployment of which two pods fit on a node."""
     made: Object = deep_copy(deployment("web", replicas))
@@ -38,13 +44,13 @@ def test_a_cluster_grows_with_its_pods_and_shrinks_after_them() -> None:
     )
     with SimulatedCluster(topology, seed=2) as cluster:
         cluster.wait_until_ready()
-        faults = (CloudOutage(start=At(0), end=For(60)), CloudQuota(3, start=At(0), end=For(400)))
+        faults = (CloudOutage(start=At(0), end=For(60)), CloudQuota(3, start=At(0), end=For(150)))
         injector = cluster.world.inject(FaultPlan(faults))
         cluster.apply(hungry(8))
         run_until(cluster, lambda: len(ready_pods(cluster)) == 2, 60)
-        cluster.world.run_for(330)
+        cluster.world.run_for(130)
         assert len(cluster.observer.objects("nodes")) <= 3, "the quota holds"
-        run_until(cluster, lambda: len(ready_pods(cluster)) == 8, 2400)
+        run_until(cluster, lambda: len(ready_pods(cluster)) == 8, 400)
         assert len(cluster.observer.objects("nodes")) == 4
         assert all(count.felt for count in injector.counts().values())
 
