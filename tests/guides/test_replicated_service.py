@@ -1,6 +1,7 @@
 """The guide's outbox keeps its promise in the simulation, and as real processes."""
 
 import asyncio
+import os
 import re
 import resource
 import signal
@@ -31,8 +32,17 @@ SERVICE, TEST = re.findall(r"```python\n(.*?)```", GUIDE, re.DOTALL)
 def run_the_test(folder: Path, service: str, examples: int) -> subprocess.CompletedProcess[str]:
     (folder / "outbox.py").write_text(service)
     (folder / "test_outbox.py").write_text(TEST.replace("examples=25", f"examples={examples}"))
-    command = [sys.executable, "-m", "pytest", "-q", "--hypothesis-seed=0"]
-    return subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
+    command = [
+        sys.executable,
+        "-m",
+        "pytest",
+        "-q",
+        "-p",
+        "hypothesispytest",
+        "--hypothesis-seed=0",
+    ]
+    env = {**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    return subprocess.run(command, cwd=folder, env=env, capture_output=True, text=True, check=False)
 
 
 def test_the_service_has_less_than_a_hundred_lines() -> None:
@@ -41,7 +51,7 @@ def test_the_service_has_less_than_a_hundred_lines() -> None:
 
 @pytest.mark.slow
 def test_hypothesis_finds_nothing_under_partitions_and_crashes(tmp_path: Path) -> None:
-    done = run_the_test(tmp_path, SERVICE, usually(8, nightly=100))
+    done = run_the_test(tmp_path, SERVICE, usually(5, nightly=100))
     assert done.returncode == 0, done.stdout[-3000:]
 
 

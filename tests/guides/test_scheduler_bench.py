@@ -11,6 +11,7 @@ pytestmark = pytest.mark.slow
 GUIDE = Path(__file__).parents[2] / "docs" / "guides" / "scheduler_bench.md"
 
 
+@pytest.mark.usefixtures("young_garbage_only")
 def test_every_block_of_the_guide_runs() -> None:
     """The blocks assert their own claims."""
     document = Sybil(parsers=[PythonCodeBlockParser()]).parse(GUIDE)

@@ -16,7 +16,7 @@ from kactors.search.job_files import yaml_files_of
 GUIDES = Path(__file__).parents[2] / "docs" / "guides"
 HEADER = "apiVersion: kactors.dev/v1\nkind: Scenario\n"
 EVENTS = f"""{HEADER}name: dies
-topology: {{masters: 1, nodes: 1, dnsReplicas: 0}}
+topology: {{masters: 1, nodes: 1, dnsReplicas: 0, detail: fast}}
 workload: app.yaml
 faults: [{{pause: m1, at: 1s, for: 1s}}, {{bounce: n1, at: 2s, for: 2s}}]
 goals: [{{always: {{running: web, pods: 1}}}}]

@@ -107,8 +107,11 @@ def test_calls_are_lost_after_refused_connections_but_not_after_silence(name, lo
 def test_the_comparison_objects_to_a_changed_timer(name, knob, value, change):
     scenario = SCENARIOS[name]
     changed = attrs.evolve(scenario, topology=attrs.evolve(scenario.topology, knobs={knob: value}))
+    seeds = usually(SEEDS[:1], nightly=SEEDS)
 
-    assert any(change in mistake for mistake in mistakes(changed, "fast", SEEDS))
+    assert any(change in mistake for mistake in mistakes(changed, "fast", seeds))
+    if len(seeds) == 1:  # A single seed could also be apart by chance.
+        assert mistakes(scenario, "fast", seeds) == []
 
 
 @pytest.mark.parametrize(

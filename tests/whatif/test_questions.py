@@ -237,13 +237,17 @@ def test_a_zone_is_lost_and_drained_by_its_name(way) -> None:
 
 
 @pytest.mark.slow
-def test_a_budget_that_never_allows_an_eviction_says_so(tmp_path: Path) -> None:
+def test_a_budget_that_never_allows_an_eviction_says_so(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setitem(DumpedCluster.drain.__kwdefaults__, "patience_s", 17.0)
     items = [node("n1"), node("n2"), pod("db-0", "n1", "db")]
 
     found = ask(write_yaml(tmp_path / "dump", *items, budget("db", 1)), "--drain", "n1")
 
     assert "The budget shop/db never allows an eviction (minAvailable: 1)" in found.stdout
-    assert "600" not in found.stdout
+    assert "17" not in found.stdout
+    assert "allows no eviction for" not in found.stdout
 
 
 def test_pods_that_are_not_ready_count_against_a_budget() -> None:
