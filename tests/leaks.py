@@ -10,6 +10,7 @@ import gc
 import io
 import os
 import stat
+import sys
 import threading  # noqa: TID251 - live tests start threads
 import time  # noqa: TID251 - those threads run in real time
 from contextlib import suppress
@@ -22,10 +23,17 @@ _of_shared_fixtures = set()
 _kept_alive = []
 
 
+def _of_keepers():
+    """Return the sockets to keepers of executables, which stay open from first use until exit."""
+    module = sys.modules.get("kactors.programs.native.keeper")
+    return {keeper._socket.fileno() for keeper in module._keepers.values()} if module else set()
+
+
 def _descriptors():
     """Return the number, inode and type of each; a number alone could have been used again."""
     found = set()
-    for number in map(int, os.listdir("/dev/fd")):  # noqa: PTH208 - runs twice for each test
+    numbers = set(map(int, os.listdir("/dev/fd")))  # noqa: PTH208 - runs twice for each test
+    for number in numbers - _of_keepers():
         with suppress(OSError):
             status = os.fstat(number)
             found.add((number, status.st_ino, stat.S_IFMT(status.st_mode)))
