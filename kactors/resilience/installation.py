@@ -49,6 +49,8 @@ _ANNOTATION_NAME_MAX: Final = 63
 _PULL_S: Final = 7
 _PROGRAM_START_S: Final = 90
 _HELM_TIMEOUT_S: Final = 300
+#: The time to come up has this much beyond the starts of workloads and hooks.
+_SPARE_S: Final = 120
 #: Below any limit that a real container could live with.
 _MEMORY_BYTES: Final = "1000000"
 
@@ -117,7 +119,7 @@ class Installation:
             ),
             setup_s=1 + max(map(self._unnoticed_start_s, self.release.workloads), default=0),
             images=self.images,
-            come_up_s=120 + self._start_s + hooks * self.helm_timeout_s,
+            come_up_s=_SPARE_S + self._start_s + hooks * self.helm_timeout_s,
         )
 
     @property

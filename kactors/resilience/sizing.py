@@ -23,6 +23,7 @@ _ZONES: Final = ("zone-a", "zone-b", "zone-c")
 _USUAL_LABELS: Final = {"kubernetes.io/os": "linux", "kubernetes.io/arch": "amd64"}
 _SMALLEST: Final = {"cpu": 4000, "memory": 16 << 30, "ephemeral-storage": 100 << 30}
 _PODS_PER_NODE: Final = 110
+_NODES_PER_ZONE_MIN: Final = 2
 #: Resources that the simulated kubelet offers.
 _CAPACITY: Final = ("cpu", "memory", "ephemeral-storage", "pods")
 #: Of a dump's nodes with the same zone, size and taints, this many are simulated.
@@ -120,7 +121,8 @@ def sized_for(release: Release) -> Cluster:
 
 def _nodes_per_zone(workloads: Sequence[Workload], zones: int) -> int:
     """Return enough nodes for a surge and a drain, and for a small workload to fill one zone."""
-    counts = [2, ceil(3 * sum(w.replicas for w in workloads) / (_PODS_PER_NODE * zones))]
+    pods = sum(workload.replicas for workload in workloads)
+    counts = [_NODES_PER_ZONE_MIN, ceil(3 * pods / (_PODS_PER_NODE * zones))]
     for workload in workloads:
         ports = [port for c in workload.containers for port in c.get("ports") or ()]
         if workload.kind != "DaemonSet" and (

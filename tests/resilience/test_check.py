@@ -16,13 +16,17 @@ from kactors.resilience.problems import Remedy
 from kactors.scenario.errors import InvalidScenario
 from tests.resilience.passwords import with_passwords
 from tests.resilience.releases import HOSTNAME, MISTAKES, ZONE, Web
+from tests.resilience.small_cluster import small_cluster
 
 SINGLE = MISTAKES["single_replica"].objects()
 DRAIN = Check(events=("drain",), fixes=False)
 
 
-def check(objects, **settings):
+def check_at_full_size(objects, **settings):
     return attrs.evolve(DRAIN, **settings).run(deep_copy(objects))
+
+
+check = small_cluster()(check_at_full_size)
 
 
 @pytest.fixture(scope="module")
@@ -32,7 +36,7 @@ def single():
 
 @pytest.fixture(scope="module")
 def drained():
-    return check(SINGLE)
+    return check(SINGLE, events=("rollout", "drain"))
 
 
 @pytest.mark.parametrize(("unending", "share"), [(False, 0.5), (True, 1)])
@@ -61,12 +65,8 @@ def test_the_chain_leads_from_the_event_to_the_end_of_the_outage(single):
 
 
 @pytest.mark.slow
-def test_the_same_seed_gives_the_same_result_in_any_number_of_processes():
-    events = ("rollout", "drain")
-    assert (
-        check(SINGLE, events=events).as_json()
-        == check(SINGLE, events=events, processes=2).as_json()
-    )
+def test_the_same_seed_gives_the_same_result_in_any_number_of_processes(drained):
+    assert check(SINGLE, events=drained.trial.kinds, processes=2).as_json() == drained.as_json()
 
 
 @pytest.mark.slow
@@ -113,7 +113,7 @@ def test_the_outage_of_a_dependency_is_one_finding_with_its_dependents():
 def test_a_finding_that_a_blocked_upgrade_has_hidden_is_reported():
     blocking = MISTAKES["budget_needs_all_pods"].objects(name="blocking")
     hidden = MISTAKES["budget_for_other_pods"].objects(name="hidden")
-    result = check([*blocking, *hidden], events=("upgrade",), fixes=True)
+    result = check_at_full_size([*blocking, *hidden], events=("upgrade",), fixes=True)
     assert [(f.workload, f.was_hidden) for f in result.findings] == [
         ("blocking", False),
         ("hidden", True),
@@ -146,12 +146,13 @@ def test_a_baseline_excuses_known_findings_and_not_a_longer_outage(single):
 def test_a_workload_that_the_simulation_cannot_start_makes_the_result_inconclusive():
     broken = Web("broken")
     broken.container["image"] = "<your image>"
-    judgement = check([*Web().objects, *broken.objects]).judgement
+    judgement = check_at_full_size([*Web().objects, *broken.objects]).judgement
     assert (judgement.verdict, judgement.reason) == ("inconclusive", "broken did not come up")
     assert any("invalid reference format" in warning for warning in judgement.warnings)
 
 
 @pytest.mark.slow
+@small_cluster()
 def test_an_interruption_keeps_the_findings_so_far():
     result = Check(events=("drain",)).run(deep_copy(SINGLE), lambda doing: "verifying" in doing)
     assert (result.judgement.verdict, result.findings[0].verified) == ("violated", False)
@@ -167,7 +168,7 @@ def test_what_a_release_expects_to_exist_is_made_up_and_named():
     web.pod |= {"nodeSelector": {"pool": "gpu"}, "readinessGates": [{"conditionType": "a.io/lb"}]}
     web.pod["topologySpreadConstraints"][0]["topologyKey"] = "rack"
     web.add("monitoring.coreos.com/v1", "ServiceMonitor", {})
-    result = check(web.objects, namespace="shop")
+    result = check_at_full_size(web.objects, namespace="shop")
     assert result.judgement.verdict == "held"
     text = " ".join((*result.assumptions, *result.warnings))
     for part in ("Secret passwords", "robot", "readinessGates", "rack", "colour", "ServiceMonitor"):
@@ -238,6 +239,6 @@ def test_an_undeclared_port_that_an_argument_names_is_assumed_to_be_open():
 def test_a_workload_without_a_budget_that_survives_by_its_speed_gets_a_warning():
     web = Web()
     web.spec["replicas"] = 6
-    result = check(web.objects[:2], events=("upgrade",), assume=["start=0s"])
+    result = check_at_full_size(web.objects[:2], events=("upgrade",), assume=["start=0s"])
     assert result.findings == ()
     assert any("survived the upgrade only because" in warning for warning in result.warnings)

@@ -17,6 +17,7 @@ from kactors.resilience.events import ALL_EVENTS
 from kactors.resilience.patches import as_yaml
 from kactors.resilience.problems import Cause
 from tests.resilience.releases import MISTAKES, Web
+from tests.resilience.small_cluster import small_cluster
 from tests.search.test_junit import assert_fits_jenkins
 from tests.seeds import usually
 
@@ -57,6 +58,7 @@ def test_the_example_of_the_guide_has_its_findings_in_every_format():
 
 @pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("kubectl"), reason="needs kubectl")
+@small_cluster()
 def test_the_written_patches_remove_the_findings_when_kustomize_applies_them():
     """They create, delete and change objects."""
     names = ("bare_pod", *usually((), nightly=("two_budgets",)), "misspelt_port")
@@ -104,6 +106,7 @@ def test_a_misused_option_is_a_usage_error(command, message):
 
 
 @pytest.mark.slow
+@small_cluster()
 def test_the_text_of_users_stays_text_in_pages_and_summaries():
     web = Web()
     web.add("example.com/v1", "Thing", {}, "<script>|`x`\x1b")

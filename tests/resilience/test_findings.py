@@ -18,6 +18,7 @@ from kactors.resilience.sarif import sarif
 from kactors.scenario.manifest_files import Origin, origin_in, read_source
 from tests.resilience.passwords import with_passwords
 from tests.resilience.releases import MISTAKES, ZONE, Web
+from tests.resilience.small_cluster import small_cluster
 
 ROLLOUT = Check(events=("rollout",), fixes=False)
 #: These need no event to be found.
@@ -25,6 +26,7 @@ WRONG_PORT = MISTAKES["misspelt_port"]
 
 
 @pytest.fixture(scope="module")
+@small_cluster()
 def mixed():
     """Return the result for one outage, and for the same advice in two workloads."""
     hasty = [MISTAKES["no_pre_stop_delay"].objects(name=name) for name in ("api", "shop")]
@@ -63,6 +65,7 @@ def test_a_worse_cell_fails_only_if_its_finding_would(mixed):
 
 
 @pytest.mark.slow
+@small_cluster()
 def test_a_finding_is_accepted_for_one_workload_and_gets_no_fix():
     objects = [*WRONG_PORT.objects(name="shop-db"), *WRONG_PORT.objects()]
     result = Check(events=(), accept=["db:service-port", "pinned"]).run(objects)
@@ -78,14 +81,20 @@ def test_a_finding_is_accepted_for_one_workload_and_gets_no_fix():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("more", "verdict"), [((), "held"), (("Ingress",), "inconclusive")])
-def test_strict_mode_allows_accepted_warnings_and_no_stale_acceptance(more, verdict):
-    check = Check(events=("drain",), strict=True, accept_warning=["were not\n  selected", *more])
+@small_cluster()
+def test_strict_mode_allows_accepted_warnings_and_no_stale_acceptance(monkeypatch):
+    check = Check(events=("drain",), strict=True, accept_warning=["were not\n  selected"])
     result = check.run(Web().objects)
-    assert (result.judgement.verdict, len(result.accepted_warnings)) == (verdict, 1)
+    assert (result.judgement.verdict, len(result.accepted_warnings)) == ("held", 1)
+
+    monkeypatch.setattr("kactors.resilience.check.run_trial", lambda *_, **__: result.trial)
+    check = attrs.evolve(check, accept_warning=[*check.accept_warning, "Ingress"])
+    stale = check.run(Web().objects)
+    assert (stale.judgement.verdict, len(stale.accepted_warnings)) == ("inconclusive", 1)
 
 
 @pytest.mark.slow
+@small_cluster()
 def test_the_table_comes_before_the_search_and_does_not_change():
     seen = []
     result = Check(events=("drain",)).run(
@@ -98,6 +107,7 @@ def test_the_table_comes_before_the_search_and_does_not_change():
 
 @pytest.mark.slow
 @with_passwords("no-budget")
+@small_cluster()
 def test_a_budget_that_selects_nothing_is_named_and_its_selector_is_the_one_fix():
     web = Web()
     web.budget["selector"]["matchLabels"]["instance"] = "shop"
@@ -140,6 +150,7 @@ def test_an_anti_affinity_is_a_slip_only_if_it_selects_no_workload():
 
 
 @pytest.mark.slow
+@small_cluster()
 def test_sarif_has_the_line_of_the_object_in_a_manifest_or_a_template(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     Path("my web.yaml").write_text(manifests := as_yaml(WRONG_PORT.objects()))
@@ -170,6 +181,7 @@ def test_sarif_has_the_line_of_the_object_in_a_manifest_or_a_template(tmp_path, 
 
 
 @pytest.mark.slow
+@small_cluster()
 def test_a_baseline_does_not_excuse_a_second_mistake_of_the_same_cause():
     web = Web()
     web.container["args"] = ["--first=web:81"]
@@ -182,6 +194,7 @@ def test_a_baseline_does_not_excuse_a_second_mistake_of_the_same_cause():
 
 
 @pytest.mark.slow
+@small_cluster()
 def test_each_service_with_a_mistake_is_a_finding():
     web = Web()
     web.service["ports"][0]["targetPort"] = "htp"

@@ -1,10 +1,13 @@
 """Well-known mistakes are found, explained and fixed, and their correct twins have no finding."""
 
+from contextlib import nullcontext
+
 import pytest
 
 from kactors.resilience.check import Check
 from tests.resilience.passwords import with_passwords
 from tests.resilience.releases import MISTAKES
+from tests.resilience.small_cluster import small_cluster
 from tests.seeds import usually
 
 pytestmark = pytest.mark.slow
@@ -24,7 +27,9 @@ FURTHER = {
 def test_a_mistake_is_found_in_its_event_and_its_patch_removes_it(name):
     mistake = MISTAKES[name]
     events = () if mistake.event == "install" else (mistake.event,)
-    result = Check(events=events, assume=mistake.assume).run(mistake.objects())
+    # With one node in each zone, a spread over nodes would pass for one over zones.
+    with nullcontext() if mistake.cause == "not-spread" else small_cluster():
+        result = Check(events=events, assume=mistake.assume).run(mistake.objects())
     finding, *uncovered = result.findings
     assert all(other.was_hidden for other in uncovered)
     assert (finding.cause, finding.events) == (mistake.cause, [mistake.event])

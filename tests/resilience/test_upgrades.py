@@ -27,6 +27,7 @@ from kactors.scenario.script.helm import Failure, phases_of
 from kactors.wire.yaml_writer import yaml_text
 from tests.resilience.passwords import with_passwords
 from tests.resilience.releases import Web
+from tests.resilience.small_cluster import small_cluster
 from tests.resilience.test_contradictions import add_binding
 from tests.scenario.test_helm import CHART, DEFINITION, needs_helm, plain
 from tests.scenario.test_manifest_sources import write
@@ -35,6 +36,7 @@ BOTH = ("helm-upgrade", "helm-rollback")
 CLAIM = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
 
 
+@small_cluster()
 def check(web, *events, old=None, fixes=False):
     lifecycle = Lifecycle(previous=old and deep_copy(old.objects))
     return Check(events=events, lifecycle=lifecycle, fixes=fixes).run(deep_copy(web.objects))
@@ -785,6 +787,7 @@ def test_a_hook_needs_its_namespace_to_come_first(tmp_path, annotations, namespa
 
 @pytest.mark.slow
 @with_passwords("refused")
+@small_cluster()
 def test_the_events_go_on_without_a_service_that_the_cluster_refuses():
     web = Web()
     web.service |= {"type": "NodePort", "ports": [{"port": 8080, "nodePort": 30080}]}

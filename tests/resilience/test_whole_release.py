@@ -15,6 +15,7 @@ from kactors.resilience.sizing import sized_for
 from kactors.resilience.trial import Trial
 from tests.resilience.passwords import with_passwords
 from tests.resilience.releases import Web
+from tests.resilience.small_cluster import small_cluster
 
 UNREACHABLE = "node.kubernetes.io/unreachable"
 
@@ -210,6 +211,7 @@ IN_RUNS = [
     ],
 )
 @with_passwords()
+@small_cluster()
 def test_a_mistake_shows_in_a_run_and_is_gone_with_its_patch(edit, event, severity, cause):
     web = Web()
     edit(web)
@@ -220,6 +222,7 @@ def test_a_mistake_shows_in_a_run_and_is_gone_with_its_patch(edit, event, severi
 
 
 @pytest.mark.slow
+@small_cluster()
 def test_a_rollout_loses_no_call_with_a_right_policy_a_webhook_and_an_autoscaler():
     web = Web()
     add_policy(web, "http")
