@@ -11,7 +11,7 @@ from kactors.bench.record import WorkloadRecord
 from kactors.bench.run import METERS, frozen_heap, run_workload
 from tests.bench.objects import workload
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("young_garbage_only")]
 
 SIMULATED = [meter for meter in METERS if meter != "live"]
 

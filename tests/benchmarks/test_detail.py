@@ -36,10 +36,12 @@ def test_a_verdict_that_differs_is_named_with_its_seed(tmp_path):
 
 
 def test_a_bug_that_only_exact_finds_is_named(monkeypatch):
-    search = detail.search
+    search, results = detail.search, []
 
     def blind_at_fast(bug, count, level):
-        found = search(bug, count, "fast")
+        if not results:
+            results.append(search(bug, count, "fast"))
+        (found,) = results
         assert found.seed is not None
         return attrs.evolve(found, seed=None) if level == "fast" else found
 

@@ -21,7 +21,7 @@ def customer(history):
 BODY
 
 SCENARIO = Scenario(
-    name="shop", topology=Topology.of(masters=1, nodes=0, detail="fast"),
+    name="shop", topology=Topology.of(masters=1, nodes=0, dns_replicas=0, detail="fast"),
     clients=[Clients(customer)], faults=FaultPlan(()), chaos_s=1,
 )
 """
@@ -112,6 +112,7 @@ def test_two_assertions_of_a_client_are_two_failures_whatever_their_values():
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("jobs_here")
 def test_the_merged_failures_of_an_earlier_journal_are_told_apart():
     source, options = SHOP.replace("BODY", ALWAYS_LOST_AND_SELDOM_DOUBLE), "--seeds 0:2 --resume j"
     _, failures = hunt(source, options)

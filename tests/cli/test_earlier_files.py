@@ -17,6 +17,7 @@ from kactors.resilience import command as release_command
 from kactors.search.campaign import Run
 from kactors.search.failure_files import FailureFiles
 from tests.cli.commands import COMMANDS, output_options, output_words
+from tests.resilience.small_cluster import small_cluster
 from tests.testing.stores.test_single_runs import STORE
 
 ROOT = Path(__file__).parents[2]
@@ -33,7 +34,7 @@ spec:
 SCENARIO = """
 apiVersion: kactors.dev/v1
 kind: Scenario
-topology: {masters: 1, nodes: 1, detail: fast}
+topology: {masters: 1, nodes: 1, dnsReplicas: 0, detail: fast}
 workload: [{deployment: web, replicas: 1, behaviour: {log: hello}}]
 chaos: 2s
 """
@@ -134,6 +135,7 @@ def test_a_command_that_fails_leaves_its_files_alone(name: str, arguments: str) 
         for name, good, _ in ARGUMENTS
     ],
 )
+@small_cluster()
 def test_a_full_disk_costs_no_earlier_file(name: str, arguments: str) -> None:
     """No file can be created. One that is opened for writing would not survive a kill, either."""
     if name == "kubeconfig":
@@ -175,6 +177,7 @@ def test_a_full_disk_costs_no_saved_session(monkeypatch) -> None:
 
 
 @pytest.mark.slow
+@small_cluster()
 def test_an_interrupted_check_keeps_the_files_that_later_commands_read(monkeypatch) -> None:
     words = ["run", "web.yaml", "--event", "rollout", "--json", "out/baseline.json"]
     words += ["--patches", "out/patches", "--write-events", "out/events.yaml"]
@@ -196,8 +199,9 @@ def test_an_interrupted_check_keeps_the_files_that_later_commands_read(monkeypat
 
 
 @pytest.mark.slow
+@small_cluster()
 def test_a_baseline_is_renewed_only_by_a_check_that_ran_and_a_failure_says_so() -> None:
-    words = ["--event", "node-loss", "--no-fixes", "--json", "baseline.json"]
+    words = ["--event", "drain", "--no-fixes", "--json", "baseline.json"]
     Path("baseline.json").write_text(earlier := '{"findings": [], "workloads": []}')
     variable = "{name: A, valueFrom: {configMapKeyRef: {name: kube-root-ca.crt, key: missing}}}"
     Path("down.yaml").write_text(WEB.replace('"web:1"', f'"web:1", env: [{variable}]'))

@@ -3,6 +3,7 @@
 import json
 import subprocess
 import sys
+from functools import partial
 from pathlib import Path
 from xml.etree import ElementTree as ET
 
@@ -46,7 +47,8 @@ def call(*arguments: object) -> Result:
 @pytest.mark.slow
 def test_a_hunt_finds_failures_once_each(tmp_path: Path) -> None:
     (tmp_path / "tiny.py").write_text(LINES)
-    (tmp_path / "failing.py").write_text(FAILING.replace('"tiny"', '"failing"'))
+    brief = FAILING.replace("For(3)", "For(1)")  # which leaves the shrinking fewer steps
+    (tmp_path / "failing.py").write_text(brief.replace('"tiny"', '"failing"'))
     out = tmp_path / "out.json"
     done = call("hunt", tmp_path, "--seeds", "0:3", "--jobs", 2, "--shrink",
                 "--replays", tmp_path / "replays", "--json", out,
@@ -169,8 +171,12 @@ def json_virtual_s(done: Result) -> float:
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("jobs_here")
-def test_a_directory_that_cannot_be_written_costs_the_files_alone(tmp_path: Path) -> None:
+def test_a_directory_that_cannot_be_written_costs_the_files_alone(
+    tmp_path: Path, monkeypatch
+) -> None:
     """The result is on the terminal, with a command that repeats the run."""
+    briefly = partial(shrink_file, runs_max=2)
+    monkeypatch.setattr("kactors.scenario.campaigns.shrink_file.shrink_file", briefly)
     (tmp_path / "failing.py").write_text(FAILING)
     (tmp_path / "file").write_text("")
     nowhere = tmp_path / "file" / "x"

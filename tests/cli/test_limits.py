@@ -17,7 +17,7 @@ import attrs
 import pytest
 
 from kactors.testing.maelstrom.process import why_no_tracer
-from tests.scenario.tiny import LINES
+from tests.cli.tiny import LINES
 
 pytestmark = [pytest.mark.slow, pytest.mark.live]
 

@@ -57,19 +57,13 @@ def test_a_scenario_that_holds_ends_with_0(folder: Path) -> None:
 
 
 @pytest.mark.slow
-def test_a_run_is_a_test_for_continuous_integration(folder: Path) -> None:
-    out = folder / "junit.xml"
-    call("run", folder / "failing.py", "--seed", 1, "--junit", out)
-    text = out.read_text()
+def test_a_scenario_that_does_not_ends_with_1(folder: Path) -> None:
+    done = call("run", folder / "failing.py", "--seed", 1, "--json", "-", "--junit", "junit.xml")
+    assert done.exit_code == 1
+    text = Path("junit.xml").read_text()
     assert '<testcase classname="failing" name="seed 1"' in text
     assert "all run: " in text
     assert f"--scenarios={folder / 'failing.py'}" in text
-
-
-@pytest.mark.slow
-def test_a_scenario_that_does_not_ends_with_1(folder: Path) -> None:
-    done = call("run", folder / "failing.py", "--seed", 1, "--json", "-")
-    assert done.exit_code == 1
     found = json.loads(done.stdout)
     assert found["violations"][0]["signature"] == "goal: all run"
     names = sorted(path.name for path in Path("replays").iterdir())

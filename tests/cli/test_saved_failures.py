@@ -127,7 +127,11 @@ def of_an_operator(request):
 
 def of_a_test(request):
     Path("test_hosts.py").write_text(TEST)
-    command = [sys.executable, "-m", "pytest", "-q", "-p", "no:randomly", "--kactors-jobs=1"]
+    # The replay and the shrinking start pytest, too.
+    monkeypatch = request.getfixturevalue("monkeypatch")
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    monkeypatch.setenv("PYTEST_ADDOPTS", "-p kactors.pytest_plugin")
+    command = [sys.executable, "-m", "pytest", "-q", "--kactors-jobs=1"]
     command += ["--kactors-fault=bounce", "--kactors-runs=4", "--kactors-seed=1"]
     return subprocess.run(command, capture_output=True, text=True, check=False).stdout
 

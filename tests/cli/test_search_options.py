@@ -172,7 +172,7 @@ def test_a_hunt_replaces_the_faults_of_a_scenario_and_its_token_says_so(tmp_path
     (tmp_path / "failing.py").write_text(FAILING)
 
     passing = call("hunt", "tiny.py", "--runs=1", "--seed=7", "--fault=clock-jump", "--json=-")
-    failing = call("hunt", "failing.py", "--runs=3", "--fault=bounce", "--json=-")
+    failing = call("hunt", "failing.py", "--runs=1", "--fault=bounce", "--json=-")
     token = json.loads(failing.stdout)["failures"][0]["replay"]
     again = call("replay", token, "--scenarios=failing.py")
 

@@ -13,6 +13,7 @@ from kactors.cli.main import main
 from kactors.forks.forked_process import in_copy
 from kactors.safe_output import PRIVATE
 from tests.cli.commands import COMMANDS, output_words
+from tests.resilience.small_cluster import small_cluster
 from tests.seeds import usually
 
 pytestmark = pytest.mark.slow
@@ -45,6 +46,7 @@ spec:
     metadata:
       labels: {{app: web}}
     spec:
+      tolerations: [{{operator: Exists, effect: NoExecute, tolerationSeconds: 1}}]
       containers:
       - name: web
         image: web:1
@@ -60,7 +62,7 @@ spec: {{containers: [{{name: printer, image: "printer:1"}}]}}
 SCENARIO = f"""
 apiVersion: kactors.dev/v1
 kind: Scenario
-topology: {{masters: 1, nodes: 1, detail: fast}}
+topology: {{masters: 1, nodes: 1, dnsReplicas: 0, detail: fast}}
 workload: [web.yaml, printing.yaml]
 chaos: 3s
 script:
@@ -157,6 +159,7 @@ def write_inputs(manifests: str) -> None:
     Path("fails.yaml").write_text(SCENARIO + GOAL)
 
 
+@small_cluster()
 def leaks(line: str) -> tuple[int, list[str]]:
     """Run a command with all output options; return its status, and the places with the value."""
     shutil.rmtree("out", ignore_errors=True)
@@ -256,7 +259,9 @@ def test_an_error_of_kustomize_shows_no_value(kustomization: str) -> None:
     assert leaks("run . --event rollout") == (2, [])
 
 
-def test_pytest_shows_no_value_of_a_refused_manifest(pytester) -> None:
+@pytest.mark.own_copy  # pytester would unload the modules that the run imports
+def test_pytest_shows_no_value_of_a_refused_manifest(pytester, monkeypatch) -> None:
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
     pytester.makefile(".yaml", web=MANIFESTS.replace(*MISTAKES["no name"]))
     pytester.makepyfile("""
         import pytest
@@ -266,7 +271,7 @@ def test_pytest_shows_no_value_of_a_refused_manifest(pytester) -> None:
             cluster.apply("web.yaml")
     """)
 
-    result = pytester.runpytest_subprocess("-p", "no:randomly")
+    result = pytester.runpytest_inprocess("-p", "kactors.pytest_plugin")
 
     assert "env[0].name: Required value" in str(result.stdout)
     assert not has_value(str(result.stdout))
