@@ -369,7 +369,8 @@ class Balancer:
         """Return whether every replica that the client could use now is suspect."""
         now = current_time()
         return self.stuck_seconds() > 0 or all(
-            replica.suspected(now, self.silence) for replica in self._replicas
+            replica.suspected(now, self.silence) or self._is_avoided(replica)
+            for replica in self._replicas
         )
 
     def stuck_seconds(self) -> float:
@@ -380,11 +381,14 @@ class Balancer:
         left = replica.connection.lost_at - now
         return left if left > MOMENT and replica.suspected(now, self.silence) else 0.0
 
+    def _is_avoided(self, replica: _Replica) -> bool:
+        """Return whether a replica is passed over untried, so that it never becomes suspect."""
+        return not self._keeps_connections and self._is_down(replica.address.host)
+
     def _choose_replica(self, now: float) -> _Replica:
         replicas, current = self._replicas, self._current
-        is_avoided = not self._keeps_connections and self._is_down(replicas[current].address.host)
         if (
-            is_avoided
+            self._is_avoided(replicas[current])
             or replicas[current].failures
             or replicas[current].suspected(now, self.silence)
         ):

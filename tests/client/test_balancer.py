@@ -54,6 +54,19 @@ def test_a_replica_that_fails_is_left_for_the_next() -> None:
     run(work)
 
 
+def test_a_host_that_is_off_is_no_reason_to_retry_without_a_pause() -> None:
+    async def main() -> None:
+        balancer = Balancer(
+            REPLICAS, stream(0, "balancer"), silence=2.0, is_down=lambda host: host == "api-2"
+        )
+        balancer.begin().failed()
+        assert not balancer.all_suspected()
+        balancer.begin().failed()
+        assert balancer.all_suspected()
+
+    sim.run(main)
+
+
 def test_who_asks_rarely_leaves_a_replica_that_failed_all_the_same() -> None:
     """However long ago that was; of the others those are asked first that have not failed."""
 
