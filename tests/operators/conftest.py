@@ -1,11 +1,12 @@
 """The manifests of `database_operator` and of `widget_operator`, and shorter campaigns."""
 
+import re
 import shutil
 from pathlib import Path
 
 import pytest
 
-from kactors.operators import samples, spec_confirmations
+from kactors.operators import samples, spec_confirmations, spec_runs, spec_sample
 from kactors.scenario.oracles import end_state
 from tests.seeds import usually
 
@@ -83,6 +84,34 @@ def short_recovery(monkeypatch: pytest.MonkeyPatch) -> None:
 def quick_findings(short_recovery: None, monkeypatch: pytest.MonkeyPatch) -> None:
     """Also spare the varied runs without faults, if the operator has no random values to excuse."""
     monkeypatch.setattr(end_state, "VARIANTS", usually(1, nightly=end_state.VARIANTS))
+
+
+@pytest.fixture
+def one_node(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Start clusters without spare nodes and DNS servers, for operators with at most one pod."""
+    usual = samples.Samples._topology
+
+    def small(self: samples.Samples) -> str:
+        arguments = re.sub(r"count=\d+", "count=1", usual.fget(self))
+        return arguments.replace("dns_replicas=1", "dns_replicas=0")
+
+    monkeypatch.setattr(samples.Samples, "_topology", usually(property(small), nightly=usual))
+
+
+@pytest.fixture
+def prompt_operator(one_node: None, short_recovery: None, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Also wait for no timers, if the operator does all its work every few seconds.
+
+    A test that rules out a false alarm keeps the waits that users have.
+    """
+    for module, name, seconds in (
+        (end_state, "_OPERATOR_QUIET_S", (10, 10, 10)),
+        (spec_runs, "IDLE_S", 10),
+        (spec_runs, "_PATIENCE_S", 10),
+        (spec_runs, "_SILENCE_S", 10),
+        (spec_sample, "_UNSETTLED_S", 20),
+    ):
+        monkeypatch.setattr(module, name, usually(seconds, nightly=getattr(module, name)))
 
 
 @pytest.fixture

@@ -74,7 +74,7 @@ def test_a_slow_operator_works_for_a_resource_that_is_gone() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("deploy")
+@pytest.mark.usefixtures("deploy", "prompt_operator")
 def test_work_for_a_resource_that_is_gone_is_a_warning_if_it_needs_no_fault() -> None:
     _, result = perturbed("goes-on uncached", "--pattern=leaders", "--workload=recreate")
 
@@ -85,7 +85,7 @@ def test_work_for_a_resource_that_is_gone_is_a_warning_if_it_needs_no_fault() ->
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("deploy", "short_recovery")
+@pytest.mark.usefixtures("deploy", "prompt_operator")
 def test_the_late_write_of_a_former_leader_makes_a_duplicate() -> None:
     """The other writes of the leader, which name their objects, do no harm."""
     done, result = perturbed("elect generated", "--pattern=leaders", "--workload=db-create")
@@ -99,7 +99,7 @@ def test_the_late_write_of_a_former_leader_makes_a_duplicate() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("deploy")
+@pytest.mark.usefixtures("deploy", "one_node")
 def test_runs_without_faults_wait_for_the_timer_of_an_operator() -> None:
     done, result = perturbed("timer", "--pattern=crash", "--workload=db-create")
 
@@ -107,7 +107,7 @@ def test_runs_without_faults_wait_for_the_timer_of_an_operator() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("widgets", "quick_findings")
+@pytest.mark.usefixtures("widgets", "quick_findings", "one_node")
 def test_a_run_ends_as_soon_as_it_has_rejoined_the_run_without_faults():
     ends: dict[str, float] = {}
     result = perturb(
@@ -127,7 +127,7 @@ def test_a_run_ends_as_soon_as_it_has_rejoined_the_run_without_faults():
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("deploy")
+@pytest.mark.usefixtures("deploy", "prompt_operator")
 def test_an_upgrade_is_a_workload() -> None:
     options = ("--upgrade-from=python manager.py old", "--pattern=crash", "--workload=upgrade")
     done, _ = perturbed("", *options)
@@ -147,7 +147,7 @@ def test_a_kind_with_the_plural_of_a_built_in_one_is_followed(deploy: Path) -> N
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("deploy")
+@pytest.mark.usefixtures("deploy", "prompt_operator")
 def test_no_run_begins_after_the_budget() -> None:
     done, result = perturbed("", "--budget=0.001s")
 
@@ -170,7 +170,7 @@ def test_a_cluster_that_never_comes_up_is_said_once_for_all_workloads() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("short_recovery")
+@pytest.mark.usefixtures("prompt_operator")
 def test_a_program_that_ends_at_every_start_is_refused_once_for_all_samples(deploy: Path) -> None:
     other = "{apiVersion: example.com/v1, kind: Database, metadata: {name: other}}"
     (deploy / "other.yaml").write_text(other)
@@ -183,7 +183,7 @@ def test_a_program_that_ends_at_every_start_is_refused_once_for_all_samples(depl
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("deploy")
+@pytest.mark.usefixtures("deploy", "prompt_operator")
 def test_a_program_that_ignores_the_sample_is_refused() -> None:
     Path("manager.py").write_text("import time; print('no such namespace'); time.sleep(1000)")
     done, _ = perturbed("")
@@ -194,7 +194,7 @@ def test_a_program_that_ignores_the_sample_is_refused() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("deploy")
+@pytest.mark.usefixtures("deploy", "one_node")
 def test_an_error_that_lasts_without_faults_and_streaming_lists_are_named() -> None:
     source = Path("manager.py").read_text()
     complaint = 'print("level=error msg=no binary"); time.sleep(2)'
@@ -220,7 +220,7 @@ def test_a_change_that_the_schema_forbids_is_not_tried(deploy: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("short_recovery")
+@pytest.mark.usefixtures("prompt_operator")
 def test_missing_permissions_are_named_and_granted(deploy: Path) -> None:
     binding = {
         "apiVersion": "rbac.authorization.k8s.io/v1",

@@ -53,7 +53,7 @@ def perturb(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("quick_findings")
+@pytest.mark.usefixtures("quick_findings", "prompt_operator")
 def test_a_port_that_switches_an_object_gets_faults_and_the_baseline_accepts_the_finding(perturb):
     options = "--fault stale --workload off-and-on --runs 1"
     done, result = perturb("port", {"uiPort": 8080}, options)
@@ -131,7 +131,7 @@ def test_a_resource_is_also_recreated_with_the_options_that_change_its_deletion(
         ("status", "changed nothing in it but the resource itself"),
     ],
 )
-@pytest.mark.usefixtures("quick_findings")
+@pytest.mark.usefixtures("quick_findings", "prompt_operator")
 def test_a_workload_whose_change_never_happens_is_not_tested(perturb, mode, reason):
     done, result = perturb(mode, {"replicas": 2}, "--fault unseen --workload down-and-up")
 
@@ -140,7 +140,7 @@ def test_a_workload_whose_change_never_happens_is_not_tested(perturb, mode, reas
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("short_recovery")
+@pytest.mark.usefixtures("prompt_operator")
 def test_a_campaign_whose_only_sample_fails_without_faults_is_inconclusive(perturb):
     _, result = perturb("members pending", {"replicas": 2}, "--workload replicas-set")
     assert result["tried"] == {"spec": 1}
@@ -148,7 +148,7 @@ def test_a_campaign_whose_only_sample_fails_without_faults_is_inconclusive(pertu
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("short_recovery")
+@pytest.mark.usefixtures("prompt_operator")
 def test_an_object_joins_a_finding_only_after_a_confirmation_of_its_own(perturb):
     _, result = perturb("once", {}, "--fault spec --workload deleted")
     (failure,) = result["failures"]

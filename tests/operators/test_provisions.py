@@ -75,7 +75,7 @@ def test_the_nodes_and_the_secret_that_a_sample_asks_for_are_supplied():
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("short_recovery")
+@pytest.mark.usefixtures("prompt_operator")
 def test_an_operator_gets_the_crd_of_another_project_without_which_it_does_not_start():
     _, result = perturbed("monitors", "--budget=0.001s")
 
@@ -110,6 +110,7 @@ def test_a_sample_gets_past_a_webhook_that_nobody_serves_and_into_the_watched_na
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("prompt_operator")
 def test_the_schema_comes_from_the_crd_that_the_operator_creates():
     definition, sample = rewrite()
     Path("crd.json").write_text(json.dumps(definition))

@@ -26,7 +26,7 @@ def perturbed(bugs, *options):
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("widgets", "short_recovery")
+@pytest.mark.usefixtures("widgets", "prompt_operator")
 def test_each_rule_finds_its_bug_once_and_the_reports_have_them():
     reports = ("--report=report.html", "--junit=junit.xml")
     done, result = perturbed("merges once ignores crashes remembers", "--pattern=spec", *reports)
@@ -53,7 +53,7 @@ def test_each_rule_finds_its_bug_once_and_the_reports_have_them():
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("widgets")
+@pytest.mark.usefixtures("widgets", "one_node")
 def test_an_operator_that_declines_a_change_holds_and_a_resumed_campaign_repeats_no_run():
     options = ("--pattern=spec", "--resume=state.jsonl")
     done, result = perturbed("declines", *options)
@@ -72,7 +72,7 @@ def test_an_operator_that_declines_a_change_holds_and_a_resumed_campaign_repeats
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("widgets", "short_recovery")
+@pytest.mark.usefixtures("widgets", "prompt_operator")
 def test_an_operator_that_waits_for_a_greeting_is_not_tested_until_a_stand_in_answers():
     done, result = perturbed("greeted", "--workload=service.port-set")
 
@@ -84,7 +84,7 @@ def test_an_operator_that_waits_for_a_greeting_is_not_tested_until_a_stand_in_an
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("widgets")
+@pytest.mark.usefixtures("widgets", "prompt_operator")
 def test_a_config_map_that_is_read_by_name_is_applied_and_its_absence_is_named():
     done, _ = perturbed("defaults", "--budget=0.001s")
     assert "objects that do not exist: ConfigMap widget-defaults" in done.stderr

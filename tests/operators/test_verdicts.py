@@ -62,7 +62,7 @@ def perturbed(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("short_recovery")
+@pytest.mark.usefixtures("prompt_operator")
 def test_a_value_that_sends_the_operator_into_a_busy_loop_is_a_finding_that_replays(perturbed):
     (failure,) = perturbed("spins", "period-empty")["failures"]
     replayed = kactors("replay", failure["file"])
@@ -81,6 +81,7 @@ def test_a_correct_operator_holds_and_a_job_that_comes_and_goes_is_an_effect(per
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("prompt_operator")
 def test_changes_that_are_refused_or_have_no_effect_test_nothing(perturbed):
     result = perturbed("updates", "period-set", "zone-set")
     refused, ineffective = result["warnings"]
