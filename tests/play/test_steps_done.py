@@ -38,7 +38,6 @@ def done(
     return AnsweredRequest(5.0, Request(method, path, headers, data), 200, node)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("request_", "step"),
     [
