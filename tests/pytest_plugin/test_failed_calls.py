@@ -11,6 +11,7 @@ from kactors.operators.scripted import prepared
 from kactors.operators.scripted.cluster import Cluster
 from kactors.operators.scripted.options import Options
 from kactors.operators.scripted.schedule import Replay
+from kactors.programs import patches
 from kactors.scenario import deployment, service
 
 pytestmark = pytest.mark.slow
@@ -19,6 +20,7 @@ pytestmark = pytest.mark.slow
 @pytest.fixture(scope="module")
 def failures():
     """Return a function that runs a program which calls a server, and returns what is told."""
+    patches.install()  # once, instead of in each fork
     options = Options(storm=None, nodes=1)
     environment = prepared.environment_for(options)
 

@@ -34,6 +34,7 @@ from kactors.operators.scripted.cluster import Cluster
 from kactors.operators.scripted.injected_faults import FaultWithoutEffect
 from kactors.operators.scripted.options import Options
 from kactors.operators.scripted.schedule import Replay
+from kactors.programs import patches
 from kactors.scenario import Eventually, Leads
 from tests.seeds import usually
 
@@ -66,6 +67,7 @@ def outcome():
 
     It returns how many Secrets there are in the end, or why a fault had no effect.
     """
+    patches.install_basics()  # once, instead of in each fork
     options = Options(storm=None, nodes=0)
     environment = prepared.environment_for(options)
 

@@ -1,5 +1,6 @@
 """The pytest plugin: seeds, failures and how they are told, other plugins beside it."""
 
+import inspect
 import re
 import shutil
 from importlib import import_module
@@ -61,6 +62,8 @@ def imported():
     ):
         import_module(name)
     prepared.environment_for(Options())
+    # The first traceback makes `inspect` resolve the paths of all modules: here, not in each fork.
+    inspect.getmodule(compile("", "unknown.py", "exec"))
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(prepared, "close", lambda: None)
         yield

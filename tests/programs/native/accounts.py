@@ -2,6 +2,7 @@
 
 import codecs
 import ctypes
+import gc
 import os
 import pickle
 import shutil
@@ -54,6 +55,7 @@ def run_as(account: Account, function: Callable[[Path], Any], *files: Path) -> A
     reader, writer = os.pipe()
     with tempfile.TemporaryDirectory() as name:
         if not (child := os.fork()):
+            gc.freeze()  # a collection would copy all memory of pytest's process
             try:
                 os.write(writer, pickle.dumps(_outcome(account, function, Path(name), files)))
             finally:
