@@ -103,6 +103,7 @@ def test_pods_keep_off_the_nodes_of_a_cluster_in_use(plane):
     assert "has other nodes" in record.warnings[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ending", [KeyboardInterrupt, BenchError])
 def test_objects_are_removed_after_an_interrupt_or_an_error(plane, monkeypatch, ending):
     kubeconfig, _ = plane
@@ -134,6 +135,7 @@ def test_leftovers_are_reported_and_can_be_removed(plane, monkeypatch):
     assert contents(kubeconfig) == before
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", [SMALL, ("--remove-leftovers",)])
 def test_without_a_terminal_a_foreign_cluster_needs_the_flag(foreign, monkeypatch, options):
     monkeypatch.setattr(Kubeconfig, "endpoint", None)  # not even its credentials are loaded
@@ -155,6 +157,7 @@ def test_a_second_default_scheduler_is_refused(foreign):
     assert "would compete with it" in result.output
 
 
+@pytest.mark.slow
 def test_a_rival_without_a_lease_is_refused(plane, monkeypatch):
     monkeypatch.setattr(live_run, "LEASES", "/apis/coordination.k8s.io/v1/namespaces/none/leases")
     monkeypatch.setattr(live_run, "_RIVAL_SECONDS", 120)  # the machine may be busy
@@ -208,6 +211,7 @@ def test_an_executable_is_measured_on_a_new_control_plane_whatever_the_environme
     assert contents(plane[0]) == before
 
 
+@pytest.mark.slow
 def test_the_relay_answers_over_http2_with_the_rights_of_each_request(plane, tmp_path):
     server, answers = Kubeconfig.read(plane[0]).endpoint(), {}
 
@@ -244,6 +248,7 @@ def test_the_relay_answers_over_http2_with_the_rights_of_each_request(plane, tmp
     assert answers["nobody"][0][":status"] in {"401", "403"}
 
 
+@pytest.mark.slow
 def test_credentials_come_from_files_beside_the_kubeconfig_or_from_a_plugin(foreign):
     config = json.loads(foreign.read_text())
     token = config["users"][0]["user"]["token"]

@@ -15,7 +15,7 @@ from kactors.search.dask_workers import DaskWorkers, EngineError, SchedulerLost
 from kactors.search.workers import JobResult
 from tests.search.test_workers import die, double, fail, run_jobs
 
-pytestmark = pytest.mark.live
+pytestmark = [pytest.mark.slow, pytest.mark.live]
 
 pytest.importorskip("distributed")
 
@@ -60,7 +60,6 @@ def workers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[DaskWorkers]:
         yield workers
 
 
-@pytest.mark.slow
 def test_jobs_are_done_there_as_here(workers: DaskWorkers) -> None:
     """A job that crashes takes no worker with it, and an exception comes back."""
     assert workers.cores() == 1
@@ -75,7 +74,6 @@ def test_jobs_are_done_there_as_here(workers: DaskWorkers) -> None:
         list(run_jobs(fail, [("as asked",)], workers))
 
 
-@pytest.mark.slow
 def test_a_file_travels_with_the_modules_that_it_imports(
     workers: DaskWorkers, tmp_path: Path
 ) -> None:
@@ -107,7 +105,6 @@ def output_of(name: str) -> str:
     return subprocess.check_output([sys.executable, name], text=True)
 
 
-@pytest.mark.slow
 def test_the_loss_of_the_scheduler_is_an_error_of_its_own(tmp_path):
     with dask_cluster(tmp_path) as (workers, scheduler):
         results = run_jobs(double, [(number,) for number in range(500)], workers)
@@ -123,7 +120,6 @@ def files_beside(name: str) -> dict[str, str]:
     return {file.name: file.read_text() for file in Path(name).parent.iterdir()}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "address", ["127.0.0.1:{}", "unknown://127.0.0.1:{}", "127.0.0.1:x", ":::"]
 )
@@ -142,7 +138,6 @@ def workload_and_place(path):
     return load(Path(path)).scenario.workload[0]["metadata"]["name"], folder.is_symlink()
 
 
-@pytest.mark.slow
 @pytest.mark.kubernetes
 def test_a_scenario_in_yaml_travels_with_its_manifests(workers, tmp_path):
     (tmp_path / "app").mkdir()
