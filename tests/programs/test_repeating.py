@@ -73,6 +73,7 @@ def test_a_run_with_a_supported_library_repeats(library: str) -> None:
     assert str(difference(found, library) or "the same") == "the same"
 
 
+@pytest.mark.slow
 def test_a_set_that_a_program_goes_through_is_caught() -> None:
     found = difference(runs(0, 100, *LIBRARIES, "planted")["planted"], "planted")
     assert found is not None
