@@ -230,8 +230,10 @@ def test_a_fault_fires_is_felt_and_heals(faults: tuple[Fault, ...]) -> None:
 
     for kind, counts in injector.counts().items():
         assert (counts.armed, counts.fired, counts.felt) == (counts.armed,) * 3, kind
-    for name in HOSTS:
-        assert world.call("asker", ask, name) > 0
+    heard = {name: world.call("asker", ask, name) for name in HOSTS}
+    world.run_for(0.5)
+    for name in HOSTS:  # One neighbour alone sends five notes in that time.
+        assert world.call("asker", ask, name) - heard[name] >= 8, name
 
 
 async def ask(system: System, host: str) -> int:
