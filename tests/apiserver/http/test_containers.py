@@ -194,6 +194,8 @@ def test_a_token_as_a_protocol() -> None:
         assert (chosen, found) == ("channel.k8s.io", [b"\1", b"\1a"])
         for offered in ([token], [token, token, "channel.k8s.io"], [f"{token}!", "channel.k8s.io"]):
             assert await refused(target, *offered) == 401
+        # Four foreign characters leave the padding right.
+        assert await refused(target, f"{token}!!!!", "channel.k8s.io") == 401
 
     play(story)
 

@@ -26,6 +26,7 @@ CASES = [
     ("GET", f"{MAPS}?labelSelector=a%20in%20(x", None, {}, 400,
      "unable to parse requirement: found '', expected: ',' or ')'"),
     ("GET", f"{MAPS}?continue=x", None, {}, 400, "illegal base64 data at input byte 0"),
+    ("GET", f"{MAPS}?continue=e30....", None, {}, 400, "illegal base64 data at input byte 3"),
     ("GET", f"{MAPS}?continue=eyJ2IjoieCIsInJ2IjoxLCJzdGFydCI6Im0wIn0", None, {}, 400,
      "continue key is not valid: server does not recognize this encoded version x"),
     ("GET", f"{MAPS}/m?export=true", None, {}, 400,
