@@ -19,7 +19,7 @@ from kactors.etcd.errors import EtcdError, LearnerNotReady
 from kactors.etcd.messages import Range, Watch
 from tests.etcd.processes import Processes
 
-pytestmark = [pytest.mark.live, pytest.mark.slow]
+pytestmark = [pytest.mark.slow, pytest.mark.live]
 
 MB = int(os.environ.get("KACTORS_LARGE_MB", "20"))
 VALUE = bytes(1_000_000)

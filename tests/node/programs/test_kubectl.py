@@ -8,7 +8,7 @@ from kactors.programs.native.compiler import tracer
 from tests.node.programs.user import write_images
 from tests.play.conftest import COMMAND, variables
 
-pytestmark = [pytest.mark.live, pytest.mark.slow]
+pytestmark = [pytest.mark.slow, pytest.mark.live]
 
 POD = """{apiVersion: v1, kind: Pod, metadata: {name: web}, spec: {
   volumes: [{name: data, emptyDir: {}}],

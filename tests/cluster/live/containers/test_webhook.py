@@ -20,7 +20,7 @@ from kactors.cluster.manifests import apply
 from tests.cluster.live.running import PATIENCE, up
 from tests.cluster.live.test_up import persistently
 
-pytestmark = [pytest.mark.live, pytest.mark.slow]
+pytestmark = [pytest.mark.slow, pytest.mark.live]
 
 #: Serves a webhook that refuses everything red: ``server.py HOST PORT CERTIFICATE``.
 SERVER = """

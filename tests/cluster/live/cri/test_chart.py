@@ -8,7 +8,7 @@ import trio  # noqa: TID251 - containers are live
 from tests.cluster.live.cri.chart import main
 from tests.cluster.live.cri.conftest import containers_alone, state_after, state_of_machine
 
-pytestmark = [pytest.mark.containers, pytest.mark.live, pytest.mark.slow]
+pytestmark = [pytest.mark.slow, pytest.mark.containers, pytest.mark.live]
 
 
 @pytest.mark.nightly

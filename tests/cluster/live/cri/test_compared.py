@@ -5,7 +5,7 @@ import pytest
 from tests.cluster.live.cri.conftest import facts_of
 from tests.node.programs.table import EXPECTED
 
-pytestmark = [pytest.mark.containers, pytest.mark.live, pytest.mark.slow]
+pytestmark = [pytest.mark.slow, pytest.mark.containers, pytest.mark.live]
 
 
 @pytest.mark.nightly
