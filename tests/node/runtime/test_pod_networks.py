@@ -179,13 +179,17 @@ while True:
 """
 
 
-@pytest.mark.skipif(not Path("/usr/bin/python3").exists(), reason="there is no /usr/bin/python3")
+@pytest.fixture
+def own_cluster(root):
+    with SimulatedCluster(Topology.of(masters=1, nodes=2), seed=1, images=()) as cluster:
+        cluster.wait_until_ready()
+        yield cluster
+
+
 @pytest.mark.slow
-@pytest.mark.usefixtures("root")  # which skips it where containers cannot run
-def test_a_webhook_in_a_pod_is_called_at_its_target_port_with_its_certificate(request):
-    cluster = SimulatedCluster(Topology.of(masters=1, nodes=2), seed=1)
-    request.addfinalizer(cluster.close)
-    cluster.wait_until_ready()
+@pytest.mark.skipif(not Path("/usr/bin/python3").exists(), reason="there is no /usr/bin/python3")
+def test_a_webhook_in_a_pod_is_called_at_its_target_port_with_its_certificate(own_cluster):
+    cluster = own_cluster
     authority = trustme.CA()
     pair = authority.issue_cert("hook.default.svc").private_key_and_cert_chain_pem.bytes()
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "tls"}}
