@@ -48,6 +48,10 @@ _WORD: Final = re.compile(r"[A-Za-z]{1,10}")
 _CREDENTIAL: Final = re.compile(r"(?i)pass|pwd?\b|secret|token|key(?![a-z])|credential|auth")
 #: The value of a variable, in an object that an error of the API server quotes.
 _QUOTED_VALUE: Final = re.compile(r'("(?:Value|value)": ?)("(?:[^"\\]|\\.)*")')
+#: The whole object or patch in the error about a patch, which may be quoted again or cut off.
+_QUOTED_PATCH: Final = re.compile(
+    r'(patch: Invalid value: (\\*)")(?:\{|\[|map\[).*?(?=(?<!\\)\2"|$)', re.MULTILINE
+)
 _MASKED: Final = re.compile(r"(<redacted[^<>]*>)")
 #: Values up to this length may be URLs or the like, with a password that is also used alone.
 _COMPOUND_MAX: Final = 200
@@ -168,27 +172,37 @@ class Redactor:
         is_ordinary = _WORD.fullmatch(text) and not ("Secret." in path or _CREDENTIAL.search(name))
         if not is_ordinary and not path.endswith("-configuration"):  # that is a copy of the object
             for spelling in _spellings(text, is_encoded="Secret.data." in path):
-                self._names.setdefault(spelling[:_LENGTH_MIN], {}).setdefault(spelling, name)
+                for form in (spelling, spelling.replace("\\", "")):
+                    if len(form) >= _LENGTH_MIN:
+                        self._names.setdefault(form[:_LENGTH_MIN], {}).setdefault(form, name)
 
     def mask(self, text: str) -> str:
         """Return a text in which each known value is replaced by its name."""
+        text = _QUOTED_PATCH.sub(rf"\1{REDACTED}", text)
         if not self._values:
             return text
-        parts = _MASKED.split(_QUOTED_VALUE.sub(self._quoted_value, text))
-        parts[::2] = ["".join(self._pieces(part)) for part in parts[::2]]
-        return "".join(parts)
+        text = _QUOTED_VALUE.sub(self._quoted_value, text)
+        # Each further quoting only adds backslashes, so a search without them finds any depth.
+        # The second search is for values that are too short without their own backslashes.
+        for ignored in ("\\", "") if "\\" in text else ("",):
+            parts = _MASKED.split(text)
+            parts[::2] = ["".join(self._pieces(part, ignored)) for part in parts[::2]]
+            text = "".join(parts)
+        return text
 
-    def _pieces(self, text: str) -> Iterator[str]:
+    def _pieces(self, text: str, ignored: str) -> Iterator[str]:
         """Yield the parts of a text between known values, and what replaces these."""
-        done = 0
-        for start in range(len(text)):
-            names = self._names.get(text[start : start + _LENGTH_MIN])
+        done, bare = 0, text.replace(ignored, "")
+        places = [0, *(end for end, letter in enumerate(text, 1) if letter != ignored)]
+        for index, start in enumerate(places):
+            names = self._names.get(bare[index : index + _LENGTH_MIN])
             if names and start >= done:
-                matches = (spelling for spelling in names if text.startswith(spelling, start))
+                matches = (spelling for spelling in names if bare.startswith(spelling, index))
                 longest = max(matches, key=len, default="")
-                if longest and not self._is_public(text, start, start + len(longest)):
+                end = places[index + len(longest)]
+                if longest and not self._is_public(text, start, end):
                     yield from (text[done:start], f"<redacted {names[longest]}>")
-                    done = start + len(longest)
+                    done = end
         yield text[done:]
 
     def _is_public(self, text: str, start: int, end: int) -> bool:
@@ -224,6 +238,7 @@ def _spellings(value: str, *, is_encoded: bool) -> Iterator[str]:
             data = part.encode(errors="replace")
             yield from (part, repr(part)[1:-1], json.dumps(part)[1:-1], quote(data, safe=""))
             yield from (repr(data)[2:-1], json_text(part)[1:-1], b64encode(data).decode())
+            yield json_text(json.dumps(part)[1:-1])[1:-1]  # quoted by Python, and then by Go
             # Inside of a longer text in base64, such as USER:PASSWORD, only whole groups recur.
             for offset in range(3):
                 groups = data[offset : len(data) - (len(data) - offset) % 3]

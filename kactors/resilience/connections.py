@@ -24,7 +24,7 @@ _ADDRESS: Final = re.compile(
     re.MULTILINE,
 )
 #: A login before a host, whose password would be taken for a port in ``shop:1234@db``.
-_LOGIN: Final = re.compile(r"""(?<=://)[^\s/"']*@|:[^\s/"',;:@]*@""")
+_LOGIN: Final = re.compile(r"""(?<=://)[^\s/"']*@|:(?!//)[^\s"',;:@]*@""")
 
 
 def failing_connections(release: Release) -> Iterator[Problem]:

@@ -5,6 +5,7 @@ and all patches are made from the manifests. Texts are masked before they enter 
 need their values in order to be applied, so reports get them from `Result.shown`.
 """
 
+import re
 from collections.abc import Iterable
 from typing import Any, Final
 
@@ -21,6 +22,8 @@ from kactors.scenario.manifest_files import leaves_of
 _PUBLIC: Final = frozenset({
     "apiVersion", "kind", "type", "labels", "selector", "labelSelector", "topologyKey",
 })  # fmt: skip
+#: Any other header may carry a credential, whatever its name is.
+_PUBLIC_HEADER: Final = re.compile(r"(?i)host|user-agent|content-type|accept.*")
 
 
 def learn(redactor: Redactor, objects: Iterable[Object]) -> None:
@@ -28,7 +31,11 @@ def learn(redactor: Redactor, objects: Iterable[Object]) -> None:
     for obj in objects:
         redactor.add(obj)
         if obj["kind"] != "CustomResourceDefinition":
-            redactor.add_settings([v for path, v in leaves_of(obj) if path[-1] == "httpHeaders"])
+            for path, header in leaves_of(obj):
+                if path[-2:-1] == ("httpHeaders",):
+                    name = header.get("name") if isinstance(header, dict) else path[-1]
+                    if not _PUBLIC_HEADER.fullmatch(str(name)):
+                        redactor.add({"env": [header]})
 
 
 def mask_trial(redactor: Redactor, trial: Trial) -> None:

@@ -8,6 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kactors.api.go_text import json_text
 from kactors.api.patch.three_way import with_last_applied
 from kactors.api.redaction import REDACTED, Redactor, is_sensitive, redacted
 
@@ -150,3 +151,25 @@ def test_a_pod_with_a_known_spec_adds_its_name_and_one_with_another_spec_its_val
     other = pod(env=[{"name": "PASSWORD", "value": MARK}])
 
     assert Redactor(first, twin, other).mask(f"db-twin {MARK}") == "db-twin <redacted PASSWORD>"
+
+
+@pytest.mark.parametrize("password", ['ab"cd-e', "ab\\cd-e", "é&b'c\"d", "ab\ncd-e"])
+def test_a_value_is_masked_at_any_depth_of_quoting(password):
+    mask = Redactor(secret(stringData={"key": password})).mask
+    text = password
+    for quoted in (json.dumps, json_text, repr, json.dumps, json.dumps):
+        text = quoted(text)
+        assert mask(text).strip("\\\"'") == "<redacted key>"
+
+
+def test_the_backslashes_of_a_value_count_for_its_length():
+    assert Redactor(secret(stringData={"key": r"ab\c-d"})).mask(r"ab\c-d") == "<redacted key>"
+
+
+@pytest.mark.parametrize("quoted", [str, repr, json.dumps])
+@pytest.mark.parametrize("dump", [json.dumps({"pin": 'a": 1'}), "map[stringData:map[pin:1]]"])
+def test_the_error_about_a_patch_keeps_its_reason_and_loses_the_object(dump, quoted):
+    error, shown = (f'patch: Invalid value: {json.dumps(v)}: "a": why' for v in (dump, REDACTED))
+
+    assert Redactor().mask(quoted(error)) == quoted(shown)
+    assert "pin" not in Redactor().mask(error[: error.index("1")])

@@ -5,10 +5,12 @@ from unittest.mock import patch
 import attrs
 import pytest
 
+from kactors.api.redaction import Redactor
 from kactors.resilience.check import Check
 from kactors.resilience.events import Event
 from kactors.resilience.impact import Impact, Obstacle, Second
 from kactors.resilience.lifecycle import Lifecycle
+from kactors.resilience.masking import learn
 from kactors.resilience.problems import Cause
 from kactors.resilience.trial import Trial
 from kactors.resilience.value_search import ValueSearch
@@ -150,6 +152,7 @@ def test_a_patch_keeps_the_labels_that_variables_repeat():
         ("postgres://web:54321@web:81/shop", "web:81"),
         ("postgres://web:54321,a!@web:81/shop", "web:81"),
         ("web:54321!a@tcp(web:81)/shop", "web:81"),
+        ("postgres://web:54321/a@web:81/shop", "web:81"),
         ("0@web:81,1@web:80", "web:81"),
         ("web:54321", "<redacted LOGIN>"),
     ],
@@ -192,3 +195,13 @@ def test_the_verdict_does_not_depend_on_the_values_of_later_renderings():
         result = check(Web().objects)
         result.redactor.add(SECRET)
         assert result.judgement.verdict == "inconclusive"
+
+
+def test_any_header_of_a_probe_may_be_a_credential_except_for_the_usual_ones():
+    values = {"Cookie": "s=a1b2c3", "X-Signature": "d4e5f6", "Accept": "text/plain"}
+    headers = [{"name": name, "value": value} for name, value in values.items()]
+    web = Web()
+    web.container["livenessProbe"] = {"httpGet": {"httpHeaders": headers}}
+    learn(redactor := Redactor(), web.objects)
+    shown = redactor.mask(" ".join(values.values()))
+    assert shown == "<redacted Cookie> <redacted X-Signature> text/plain"
