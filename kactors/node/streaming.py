@@ -28,7 +28,7 @@ from kactors.node.errors import ConnectionRefused
 from kactors.node.pods.containers import why_no_log
 from kactors.node.runtime.access import takes_input
 from kactors.node.runtime.cri import ContainerStatus
-from kactors.node.runtime.log import Line
+from kactors.node.runtime.log import ContainerLog, Line
 from kactors.node.runtime.simulated import SimulatedRuntime
 from kactors.runtime import Clock, Event, Waiter, move_on_after, sleep, waiter
 from kactors.runtime.clock import NANOSECONDS
@@ -180,7 +180,7 @@ class ContainerStreams:
             await out.send(Output(problem=problem))
             return
         pod, container = located
-        now = self._clock.wall_ns()
+        now, offset_ns = self._clock.wall_ns(), self._clock.offset_ns
         lines = list(self._runtime.access.log_of(pod, container).between(asked.since_ns - 1, now))
         if asked.tail_lines is not None:
             lines = lines[len(lines) - min(asked.tail_lines, len(lines)) :]
@@ -190,9 +190,14 @@ class ContainerStreams:
             if located is None or located[1].id != container.id:
                 return
             log = self._runtime.access.log_of(*located)
+            if isinstance(log, ContainerLog):  # its lines move with the clock
+                now += self._clock.offset_ns - offset_ns
+            offset_ns = self._clock.offset_ns
             if log.end_ns <= now:
                 return
             await sleep(min(_LOOK_SECONDS, max(0.0, (log.next_ns(now) - now) / NANOSECONDS)))
+            if self._clock.offset_ns != offset_ns:
+                continue
             before, now = now, self._clock.wall_ns()
             left = await self._send_lines(list(log.between(before, now)), asked, out, left)
 

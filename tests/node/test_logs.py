@@ -1,6 +1,10 @@
 """The logs of pods that have ended, or have not begun."""
 
+import pytest
+
 from kactors.api.kubelet_requests import ContainerLogs, Execute, Output
+from kactors.api.times import parse_time
+from kactors.runtime import sleep
 from tests.node.cluster import NodeCluster
 
 QUICK = {"pull-seconds": "1", "up-seconds": "0.1", "run-seconds": "2", "log": "done"}
@@ -17,10 +21,10 @@ class Terminal:
         self.sent.append(output)
 
 
-def log_of(cluster: NodeCluster, *, previous: bool = False) -> str:
+def log_of(cluster: NodeCluster, **options: bool) -> str:
     """Return the log of the pod's container, or why there is none."""
     terminal = Terminal()
-    asked = ContainerLogs(cluster.get("Pod", "web")["metadata"]["uid"], "main", previous=previous)
+    asked = ContainerLogs(cluster.get("Pod", "web")["metadata"]["uid"], "main", **options)
 
     async def story(_: object) -> None:
         await cluster.kubelets["n1"].on_logs(asked, terminal)
@@ -85,3 +89,25 @@ def test_a_command_that_a_container_lacks_is_named() -> None:
         assert b'"curl": executable file not found in $PATH; a simulated container' in shown.data
         assert b" ls, " in shown.data
         assert last.status == 127
+
+
+@pytest.mark.parametrize("jump_s", [-30, 30])
+def test_a_jump_of_the_clock_moves_the_end_of_a_container_and_changes_no_line(jump_s) -> None:
+    with NodeCluster() as cluster:
+        behaviour = QUICK | {"run-seconds": "11", "log-seconds": "4"}
+        cluster.run_pod(behaviour=behaviour, restartPolicy="Never")
+        cluster.until(lambda: cluster.phase() == "Running", 20)
+        machine = cluster.world.hosts["n1"].machine
+
+        async def jump() -> None:
+            await sleep(1)
+            machine.clock.jump(jump_s * 10**9)
+
+        machine.spawn(jump, name="jump")
+        assert log_of(cluster, follow=True) == "done\n" * 3
+        cluster.until(lambda: cluster.phase() == "Succeeded", 20)
+        ended = cluster.status()["containerStatuses"][0]["state"]["terminated"]
+        lived_ns = parse_time(ended["finishedAt"]) - parse_time(ended["startedAt"])
+        assert lived_ns == (11 + jump_s) * 10**9
+        cluster.world.run_for(2)
+        assert log_of(cluster) == "done\n" * 3

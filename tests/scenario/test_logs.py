@@ -1,10 +1,12 @@
 """Logs in goals, failures and reports; goals for restarts and latency; commands in pods."""
 
 import time  # noqa: TID251 - a client is a program, which gets virtual time
+from itertools import pairwise
 
 import pytest
 
 from kactors.checking import Get
+from kactors.faults import ClockJump
 from kactors.scenario import (
     Always,
     At,
@@ -162,3 +164,16 @@ def test_a_long_log_loses_its_oldest_lines_after_goals_have_seen_them(monkeypatc
 def test_a_malformed_pattern_or_command_is_refused(make):
     with pytest.raises(InvalidScenario):
         make()
+
+
+@pytest.mark.slow
+def test_a_container_prints_at_its_interval_while_the_clock_jumps():
+    (log,) = (
+        tiny(
+            workload=(deployment("web", 1, behaviour={"log": "hello", "log-seconds": "2"}),),
+            faults=FaultPlan((ClockJump("n1", -9, start=At(1)), ClockJump("n1", 30, start=At(4)))),
+        )
+        .run()
+        .logs
+    )
+    assert {round(b.at_s - a.at_s, 1) for a, b in pairwise(log.lines())} == {2}

@@ -119,6 +119,8 @@ class _Runtime(Protocol):
 
     def environment(self, container_id: str) -> Mapping[str, str]: ...
 
+    def lifetime(self, status: ContainerStatus) -> tuple[int, float]: ...
+
     def web_of(self, container: ContainerStatus) -> "Web | None": ...
 
     def exit_container(self, container_id: str, exit_code: int) -> None: ...
@@ -156,7 +158,7 @@ class SimulatedAccess:
 
     def log_of(self, pod: Object, container: ContainerStatus) -> Log:
         """See `ContainerAccess.log_of`."""
-        return ContainerLog.of(pod, container)
+        return ContainerLog.of(pod, container.name, *self.runtime.lifetime(container))
 
     def _new_shell(
         self, hostname: str, container: ContainerStatus, terminal: "Terminal"

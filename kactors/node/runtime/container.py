@@ -32,10 +32,12 @@ class SimulatedContainer:
         environment: the environment variables.
         random: the random stream of its probes; ``None`` if none can fail by chance.
         started: when it was started.
+        offset_ns: the offset of the wall clock at that time.
         ends: when it ends; infinity if it runs on.
         exit_code, reason: how it ends.
         timer: the scheduled notification about its end.
         unreachable: whether a fault of the pod's network made its latest probe time out.
+        jumped_ns: how far the wall clock has jumped between its start and its end.
     """
 
     first: ContainerStatus
@@ -45,11 +47,13 @@ class SimulatedContainer:
     environment: Mapping[str, str]
     random: Random | None
     started: int
+    offset_ns: int
     ends: float
     exit_code: int
     reason: str
     timer: Stoppable | None = None
     unreachable: bool = False
+    jumped_ns: int = 0
 
     def status(self, now: int) -> ContainerStatus:
         """Return the container's status at a time."""
@@ -58,7 +62,7 @@ class SimulatedContainer:
         return attrs.evolve(
             self.first,
             state=ContainerState.EXITED,
-            finished_ns=self.first.started_ns + int(self.ends) - self.started,
+            finished_ns=self.first.started_ns + int(self.ends) - self.started + self.jumped_ns,
             exit_code=self.exit_code,
             reason=self.reason,
         )

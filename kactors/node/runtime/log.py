@@ -8,7 +8,6 @@ from kactors import classes
 from kactors.api.objects import Object
 from kactors.api.times import format_time
 from kactors.node.runtime.behaviour import text_of
-from kactors.node.runtime.cri import ContainerStatus
 from kactors.plain_text import parse_seconds
 from kactors.runtime.clock import NANOSECONDS
 
@@ -40,6 +39,8 @@ class Line:
 class ContainerLog:
     """The log of one container instance.
 
+    A jump of the wall clock moves all its times, so that it neither adds nor removes lines.
+
     Attributes:
         lines: the lines that are printed together.
         every_ns: the interval between prints; infinite if there is only one.
@@ -53,14 +54,13 @@ class ContainerLog:
     end_ns: float
 
     @classmethod
-    def of(cls, pod: Object, container: ContainerStatus) -> "ContainerLog":
+    def of(cls, pod: Object, container: str, start_ns: int, end_ns: float) -> "ContainerLog":
         """Return the log of a container, as its pod's annotations define it."""
-        text = text_of(pod, container.name, "log")
-        seconds = parse_seconds(text_of(pod, container.name, "log-seconds")) or inf
+        text = text_of(pod, container, "log")
+        seconds = parse_seconds(text_of(pod, container, "log-seconds")) or inf
         every = seconds * NANOSECONDS if seconds >= 1e-3 else inf
-        end = inf if container.finished_ns is None else container.finished_ns
         lines = tuple(text.rstrip("\n").split("\n")) if text else ()
-        return cls(lines, every, container.started_ns, end)
+        return cls(lines, every, start_ns, end_ns)
 
     def between(self, since_ns: float, until_ns: float) -> Iterator[Line]:
         """Yield the lines printed between two times, up to a limit."""

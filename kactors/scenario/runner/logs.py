@@ -249,16 +249,15 @@ class Logs:
             node = field(pod, "spec", "nodeName", default="")
             if node not in lives:
                 continue
-            runtime, wall_ns = (
-                lives[node].runtime,
-                self._cluster.world.hosts[node].machine.clock.wall_ns(),
-            )
+            runtime, clock = lives[node].runtime, self._cluster.world.hosts[node].machine.clock
+            wall_ns = clock.wall_ns()
             for status in runtime.containers(uid_of(pod)):
                 log = runtime.access.log_of(pod, status)
                 if isinstance(log, ContainerLog):  # real containers report their lines themselves
                     key = status.pod_uid, status.id
-                    lines = log.between(self._printed_until_ns.get(key, 0), wall_ns)
-                    self._printed_until_ns[key] = wall_ns
+                    since_ns = self._printed_until_ns.get(key, -1) + clock.offset_ns
+                    lines = log.between(since_ns, wall_ns)
+                    self._printed_until_ns[key] = clock.monotonic_ns()
                     offset_ns = self._now_ns() - wall_ns
                     entries = [(line.at_ns + offset_ns, line.text) for line in lines]
                     self._add_entries((namespace, name, status.name), entries)
