@@ -23,16 +23,18 @@ _SENTENCE_MAX: Final = 200
 
 @classes.frozen
 class Disturbance:
-    """Faults of one kind that began together, such as those of a zone, or one step.
+    """Faults of one kind that began together, such as those of a zone, or such steps.
 
     Attributes:
         text: such as ``Bounce m1, n1``.
         faults: the faults as explanations name them, such as ``Bounce('n1')``.
+        count: the number of faults or steps.
     """
 
     at_s: float
     text: str
     faults: tuple[str, ...] = ()
+    count: int = 1
 
 
 def disturbances_of(timeline: Timeline) -> list[Disturbance]:
@@ -46,6 +48,7 @@ def disturbances_of(timeline: Timeline) -> list[Disturbance]:
             at_s,
             f"{kind} {listed([name for _, names in faults for name in names], _NAMED_MAX)}".strip(),
             tuple(named for named, _ in faults),
+            len(faults),
         )
         for (at_s, kind), faults in groups.items()
     ]
@@ -54,7 +57,7 @@ def disturbances_of(timeline: Timeline) -> list[Disturbance]:
         verb, _, target = (step.summary or step.step).partition(" ")
         steps.setdefault((step.begun_s, verb), []).append(target)
     disturbances += [
-        Disturbance(at_s, f"{verb} {listed(targets, _NAMED_MAX)}".strip())
+        Disturbance(at_s, f"{verb} {listed(targets, _NAMED_MAX)}".strip(), count=len(targets))
         for (at_s, verb), targets in steps.items()
     ]
     return sorted(disturbances, key=lambda disturbance: disturbance.at_s)
@@ -154,7 +157,7 @@ def _shortened(headline: str) -> str:
 
 def _named(disturbances: Sequence[Disturbance]) -> str:
     if len(disturbances) > 2:
-        return f"{len(disturbances)} faults and steps"
+        return f"{sum(one.count for one in disturbances)} faults and steps"
     return " and ".join(one.text for one in disturbances)
 
 
@@ -162,7 +165,8 @@ def _what_held(outcome: Outcome) -> str:
     """Return the goals that held, and only those faults and steps that could have broken them."""
     timeline = outcome.timeline
     struck = [span for span in timeline.faults if has_struck(span.kind, felt=span.felt)]
-    disturbances = disturbances_of(attrs.evolve(timeline, faults=struck))
+    done = [step for step in timeline.steps if step.done]
+    disturbances = disturbances_of(attrs.evolve(timeline, faults=struck, steps=done))
     met = [
         (goal, result)
         for goal, result in zip(outcome.scenario.goals, outcome.goals, strict=False)

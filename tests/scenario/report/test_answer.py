@@ -27,6 +27,7 @@ from kactors.scenario.report.answer import (
     workloads_of,
 )
 from kactors.scenario.runner.outcome import Violation
+from kactors.scenario.script.administrator import Performed
 from tests.scenario.shared_starts import branched
 from tests.scenario.tiny import tiny
 
@@ -76,6 +77,13 @@ def test_a_goal_shows_when_it_really_became_true(held):
         "true at its first check, at 15 s",
     ]
     assert answer_of(held) == f"All 3 goals held through {disturbances[0].text}."
+
+
+@pytest.mark.parametrize(("done", "through"), [(True, " through 5 faults and steps"), (False, "")])
+def test_goals_hold_through_each_step_that_was_carried_out(held, done, through):
+    steps = [Performed("Patch web", at_s, at_s, done, 1) for at_s in (1, 1, 2, 2, 3)]
+    timeline = attrs.evolve(held.timeline, faults=[], steps=steps)
+    assert answer_of(attrs.evolve(held, timeline=timeline)) == f"All 3 goals held{through}."
 
 
 def test_goals_that_fail_after_one_fault_are_one_finding(violated):
