@@ -79,13 +79,17 @@ def silence(records: Records, host: str, begin_s: float, end_s: float) -> list[C
     Failures of the host itself come first, then partitions between it and the masters, then
     failures of masters, then their overload.
     """
-    faults = records.faults_between(begin_s, end_s)
-    causes = [*host_down(records, host, begin_s, end_s), *_cut(records, faults, host)]
-    if causes:
+    if causes := down_or_cut_off(records, host, begin_s, end_s):
         return causes
     others = [name for name in records.masters if name != host]
     down = [cause for name in others for cause in host_down(records, name, begin_s, end_s)]
     return down or overload_causes(records, begin_s, end_s)
+
+
+def down_or_cut_off(records: Records, host: str, begin_s: float, end_s: float) -> list[Cause]:
+    """Return the failures of a host itself, and the partitions between it and the masters."""
+    faults = records.faults_between(begin_s, end_s)
+    return [*host_down(records, host, begin_s, end_s), *_cut(records, faults, host)]
 
 
 def host_down(records: Records, host: str, begin_s: float, end_s: float) -> list[Cause]:

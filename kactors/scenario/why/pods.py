@@ -22,7 +22,7 @@ from kactors.faults.services import KillContainers, KillProcess, OutOfMemory
 from kactors.scenario.errors import NoSuchPod
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.runner.logs import LogLine, LogTail
-from kactors.scenario.why.nodes import gone, host_down, node_trouble, taints
+from kactors.scenario.why.nodes import down_or_cut_off, gone, host_down, node_trouble, taints
 from kactors.scenario.why.objects import Cause, at_text, author_text, deletion, marks
 from kactors.scenario.why.records import Records
 from kactors.scenario.why.unready import not_created, reason_of, remedy_for, termination
@@ -194,7 +194,11 @@ def _explained(records: Records, life: _PodHistory) -> Iterator[Explanation]:
     elif status.get("phase") != "Running" or not is_true(pod, "Ready"):
         yield _explain_not_ready(records, life)
     else:
-        yield Explanation(life.called, f"pod {life.called} is ready on {life.node}", fine=True)
+        text = f"pod {life.called} is ready on {life.node}"
+        if trouble := down_or_cut_off(records, life.node, records.now_s, records.now_s):
+            ago_s = records.now_s - (trouble[-1].at_s or 0)
+            text += f" by its last status, but {trouble[-1].text} (for {ago_s:.0f} s so far)"
+        yield Explanation(life.called, text, tuple(trouble), fine=True)
 
 
 # -- ends ----------------------------------------------------------------------------------------

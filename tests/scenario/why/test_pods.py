@@ -6,6 +6,7 @@ One cluster has them all: what happens to each pod is decided by its node or by 
 from collections.abc import Iterator
 from typing import Any
 
+import attrs
 import pytest
 
 from kactors.api.objects import Object
@@ -270,6 +271,12 @@ def test_the_chain_of_causes_leads_to_the_pod(records: Records, pod: str) -> Non
 
 def test_a_pod_that_is_well_is_said_to_be_ready(records: Records) -> None:
     assert _told(records, "high") == "pod high is ready on n5"
+
+
+def test_a_ready_pod_on_a_host_that_is_down_is_said_to_be_there(records, monkeypatch) -> None:
+    down = attrs.evolve(records.host_spans()[0], host="n5", begin_s=records.now_s - 31, end_s=None)
+    monkeypatch.setattr(records, "host_spans", lambda: [down])
+    assert "last status, but host n5 was down (for 31 s so far)" in _told(records, "high")
 
 
 def test_an_unknown_pod_is_answered_with_names_that_are_near(records: Records) -> None:
