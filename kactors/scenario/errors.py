@@ -15,7 +15,10 @@ class InvalidScenario(ScenarioError, ValueError):
     Attributes:
         literal: the invalid value in the scenario's source, such as the name of a host; empty if
             there is no single one.
+        step: the index in the script of the step that is invalid, if it is one.
     """
+
+    step: int | None = None
 
     def __init__(self, problem: str, *, literal: str = "") -> None:
         super().__init__(problem)

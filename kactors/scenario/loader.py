@@ -23,7 +23,7 @@ import attrs
 from kactors import classes
 from kactors.errors import KactorsError
 from kactors.runtime.user_modules import empty_module
-from kactors.scenario.errors import BrokenFile
+from kactors.scenario.errors import BrokenFile, InvalidScenario
 from kactors.scenario.manifest_files import UnrepeatableChart
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.shipped import find_scenario
@@ -255,12 +255,17 @@ def located(path: Path, source: str) -> Iterator[None]:
     except Exception as problem:
         line = _line_in(problem, path)
         literal = getattr(problem, "literal", "")
+        step = problem.step if isinstance(problem, InvalidScenario) else None
         if _is_yaml(path, source):
-            from kactors.scenario.yaml_format.files import line_of
+            from kactors.scenario.yaml_format.files import line_of, line_of_step
 
             knob = re.match(r"the knob (\S+)", str(problem))
             line = line_of(source, knob[1] if knob else literal) if literal or knob else 0
+            if step is not None:
+                line = line_of_step(path, source, step) or line
             raise BrokenFile(split_selector(path)[0], line, _remedy(problem)) from problem
+        if step is not None:
+            line = _line_of_step(source, step) or line
         if literal:
             line = _line_of(source, literal, after=line) or line
         raise BrokenFile(path, line, _remedy(problem)) from problem
@@ -290,6 +295,16 @@ def _line_of(source: str, literal: str, *, after: int = 0) -> int:
         if text == literal and line >= after
     ]
     return min(lines, default=0)
+
+
+def _line_of_step(source: str, index: int) -> int:
+    """Return the line of a step, if the only script in a file lists its steps; otherwise 0."""
+    nodes = ast.walk(ast.parse(source))
+    match [node.value for node in nodes if isinstance(node, ast.keyword) and node.arg == "script"]:
+        case [ast.Tuple(steps) | ast.List(steps)] if index < len(steps):
+            unpacked = (step for step in steps[:index] if isinstance(step, ast.Starred))
+            return next(unpacked, steps[index]).lineno
+    return 0
 
 
 def _text_of(node: ast.AST) -> str | None:

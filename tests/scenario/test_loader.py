@@ -154,3 +154,33 @@ def test_another_encoding_is_named_with_the_remedy(tmp_path: Path, encoding: str
 
     with pytest.raises(BrokenFile, match=r"tiny\.py: this text is not UTF-8: save it as UTF-8"):
         load(path)
+
+
+IN_PYTHON = """from kactors.scenario import Patch, Scenario, Topology, deployment
+SCENARIO = Scenario(name="b", topology=Topology.of(1, 1), workload=[deployment("web", 1)], script=[
+    Patch("web", patch={"spec": {"replicas": 2}}, at_s=0),
+    Patch("web", patch={"spec": {"replicas": "wrong"}}, at_s=0),
+])
+"""
+IN_YAML = """{apiVersion: kactors.dev/v1, kind: Scenario, name: a}
+---
+apiVersion: kactors.dev/v1
+kind: Scenario
+name: b
+topology: {masters: 1, nodes: 1}
+workload: [{deployment: web, replicas: 1}]
+script:
+  - {patch: {name: web, patch: {spec: {replicas: 2}}}, at: 0s}
+  - {patch: {name: web, patch: {spec: {replicas: wrong}}}, at: 0s}
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["steps.py", "steps.yaml:b"])
+def test_a_refused_step_is_named_by_its_own_line(tmp_path, name):
+    text = IN_PYTHON if name.endswith(".py") else IN_YAML
+    (tmp_path / name.removesuffix(":b")).write_text(text)
+    loaded = load(tmp_path / name)
+    with pytest.raises(BrokenFile, match="is refused") as broken, located(loaded.path, text):
+        run(loaded.scenario, 0)
+    assert broken.value.line == line_of(text, "wrong")

@@ -329,6 +329,7 @@ class Course:
         self.injector.start(until_s=0.0)
         environment.admin.has_faults = bool(self.scenario.plan)
         # A program's webhook holds steps up while it is down; their retries would race afterwards.
+        environment.admin.script = self.scenario.script
         environment.admin.start(self.scenario.script, in_order=bool(self.scenario.programs))
         self.goal_checker.look(environment.view())
 

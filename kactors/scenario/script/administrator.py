@@ -73,6 +73,7 @@ class Administrator:
         helm_patience_s: if positive, the installation of a release waits this long for each hook,
             and then goes on.
         has_faults: whether the run has faults.
+        script: the steps of the scenario, by which an error says which one was refused.
         refused: the error of a step that apiservers always refuse, which ends the run.
     """
 
@@ -90,6 +91,7 @@ class Administrator:
         self.helm_failures: list[Failure] = []
         self.helm_patience_s = 0.0
         self.has_faults = self._is_installing = False
+        self.script: tuple[AnyStep, ...] = ()
         self.refused: InvalidScenario | None = None
         self._cluster = cluster
         self._clock = clock
@@ -177,6 +179,7 @@ class Administrator:
                         label = shown if is_legible else step.summary
                         message = f"{label} is refused: {refusal}: make it fit the cluster"
                         self.refused = InvalidScenario(mask(message), literal=_name_of(step))
+                        self.refused.step = self.script.index(step) if step in self.script else None
                     text = str(refusal)
                     break
                 if not done:

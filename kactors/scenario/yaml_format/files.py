@@ -224,6 +224,14 @@ def line_of(text: str, literal: str) -> int:
     return 0
 
 
+def line_of_step(path: Path, text: str, index: int) -> int:
+    """Return the line of a step of the scenario that a path selects; 0 if there is none."""
+    file, name = split_selector(path)
+    places = _places(file, text)
+    place = places.get(name) or next(iter(places.values()))
+    return place.document.lines.get(("script", index), 0)
+
+
 # -- writing -------------------------------------------------------------------------------------
 
 
