@@ -234,11 +234,12 @@ def _allow_imports_from(folder: Path) -> None:
 def modules_beside(folder: Path) -> Iterator[str]:
     """Yield the names of the modules and packages that were imported from a folder."""
     for name, module in list(sys.modules.items()):
-        path = folder.joinpath(*name.split("."))
         # Only the module's own dictionary is asked, because some modules import on any access.
         file = getattr(module, "__dict__", {}).get("__file__")
-        if file in (f"{path}.py", str(path / "__init__.py")):
-            yield name
+        if isinstance(file, str) and folder.name in file:  # paths for all modules would be slow
+            path = folder.joinpath(*name.split("."))
+            if file in (f"{path}.py", str(path / "__init__.py")):
+                yield name
 
 
 @contextmanager

@@ -132,7 +132,8 @@ def replace(replacements: list[Replacement], *, in_place: bool) -> None:
             known[id(original)] = replacement
             originals.append(original)  # keeps the identities taken
         setattr(owner, name, replacement)
-    _replace_imported(known)
+    if known:
+        _replace_imported(known)
 
 
 def _replace_imported(known: dict[int, Any]) -> None:
