@@ -43,6 +43,7 @@ class Clock:
         "_drift_ppm",
         "_offset_ns",
         "_true_ns",
+        "jumped_ns",
         "on_jump",
         "skewed",
     )
@@ -56,6 +57,8 @@ class Clock:
         self._anchor_true_ns = self._anchor_local_ns = true_ns()
         #: Whether monotonic time differs, or may come to differ, from true time.
         self.skewed = drift_ppm != 0
+        #: The sum of all jumps. Unlike the offset of a live clock, it does not vary between them.
+        self.jumped_ns = 0
         #: Called after each jump of the wall clock.
         self.on_jump: list[Callable[[], None]] = []
 
@@ -81,6 +84,7 @@ class Clock:
     def jump(self, by_ns: int) -> None:
         """Change the wall clock by ``by_ns``, which may be negative."""
         self._offset_ns += by_ns
+        self.jumped_ns += by_ns
         for callback in self.on_jump:
             callback()
 

@@ -32,7 +32,7 @@ class SimulatedContainer:
         environment: the environment variables.
         random: the random stream of its probes; ``None`` if none can fail by chance.
         started: when it was started.
-        offset_ns: the offset of the wall clock at that time.
+        offset_ns: how far the wall clock had jumped by that time.
         ends: when it ends; infinity if it runs on.
         exit_code, reason: how it ends.
         timer: the scheduled notification about its end.

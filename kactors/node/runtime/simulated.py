@@ -115,7 +115,7 @@ class SimulatedRuntime:
         self.on_start: Callable[[ContainerStatus, SandboxStatus], None] | None = None
         self.delays = RuntimeDelays()
         self.booted_ns = machine.clock.wall_ns()
-        self._boot_offset_ns = machine.clock.offset_ns
+        self._boot_offset_ns = machine.clock.jumped_ns
         self._jumps: dict[tuple[str, str], tuple[int, int]] = {}
         self.starts = 0
         self.node_info: Mapping[str, str] = {}
@@ -245,15 +245,15 @@ class SimulatedRuntime:
         """Return the start and the end of a container by the wall clock as it is set now."""
         key = status.pod_uid, status.id
         offset_ns, jumped_ns = self._jumps.get(key, (self._boot_offset_ns, 0))
-        moved_ns = self._clock.offset_ns - offset_ns
+        moved_ns = self._clock.jumped_ns - offset_ns
         end_ns = max(status.started_ns, (status.finished_ns or inf) - jumped_ns)
         return status.started_ns + moved_ns, end_ns + moved_ns
 
     def _note_jumps(self, container: SimulatedContainer) -> None:
         """Record the jumps of the clock at a container's start or end; its log outlives it."""
-        container.jumped_ns = self._clock.offset_ns - container.offset_ns
+        container.jumped_ns = self._clock.jumped_ns - container.offset_ns
         key = container.first.pod_uid, container.first.id
-        if key in self._jumps or self._clock.offset_ns != self._boot_offset_ns:
+        if key in self._jumps or self._clock.jumped_ns != self._boot_offset_ns:
             self._jumps[key] = container.offset_ns, container.jumped_ns
 
     def web_of(self, container: ContainerStatus) -> "Web | None":
@@ -400,7 +400,7 @@ class SimulatedRuntime:
             environment=environment or {},
             random=random if fate.liveness_failure or fate.readiness_failure else None,
             started=now,
-            offset_ns=self._clock.offset_ns,
+            offset_ns=self._clock.jumped_ns,
             ends=time_after(now, fate.ends),
             exit_code=fate.exit_code,
             reason=fate.reason,

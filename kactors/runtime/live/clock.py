@@ -14,12 +14,11 @@ class LiveClock(Clock):
     that this host was given.
     """
 
-    __slots__ = ("_jumped_ns",)
+    __slots__ = ()
 
     def __init__(self, *, drift_ppm: int = 0) -> None:
         now = current_backend().clock()
         super().__init__(lambda: round(now() * NANOSECONDS), offset_ns=0, drift_ppm=drift_ppm)
-        self._jumped_ns = 0
 
     @property
     def offset_ns(self) -> int:
@@ -29,13 +28,13 @@ class LiveClock(Clock):
     def wall_ns(self) -> int:
         """Return the wall time, in nanoseconds since the epoch."""
         if not self.skewed:
-            return time.time_ns() + self._jumped_ns
+            return time.time_ns() + self.jumped_ns
         true_ns = self._true_ns()
-        return time.time_ns() + self._jumped_ns + self.local_ns(true_ns) - true_ns
+        return time.time_ns() + self.jumped_ns + self.local_ns(true_ns) - true_ns
 
     def jump(self, by_ns: int) -> None:
         """Change the wall clock by ``by_ns``, which may be negative."""
-        self._jumped_ns += by_ns
+        self.jumped_ns += by_ns
 
     def loop_deadline(self, deadline: float) -> float:
         """Convert this clock's monotonic time to the loop's, in seconds."""

@@ -445,6 +445,7 @@ def test_a_wall_clock_jumps_and_a_monotonic_one_does_not(run: Run) -> None:
         assert clock.wall_ns() - wall == pytest.approx(-3.6e12, abs=1e9)
         assert 0 <= clock.monotonic_ns() - monotonic < 1e9
         assert clock.offset_ns == pytest.approx(clock.wall_ns() - clock.monotonic_ns(), abs=1e9)
+        assert clock.jumped_ns == -3_600_000_000_000
         await checkpoint()
 
     run(main)
