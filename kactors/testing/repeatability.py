@@ -12,6 +12,7 @@ import tempfile
 from collections.abc import Callable
 from importlib import import_module
 from importlib.util import module_from_spec, spec_from_file_location
+from itertools import takewhile
 from pathlib import Path
 from typing import Any, Final
 
@@ -163,7 +164,7 @@ def _explain(first: list[Step], other: list[Step]) -> list[str]:
 
 def _both(here: str, there: str) -> str:
     """Return two texts, shortened around their first difference."""
-    common = len(os.path.commonprefix([here, there]))  # noqa: RUF071 - they are no paths
+    common = sum(takewhile(bool, map(str.__eq__, here, there)))
     start = max(0, common - _SHOWN_MAX // 2)
     return " against ".join(
         f"{'...' if start else ''}{text[start : start + _SHOWN_MAX]}" for text in (here, there)
