@@ -253,9 +253,11 @@ def run(folder: Path, command: str, code: str, stuck_s: str = "inf") -> tuple[in
     shutil.copy(GUIDES / "plain_raft.py", folder)
     limit = [] if "--max-time" in command else ["--max-time", "10m"]
     environment = os.environ | {"STUCK_S": stuck_s, "PYTHONHASHSEED": "random"}
+    # A limit may interrupt the launcher's clock, which must not count as the user's code.
+    launcher = f"exec(compile({LAUNCHER!r}, '<frozen launcher>', 'exec'))"
     # All workers and tracers have this pipe, so it ends only with the last of them.
     done = subprocess.run(
-        [sys.executable, "-c", LAUNCHER, *command.split(), *limit, "--json", "result.json"],
+        [sys.executable, "-c", launcher, *command.split(), *limit, "--json", "result.json"],
         cwd=folder, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
         timeout=200, check=False,
     )  # fmt: skip
