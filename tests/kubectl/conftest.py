@@ -42,6 +42,7 @@ def environment(cluster: Path, programs: Path) -> dict[str, str]:
         "KUBECONFIG": str(cluster / "kubeconfig"),
         "HOME": str(home),
         "PATH": f"{programs / 'kubectl'}:{programs / 'helm'}:/usr/bin:/bin",
+        "GOGC": "off",  # they end soon, and would spend a third of their time collecting garbage
     }
 
 
