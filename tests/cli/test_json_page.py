@@ -28,7 +28,7 @@ from kactors.testing.raft.hunt_report import as_json as raft_json
 from kactors.testing.raft.hunt_report import states_json
 from kactors.testing.stores.report import as_json as store_json
 from tests.resilience.releases import Web
-from tests.scenario.tiny import tiny
+from tests.scenario.tiny import quick
 
 pytestmark = pytest.mark.slow
 
@@ -47,7 +47,7 @@ def documented(command: str) -> set[str]:
 @pytest.fixture(scope="module")
 def written() -> dict[str, dict[str, Any]]:
     """Return an object of each command that can be had without much work."""
-    outcome, _ = run(tiny())
+    outcome, _ = run(quick())
     return {
         "`kactors run`": outcome.as_json(),
         "A chart or manifests": Check(events=()).run(Web().objects).as_json(),

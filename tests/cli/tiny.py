@@ -2,4 +2,4 @@
 
 from tests.scenario import tiny
 
-LINES = tiny.LINES.replace("dns_replicas=0)", 'dns_replicas=0, detail="fast")')
+LINES = tiny.QUICK_LINES

@@ -17,7 +17,7 @@ from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import Options, prepare, resume, run
 from kactors.scenario.runner.run_environment import SHARED, beginning_of
 from kactors.search.campaign import Run
-from tests.scenario.tiny import LINES, tiny
+from tests.scenario.tiny import QUICK_LINES, quick, tiny
 
 pytestmark = pytest.mark.slow
 
@@ -94,13 +94,14 @@ def test_a_cluster_that_never_came_up_is_objected_to_in_every_branch() -> None:
 
 def test_the_end_of_a_branch_is_compared_with_that_of_its_own_seed_without_faults() -> None:
     with Branches(Options(reference=True)) as branches:
-        assert [made(branches, seed).violations for seed in (1, 2)] == [(), ()]
+        outcomes = [made(branches, seed, topology=quick().topology) for seed in (1, 2)]
+    assert [outcome.violations for outcome in outcomes] == [(), ()]
 
 
 def test_runs_of_a_file_are_what_they_are_one_by_one(tmp_path: Path) -> None:
     path = tmp_path / "tiny.py"
-    path.write_text(LINES.replace('Eventually("up again", Ready("web"), after=5)',
-                                  'Always("all run", Running("web", 2))')
+    path.write_text(QUICK_LINES.replace('Eventually("up again", Ready("web"), after=5)',
+                                        'Always("all run", Running("web", 2))')
                     .replace("Eventually, ", "Always, Running, "))  # fmt: skip
     first, second = run_file(str(path), (0, 1))
     (alone,) = run_file(str(path), (1,))
@@ -116,7 +117,7 @@ def test_runs_of_a_file_are_what_they_are_one_by_one(tmp_path: Path) -> None:
 def test_a_goal_that_raises_is_located_from_a_copy(tmp_path: Path) -> None:
     path = tmp_path / "raises.py"
     path.write_text(
-        LINES.replace('Ready("web")', "Broken()").replace(
+        QUICK_LINES.replace('Ready("web")', "Broken()").replace(
             "SCENARIO = ",
             "from kactors.scenario import Predicate\n\nclass Broken(Predicate):\n"
             "    def missing(self, view):\n        raise ValueError('no')\n\nSCENARIO = ",

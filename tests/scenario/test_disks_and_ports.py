@@ -35,7 +35,7 @@ def with_volume(step, *more, zones=("a",), mode="ReadWriteOnce"):
     image = getattr(step, "image", "")
     return Scenario(
         name="disk",
-        topology=Topology.of(masters=1, nodes=2, zones=zones, dns_replicas=0),
+        topology=Topology.of(masters=1, nodes=2, zones=zones, dns_replicas=0, detail="fast"),
         workload=(*more, claim | {"spec": spec}, app),
         script=(step,),
         goals=(Eventually("it is ready", Ready("app", image=image), after=5, within=20),),
@@ -82,7 +82,7 @@ def call_database(*ports):
     ]
     return Scenario(
         name="port",
-        topology=Topology.of(masters=1, nodes=1),
+        topology=Topology.of(masters=1, nodes=1, detail="fast"),
         workload=(deployment("db", 1), database),
         calls=(Calls("db"),),
         goals=(Always("served", Served("db")),),

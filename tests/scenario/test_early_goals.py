@@ -37,7 +37,7 @@ UP = Ready("web")
 FILE = """
 apiVersion: kactors.dev/v1
 kind: Scenario
-topology: {masters: 1, nodes: 1}
+topology: {masters: 1, nodes: 1, dnsReplicas: 0, detail: fast}
 workload: [{deployment: web, replicas: 1}]
 faults: [{bounce: n1, at: 2s, for: 3s}]
 goals: [{eventually: {ready: web}, within: 30s%s}]

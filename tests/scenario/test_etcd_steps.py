@@ -94,7 +94,12 @@ def test_steps_may_be_repeated() -> None:
 
 def test_who_is_no_member_cannot_be_promoted() -> None:
     hasty = attrs.evolve(
-        REPLACED, script=(RemoveMember("m2", at_s=1), PromoteMember("m2", at_s=3, patience_s=5))
+        REPLACED,
+        script=(RemoveMember("m2", at_s=1), PromoteMember("m2", at_s=3, patience_s=5)),
+        faults=FaultPlan(),
+        goals=(),
+        chaos_s=9,
+        converge_s=1,
     )
     outcome = branched(hasty, 3)
 

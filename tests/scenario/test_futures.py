@@ -15,6 +15,7 @@ from kactors.scenario.campaigns.futures import COPIES_MAX, run_with_futures
 from kactors.scenario.campaigns.seed_runs import run_file
 from kactors.scenario.campaigns.shrink import shrink
 from kactors.scenario.campaigns.shrink_file import shrink_seeds
+from kactors.scenario.detail import with_detail
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.loader import load
 from kactors.scenario.runner.outcome import Outcome
@@ -24,7 +25,7 @@ from kactors.scenario.token import Token, token_for
 from kactors.search.campaign import Run
 from kactors.search.delta_debugging import ddmin
 from kactors.search.saved_runs import Smaller
-from tests.scenario.tiny import tiny
+from tests.scenario.tiny import quick, tiny
 from tests.seeds import usually
 
 #: A file whose storms often break its goal.
@@ -114,7 +115,7 @@ def test_the_same_seed_has_the_same_futures() -> None:
     """Whether or not other seeds were run before; and each is what it is alone."""
     # A mild storm may lead to no new state, and so to no future; more pods always do.
     scenario = attrs.evolve(
-        restless(),
+        with_detail(restless(), usually("fast", nightly="exact")),
         goals=(),
         script=(Scale("web", replicas=4, at_s=1),),
         chaos_s=usually(12, nightly=24),
@@ -169,7 +170,7 @@ def test_a_hunt_counts_a_run_and_its_futures_as_one(tmp_path: Path) -> None:
 def test_copies_end_with_their_branches() -> None:
     with Branches(copies_max=1) as branches:
         for second in (2, 4):
-            assert not isinstance(branches.run(tiny(), 1, whole, Everywhere(second)), Death)
+            assert not isinstance(branches.run(quick(), 1, whole, Everywhere(second)), Death)
         (place,) = branches.places
         assert place.at_s == 4, "the older one was ended"
         os.kill(place.copy.pid, 0)

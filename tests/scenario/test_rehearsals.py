@@ -27,7 +27,7 @@ from kactors.scenario.runner.run import run
 
 pytestmark = pytest.mark.slow
 
-SMALL = Topology.of(masters=1, nodes=1, dns_replicas=0)
+SMALL = Topology.of(masters=1, nodes=1, dns_replicas=0, detail="fast")
 
 
 @pytest.fixture
@@ -83,7 +83,7 @@ def test_a_full_database_takes_writes_again_only_after_a_defragmentation():
         CompactHistory(at_s=11), DisarmAlarms(at_s=12), written("early", 13),
         Defragment(at_s=14), DisarmAlarms(at_s=15), written("late", 16),
     )  # fmt: skip
-    topology = attrs.evolve(SMALL, knobs={"etcd.quota_bytes": 1_500_000})
+    topology = attrs.evolve(SMALL, detail="exact", knobs={"etcd.quota_bytes": 1_500_000})
 
     outcome, _ = run(Scenario(name="full", topology=topology, script=script, chaos_s=18), 0)
 

@@ -40,14 +40,14 @@ from kactors.scenario.runner.run_environment import SHARED
 from kactors.scenario.token import Token, token_for
 from kactors.search.campaign import Campaign, Run
 from kactors.search.delta_debugging import ddmin
-from tests.scenario.tiny import LINES, tiny
+from tests.scenario.tiny import LINES, QUICK_LINES, quick, tiny
 from tests.seeds import usually
 
 BOUNCE = """FaultPlan((
         Bounce("n1", start=At(2), end=For(3)),
     ))"""
 STORM = 'Storm(("pause", "clock-jump"))'
-STORMY = LINES.replace(BOUNCE, STORM).replace("import At,", "import Storm, At,")
+STORMY = QUICK_LINES.replace(BOUNCE, STORM).replace("import At,", "import Storm, At,")
 
 
 @pytest.fixture
@@ -180,13 +180,13 @@ def test_a_failing_run_is_shrunk_to_what_it_needs() -> None:
 
 @pytest.mark.slow
 def test_what_holds_cannot_be_shrunk() -> None:
-    assert shrink(tiny(), 1, ddmin) is None
+    assert shrink(quick(), 1, ddmin) is None
 
 
 @pytest.mark.slow
 def test_shrinking_stops_when_it_may_run_no_more() -> None:
     """The result so far is a run that failed."""
-    scenario = tiny(goals=(Always("all pods run", Running("web", 2)),))
+    scenario = quick(goals=(Always("all pods run", Running("web", 2)),))
     found = shrink(scenario, 1, ddmin, runs_max=2)
     assert found is not None
     assert found.runs == 2
@@ -239,7 +239,7 @@ def test_a_file_that_breaks_in_another_interpreter_is_named(
 ) -> None:
     monkeypatch.setattr(verify, "_WAYS", (RunConditions(hash_seed=0),))
     path = tmp_path / "tiny.py"
-    path.write_text(LINES.replace('deployment("web", 2)', 'deployment("web", -1)'))
+    path.write_text(QUICK_LINES.replace('deployment("web", 2)', 'deployment("web", -1)'))
     with pytest.raises(BrokenFile, match="is refused") as broken:
         verify.verify(path, 0)
     assert (

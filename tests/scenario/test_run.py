@@ -43,7 +43,7 @@ from kactors.scenario.runner.convergence import core_of
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import Options, run
 from tests.scenario.shared_starts import branched
-from tests.scenario.tiny import tiny
+from tests.scenario.tiny import quick, tiny
 
 pytestmark = pytest.mark.slow
 
@@ -51,7 +51,7 @@ pytestmark = pytest.mark.slow
 def outcome_of(seed: int = 1, **fields: Any) -> Outcome:
     """Run a tiny scenario."""
     has_own_start = "topology" in fields or "workload" in fields
-    return tiny(**fields).run(seed) if has_own_start else branched(tiny(**fields), seed)
+    return quick(**fields).run(seed) if has_own_start else branched(tiny(**fields), seed)
 
 
 def test_a_run_goes_through_its_phases_and_holds() -> None:
@@ -140,7 +140,7 @@ def test_a_run_can_go_on_after_its_first_violation() -> None:
 def test_callers_are_judged_by_the_time_in_which_a_goal_is() -> None:
     """Before the first call nothing is broken, and at the instant of a crash nothing is mended."""
     ip = "10.96.0.99"
-    scenario = tiny(
+    scenario = quick(
         topology=Topology.of(1, 2, dns_replicas=0),
         workload=(deployment("web", 2), service("web", clusterIP=ip)),
         calls=(Calls(ip, hosts=("n2",), period_s=0.1),),
@@ -192,19 +192,19 @@ def test_a_cluster_must_settle_in_time() -> None:
         "workload": (crowded(2),), "script": (Scale("web", replicas=3, at_s=1),),
         "converge_s": 15, "goals": (),
     }  # fmt: skip
-    outcome = branched(tiny(**fields), 1)
+    outcome = branched(quick(**fields), 1)
     assert outcome.signature == "liveness: did not settle, deployments"
-    assert branched(tiny(**fields, budget="beyond"), 1).verdict == "held"
+    assert branched(quick(**fields, budget="beyond"), 1).verdict == "held"
 
 
 def test_crashed_hosts_come_back_when_the_world_is_healed() -> None:
     plan = FaultPlan(tuple(Crash(f"n{number}", start=At(3)) for number in range(1, 5)))
     fields: dict[str, Any] = {"topology": Topology.of(1, 4, dns_replicas=0), "workload": (),
                               "faults": plan, "goals": ()}  # fmt: skip
-    whole = branched(tiny(**fields), 1)
+    whole = branched(quick(**fields), 1)
     assert whole.verdict == "held"
     assert all(span.end_s == 8 for span in whole.timeline.host_spans)
-    scenario = tiny(**fields, core="random")
+    scenario = quick(**fields, core="random")
     seed = next(seed for seed in range(50) if len(core_of(scenario, seed)) < 5)
     core = branched(scenario, seed)
     assert core.verdict == "held", core.violations

@@ -13,7 +13,7 @@ from kactors.scenario.errors import BrokenFile
 from kactors.scenario.loader import load
 from kactors.scenario.shipped import find_scenario, shipped_scenarios
 from kactors.scenario.token import Token
-from tests.scenario.tiny import LINES
+from tests.scenario.tiny import LINES, QUICK_LINES
 
 
 @pytest.fixture(autouse=True)
@@ -64,8 +64,7 @@ def test_the_line_that_makes_a_run_again_works_for_any_file(tmp_path: Path, file
     """The names of the file and of its scenario make no difference."""
     path = Path(file)
     path.parent.mkdir(exist_ok=True)
-    fast = LINES.replace("dns_replicas=0", 'dns_replicas=0, detail="fast"')
-    path.write_text(fast.replace('name="tiny"', 'name="my tiny: one"'))
+    path.write_text(QUICK_LINES.replace('name="tiny"', 'name="my tiny: one"'))
     done = CliRunner().invoke(main, ["run", "--report", "r.html", "--json", "r.json", "--", file])
     assert done.exit_code == 0, done.output
     (line,) = (line for line in done.output.splitlines() if "kactors replay" in line)

@@ -47,11 +47,11 @@ from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import run
 from tests.scenario.shared_starts import branched
-from tests.scenario.tiny import tiny
+from tests.scenario.tiny import quick, tiny
 
 pytestmark = pytest.mark.slow
 
-TWO = Topology.of(1, 2, dns_replicas=0)
+TWO = Topology.of(1, 2, dns_replicas=0, detail="fast")
 
 
 @attrs.frozen(repr=False)
@@ -124,7 +124,7 @@ def test_a_drain_ends_although_a_pod_that_tolerates_the_cordon_returns() -> None
     web = deployment("web", 1)
     web["spec"]["template"]["spec"]["tolerations"] = [{"operator": "Exists"}]
     drain = Drain("n1", at_s=1, patience_s=6)
-    outcome, _ = run(tiny(workload=(web,), script=(drain,), faults=FaultPlan()), 0)
+    outcome, _ = run(quick(workload=(web,), script=(drain,), faults=FaultPlan()), 0)
     assert [step.done for step in outcome.timeline.steps] == [True]
 
 
@@ -250,6 +250,7 @@ def test_a_store_that_rests_is_noticed() -> None:
         ),
         topology=Topology.of(3, 1, dns_replicas=0),
         faults=FaultPlan((isolated, more)),
+        chaos_s=22,
         converge_s=120,
     )
 

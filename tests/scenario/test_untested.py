@@ -36,7 +36,7 @@ from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.reference_texts import EXAMPLES
 from kactors.scenario.script.steps import Apply, ScriptStep
 from tests.scenario.shared_starts import branched
-from tests.scenario.tiny import tiny
+from tests.scenario.tiny import quick, tiny
 
 NOWHERE = "nowhere"
 #: The fields in which goals, steps and faults name their targets.
@@ -123,7 +123,7 @@ def test_a_probe_of_a_port_that_the_container_does_not_declare_gets_a_warning():
         container = {"ports": [{"containerPort": 8080}], "readinessProbe": probe}
         return deployment(name, 1, container=container)
 
-    (warning,) = tiny(workload=(probed("web", 8008), probed("right", 8080))).run().warnings
+    (warning,) = quick(workload=(probed("web", 8008), probed("right", 8080))).run().warnings
 
     assert "of deployments/web is probed on port 8008, which it does not declare" in warning
 
@@ -134,7 +134,7 @@ def test_an_object_for_a_namespace_that_does_not_exist_fails_its_step():
     lost["metadata"]["namespace"] = NOWHERE
     script = [Apply(lost, at_s=0, patience_s=2)]
 
-    outcome = tiny(workload=(), goals=(), script=script).run()
+    outcome = quick(workload=(), goals=(), script=script).run()
 
     assert f'namespaces "{NOWHERE}" not found' in outcome.violations[0].text
 

@@ -14,8 +14,9 @@ from kactors.scenario import (
     deployment,
     service,
 )
+from kactors.scenario.detail import with_detail
 
-__all__ = ["LINES", "tiny"]
+__all__ = ["LINES", "QUICK_LINES", "quick", "tiny"]
 
 #: A file that holds such a scenario.
 LINES = '''"""A node goes and comes."""
@@ -37,6 +38,8 @@ SCENARIO = Scenario(
     converge_s=60,
 )
 '''
+#: The same as `quick` makes it.
+QUICK_LINES = LINES.replace("dns_replicas=0)", 'dns_replicas=0, detail="fast")')
 
 
 def tiny(**more: Any) -> Scenario:
@@ -51,3 +54,8 @@ def tiny(**more: Any) -> Scenario:
         "converge_s": 60,
     }
     return Scenario(**{**fields, **more})
+
+
+def quick(**more: Any) -> Scenario:
+    """Return `tiny` at the level ``fast``, which saves a third if etcd and links do not matter."""
+    return with_detail(tiny(**more), "fast")

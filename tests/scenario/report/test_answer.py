@@ -29,7 +29,7 @@ from kactors.scenario.report.answer import (
 from kactors.scenario.runner.outcome import Violation
 from kactors.scenario.script.administrator import Performed
 from tests.scenario.shared_starts import branched
-from tests.scenario.tiny import tiny
+from tests.scenario.tiny import quick, tiny
 
 pytestmark = pytest.mark.slow
 
@@ -63,7 +63,7 @@ def held():
 @pytest.fixture(scope="module")
 def violated():
     goals = (Always("one runs", Running("web", 1)), Always("two run", Running("web", 2)))
-    return tiny(goals=goals).run(keep_going=True)
+    return quick(goals=goals).run(keep_going=True)
 
 
 def test_a_goal_shows_when_it_really_became_true(held):

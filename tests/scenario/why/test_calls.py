@@ -175,7 +175,7 @@ def _problems_of_db(*, faults=(), script=(), **fields):
     db["spec"]["template"]["spec"]["nodeSelector"] = {"kubernetes.io/hostname": "n1"}
     scenario = Scenario(
         name="db",
-        topology=Topology.of(1, 2, dns_replicas=0),
+        topology=Topology.of(1, 2, dns_replicas=0, detail="fast"),
         workload=(db, service("db", clusterIP="10.96.0.20")),
         calls=(Calls("10.96.0.20", hosts=("n2",)),),
         faults=FaultPlan(faults),

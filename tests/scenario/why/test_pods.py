@@ -97,7 +97,7 @@ _PENDING = (
 )
 _SCENARIO = Scenario(
     name="ends",
-    topology=Topology.of(1, 7, dns_replicas=0),
+    topology=Topology.of(1, 7, dns_replicas=0, detail="fast"),
     workload=(
         {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}},
         {
