@@ -16,22 +16,24 @@ from kactors.resilience.problems import Remedy
 from kactors.scenario.errors import InvalidScenario
 from tests.resilience.passwords import with_passwords
 from tests.resilience.releases import HOSTNAME, MISTAKES, ZONE, Web
-from tests.resilience.small_cluster import small_cluster
+from tests.resilience.small_cluster import quiet_cluster, small_cluster
 
 SINGLE = MISTAKES["single_replica"].objects()
 DRAIN = Check(events=("drain",), fixes=False)
 
 
-def check_at_full_size(objects, **settings):
+def run(objects, **settings):
     return attrs.evolve(DRAIN, **settings).run(deep_copy(objects))
 
 
-check = small_cluster()(check_at_full_size)
+check = small_cluster()(run)
+check_at_full_size = quiet_cluster()(run)
 
 
 @pytest.fixture(scope="module")
+@small_cluster(loses_master=True)
 def single():
-    return check(SINGLE, events=("drain", "node-loss", "control-plane"))
+    return run(SINGLE, events=("drain", "node-loss", "control-plane"))
 
 
 @pytest.fixture(scope="module")

@@ -16,6 +16,7 @@ from kactors.resilience.sizing import sized_for
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import leaves_of, parse_source
 from tests.resilience.releases import MISTAKES, Web
+from tests.seeds import usually
 
 VALUES = st.sampled_from([None, 0, -1, "", "x", "50%", True, [], {}, [{}], {"a": None}])
 
@@ -62,7 +63,7 @@ def test_a_field_that_the_cluster_would_drop_is_a_warning(minor, count):
 
 
 @pytest.mark.slow
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=usually(100, nightly=300), deadline=None)
 @given(st.sampled_from(list(MISTAKES)) | st.none(), st.data())
 def test_manifests_with_any_value_in_any_field_are_taken_in_or_refused(name, data):
     objects = MISTAKES[name].objects() if name else in_old_versions()

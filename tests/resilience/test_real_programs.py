@@ -7,6 +7,7 @@ import pytest
 from kactors.api.objects import deep_copy
 from kactors.resilience.check import Check
 from tests.resilience.releases import Web
+from tests.resilience.small_cluster import small_cluster
 from tests.resilience.test_upgrades import add_job
 
 pytestmark = pytest.mark.slow
@@ -22,6 +23,7 @@ PROGRAMS = {
 
 
 @pytest.fixture(scope="module")
+@small_cluster()
 def result(tmp_path_factory):
     webs = {name: Web(name) for name in PROGRAMS}
     for name, web in webs.items():
