@@ -180,7 +180,7 @@ class ContainerStreams:
             await out.send(Output(problem=problem))
             return
         pod, container = located
-        now, offset_ns = self._clock.wall_ns(), self._clock.jumped_ns
+        now, jumped_ns = self._clock.wall_ns(), self._clock.jumped_ns
         lines = list(self._runtime.access.log_of(pod, container).between(asked.since_ns - 1, now))
         if asked.tail_lines is not None:
             lines = lines[len(lines) - min(asked.tail_lines, len(lines)) :]
@@ -191,12 +191,12 @@ class ContainerStreams:
                 return
             log = self._runtime.access.log_of(*located)
             if isinstance(log, ContainerLog):  # its lines move with the clock
-                now += self._clock.jumped_ns - offset_ns
-            offset_ns = self._clock.jumped_ns
+                now += self._clock.jumped_ns - jumped_ns
+            jumped_ns = self._clock.jumped_ns
             if log.end_ns <= now:
                 return
             await sleep(min(_LOOK_SECONDS, max(0.0, (log.next_ns(now) - now) / NANOSECONDS)))
-            if self._clock.jumped_ns != offset_ns:
+            if self._clock.jumped_ns != jumped_ns:
                 continue
             before, now = now, self._clock.wall_ns()
             left = await self._send_lines(list(log.between(before, now)), asked, out, left)

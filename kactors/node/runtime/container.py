@@ -16,7 +16,7 @@ from kactors.node.runtime.cri import (
     Stoppable,
     VolumeDir,
 )  # fmt: skip
-from kactors.runtime import Random, sleep
+from kactors.runtime import Clock, Random, sleep
 from kactors.runtime.clock import NANOSECONDS
 
 
@@ -32,7 +32,7 @@ class SimulatedContainer:
         environment: the environment variables.
         random: the random stream of its probes; ``None`` if none can fail by chance.
         started: when it was started.
-        offset_ns: how far the wall clock had jumped by that time.
+        jumped_before_ns: how far the wall clock had jumped by that time.
         ends: when it ends; infinity if it runs on.
         exit_code, reason: how it ends.
         timer: the scheduled notification about its end.
@@ -47,7 +47,7 @@ class SimulatedContainer:
     environment: Mapping[str, str]
     random: Random | None
     started: int
-    offset_ns: int
+    jumped_before_ns: int
     ends: float
     exit_code: int
     reason: str
@@ -114,6 +114,33 @@ class SimulatedContainer:
         listens = self.answers(now) and declares(self.ports, port or 0, "TCP")
         hangs = self.unreachable or self.hangs(now)
         return describe_failure(probe, ip, port, hangs=hangs, listens=listens)
+
+
+class Lifetimes:
+    """When the containers of a host began and ended, by its wall clock as that is set now.
+
+    The jumps of the clock are kept here, because a container's log outlives the container.
+    """
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._jumped_before_boot_ns = clock.jumped_ns
+        self._jumps: dict[tuple[str, str], tuple[int, int]] = {}
+
+    def note_jumps(self, container: SimulatedContainer) -> None:
+        """Record the jumps of the clock at a container's start or end."""
+        container.jumped_ns = self._clock.jumped_ns - container.jumped_before_ns
+        key = container.first.pod_uid, container.first.id
+        if key in self._jumps or self._clock.jumped_ns != self._jumped_before_boot_ns:
+            self._jumps[key] = container.jumped_before_ns, container.jumped_ns
+
+    def of(self, status: ContainerStatus) -> tuple[int, float]:
+        """Return the start and the end of a container."""
+        key = status.pod_uid, status.id
+        before_ns, during_ns = self._jumps.get(key, (self._jumped_before_boot_ns, 0))
+        moved_ns = self._clock.jumped_ns - before_ns
+        end_ns = max(status.started_ns, (status.finished_ns or inf) - during_ns)
+        return status.started_ns + moved_ns, end_ns + moved_ns
 
 
 def time_after(began: int, seconds: float) -> float:

@@ -23,7 +23,7 @@ from kactors.node.pods.security import check_user
 from kactors.node.runtime.access import ContainerAccess, SimulatedAccess
 from kactors.node.runtime.addresses import PodAddresses, declares, port_of_probe, ports_of
 from kactors.node.runtime.behaviour import behaviour_of, draw_fate, memory_limit_of
-from kactors.node.runtime.container import SimulatedContainer, time_after
+from kactors.node.runtime.container import Lifetimes, SimulatedContainer, time_after
 from kactors.node.runtime.cri import (
     ALL_FEATURES,
     After,
@@ -115,8 +115,7 @@ class SimulatedRuntime:
         self.on_start: Callable[[ContainerStatus, SandboxStatus], None] | None = None
         self.delays = RuntimeDelays()
         self.booted_ns = machine.clock.wall_ns()
-        self._boot_offset_ns = machine.clock.jumped_ns
-        self._jumps: dict[tuple[str, str], tuple[int, int]] = {}
+        self._lifetimes = Lifetimes(machine.clock)
         self.starts = 0
         self.node_info: Mapping[str, str] = {}
         self.node_memory = 0
@@ -243,18 +242,7 @@ class SimulatedRuntime:
 
     def lifetime(self, status: ContainerStatus) -> tuple[int, float]:
         """Return the start and the end of a container by the wall clock as it is set now."""
-        key = status.pod_uid, status.id
-        offset_ns, jumped_ns = self._jumps.get(key, (self._boot_offset_ns, 0))
-        moved_ns = self._clock.jumped_ns - offset_ns
-        end_ns = max(status.started_ns, (status.finished_ns or inf) - jumped_ns)
-        return status.started_ns + moved_ns, end_ns + moved_ns
-
-    def _note_jumps(self, container: SimulatedContainer) -> None:
-        """Record the jumps of the clock at a container's start or end; its log outlives it."""
-        container.jumped_ns = self._clock.jumped_ns - container.offset_ns
-        key = container.first.pod_uid, container.first.id
-        if key in self._jumps or self._clock.jumped_ns != self._boot_offset_ns:
-            self._jumps[key] = container.offset_ns, container.jumped_ns
+        return self._lifetimes.of(status)
 
     def web_of(self, container: ContainerStatus) -> "Web | None":
         """Return the network of a container, for commands; ``None`` if the node has none."""
@@ -400,7 +388,7 @@ class SimulatedRuntime:
             environment=environment or {},
             random=random if fate.liveness_failure or fate.readiness_failure else None,
             started=now,
-            offset_ns=self._clock.jumped_ns,
+            jumped_before_ns=self._clock.jumped_ns,
             ends=time_after(now, fate.ends),
             exit_code=fate.exit_code,
             reason=fate.reason,
@@ -409,7 +397,7 @@ class SimulatedRuntime:
         self.writes = self.writes or fate.disk_bytes > 0
         self._containers[started.first.id] = started
         self._of_pod.setdefault(uid, {})[started.first.id] = None
-        self._note_jumps(started)
+        self._lifetimes.note_jumps(started)
         self._arm(started)
         if self.on_start is not None:
             self.on_start(started.first, self._sandboxes[sandbox_id].status)
@@ -543,7 +531,7 @@ class SimulatedRuntime:
         self, container: SimulatedContainer, at: float, exit_code: int, reason: str
     ) -> None:
         container.ends, container.exit_code, container.reason = at, exit_code, reason
-        self._note_jumps(container)
+        self._lifetimes.note_jumps(container)
         self._arm(container, ends_now=True)
 
     def _arm(self, container: SimulatedContainer, *, ends_now: bool = False) -> None:
@@ -561,7 +549,7 @@ class SimulatedRuntime:
     def _ended(self, container: SimulatedContainer) -> None:
         """Notify the kubelet that a container has ended, or set its timer again."""
         container.timer = None
-        self._note_jumps(container)
+        self._lifetimes.note_jumps(container)
         if container.ends > self._now_ns():
             self._arm(container)  # it was woken a nanosecond too early
         elif self._notify is not None:
