@@ -5,6 +5,7 @@ import inspect
 import json
 import os
 import re
+import time  # noqa: TID251 - no test sees it
 from collections.abc import Generator
 from contextlib import nullcontext
 from itertools import filterfalse
@@ -17,14 +18,17 @@ import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
+from kactors import platforms
 from kactors.forks.forked_process import in_copy
 from kactors.preloading import modules_on_demand, preload
+from kactors.runtime.sim.huge_pages import heap_ranges
 from tests.seeds import PROFILE, usually
 
 pytest_plugins = ["tests.leaks"]
 
 WORLD_KINDS = ("sim", "trio", "asyncio")
 SLOW_MODULE = re.compile(rb"^pytestmark = \[?\s*pytest\.mark\.slow\b", re.MULTILINE)
+CONVERTED_AT = pytest.StashKey[float]()
 
 settings.register_profile(
     "kactors",
@@ -134,6 +138,18 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
             check_tools()
         except LiveClusterError as problem:
             pytest.skip(str(problem))
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_protocol(item: pytest.Item) -> None:
+    """Convert the heap to huge pages every two CPU seconds, which saves a twentieth of the time.
+
+    Simulations stop doing that in a large process once it has forked, but the forks of tests end.
+    """
+    if platforms.IS_LINUX and time.process_time() > item.config.stash.get(CONVERTED_AT, 0) + 2:
+        for addresses in heap_ranges(platforms.memory_map()):
+            platforms.back_with_huge_pages(addresses)
+        item.config.stash[CONVERTED_AT] = time.process_time()
 
 
 @pytest.hookimpl(tryfirst=True)
