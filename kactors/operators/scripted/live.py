@@ -37,6 +37,7 @@ from kactors.runtime.random import stream
 _START_S: Final = 60.0
 _STOP_S: Final = 20.0
 _LOOK_S: Final = 0.1
+_PAUSE_MAX_S: Final = 1.0
 _WATCHED: Final = ("deployments", "statefulsets", "daemonsets", "jobs", "services", "configmaps")
 
 
@@ -103,14 +104,15 @@ class LiveCluster:
     def _apply_with_retries(self, manifest: Object) -> Object:
         """Apply a manifest; retry while the definition of its custom resource is not served yet."""
         __tracebackhide__ = True
-        until = time.monotonic() + 10.0
+        until, pause_s = time.monotonic() + 10.0, _LOOK_S
         while True:
             try:
                 return self._api.apply(manifest)
             except KactorsError:
                 if time.monotonic() > until:
                     raise
-                time.sleep(_LOOK_S)
+                time.sleep(pause_s)
+                pause_s = min(2 * pause_s, _PAUSE_MAX_S)
 
     def delete(self, resource: str, name: str, namespace: str = "default") -> None:
         """Delete an object."""
@@ -276,6 +278,7 @@ class LiveApi:
     _server: str = attrs.field(init=False)
     _token: str = attrs.field(init=False)
     _context: ssl.SSLContext = attrs.field(init=False)
+    _found: dict[str, _Kind] = attrs.field(factory=dict, init=False)
 
     def __attrs_post_init__(self) -> None:
         config = json.loads(self.kubeconfig.read_text(encoding="utf-8"))
@@ -340,6 +343,11 @@ class LiveApi:
         Raises:
             KactorsError: no resource matches.
         """
+        if word not in self._found:
+            self._found[word] = self._search(word)
+        return self._found[word]
+
+    def _search(self, word: str) -> _Kind:
         for base in self._group_version_paths():
             for resource in self.call("GET", base)["resources"]:
                 names = (
