@@ -106,6 +106,7 @@ def prompt_operator(one_node: None, short_recovery: None, monkeypatch: pytest.Mo
     """
     for module, name, seconds in (
         (end_state, "_OPERATOR_QUIET_S", (10, 10, 10)),
+        (end_state, "_NEXT_POD_S", 20),
         (spec_runs, "IDLE_S", 10),
         (spec_runs, "_PATIENCE_S", 10),
         (spec_runs, "_SILENCE_S", 10),

@@ -73,6 +73,7 @@ def test_a_value_that_sends_the_operator_into_a_busy_loop_is_a_finding_that_repl
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("one_node")
 def test_a_correct_operator_holds_and_a_job_that_comes_and_goes_is_an_effect(perturbed):
     """It is also the counterpart of the operators with a busy loop and with an ignored change."""
     result = perturbed("updates jobs polls", "period-empty", "labels")
