@@ -23,6 +23,7 @@ from kactors.actors import LiveWorld
 from kactors.replication import ReplicaClient
 from kactors.transport import TcpTransport
 from tests.guides.programs import GUIDES
+from tests.pytest_plugin.inner_runs import WITHOUT_LITERALS
 from tests.seeds import usually
 
 GUIDE = (GUIDES / "replicated_service.md").read_text(encoding="utf-8")
@@ -51,6 +52,7 @@ def test_the_service_has_less_than_a_hundred_lines() -> None:
 
 @pytest.mark.slow
 def test_hypothesis_finds_nothing_under_partitions_and_crashes(tmp_path: Path) -> None:
+    (tmp_path / "conftest.py").write_text(WITHOUT_LITERALS)
     done = run_the_test(tmp_path, SERVICE, usually(5, nightly=100))
     assert done.returncode == 0, done.stdout[-3000:]
 

@@ -2,6 +2,8 @@
 
 import pytest
 
+from tests.pytest_plugin.inner_runs import WITHOUT_LITERALS
+
 pytestmark = pytest.mark.slow
 
 pytest_plugins = "pytester"
@@ -48,6 +50,7 @@ TestStrangers.settings = settings(QUICK, stateful_step_count=10)
 )
 def test_pytest_lists_the_warnings_and_fails_only_in_strict_mode(pytester, options, status, failed):
     pytester.makepyfile(TESTS)
+    pytester.makeconftest(WITHOUT_LITERALS)
 
     # In this process kactors is already imported, of which pytest would warn.
     words = ("-p", "no:randomly", "-W", "error", "--junit-xml=j.xml", *options)
