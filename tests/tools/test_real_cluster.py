@@ -24,10 +24,11 @@ KNOWN = {
 #: The scenarios that end in the middle of such a change, or of a restart.
 KNOWN_ENDS = ("control-plane-lost", "probe-kills")
 #: One cheap scenario for each kind of event. The nightly run compares all.
+#: The restart of a leader is compared in the test of a changed timer.
 EACH_KIND = (
     "rollout-strategies", "bad-rollout", "b-drain", "upgrade", "preemption", "probe-kills",
     "c1-power-loss", "c2-reboot", "d-partition", "kubelet-down", "dns-node-loss",
-    "e1-control-plane-power", "e3-manager-restart", "etcd-leader-lost",
+    "e1-control-plane-power", "etcd-leader-lost",
 )  # fmt: skip
 #: The seeds that agree with the recordings, where seed 0 does not. They only shorten the search.
 FIRST_SEEDS = {
