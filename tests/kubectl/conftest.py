@@ -1,13 +1,21 @@
 """A live cluster, and programs that know the way in."""
 
+import json
 import os
 import re
+import ssl
+from base64 import b64decode
 from collections.abc import Iterator
+from contextlib import closing
+from http.client import HTTPSConnection
 from itertools import count
 from pathlib import Path
+from typing import Any
+from urllib.parse import urlsplit
 
 import attrs
 import pytest
+import yaml
 
 from tests.kubectl.programs import PATIENCE, Program, unpacked
 from tests.kubectl.shared import shared_cluster
@@ -46,15 +54,30 @@ def environment(cluster: Path, programs: Path) -> dict[str, str]:
     }
 
 
+def _ask(cluster: Path, path: str, created: object = None) -> Any:
+    """Make a request of the core API; return the answer, or the first event of a watch."""
+    config = yaml.safe_load((cluster / "kubeconfig").read_text())
+    place, user = config["clusters"][0]["cluster"], config["users"][0]["user"]
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.load_verify_locations(cadata=b64decode(place["certificate-authority-data"]).decode())
+    address = urlsplit(place["server"]).netloc
+    headers = {"Authorization": f"Bearer {user['token']}", "Content-Type": "application/json"}
+    method, body = ("GET", None) if created is None else ("POST", json.dumps(created))
+    with closing(HTTPSConnection(address, timeout=PATIENCE, context=context)) as connection:
+        connection.request(method, f"/api/v1/{path}", body, headers)
+        with connection.getresponse() as response:
+            assert response.status < 300, response.read()
+            return json.loads(response.readline())
+
+
 @pytest.fixture
-def namespace(request: pytest.FixtureRequest, environment: dict[str, str], programs: Path) -> str:
-    """Make a namespace for one test, and return its name."""
+def namespace(request: pytest.FixtureRequest, cluster: Path) -> str:
+    """Make a namespace for one test, and return its name; without kubectl, which starts slowly."""
     name = re.sub(r"[^a-z0-9]+", "-", request.node.name.lower()).strip("-")[:45].strip("-")
-    kubectl = Program(programs / "kubectl" / "kubectl", environment)
     name = f"{name}-{os.getpid()}-{next(_NUMBERS)}"  # workers share the cluster
-    kubectl("create", "namespace", name)
-    account = ("serviceaccount/default", "--namespace", name)  # pods need it
-    kubectl("wait", "--for=create", *account, f"--timeout={PATIENCE}s")
+    _ask(cluster, "namespaces", {"metadata": {"name": name}})
+    for resource in ("serviceaccounts", "configmaps"):  # pods need the account and the CA
+        assert _ask(cluster, f"namespaces/{name}/{resource}?watch=true")["type"] == "ADDED"
     return name
 
 

@@ -32,7 +32,7 @@ def color(kubectl: Program) -> str:
     return kubectl("get", "cm", "a", "-o", "jsonpath={.data.color}")
 
 
-def test_create_get_and_delete(kubectl: Program, file: Path) -> None:
+def test_create_get_and_delete(kubectl: Program, file: Path, namespace: str) -> None:
     """From files and from words; what is there already is refused."""
     assert kubectl("create", "-f", str(file)) == "configmap/a created\n"
     assert "already exists" in kubectl.refused("create", "-f", str(file))
@@ -44,6 +44,7 @@ def test_create_get_and_delete(kubectl: Program, file: Path) -> None:
     assert table[1].split()[:3] == ["s", "Opaque", "1"]
     assert json.loads(kubectl("get", "cm", "b", "-o", "json"))["data"] == {"k": "v"}
     assert len(kubectl("get", "cm", "--chunk-size=1", "-o", "name").split()) == 3  # with its CA's
+    assert kubectl("create", "namespace", f"{namespace}-2") == f"namespace/{namespace}-2 created\n"
     assert "kube-system" in kubectl("get", "namespaces", "--sort-by=.metadata.name")
     assert 'configmap "a" deleted' in kubectl("delete", "-f", str(file))
     assert "NotFound" in kubectl.refused("get", "cm", "a")
