@@ -8,9 +8,9 @@ import pytest
 
 from kactors.programs.patches.replacing import install
 from kactors.testing.raft import PropertyBroken, explain, hunt, survives
-from kactors.testing.raft.adapter_check import check_adapter
 from kactors.testing.raft.class_adapter import ClassRaft, UnknownShape
 from tests.testing.raft import student_raft
+from tests.testing.raft.few_checks import failed_check
 from tests.testing.raft.student_raft import RaftServer
 
 
@@ -33,7 +33,7 @@ def test_a_correct_raft_holds_in_its_own_style_and_unit_of_time(style: str, step
     implementation = ClassRaft(getattr(student_raft, style))
 
     assert implementation.pace.step == step
-    assert check_adapter(implementation) is None
+    assert failed_check(implementation) is None
     result = hunt(1, range(3), implementation)
     assert result.found is None, result.found
     assert result.acknowledged > 20

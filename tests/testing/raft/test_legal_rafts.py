@@ -21,6 +21,7 @@ from kactors.testing.raft.class_adapter import UnknownShape
 from kactors.testing.raft.clients import Guarantee
 from kactors.testing.raft.load import implementation_of
 from tests.testing.raft import legal_rafts as legal
+from tests.testing.raft.few_checks import failed_check
 from tests.testing.raft.serving_rafts import Plain, WallTimeouts
 
 FAULTS = (
@@ -39,7 +40,7 @@ FAULTS = (
 def test_a_legal_raft_passes(raft):
     implementation = implementation_of(raft)
 
-    assert check_adapter(implementation) is None
+    assert failed_check(implementation) is None
     for seed, calm in enumerate((Calm.ALL, Calm.QUORUM)):
         knobs = Knobs(latency_ms=50, load_ms=500, lease_reads=bool(seed))
         outcome = run(Schedule(knobs=knobs, faults=FAULTS, calm=calm, seed=seed), implementation)

@@ -48,10 +48,12 @@ def test_seeded_storms() -> None:
 
 def test_a_foreign_raft_survives() -> None:
     """The minimal Raft of the guide is correct as far as it goes."""
-    result = hunt(0, range(25), FOREIGN)
+    storms = usually(10, nightly=25)
+
+    result = hunt(0, range(storms), FOREIGN)
 
     assert result.found is None, result.found
-    assert result.acknowledged > 200
+    assert result.acknowledged > 8 * storms
 
 
 @contextmanager
