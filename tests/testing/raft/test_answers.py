@@ -6,6 +6,7 @@ from concurrent.futures import Future
 import pytest
 
 from kactors.checking.raft_invariants import Invariant
+from kactors.programs.garbage import own_garbage
 from kactors.testing.raft import ClassRaft, CommandRefused, Fault, Kind, Knobs, Schedule, run
 from kactors.testing.raft.clients import Guarantee
 from kactors.testing.raft.machine import REGISTERS
@@ -160,10 +161,11 @@ def test_a_waiting_coroutine_dies_with_its_member():
             finally:
                 self.disk.save(99, None, [])
 
-    world, leader = led(ClassRaft(Tidy, election_timeout=15, reads=False))
-    number = world.clients.write(leader)
-    leader.crash(power=True)
-    gc.collect()
+    with own_garbage():  # or the collection would go through all objects of pytest
+        world, leader = led(ClassRaft(Tidy, election_timeout=15, reads=False))
+        number = world.clients.write(leader)
+        leader.crash(power=True)
+        gc.collect()
     world.run_for(SECOND)
 
     assert leader.storage.term < 99

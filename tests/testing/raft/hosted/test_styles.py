@@ -414,7 +414,7 @@ def start(address, peers, folder):
             "def start(address, peers, folder): yield 1; run_forever()",
             "'run_forever' is not defined",
         ),
-        ("import zmq\nzmq.Context().socket(zmq.REP)", "use sockets or asyncio"),
+        ("import zmq\nwith zmq.Context() as it: it.socket(zmq.REP)", "use sockets or asyncio"),
         (_LOGGING_FOREVER, "does not return: a member printed TypeError: object of type 'int'"),
         ("STATE = {'trem': 'term'}", "with keys of role, term"),
         ("STATE = {'term': 'epoch'}", "STATE['term'] cannot be read: AttributeError"),
