@@ -130,8 +130,10 @@ def test_a_missing_fsync_shrinks_to_one_fault_and_shows_the_traceback(tmp_path, 
 
 
 def test_a_failure_repeats_in_another_process_although_the_raft_iterates_over_a_set(tmp_path):
-    unordered = ("[str(peer) for peer in peers]", "{str(peer) for peer in peers}")
-    name = write_variant(tmp_path, MISTAKES["entries not saved"], unordered, glue=MEASURED)
+    """The order of the set decides when the members start, and so the times of all events."""
+    pause = "[*{str(number) for number in range(999)}].index('0') / 10_000"
+    unordered = ("await node.start()", f"await asyncio.sleep({pause})\n    await node.start()")
+    name = write_variant(tmp_path, MISTAKES["minority commits"], unordered, glue=MEASURED)
 
     def kactors(*arguments):
         return subprocess.run(
@@ -140,7 +142,7 @@ def test_a_failure_repeats_in_another_process_although_the_raft_iterates_over_a_
         )  # fmt: skip
 
     hunted = kactors(
-        "raft", "hunt", "--implementation", name, "--members", "7", "--no-shrink", "-j1"
+        "raft", "hunt", "--implementation", name, "--members", "3", "--no-shrink", "-j1"
     )
     replayed = kactors("replay", str(next(tmp_path.rglob("variant_*.json"))))
 
