@@ -104,6 +104,7 @@ def go_program(tmp_path_factory: pytest.TempPathFactory) -> Compile:
         if not made.exists():
             environment = {**os.environ, "CGO_ENABLED": "0", "GOTOOLCHAIN": "local"}
             environment.setdefault("GOCACHE", str(Path.home() / ".cache" / "go-build"))
+            environment.setdefault("GOGC", "400")  # the compiler collects garbage less often
             command = [go, "build", "-ldflags=-w", "-o", str(made), str(source)]
             # The first build compiles Go's library, which is slow; other workers wait for it.
             with (tmp_path_factory.getbasetemp().parent / "go.lock").open("w") as lock:
