@@ -82,19 +82,15 @@ def command_of(entry: Any) -> bytes:
     """Return the command of an entry; empty for a new leader's entry."""
     if isinstance(entry, bytes):
         return entry
-    if entry is None or type(entry) in (int, str):  # most parts of an entry
-        return b""
-    if type(entry) is tuple:
-        parts: Any = entry
-    elif isinstance(entry, Mapping):
-        parts = entry.values()
+    if isinstance(entry, Mapping):
+        parts: Any = entry.values()
     elif is_sequence(entry):
         parts = entry
     elif hasattr(entry, "__dict__"):
         parts = vars(entry).values()
     else:
         parts = [getattr(entry, name, None) for name in getattr(type(entry), "__slots__", ())]
-    return next(filter(None, map(command_of, parts)), b"")
+    return next((command for part in parts if (command := command_of(part))), b"")
 
 
 _INITIAL: Final[Mapping[str, Any]] = {"term": 0, "vote": None, "log": ()}

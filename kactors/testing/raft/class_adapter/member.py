@@ -5,7 +5,7 @@ import pickle
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from inspect import iscoroutine
-from types import CoroutineType, GeneratorType
+from types import GeneratorType
 from typing import TYPE_CHECKING, Any, Final
 
 import attrs
@@ -177,7 +177,7 @@ class ClassMember:
         asyncio._set_running_loop(loop)  # type: ignore[arg-type]
         try:
             result = method(*arguments, **named)
-            result = run_at_once(result) if isinstance(result, CoroutineType) else result
+            result = run_at_once(result) if iscoroutine(result) else result
             if isinstance(result, GeneratorType):
                 result = list(result)
             while loop.callbacks:

@@ -144,9 +144,12 @@ def field(value: Any, names: Names, default: Any = _MISSING) -> Any:
     Raises:
         KeyError: the object lacks the field, and there is no default.
     """
-    is_mapping = isinstance(value, Mapping)
     for name in names:
-        field_value = value.get(name, _MISSING) if is_mapping else getattr(value, name, _MISSING)
+        field_value = (
+            value.get(name, _MISSING)
+            if isinstance(value, Mapping)
+            else getattr(value, name, _MISSING)
+        )
         if field_value is not _MISSING:
             return field_value
     if default is _MISSING:
@@ -174,8 +177,6 @@ def role_of(value: Any) -> Role:
 
 def is_sequence(value: Any) -> bool:
     """Return whether a value is a sequence, but not a string."""
-    if type(value) in (tuple, list):  # asking an abstract class takes several times as long
-        return True
     return isinstance(value, Sequence) and not isinstance(value, str | bytes)
 
 
