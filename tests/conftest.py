@@ -8,6 +8,7 @@ import re
 import time  # noqa: TID251 - no test sees it
 from collections.abc import Generator
 from contextlib import nullcontext
+from functools import partial
 from itertools import filterfalse
 from multiprocessing import forkserver
 from pathlib import Path
@@ -43,8 +44,9 @@ settings.register_profile(
 settings.load_profile("kactors")
 if PROFILE != "nightly":
     # Hypothesis also draws the literals of all modules that are imported so far, and has no setting
-    # for that. The examples of a test would depend on the tests that ran before it.
-    providers._get_local_constants = lambda: providers._local_constants
+    # for that. The examples of a test would depend on the tests that ran before it. A function of
+    # this module there would make simulated programs share `tests` and all that it imports.
+    providers._get_local_constants = partial(getattr, providers, "_local_constants")
 
 
 @pytest.hookimpl(wrapper=True)
