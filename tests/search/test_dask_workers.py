@@ -13,7 +13,15 @@ import pytest
 
 from kactors.search.dask_workers import DaskWorkers, EngineError, SchedulerLost
 from kactors.search.workers import JobResult
-from tests.search.test_workers import die, double, fail, run_jobs
+from tests.search.jobs import (
+    die,
+    double,
+    fail,
+    files_beside,
+    output_of,
+    run_jobs,
+    workload_and_place,
+)
 
 pytestmark = [pytest.mark.slow, pytest.mark.live]
 
@@ -26,7 +34,7 @@ def dask_cluster(folder: Path) -> Iterator[tuple[DaskWorkers, subprocess.Popen[s
     file = folder / "scheduler.json"
     tools = Path(sys.executable).parent / "dask"
     common = ("--scheduler-file", str(file), "--host", "127.0.0.1", "--no-dashboard")
-    # Scheduler and workers import the functions that they are given, those of this file too.
+    # Scheduler and workers import the functions that they are given, those of the tests too.
     environment = os.environ | {"PYTHONPATH": str(Path(__file__).parents[2])}
     scheduler = subprocess.Popen(
         [tools, "scheduler", *common, "--port", "0"],
@@ -100,11 +108,6 @@ def test_a_file_finds_its_packages_and_the_manifests_beside_it(workers, tmp_path
     assert done.result == "kind: Pod\n"
 
 
-def output_of(name: str) -> str:
-    """Return what a Python file prints."""
-    return subprocess.check_output([sys.executable, name], text=True)
-
-
 def test_the_loss_of_the_scheduler_is_an_error_of_its_own(tmp_path):
     with dask_cluster(tmp_path) as (workers, scheduler):
         results = run_jobs(double, [(number,) for number in range(500)], workers)
@@ -113,11 +116,6 @@ def test_the_loss_of_the_scheduler_is_an_error_of_its_own(tmp_path):
 
         with pytest.raises(SchedulerLost):
             list(results)
-
-
-def files_beside(name: str) -> dict[str, str]:
-    """Return the texts of the files in the folder of a file, by their names."""
-    return {file.name: file.read_text() for file in Path(name).parent.iterdir()}
 
 
 @pytest.mark.parametrize(
@@ -129,13 +127,6 @@ def test_a_cluster_that_is_not_there_is_named(address, monkeypatch) -> None:
         not_listening.bind(("127.0.0.1", 0))
         with pytest.raises(EngineError, match="start one with 'dask scheduler'"):
             DaskWorkers(address.format(not_listening.getsockname()[1])).cores()
-
-
-def workload_and_place(path):
-    from kactors.scenario.loader import load
-
-    folder = Path(path).parent / "app"
-    return load(Path(path)).scenario.workload[0]["metadata"]["name"], folder.is_symlink()
 
 
 @pytest.mark.kubernetes

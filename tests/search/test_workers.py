@@ -5,57 +5,23 @@ import signal
 import subprocess
 import sys
 import time  # noqa: TID251 - looks whether real processes are gone
-from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import closing, suppress
-from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
 
 import pytest
 
-from kactors.forks.forked_process import Death, in_copy
-from kactors.search.dask_workers import Workers
 from kactors.search.workers import JobResult, run_series
+from tests.search.jobs import (
+    die,
+    double,
+    fail,
+    linger_in_a_copy,
+    linger_or_double,
+    run_jobs,
+    several,
+)
 
 pytestmark = [pytest.mark.slow, pytest.mark.live]
-
-T = TypeVar("T")
-
-
-def run_jobs(
-    function: Callable[..., T], jobs: Sequence[tuple[Any, ...]], processes: Workers
-) -> Generator[JobResult[T], None, None]:
-    """Run each job in a process of its own."""
-    yield from run_series(_alone, [((function, job), 1) for job in jobs], processes)
-
-
-def _alone(function: Callable[..., T], arguments: tuple[Any, ...]) -> tuple[T]:
-    return (function(*arguments),)
-
-
-def double(number: int) -> int:
-    """Do what is asked."""
-    return 2 * number
-
-
-def fail(text: str) -> None:
-    """Raise what is asked."""
-    raise ValueError(text)
-
-
-def die(how: int) -> None:
-    """End this process: by a signal, or with a status if it is negative."""
-    if how < 0:
-        os._exit(-how)
-    os.kill(os.getpid(), how)
-
-
-def linger(directory: str) -> None:
-    """Leave the number of this process in a file, and stay."""
-    # The file appears with its content: this process is killed as soon as it exists.
-    Path(directory, "pid.new").write_text(str(os.getpid()))
-    Path(directory, "pid.new").rename(Path(directory, "pid"))
-    signal.pause()
 
 
 def wait_for_end(directory: Path) -> None:
@@ -64,15 +30,6 @@ def wait_for_end(directory: Path) -> None:
     with suppress(FileNotFoundError, ProcessLookupError):
         while ") Z " not in stat.read_text():
             time.sleep(0.01)
-
-
-def linger_or_double(directory: str, number: int) -> int:
-    """Stay, or wait until another stays and do what is asked."""
-    if number < 0:
-        linger(directory)
-    while not Path(directory, "pid").exists():
-        time.sleep(0.01)
-    return 2 * number
 
 
 def test_every_job_is_done() -> None:
@@ -123,20 +80,6 @@ def test_who_stops_asking_leaves_nobody_behind(tmp_path: Path) -> None:
         os.kill(int((tmp_path / "pid").read_text()), 0)
 
 
-def several(*numbers: int) -> Iterator[int | Death]:
-    """Double each number; at 0 a copy of this process dies, and below 0 the process itself."""
-    for number in numbers:
-        if number < 0:
-            os.kill(os.getpid(), signal.SIGKILL)
-        yield 2 * number if number else in_copy(lambda: os._exit(3))
-
-
-def linger_in_a_copy(directory: str) -> Iterator[int | Death]:
-    """Do one job, and stay in a copy of this process."""
-    yield 1
-    yield in_copy(partial(linger_or_double, directory, -1))
-
-
 def test_a_series_has_one_process_and_an_answer_for_each_job() -> None:
     outcomes = list(run_series(several, [((1, 0, 3), 3), ((4,), 1)], 2))
 
@@ -172,7 +115,7 @@ def test_copies_end_with_who_made_them(tmp_path: Path) -> None:
 PARENT = """
 import sys
 from pathlib import Path
-from tests.search.test_workers import linger, linger_in_a_copy
+from tests.search.jobs import linger, linger_in_a_copy
 from kactors.search.workers import run_series
 from kactors.forks.forked_process import in_copy
 if __name__ == "__main__":
@@ -185,8 +128,7 @@ if __name__ == "__main__":
         case "interpreter":
             from kactors.scenario.campaigns.verify import RunConditions, fingerprints
             file = Path(folder, "lingers.py")
-            here = "tests.search.test_workers"
-            file.write_text(f"from {here} import linger; linger({folder!r})")
+            file.write_text(f"from tests.search.jobs import linger; linger({folder!r})")
             fingerprints(file, 0, [RunConditions(hash_seed=1)])
 """
 
