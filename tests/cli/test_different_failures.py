@@ -86,6 +86,7 @@ def hunt(source, options):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("jobs_here")
 def test_a_failure_in_every_run_does_not_hide_a_rare_one():
     source = SHOP.replace("BODY", ALWAYS_LOST_AND_SELDOM_DOUBLE)
     text, failures = hunt(source, "--seeds 0:6 --report hunt.html --shrink")
@@ -103,6 +104,7 @@ def test_a_failure_in_every_run_does_not_hide_a_rare_one():
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("jobs_here")
 def test_two_assertions_of_a_client_are_two_failures_whatever_their_values():
     _, failures = hunt(SHOP.replace("BODY", TWO_ASSERTIONS), "--seeds 0:6")
     assert sorted(failures) == [

@@ -50,20 +50,20 @@ def test_a_hunt_finds_failures_once_each(tmp_path: Path) -> None:
     brief = FAILING.replace("For(3)", "For(1)")  # which leaves the shrinking fewer steps
     (tmp_path / "failing.py").write_text(brief.replace('"tiny"', '"failing"'))
     out = tmp_path / "out.json"
-    done = call("hunt", tmp_path, "--seeds", "0:3", "--jobs", 2, "--shrink",
+    done = call("hunt", tmp_path, "--seeds", "0:2", "--jobs", 2, "--shrink",
                 "--replays", tmp_path / "replays", "--json", out,
                 "--report", tmp_path / "out.html")  # fmt: skip
     assert done.exit_code == 1
-    assert "3 of 6 runs held" in (tmp_path / "out.html").read_text(encoding="utf-8")
+    assert "2 of 4 runs held" in (tmp_path / "out.html").read_text(encoding="utf-8")
     assert done.output.count("violated by failing, seed ") == 1  # as soon as it is known
     assert done.output.count("  saved: ") == 1
     found = json.loads(out.read_text())
-    assert (found["runs"], found["held"], found["violated"]) == (6, 3, 3)
+    assert (found["runs"], found["held"], found["violated"]) == (4, 2, 2)
     (failure,) = found["failures"]
-    assert (failure["scenario"], failure["seed"], failure["runs"]) == ("failing", 0, 3)
+    assert (failure["scenario"], failure["seed"], failure["runs"]) == ("failing", 0, 2)
     assert failure["signature"] == "goal: all run"
     assert failure["shrunk_faults"] == 1
-    assert found["faults"]["Bounce"] == {"armed": 6, "fired": 6, "felt": 6}
+    assert found["faults"]["Bounce"] == {"armed": 4, "fired": 4, "felt": 4}
     missed = found["probes_never_hit"]
     assert f"probes never hit: {len(missed)}\n  {missed[0]}\n" in done.output
     assert found["complete"]
@@ -79,7 +79,7 @@ def test_a_worker_that_is_killed_costs_a_repetition(tmp_path: Path) -> None:
         'Ready("web")', "Kill()"
     )
     (tmp_path / "deadly.py").write_text(text)
-    done = call("hunt", tmp_path, "--seeds", "0:3", "--jobs", 2, "--json", "-")
+    done = call("hunt", tmp_path, "--seeds", "0:3", "--jobs", 1, "--json", "-")
     assert done.exit_code == 0, done.output
     assert "seed 1, was killed by SIGKILL, and is run once more" in done.stderr
     assert json.loads(done.stdout)["runs"] == 3

@@ -4,10 +4,10 @@ import dataclasses
 import json
 import re
 import shlex
-import subprocess
 import sys
-from contextlib import ExitStack
+from contextlib import ExitStack, redirect_stdout
 from enum import Enum
+from io import StringIO
 from pathlib import Path
 from typing import NamedTuple
 
@@ -17,6 +17,7 @@ from click.testing import CliRunner
 
 from kactors.cli.main import main
 from kactors.faults import At, Bounce, FaultPlan, For
+from kactors.forks.forked_process import in_copy
 from kactors.search.plain_values import as_plain, from_plain_value
 from kactors.testing.maelstrom.process import why_no_tracer
 from tests.cli.test_run import FAILING
@@ -131,9 +132,15 @@ def of_a_test(request):
     monkeypatch = request.getfixturevalue("monkeypatch")
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
     monkeypatch.setenv("PYTEST_ADDOPTS", "-p kactors.pytest_plugin")
-    command = [sys.executable, "-m", "pytest", "-q", "--kactors-jobs=1"]
-    command += ["--kactors-fault=bounce", "--kactors-runs=4", "--kactors-seed=1"]
-    return subprocess.run(command, capture_output=True, text=True, check=False).stdout
+    options = ["-q", "--capture=sys", "--kactors-jobs=1"]
+    options += ["--kactors-fault=bounce", "--kactors-runs=4", "--kactors-seed=1"]
+
+    def run_pytest():
+        with redirect_stdout(StringIO()) as output:
+            pytest.main(options)
+        return output.getvalue()
+
+    return in_copy(run_pytest)  # which has imported kactors already
 
 
 def of_our_raft(request):

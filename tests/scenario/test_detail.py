@@ -109,6 +109,7 @@ def test_a_trace_and_separate_copies_do_not_change_a_run_at_fast():
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("jobs_here")
 def test_results_and_replay_files_name_the_level_of_each_run_of_a_hunt(tmp_path):
     file, result, junit = tmp_path / "tiny.py", tmp_path / "hunt.json", tmp_path / "hunt.xml"
     file.write_text(LINES.replace('Ready("web"), after=5', 'Ready("web", replicas=3), within=1'))
