@@ -9,6 +9,7 @@ import yaml
 from kactors.runtime.random import stream
 from kactors.scenario.chaos_manifests import InvalidManifest, read_chaos_manifests
 from kactors.scenario.chaos_manifests.fields import CHAOS_MESH, LITMUS_VARIABLES, table
+from tests.seeds import usually
 
 DUMPER = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
 HOSTS = ("m1", "m2", "m3", "n1", "n2", "n3")
@@ -282,7 +283,7 @@ def test_any_values_end_in_a_plan_or_in_a_clear_error() -> None:
         ),
     ]
     results = {"plan": 0, "error": 0}
-    for _ in range(2000):
+    for _ in range(usually(800, nightly=2000)):
         kind, spec = chance.choice(specs)
         changed = copy.deepcopy(spec)
         names = [*CHAOS_MESH.get(kind, {}), *changed]
