@@ -49,6 +49,8 @@ begun, runner.Runner.begin, workers.wait = [], begin, wait
 limits.monotonic = runner.monotonic = clock
 stack_probe._ALL_S = stack_probe._ANSWER_S = 100
 overruns._STUCK_S = float(os.environ["STUCK_S"])
+if overruns._STUCK_S < 60:  # the call of C burns CPU time until it has been seen four times
+    overruns._LOOK_S = 0.1
 main.main()
 """
 #: The beginning of each ``user.py``.

@@ -195,7 +195,7 @@ def test_each_command_is_tried_or_reads_no_manifests() -> None:
     assert {name.split()[0] for name in COMMANDS} == tried | set(OTHERS)
 
 
-@pytest.mark.usefixtures("jobs_here", "verified_here")
+@pytest.mark.usefixtures("jobs_here", "verified_here", "young_garbage_only")
 @pytest.mark.parametrize("line", COMMAND_LINES)
 def test_only_the_private_files_of_a_result_have_the_value(line: str) -> None:
     write_inputs(MANIFESTS)
