@@ -343,7 +343,7 @@ class LiveApi:
         Raises:
             KactorsError: no resource matches.
         """
-        if word not in self._found:
+        if word not in self._found or word not in _WATCHED:  # the versions of a CRD may change
             self._found[word] = self._search(word)
         return self._found[word]
 
