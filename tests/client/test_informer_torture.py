@@ -30,11 +30,14 @@ from kactors.runtime import current_time, move_on_after, open_nursery, sleep, st
 from kactors.transport.link import LinkRule
 from tests.apiserver.cluster import ADMIN, CLIENT, Api, config_map
 from tests.client.ledger import Lists, Watched, Witness, judge
-from tests.seeds import for_seeds
+from tests.seeds import for_seeds, usually
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("without_default_roles")]
 
-SEEDS = range(int(os.environ.get("KACTORS_INFORMER_SEEDS", "10")))
+#: With the first four the informer has to list again; with the last its watches always go on.
+CHOSEN = (3, 2, 4, 6, 7)
+MORE = int(os.environ.get("KACTORS_INFORMER_SEEDS", usually("0", nightly="10")))
+SEEDS = sorted({*CHOSEN, *range(MORE)})
 CUT = LinkRule(cut=True)
 
 Plant = Callable[[Witness, Lists], None]
@@ -165,7 +168,7 @@ def test_nothing_is_lost_however_it_is_cut(seed: int) -> None:
 
 def test_the_torture_hurts() -> None:
     """Watches are cut and taken up again, lists repeated, and deletions found out by lists only."""
-    runs = [tortured(seed).witness for seed in range(10)]
+    runs = [tortured(seed).witness for seed in CHOSEN]
 
     assert sum(len(witness.spans) - 1 for witness in runs) >= 4
     assert sum(witness.lost for witness in runs) >= 2
@@ -177,7 +180,7 @@ def test_the_torture_hurts() -> None:
 
 def objected(plant: Plant, text: str) -> bool:
     """Tell whether one of some seeds objects to a bug, and so that the text is found in it."""
-    for seed in range(8):
+    for seed in (*CHOSEN, 0, 1, 5):
         objections = Torture(seed, plant).objections
         if any(text in objection for objection in objections):
             return True
