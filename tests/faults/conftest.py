@@ -1,10 +1,10 @@
 """Worlds for tests of faults, closed when the test is over."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 
 import pytest
 
-from tests.faults.target_world import TargetWorld
+from tests.faults.target_world import HOSTS, TargetWorld
 
 NewWorld = Callable[..., TargetWorld]
 
@@ -14,8 +14,8 @@ def new_world() -> Iterator[NewWorld]:
     """Make worlds, with the arguments of `TargetWorld`."""
     made: list[TargetWorld] = []
 
-    def make(seed: int = 1, *, disks: bool = True) -> TargetWorld:
-        made.append(TargetWorld(seed, disks=disks))
+    def make(seed: int = 1, *, disks: bool = True, writers: Sequence[str] = HOSTS) -> TargetWorld:
+        made.append(TargetWorld(seed, disks=disks, writers=writers))
         return made[-1]
 
     yield make

@@ -1,6 +1,6 @@
 """A simulated world as a target of faults: hosts that ping each other and use disk and clock."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from kactors import wire
@@ -51,9 +51,12 @@ class FakeService:
 
 
 class TargetWorld:
-    """Five hosts. Each pings all others a hundred times a second, and writes, syncs and reads."""
+    """Five hosts. Each pings all others a hundred times a second; `writers` use their disks too."""
 
-    def __init__(self, seed: int = 1, *, disks: bool = True) -> None:
+    def __init__(
+        self, seed: int = 1, *, disks: bool = True, writers: Sequence[str] = HOSTS
+    ) -> None:
+        self.writers = writers
         self.simulation = Simulation(seed)
         kernel = self.simulation.kernel
         self.network = SimNetwork(
@@ -104,7 +107,7 @@ class TargetWorld:
 
     async def use_disk(self, host: SimHost) -> None:
         """Write, sync and read for ever, whatever comes of it."""
-        if host.name not in self.disks:
+        if host.name not in self.disks or host.name not in self.writers:
             return
         while True:
             await sleep(0.01)

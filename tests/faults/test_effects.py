@@ -189,7 +189,7 @@ def needs(fault: Fault) -> tuple[Fault, ...]:
 @pytest.mark.slow
 @pytest.mark.parametrize("fault", ONE_OF_EACH, ids=lambda fault: fault.kind)
 def test_every_kind_fires_is_felt_and_is_healed(fault: Fault, new_world: NewWorld) -> None:
-    world = new_world()
+    world = new_world(writers=["a"])  # no fault is aimed at another disk
     plan = FaultPlan((fault, *needs(fault)))
 
     injector = world.run(plan, 0.4)
