@@ -29,6 +29,7 @@ from kactors.actors import (
 )
 from kactors.actors.live_world import LiveWorld
 from kactors.faults import At, Cut, For
+from kactors.programs.garbage import own_garbage
 from kactors.runtime import sleep, sleep_forever
 from kactors.runtime.live import start_guest_run
 from kactors.runtime.sim import DeadlockError
@@ -314,13 +315,14 @@ def test_an_actor_on_the_loop_can_crash_its_own_host_or_another() -> None:
         await asyncio.sleep(5)
 
     ticks: list[Any] = []
-    with small_world("a", "b", "c") as world:
-        for name in "bc":
-            world.hosts[name].deploy(lambda: Ticker(ticks), "ticker")
-        world.call("a", crash_both)
+    with own_garbage():  # or the collection would go through all objects of pytest
+        with small_world("a", "b", "c") as world:
+            for name in "bc":
+                world.hosts[name].deploy(lambda: Ticker(ticks), "ticker")
+            world.call("a", crash_both)
 
-    world = None
-    gc.collect()  # the databases would warn now if they had outlived their processes
+        world = None
+        gc.collect()  # the databases would warn now if they had outlived their processes
     assert ticks == []
     assert gc.isenabled()
 

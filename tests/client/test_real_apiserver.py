@@ -24,7 +24,7 @@ from tests.apiserver.cluster import ADMIN, Api, Cluster, config_map, pod, servic
 from tests.client.replica_sets import ReplicaSets, replica_set
 from tests.seeds import usually
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("without_default_roles")]
 
 
 def config(cluster: Cluster, page_size: int = 500) -> ClientConfig:

@@ -12,7 +12,7 @@ import pytest
 from tests.apiserver.admission.test_webhooks import configuration, run, webhook
 from tests.apiserver.cluster import Api, config_map, opened
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("without_default_roles")]
 
 VALID = {
     "manager": "test",

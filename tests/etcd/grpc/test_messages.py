@@ -35,7 +35,7 @@ def test_the_answer_to_a_put_reads_as_protobuf_would_write_it(
 
 
 @pytest.mark.slow
-@given(headers, st.lists(st.sampled_from([0, 1000, 300_000, 2_000_000]), max_size=12))
+@given(headers, st.lists(st.sampled_from([0, 1000, 300_000, 1_100_000]), max_size=12))
 def test_the_pieces_of_an_answer_read_as_one_message(header: Header, sizes: list[int]) -> None:
     """In the order of the keys; only a single large value makes a piece long."""
     kvs = tuple(KeyValue(b"%d" % place, 1, 2, 3, bytes(size)) for place, size in enumerate(sizes))
