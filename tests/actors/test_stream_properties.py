@@ -186,7 +186,7 @@ def _draw_rule(below: Below, *, deadly: bool) -> LinkRule:
 @pytest.mark.parametrize("deadly", [False, True])
 def test_seeded_storms(deadly: bool) -> None:
     """The broad search. It meets both ends of a stream, and if deadly also its breaking."""
-    storms = usually(90, nightly=300)
+    storms = usually(50, nightly=300)
     outcomes = [
         check(draw_storm(stream(seed, "storm").below, deadly=deadly)) for seed in range(storms)
     ]

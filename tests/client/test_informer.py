@@ -299,7 +299,7 @@ def test_a_resync_tells_of_everything_again() -> None:
 
 
 @pytest.mark.slow
-@for_seeds(range(usually(25, nightly=100)))
+@for_seeds(range(usually(12, nightly=100)))
 def test_a_copy_that_is_cut_off_at_random_equals_the_store_when_all_is_quiet(seed: int) -> None:
     """Replicas crash, lag and restart, links are cut, watches end, history is compacted."""
     chance = stream(seed, "test")

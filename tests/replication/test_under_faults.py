@@ -5,9 +5,20 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 
-from kactors.faults import At, Cut, FaultPlan, For, LoseDisk, Partition, SlowDisk, UntestedWarning
+from kactors.faults import (
+    At,
+    Cut,
+    DiskReadError,
+    FaultPlan,
+    For,
+    LoseDisk,
+    Partition,
+    Reboot,
+    SlowDisk,
+    UntestedWarning,
+)
 from kactors.faults.untested import report_pending
 from kactors.replication import ClusterUnavailable, OutcomeUnknown
 from kactors.runtime import current_time, open_nursery, sleep
@@ -16,6 +27,7 @@ from kactors.testing.actors.strategies import KINDS
 from kactors.testing.mutants import Edit, edited
 from tests.replication.group import HOSTS, Group
 from tests.replication.test_members import lose_the_only_reachable_copy
+from tests.seeds import usually
 
 pytestmark = pytest.mark.slow
 
@@ -82,8 +94,12 @@ def check_journal(seed: int, plan: FaultPlan) -> None:
     assert all(group.replicas[host].machine.lines == journal for host in HOSTS)
 
 
-@settings(max_examples=20, derandomize=True)
+@settings(max_examples=usually(10, nightly=20), derandomize=True)
 @given(seeds(), fault_plans([*HOSTS], kinds=SURVIVABLE, seconds=SECONDS))
+@example(  # the kinds that the first ten plans lack
+    0,
+    FaultPlan([Reboot("a", start=At(1), end=For(1)), DiskReadError("a", start=At(1), end=For(4))]),
+)
 def test_faults_of_networks_hosts_and_disks_break_no_promise(seed: int, plan: FaultPlan) -> None:
     check_journal(seed, plan)
 

@@ -10,6 +10,7 @@ from kactors.storage.live_disk import LiveDisk
 from kactors.storage.recovery import Recovery
 from kactors.storage.wal import Wal
 from tests.loops import run_chosen
+from tests.seeds import usually
 
 pytestmark = [pytest.mark.slow, pytest.mark.live]
 
@@ -47,8 +48,8 @@ async def reopen(disk: LiveDisk) -> Recovery:
 
 
 def test_what_was_acknowledged_survives_a_kill(tmp_path: Path, live_loop: str) -> None:
-    """Three lives, each ended by SIGKILL: no acknowledged record is missing, none is wrong."""
-    for life in range(1, 4):
+    """Several lives, each ended by SIGKILL: no acknowledged record is missing, none is wrong."""
+    for life in range(1, usually(2, nightly=3) + 1):
         command = [sys.executable, "-c", WRITER, str(tmp_path), live_loop]
         with subprocess.Popen(command, stdout=subprocess.PIPE) as writer:
             assert writer.stdout is not None

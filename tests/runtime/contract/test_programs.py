@@ -9,7 +9,7 @@ from hypothesis import given, settings
 from kactors.runtime import sim, stream
 from tests.loops import run_live
 from tests.runtime.contract.programs import Body, Interpreter, large_program, programs
-from tests.seeds import for_seeds
+from tests.seeds import for_seeds, usually
 
 pytestmark = pytest.mark.slow
 
@@ -40,7 +40,7 @@ def assert_same_on_asyncio(body: Body, expected: Any) -> None:
     assert without_cancellations_in_groups(result) == without_cancellations_in_groups(expected)
 
 
-@for_seeds(range(100))
+@for_seeds(range(usually(40, nightly=100)))
 def test_both_worlds_do_the_same_at_length(seed: int) -> None:
     """Dozens of tasks, scopes and failures."""
     body = large_program(stream(seed, "program"))

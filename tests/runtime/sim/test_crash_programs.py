@@ -7,7 +7,7 @@ import pytest
 from kactors.runtime import stream
 from kactors.runtime.sim import Simulation, run
 from tests.runtime.contract.programs import Body, Interpreter, large_program
-from tests.seeds import for_seeds
+from tests.seeds import for_seeds, usually
 
 pytestmark = pytest.mark.slow
 
@@ -18,7 +18,7 @@ def end_of(simulation: Simulation, body: Body) -> Any:
     return simulation.run_until_done(host.spawn(Interpreter().run, body))
 
 
-@for_seeds(range(150))
+@for_seeds(range(usually(50, nightly=150)))
 def test_nothing_is_left_of_a_life(seed: int) -> None:
     """After any program there is no task and no event, and the next life is as good as a first."""
     chance = stream(seed, "crash")

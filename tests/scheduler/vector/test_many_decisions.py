@@ -13,8 +13,8 @@ from tests.seeds import usually
 
 pytestmark = pytest.mark.slow
 
-DECISIONS = 1_000
-PARTS = int(os.environ.get("KACTORS_DECISIONS", usually("1000", nightly="20000"))) // DECISIONS
+DECISIONS = 500
+PARTS = int(os.environ.get("KACTORS_DECISIONS", usually("500", nightly="20000"))) // DECISIONS
 STEPS = 150
 
 
@@ -23,7 +23,8 @@ def test_all_forms_agree(part: int) -> None:
     """Nodes, pods, volumes and devices come, change and go between the decisions."""
     decisions, seed = 0, (part + 1) * 100_000
     while decisions < DECISIONS:
-        twins = Twins(seed, nodes=4 + seed % 25, storage=True, thorough=True, ties=seed % 2 > 0)
+        nodes = 4 + 2 * seed % 25  # a part has about a dozen seeds, and gets to large clusters too
+        twins = Twins(seed, nodes=nodes, storage=True, thorough=True, ties=seed % 2 > 0)
         for _ in range(STEPS):
             twins.step(twins.chance.choice(ALL_STEPS))
         decisions += twins.decisions

@@ -32,6 +32,7 @@ from kactors.scheduler.plugins.registry import default_registry
 from kactors.scheduler.vector.plugin import VectorFilterPlugin, VectorScorePlugin
 from tests.scheduler import making
 from tests.scheduler.vector.twins import ALL_STEPS, Twins
+from tests.seeds import usually
 
 
 def scatter(*names):
@@ -122,7 +123,7 @@ def twins_with(plugins, seed=0, nodes=12, *, first=False, storage=False):
 
 
 @pytest.mark.slow
-@settings(max_examples=30, deadline=None, derandomize=True)
+@settings(max_examples=usually(15, nightly=30), deadline=None, derandomize=True)
 @given(
     plugins=st.lists(st.sampled_from(PLUGINS), min_size=1, max_size=3, unique=True),
     seed=st.integers(0, 10**6),
