@@ -23,7 +23,7 @@ def test_all_forms_agree(part: int) -> None:
     """Nodes, pods, volumes and devices come, change and go between the decisions."""
     decisions, seed = 0, (part + 1) * 100_000
     while decisions < DECISIONS:
-        nodes = 4 + 2 * seed % 25  # a part has about a dozen seeds, and gets to large clusters too
+        nodes = 4 + (2 * seed + part) % 25  # even a dozen seeds get to large clusters
         twins = Twins(seed, nodes=nodes, storage=True, thorough=True, ties=seed % 2 > 0)
         for _ in range(STEPS):
             twins.step(twins.chance.choice(ALL_STEPS))
