@@ -343,7 +343,8 @@ class LiveApi:
         Raises:
             KactorsError: no resource matches.
         """
-        if word not in self._found or word not in _WATCHED:  # the versions of a CRD may change
+        is_built_in = word in ("pods", *_WATCHED)  # the versions of a CRD may change
+        if not is_built_in or word not in self._found:
             self._found[word] = self._search(word)
         return self._found[word]
 
