@@ -146,7 +146,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 def pytest_runtest_protocol(item: pytest.Item) -> None:
     """Convert the heap to huge pages every two CPU seconds, which saves a twentieth of the time.
 
-    Simulations stop doing that in a large process once it has forked, but the forks of tests end.
+    Simulations stop doing that in a large process once it has forked, but most forks here end soon.
     """
     if platforms.IS_LINUX and time.process_time() > item.config.stash.get(CONVERTED_AT, 0) + 2:
         for addresses in heap_ranges(platforms.memory_map()):

@@ -14,7 +14,7 @@ from kactors.cli.main import main
 from kactors.scenario.campaigns.shrink_file import shrink_file
 from tests.cli.test_mutants import INTERRUPTIBLE
 from tests.cli.test_run import FAILING
-from tests.cli.tiny import LINES
+from tests.scenario.tiny import QUICK_LINES
 from tests.seeds import usually
 
 #: Kills the process that runs seed 1, the first time.
@@ -46,7 +46,7 @@ def call(*arguments: object) -> Result:
 
 @pytest.mark.slow
 def test_a_hunt_finds_failures_once_each(tmp_path: Path) -> None:
-    (tmp_path / "tiny.py").write_text(LINES)
+    (tmp_path / "tiny.py").write_text(QUICK_LINES)
     brief = FAILING.replace("For(3)", "For(1)")  # which leaves the shrinking fewer steps
     (tmp_path / "failing.py").write_text(brief.replace('"tiny"', '"failing"'))
     out = tmp_path / "out.json"
@@ -75,7 +75,7 @@ def test_a_hunt_finds_failures_once_each(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_a_worker_that_is_killed_costs_a_repetition(tmp_path: Path) -> None:
-    text = LINES.replace("\nSCENARIO", DEADLY + KILL + "\nSCENARIO").replace(
+    text = QUICK_LINES.replace("\nSCENARIO", DEADLY + KILL + "\nSCENARIO").replace(
         'Ready("web")', "Kill()"
     )
     (tmp_path / "deadly.py").write_text(text)
@@ -105,7 +105,7 @@ def test_an_interrupt_leaves_what_is_known(tmp_path: Path, signal: str) -> None:
     runs = tmp_path / "runs"
     runs.mkdir()
     (tmp_path / "tiny.py").write_text(
-        LINES + IMPATIENT.format(runs=str(runs)).replace("SIGINT", signal)
+        QUICK_LINES + IMPATIENT.format(runs=str(runs)).replace("SIGINT", signal)
     )
     out = tmp_path / "out.json"
     done = subprocess.run(
@@ -214,7 +214,7 @@ def test_shrinking_ends_at_its_time_with_the_smallest_run_so_far(tmp_path: Path)
 
 
 def test_broken_files_are_found_before_the_hunt(tmp_path: Path) -> None:
-    (tmp_path / "a.py").write_text(LINES)
+    (tmp_path / "a.py").write_text(QUICK_LINES)
     (tmp_path / "b.py").write_text("SCENARIO = 3\n")
     done = call("hunt", tmp_path)
     assert done.exit_code == 2
@@ -226,7 +226,7 @@ def test_broken_files_are_found_before_the_hunt(tmp_path: Path) -> None:
 def test_a_hunt_goes_on_where_an_earlier_one_ended(tmp_path: Path) -> None:
     """Finished runs are not repeated, but for those of a scenario that has changed."""
     file, notes = tmp_path / "tiny.py", tmp_path / "runs.jsonl"
-    file.write_text(LINES)
+    file.write_text(QUICK_LINES)
     common = ("--jobs", 1, "--replays", tmp_path / "replays", "--resume", notes)
     call("hunt", file, "--seeds", "0:2", *common)
 
@@ -237,7 +237,7 @@ def test_a_hunt_goes_on_where_an_earlier_one_ended(tmp_path: Path) -> None:
     assert again.exit_code == 0
     assert "2 runs: 2 held" in again.output
     assert len(notes.read_text(encoding="utf-8").splitlines()) == 3
-    file.write_text(LINES + "\n# another text\n")
+    file.write_text(QUICK_LINES + "\n# another text\n")
     assert call("hunt", file, "--seeds", "0:1", *common).exit_code == 0
     assert len(notes.read_text(encoding="utf-8").splitlines()) == 4
 
@@ -245,7 +245,7 @@ def test_a_hunt_goes_on_where_an_earlier_one_ended(tmp_path: Path) -> None:
 @pytest.mark.slow
 @pytest.mark.usefixtures("jobs_here")
 def test_a_budget_of_time_ends_a_hunt(tmp_path: Path) -> None:
-    (tmp_path / "tiny.py").write_text(LINES)
+    (tmp_path / "tiny.py").write_text(QUICK_LINES)
 
     done = call("hunt", tmp_path / "tiny.py", "--budget", "1 moment", "--jobs", 1, "--json", "-")
 

@@ -17,7 +17,7 @@ import attrs
 import pytest
 
 from kactors.testing.maelstrom.process import why_no_tracer
-from tests.cli.tiny import LINES
+from tests.scenario.tiny import QUICK_LINES
 
 pytestmark = [pytest.mark.slow, pytest.mark.live]
 
@@ -106,7 +106,7 @@ from kactors.scenario import Predicate
 class Endless(Predicate):
     def missing(self, view):
         spin()
-""" + LINES.replace('Ready("web")', "Endless()")
+""" + QUICK_LINES.replace('Ready("web")', "Endless()")
 RAFT = """
 import plain_raft
 

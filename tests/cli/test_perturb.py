@@ -12,7 +12,7 @@ from kactors.scenario import Scenario
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.loader import load
 from kactors.scenario.replay import replay_source
-from tests.cli.tiny import LINES
+from tests.scenario.tiny import QUICK_LINES
 
 pytestmark = pytest.mark.slow
 
@@ -28,7 +28,7 @@ def test_an_interrupted_search_reports_the_runs_until_then(
 
     monkeypatch.setattr("kactors.operators.command._Progress.after_plan", interrupt)
     path = tmp_path / "tiny.py"
-    path.write_text(LINES)
+    path.write_text(QUICK_LINES)
     command = ["perturb", str(path), "--controller", "deployment-controller", "--json", "-"]
     done = CliRunner().invoke(main, command, catch_exceptions=False)
 
@@ -40,7 +40,7 @@ def test_an_interrupted_search_reports_the_runs_until_then(
 def test_workers_elsewhere_are_refused_at_once(tmp_path: Path) -> None:
     """Its runs continue from a cluster in this process, which a Dask worker does not have."""
     path = tmp_path / "tiny.py"
-    path.write_text(LINES)
+    path.write_text(QUICK_LINES)
     command = ["perturb", str(path), "--controller", "deployment-controller"]
     done = CliRunner().invoke(main, [*command, "--engine", "dask://127.0.0.1:1"])
 
@@ -64,7 +64,7 @@ def test_a_replay_file_has_the_program_that_was_tested(
     monkeypatch.setattr("kactors.operators.command.perturb", keep)
     path = tmp_path / "tiny.py"
     programs = "    programs=(os.getcwd,),\n    chaos_s"
-    path.write_text("import os\n" + LINES.replace("    chaos_s", programs))
+    path.write_text("import os\n" + QUICK_LINES.replace("    chaos_s", programs))
     CliRunner().invoke(main, ["perturb", str(path), *options])
 
     replayed = load(tmp_path / "replay.py").scenario

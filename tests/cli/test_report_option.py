@@ -6,14 +6,14 @@ import pytest
 from click.testing import CliRunner
 
 from kactors.cli.main import main
-from tests.cli.tiny import LINES
+from tests.scenario.tiny import QUICK_LINES
 
 pytestmark = pytest.mark.slow
 
 
 def test_run_and_replay_draw_the_same_page(tmp_path: Path) -> None:
     """The run repeats, and so does what is drawn of it."""
-    (tmp_path / "tiny.py").write_text(LINES)
+    (tmp_path / "tiny.py").write_text(QUICK_LINES)
     pages = []
     for command in ("run", "replay"):
         page = tmp_path / f"{command}.html"

@@ -10,11 +10,11 @@ from click.testing import CliRunner, Result
 from kactors.cli.main import main
 from kactors.scenario.campaigns import verify
 from kactors.scenario.campaigns.verify import Fingerprint
-from tests.cli.tiny import LINES
+from tests.scenario.tiny import QUICK_LINES
 
 #: The pods do not run while the node is down.
-FAILING = LINES.replace('Eventually("up again", Ready("web"), after=5)',
-                        'Always("all run", Running("web", 2))').replace(
+FAILING = QUICK_LINES.replace('Eventually("up again", Ready("web"), after=5)',
+                              'Always("all run", Running("web", 2))').replace(
     "import At,", "import Always, At, Running,"
 )  # fmt: skip
 
@@ -33,7 +33,7 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.chdir(tmp_path / "work")
     scenarios = tmp_path / "scenarios"
     scenarios.mkdir()
-    (scenarios / "tiny.py").write_text(LINES)
+    (scenarios / "tiny.py").write_text(QUICK_LINES)
     (scenarios / "failing.py").write_text(FAILING.replace('"tiny"', '"failing"'))
     return scenarios
 
@@ -92,7 +92,9 @@ def test_ctrl_c_ends_a_run_with_a_result(folder: Path) -> None:
         "            os.kill(os.getpid(), signal.SIGINT)\n"
         "        return 'waiting'\n"
     )
-    text = LINES.replace("\nSCENARIO", f"\n{press}\nSCENARIO").replace('Ready("web")', "Press()")
+    text = QUICK_LINES.replace("\nSCENARIO", f"\n{press}\nSCENARIO").replace(
+        'Ready("web")', "Press()"
+    )
     (folder / "tiny.py").write_text(text.replace("after=5", "after=2"))
     done = call("run", folder / "tiny.py", "--json", folder / "out.json", "--report", "out.html")
     assert done.exit_code == 3
@@ -105,7 +107,7 @@ def test_ctrl_c_ends_a_run_with_a_result(folder: Path) -> None:
 
 def test_a_broken_file_ends_with_2(folder: Path) -> None:
     path = folder / "tiny.py"
-    path.write_text(LINES.replace("goals=(", "gaols=("))
+    path.write_text(QUICK_LINES.replace("goals=(", "gaols=("))
     done = call("run", path)
     assert done.exit_code == 2
     assert "has no field 'gaols': did you mean 'goals'?" in done.output
@@ -167,7 +169,7 @@ def test_a_run_is_replayed_from_its_token(folder: Path) -> None:
     assert read(folder / "r.json")["digest"] == first["digest"]
     assert "warning" not in done.output
 
-    (folder / "tiny.py").write_text(LINES.replace("end=For(3)", "end=For(2)"))
+    (folder / "tiny.py").write_text(QUICK_LINES.replace("end=For(3)", "end=For(2)"))
     parts = first["replay"].split(":")
     other = ":".join([parts[0], "0.0+other", *parts[2:]])
     done = call("replay", other, "--scenarios", folder)

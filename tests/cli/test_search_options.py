@@ -20,8 +20,8 @@ from kactors.testing.raft.subject import AIMED, RaftSubject
 from tests.cli.test_help import commands
 from tests.cli.test_run import FAILING
 from tests.cli.test_saved_failures import SUBJECT
-from tests.cli.tiny import LINES
 from tests.guides.programs import ROOT
+from tests.scenario.tiny import QUICK_LINES
 
 SEARCHES = ("hunt", "perturb", "raft hunt", "store", "maelstrom", "corpus", "mutants")
 #: Commands with one run, or with runs that follow from each other, and the options that apply.
@@ -168,7 +168,7 @@ def test_a_raft_hunt_draws_only_the_named_fault(name):
 @pytest.mark.slow
 @pytest.mark.usefixtures("jobs_here")
 def test_a_hunt_replaces_the_faults_of_a_scenario_and_its_token_says_so(tmp_path):
-    (tmp_path / "tiny.py").write_text(LINES)
+    (tmp_path / "tiny.py").write_text(QUICK_LINES)
     (tmp_path / "failing.py").write_text(FAILING)
 
     passing = call("hunt", "tiny.py", "--runs=1", "--seed=7", "--fault=clock-jump", "--json=-")
@@ -201,7 +201,7 @@ def test_a_subject_gets_every_option(tmp_path):
 @pytest.mark.slow
 @pytest.mark.usefixtures("jobs_here")
 def test_runs_limit_the_hunts_for_planted_bugs_and_the_plans_of_perturb(tmp_path):
-    (tmp_path / "tiny.py").write_text(LINES)
+    (tmp_path / "tiny.py").write_text(QUICK_LINES)
     limit = ("--runs=2", "--jobs=1", "--json=-")
 
     mutants = call("mutants", "--corpus=tests.cli.planted", "--only=toy-blind", "--tries=1", *limit)

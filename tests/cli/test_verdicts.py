@@ -12,12 +12,12 @@ from kactors.search import runner
 from kactors.search.dask_workers import SchedulerLost
 from kactors.search.workers import JobResult
 from tests.cli.test_run import FAILING, call
-from tests.cli.tiny import LINES
 from tests.node.busybox import busybox_root
+from tests.scenario.tiny import QUICK_LINES
 from tests.search.test_junit import assert_fits_jenkins
 
-LATE = LINES.replace("At(2)", "At(90)")
-MISSPELT = LINES.replace("goals=(", 'goals=(Always("kept", NoPodsDeleted("wbe")),').replace(
+LATE = QUICK_LINES.replace("At(2)", "At(90)")
+MISSPELT = QUICK_LINES.replace("goals=(", 'goals=(Always("kept", NoPodsDeleted("wbe")),').replace(
     "import At,", "import Always, NoPodsDeleted, At,"
 )
 CONTAINERS = """
@@ -86,7 +86,7 @@ def test_a_fault_after_the_end_of_the_run_is_inconclusive(command):
 @pytest.mark.slow
 @pytest.mark.usefixtures("jobs_here", "runs_not_cut_off")
 def test_a_time_limit_says_how_many_runs_it_left_out():
-    done = call("hunt", file(LINES), "--seeds", "0:9", "--time-limit", "0.001s")
+    done = call("hunt", file(QUICK_LINES), "--seeds", "0:9", "--time-limit", "0.001s")
 
     assert done.exit_code == 0
     assert done.stdout.splitlines()[1].endswith("ended the search after 1 of 9 runs")
@@ -134,7 +134,7 @@ def test_perturb_counts_the_plans_that_its_budget_left_out(monkeypatch):
     after_plan = "kactors.operators.command._Progress.after_plan"
     monkeypatch.setattr(after_plan, lambda *_: now.__setitem__(0, 3601))
     options = ("--controller", "kubelet", "--budget", "1h", "-j", "1", "--json", "-")
-    scaled = LINES.replace("chaos_s", "script=[Scale('web', replicas=3, at_s=1)], chaos_s")
+    scaled = QUICK_LINES.replace("chaos_s", "script=[Scale('web', replicas=3, at_s=1)], chaos_s")
 
     done = call("perturb", file(scaled.replace("import At,", "import Scale, At,")), *options)
 
@@ -147,7 +147,7 @@ def test_perturb_counts_the_plans_that_its_budget_left_out(monkeypatch):
 def test_perturb_of_a_program_that_hangs_is_inconclusive():
     program = f"python {file(WAITING, 'waiting.py')}"
 
-    done = call("perturb", file(LINES), "--program", program, "--pattern", "crash", "-j", "1")
+    done = call("perturb", file(QUICK_LINES), "--program", program, "--pattern", "crash", "-j", "1")
 
     assert done.exit_code == 3, done.output
     assert "INCONCLUSIVE: waiting wrote nothing" in done.stdout

@@ -7,7 +7,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from kactors.cli.main import main
-from tests.cli.tiny import LINES
+from tests.scenario.tiny import QUICK_LINES
 
 pytestmark = pytest.mark.slow
 
@@ -17,7 +17,7 @@ def scenario(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """The file of a scenario whose only node loses power for three seconds."""
     monkeypatch.chdir(tmp_path)
     path = tmp_path / "tiny.py"
-    path.write_text(LINES)
+    path.write_text(QUICK_LINES)
     return path
 
 

@@ -96,7 +96,7 @@ def check_journal(seed: int, plan: FaultPlan) -> None:
 
 @settings(max_examples=usually(10, nightly=20), derandomize=True)
 @given(seeds(), fault_plans([*HOSTS], kinds=SURVIVABLE, seconds=SECONDS))
-@example(  # the kinds that the first ten plans lack
+@example(  # kinds that ten plans may lack
     0,
     FaultPlan([Reboot("a", start=At(1), end=For(1)), DiskReadError("a", start=At(1), end=For(4))]),
 )
