@@ -71,7 +71,7 @@ def with_loop_if_needed(host: Host, async_fn: AsyncFunction, *code: object) -> A
         return _beside_guest_if_needed(host, run, code)
     run = async_fn
     if find_use(*code) & Use.ASYNCIO:
-        from kactors.programs.host_loop import run_on_host_loop
+        from kactors.programs.loops.host_loop import run_on_host_loop
 
         run = partial(run_on_host_loop, host, async_fn)
     elif _is_users(code):

@@ -20,7 +20,7 @@ from kactors.runtime.interface import name_of
 
 # Functions import what runs programs: it loads asyncio, which most runs do without.
 if TYPE_CHECKING:
-    from kactors.programs.host_files import HostFiles
+    from kactors.programs.files.host_files import HostFiles
     from kactors.programs.lives import Lives
     from kactors.programs.native.program import NativeProgram
     from kactors.programs.program import Main, Program
@@ -227,7 +227,7 @@ class ProgramActor(Actor):
 
     async def on_start(self) -> None:
         """Start the program."""
-        from kactors.programs.garbage import collect_now_and_then
+        from kactors.programs.processes.garbage import collect_now_and_then
 
         self.start_soon(collect_now_and_then, name="garbage")
         self.start_soon(self._program.live, name=f"program {self.name}")

@@ -35,7 +35,7 @@ from kactors.cluster.errors import ClusterError
 from kactors.cluster.http_front import http_front, kubeconfig
 from kactors.cluster.plan import CONTROLLER_LIMIT, ActorPlan, Blueprint
 from kactors.controllers.controller_manager import CONTROLLERS, ControllerManager, ManagerConfig
-from kactors.programs.garbage import collect_now_and_then
+from kactors.programs.processes.garbage import collect_now_and_then
 from kactors.programs.program import make_program
 from kactors.runtime import sleep
 

@@ -1,9 +1,8 @@
 """Runs unmodified programs on simulated hosts, in virtual time and from one seed.
 
-In the order of reading: `program` (which `WorldHost.run_program` starts), `process` (one execution
-of it), `thread` (blocking code in virtual time), `loop`, `transport` and `server` (asyncio on the
-simulated network), `patches` (replacements of clocks, random numbers and other properties of a
-host).
+In the order of reading: `program` (which `WorldHost.run_program` starts), `processes` (one
+execution of it, and its threads), `loops` (asyncio in virtual time), `network`, `files` and
+`imports` (its resources), and `patches` (the replacements in Python's library that lead to them).
 """
 
 from typing import TYPE_CHECKING

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from kactors.runtime.frames import calling
 
 if TYPE_CHECKING:
-    from kactors.programs.thread import ProgramThread
+    from kactors.programs.processes.thread import ProgramThread
 
 
 class _Current(_local):

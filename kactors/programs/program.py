@@ -15,15 +15,15 @@ from typing import TYPE_CHECKING, Any, Final
 from kactors.programs import patches
 from kactors.programs.command import is_python, parse, split_env
 from kactors.programs.errors import ProgramError
-from kactors.programs.garbage import own_garbage
-from kactors.programs.host_files import HostFiles
+from kactors.programs.files.host_files import HostFiles
+from kactors.programs.imports.module_space import ModuleSpace
+from kactors.programs.imports.modules import ModuleGlobals
 from kactors.programs.lives import Exit, Lives, ProgramHost
-from kactors.programs.loop import ProgramPolicy
-from kactors.programs.module_space import ModuleSpace
-from kactors.programs.modules import ModuleGlobals
-from kactors.programs.output import Output
+from kactors.programs.loops.loop import ProgramPolicy
 from kactors.programs.patches import files as file_patches
-from kactors.programs.process import Process, ProcessGlobals
+from kactors.programs.processes.garbage import own_garbage
+from kactors.programs.processes.output import Output
+from kactors.programs.processes.process import Process, ProcessGlobals
 from kactors.runtime import sleep
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.interface import name_of as name_of_function
@@ -31,7 +31,7 @@ from kactors.runtime.sim import SimHost
 
 if TYPE_CHECKING:
     from kactors.programs.native import NativeProgram
-    from kactors.programs.thread import ProgramThread
+    from kactors.programs.processes.thread import ProgramThread
 
 Main = Callable[[], Any]
 """Returns the main coroutine of an asyncio program, or is itself a program that blocks."""

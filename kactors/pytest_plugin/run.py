@@ -91,7 +91,7 @@ def run_once(
     if failed is not None and running.cluster is not None:
         running.cluster.violate(_message(failed))
     facts = running.recorded()
-    spaces = sys.modules.get("kactors.programs.module_space")
+    spaces = sys.modules.get("kactors.programs.imports.module_space")
     hook = item.config.hook
     return Run(
         replay,

@@ -29,7 +29,7 @@ from kactors.actors import (
 )
 from kactors.actors.live_world import LiveWorld
 from kactors.faults import At, Cut, For
-from kactors.programs.garbage import own_garbage
+from kactors.programs.processes.garbage import own_garbage
 from kactors.runtime import sleep, sleep_forever
 from kactors.runtime.live import start_guest_run
 from kactors.runtime.sim import DeadlockError
@@ -418,7 +418,7 @@ def test_closed_worlds_are_collected_when_memory_has_grown(monkeypatch: pytest.M
             return weakref.ref(world)
 
     first = run()
-    monkeypatch.setattr("kactors.programs.garbage._Garbage.blocks", 1)
+    monkeypatch.setattr("kactors.programs.processes.garbage._Garbage.blocks", 1)
     run()
 
     assert first() is None

@@ -10,7 +10,7 @@ import pytest
 from kactors.api.errors import ApiError
 from kactors.cluster import SimulatedCluster, Topology
 from kactors.forks.forked_process import in_copy
-from kactors.programs.datagrams import Datagrams
+from kactors.programs.network.datagrams import Datagrams
 from kactors.runtime import move_on_after
 from kactors.scenario import deployment, service
 from kactors.transport.http.client import HttpClient

@@ -14,7 +14,7 @@ import pytest
 import yaml
 
 from kactors.actors import World
-from kactors.programs.module_space import is_private
+from kactors.programs.imports.module_space import is_private
 
 PACKAGE = {
     "__init__.py": "known = []\n\nclass Kept:\n    count = 0\n",

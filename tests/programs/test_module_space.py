@@ -4,7 +4,7 @@ import logging
 import sys
 import warnings
 
-from kactors.programs.module_space import ModuleSpace, leave
+from kactors.programs.imports.module_space import ModuleSpace, leave
 
 
 def settings():

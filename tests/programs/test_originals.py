@@ -16,11 +16,12 @@ from inspect import Parameter
 import pytest
 
 from kactors.programs import patches
-from kactors.programs.host_loop import _HostLoop
-from kactors.programs.loop import ProgramLoop, _Selector
+from kactors.programs.loops.host_loop import _HostLoop
+from kactors.programs.loops.loop import ProgramLoop
+from kactors.programs.network.network_loop import _Selector
+from kactors.programs.network.server import ProgramServer
+from kactors.programs.network.transport import AsyncioTransport
 from kactors.programs.patches import files, locks, replacing
-from kactors.programs.server import ProgramServer
-from kactors.programs.transport import AsyncioTransport
 
 
 def public(owner):

@@ -16,7 +16,8 @@ import pytest
 
 from kactors.actors import World
 from kactors.actors.live_world import LiveWorld
-from kactors.programs import ProgramError, modules
+from kactors.programs import ProgramError
+from kactors.programs.imports import modules
 from kactors.runtime import live
 from kactors.transport.memory import MemoryHub
 from tests.programs.running import run

@@ -8,8 +8,8 @@ from time import monotonic  # noqa: TID251 - the limits are real time
 import pytest
 
 from kactors.actors import World
-from kactors.programs import thread
 from kactors.programs.current import is_switching
+from kactors.programs.processes import thread
 from kactors.search.campaign import Campaign
 from kactors.search.limits import Limits, TimeUp, family_cpu_s
 from kactors.search.runner import Job, Runner

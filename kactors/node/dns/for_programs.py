@@ -115,7 +115,7 @@ class NameServers:
         """Open the UDP and TCP ports of the server in a pod; no effect on other pods."""
         if self.in_pod(sandbox) is None:
             return
-        from kactors.programs.datagrams import Datagrams  # most runs have no programs
+        from kactors.programs.network.datagrams import Datagrams  # most runs have no programs
 
         datagrams, stack = Datagrams.of(self.network), self.runtime.networks.target(sandbox)
 

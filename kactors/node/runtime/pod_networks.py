@@ -231,7 +231,7 @@ class PodNetworks:
 
     def files(self, pod: Object, sandbox: SandboxStatus) -> dict[str, str]:
         """Return the files with a pod's names and resolver, by their paths without the slash."""
-        from kactors.programs.name_server import NAMESERVER
+        from kactors.programs.network.name_server import NAMESERVER
 
         node = self._host.name
         servers = (self.dns or NAMESERVER,)  # the world's resolver replaces missing DNS servers

@@ -128,7 +128,7 @@ class SeedSearch:
     def _search(self, seeds: Sequence[int], faultless: Run, news: Connection) -> SearchResult:
         if "kactors.programs.patches" in sys.modules:
             from kactors.programs import patches
-            from kactors.programs.module_space import stock
+            from kactors.programs.imports.module_space import stock
 
             patches.install()
             stock(faultless.private, min(_STOCKED, len(seeds)))

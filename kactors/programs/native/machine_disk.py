@@ -13,9 +13,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors import platforms
-from kactors.programs.name_server import NAMESERVER
 from kactors.programs.native.disk import HostFolder, Sandbox
 from kactors.programs.native.mounts import Mount
+from kactors.programs.network.name_server import NAMESERVER
 
 if TYPE_CHECKING:
     from kactors.programs.native.process import NativeProcess

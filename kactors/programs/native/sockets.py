@@ -11,16 +11,16 @@ from struct import Struct
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from weakref import WeakKeyDictionary
 
-from kactors.programs.datagrams import (
+from kactors.programs.native.addresses import ADDRESS_SIZE, Address, pack_address, unpack_address
+from kactors.programs.native.connections import Connection
+from kactors.programs.native.supervisor import FromTracer, Message, ToTracer
+from kactors.programs.network.datagrams import (
     Datagram,
     Datagrams,
     DatagramSocket,
     is_broadcast,
     is_multicast,
 )
-from kactors.programs.native.addresses import ADDRESS_SIZE, Address, pack_address, unpack_address
-from kactors.programs.native.connections import Connection
-from kactors.programs.native.supervisor import FromTracer, Message, ToTracer
 from kactors.transport.streams.base import AddressInUse
 from kactors.transport.streams.sim.endpoint import Backlog
 from kactors.transport.streams.sim.ports import ANY_V4, ANY_V6, EVERY, LOCAL, Binding, is_loopback

@@ -16,7 +16,7 @@ from kactors.programs.patches.replacing import Replacement, for_all_code, replac
 from kactors.programs.plain_code import is_importing
 
 if TYPE_CHECKING:
-    from kactors.programs.thread import ProgramThread
+    from kactors.programs.processes.thread import ProgramThread
 
 
 _random_module: Any = random

@@ -25,7 +25,7 @@ from kactors.programs.patches.replacing import Replacement, for_all_code, replac
 from kactors.runtime.clock import NANOSECONDS
 
 if TYPE_CHECKING:
-    from kactors.programs.thread import ProgramThread
+    from kactors.programs.processes.thread import ProgramThread
 
 
 def wall_ns(thread: "ProgramThread") -> int:

@@ -12,8 +12,8 @@ from typing import Any, Final, NamedTuple
 from greenlet import GreenletExit
 
 from kactors.platforms import KERNEL_FOLDERS
-from kactors.programs.host_files import HostFiles, named
-from kactors.programs.open_files import OpenFiles, on_machine
+from kactors.programs.files.host_files import HostFiles, named
+from kactors.programs.files.open_files import OpenFiles, on_machine
 
 
 class Call(NamedTuple):

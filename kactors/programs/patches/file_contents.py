@@ -14,8 +14,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.current import current
-from kactors.programs.host_files import HostFiles, named, os_error
-from kactors.programs.open_files import on_machine
+from kactors.programs.files.host_files import HostFiles, named, os_error
+from kactors.programs.files.open_files import on_machine
 from kactors.programs.patches.file_calls import Call
 
 if TYPE_CHECKING:

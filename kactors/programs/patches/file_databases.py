@@ -13,8 +13,8 @@ from itertools import filterfalse
 from typing import Any, Final
 from urllib.parse import quote, unquote, urlsplit
 
-from kactors.programs.host_files import HostFiles
-from kactors.programs.open_files import on_machine
+from kactors.programs.files.host_files import HostFiles
+from kactors.programs.files.open_files import on_machine
 from kactors.programs.patches.file_calls import Call
 
 _BESIDE: Final = ("-journal", "-wal", "-shm", ".db", ".dir", ".pag")

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final, Self
 
-from kactors.programs.host_files import named, os_error
+from kactors.programs.files.host_files import named, os_error
 from kactors.programs.patches.file_calls import OF_LINKS, Call
 
 

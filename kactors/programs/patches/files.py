@@ -18,12 +18,12 @@ from importlib.machinery import SourceFileLoader
 from typing import Any, Final
 
 from kactors.programs.current import current
-from kactors.programs.open_files import ending
+from kactors.programs.files.open_files import ending
 from kactors.programs.patches import file_contents, file_databases, file_names
 from kactors.programs.patches.file_calls import Call
 from kactors.programs.patches.in_place import allow_changes, copy_of
 from kactors.programs.patches.replacing import Replacement, replace, replacements_in
-from kactors.programs.thread import ProgramThread
+from kactors.programs.processes.thread import ProgramThread
 
 
 def _load_certificates(call: Call, context: Any, *paths: Any, **options: Any) -> None:

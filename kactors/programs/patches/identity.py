@@ -9,12 +9,12 @@ from importlib import import_module
 from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any, Final
 
-from kactors.programs.open_files import on_machine
+from kactors.programs.files.open_files import on_machine
+from kactors.programs.network.resolver import addresses_of, resolve
 from kactors.programs.patches.replacing import Replacement, replacements_in
-from kactors.programs.resolver import addresses_of, resolve
 
 if TYPE_CHECKING:
-    from kactors.programs.thread import ProgramThread
+    from kactors.programs.processes.thread import ProgramThread
 
 
 def _getpid(thread: "ProgramThread") -> int:

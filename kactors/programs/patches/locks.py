@@ -9,7 +9,7 @@ from kactors.programs.current import current
 from kactors.programs.patches.replacing import Replacement
 
 if TYPE_CHECKING:
-    from kactors.programs.thread import ProgramThread
+    from kactors.programs.processes.thread import ProgramThread
 
 _allocate: Final[Any] = threading._allocate_lock  # type: ignore[attr-defined]
 _PythonRLock: Final[Any] = threading._RLock

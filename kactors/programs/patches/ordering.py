@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 from kactors.programs.patches.replacing import Replacement, replacements_in
 
 if TYPE_CHECKING:
-    from kactors.programs.thread import ProgramThread
+    from kactors.programs.processes.thread import ProgramThread
 
 _as_completed, _all_tasks = asyncio.as_completed, asyncio.all_tasks
 

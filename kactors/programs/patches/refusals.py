@@ -31,7 +31,7 @@ from kactors.programs.patches.replacing import (
 from kactors.programs.plain_code import NEEDS_LOOP
 
 if TYPE_CHECKING:
-    from kactors.programs.thread import ProgramThread
+    from kactors.programs.processes.thread import ProgramThread
 
 
 _NO_RECVMSG: Final = "ancillary data is not simulated: use `recv` or `recvfrom`"

@@ -10,13 +10,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.errors import NotSimulated
-from kactors.programs.open_files import ending
+from kactors.programs.files.open_files import ending
+from kactors.programs.files.surviving_files import note_open
 from kactors.programs.patches.in_place import copy_of
 from kactors.programs.patches.replacing import Replacement, for_programs, replacements_in
-from kactors.programs.surviving_files import note_open
 
 if TYPE_CHECKING:
-    from kactors.programs.thread import ProgramThread
+    from kactors.programs.processes.thread import ProgramThread
 
 
 def _set_signal_handler(thread: "ProgramThread", signalnum: int, handler: Any) -> Any:

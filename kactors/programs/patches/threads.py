@@ -15,7 +15,7 @@ from kactors.programs.patches.replacing import Replacement, replacements_in
 from kactors.runtime.sim.watchdog import Interrupter
 
 if TYPE_CHECKING:
-    from kactors.programs.thread import ProgramThread
+    from kactors.programs.processes.thread import ProgramThread
 
 _CORES: Final = 4
 _join: Final[Any] = threading.Thread.join

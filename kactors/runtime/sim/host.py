@@ -29,7 +29,7 @@ class SimHost(HostState):
     Attributes:
         tasks: the running tasks in the order of their creation.
         limits_met: the sentences of `report_limit`, in the order of their first report.
-        asyncio_process: runs the actors that use asyncio; see `kactors.programs.host_loop`.
+        asyncio_process: runs the actors that use asyncio; see `kactors.programs.loops.host_loop`.
         plain_code: has the random numbers of users' other code; see `kactors.programs.plain_code`.
         kernel_runs: while the host is paused, whether only its processes are (see `stop`).
         rests_housekeeping: whether the JVM's own periodic threads may be a second late.

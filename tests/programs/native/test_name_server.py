@@ -3,7 +3,7 @@
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from kactors.programs.name_server import answer_to
+from kactors.programs.network.name_server import answer_to
 
 QUERY = bytes.fromhex("abcd 0100 0001 0000 0000 0000 01 61 00 0001 0001")
 

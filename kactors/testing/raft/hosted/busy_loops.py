@@ -19,9 +19,9 @@ from weakref import WeakKeyDictionary
 from greenlet import GreenletExit
 
 from kactors.programs.current import current
-from kactors.programs.module_space import is_private
-from kactors.programs.process import Process
-from kactors.programs.thread import ProgramThread
+from kactors.programs.imports.module_space import is_private
+from kactors.programs.processes.process import Process
+from kactors.programs.processes.thread import ProgramThread
 
 _HOOK: Final = "__kactors_iteration__"
 #: Iterations without a wait until a thread is preempted; fewer once it is known to spin.

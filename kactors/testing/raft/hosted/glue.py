@@ -11,11 +11,11 @@ from pathlib import Path
 from pkgutil import iter_modules
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from kactors.programs.module_space import is_private
+from kactors.programs.imports.module_space import is_private
 from kactors.testing.raft.errors import HarnessError
 
 if TYPE_CHECKING:
-    from kactors.programs.process import Process
+    from kactors.programs.processes.process import Process
 
 #: Member ``n`` has this port plus ``n``.
 PORTS_FROM: Final = 7000

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Final
 import attrs
 import msgpack
 
-from kactors.programs.datagrams import Datagram, Datagrams
+from kactors.programs.network.datagrams import Datagram, Datagrams
 from kactors.testing.raft.hosted.glue import Address
 from kactors.testing.raft.network import Network
 from kactors.testing.raft.schedule import Effect

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import attrs
 
-from kactors.programs.name_server import NAMESERVER, answer_to
+from kactors.programs.network.name_server import NAMESERVER, answer_to
 from kactors.transport.streams.base import HostNotFound
 from kactors.transport.streams.sim.ports import EVERY, Binding, is_loopback
 

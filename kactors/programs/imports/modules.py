@@ -123,7 +123,7 @@ def _asyncio_run(main: Coroutine[Any, Any, Any], *, debug: bool | None = None, *
 
 def uvloop() -> ModuleType:
     """Return a replacement for the module uvloop."""
-    from kactors.programs.loop import ProgramLoop, ProgramPolicy
+    from kactors.programs.loops.loop import ProgramLoop, ProgramPolicy
 
     module: Any = ModuleType("uvloop", "Event loops of simulated hosts.")
     module.Loop = ProgramLoop

@@ -9,7 +9,7 @@ from kactors.transport.streams.base import HostNotFound
 from kactors.transport.streams.sim.tcp_stack import LOOPBACK, is_address
 
 if TYPE_CHECKING:
-    from kactors.programs.process import Process
+    from kactors.programs.processes.process import Process
     from kactors.transport.streams.sim.endpoint import Endpoint
 
 _SERVICES: Final = {"http": 80, "https": 443}

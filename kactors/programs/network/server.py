@@ -9,12 +9,12 @@ from collections.abc import Callable
 from contextvars import copy_context
 from typing import TYPE_CHECKING, Any, Final
 
-from kactors.programs.resolver import socket_address
-from kactors.programs.sockets import SimulatedSocket
-from kactors.programs.transport import AsyncioTransport
+from kactors.programs.network.resolver import socket_address
+from kactors.programs.network.sockets import SimulatedSocket
+from kactors.programs.network.transport import AsyncioTransport
 
 if TYPE_CHECKING:
-    from kactors.programs.loop import ProgramLoop
+    from kactors.programs.network.network_loop import NetworkLoop
     from kactors.transport.streams.sim.endpoint import Backlog
 
 # Not by the version of Python, because patch releases have changed this.
@@ -35,7 +35,7 @@ class ProgramServer(asyncio.AbstractServer):
 
     def __init__(
         self,
-        loop: ProgramLoop,
+        loop: NetworkLoop,
         backlog: Backlog,
         factory: Callable[[], Any],
         context: ssl.SSLContext | None,

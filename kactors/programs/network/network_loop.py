@@ -1,4 +1,4 @@
-"""asyncio's event loop on a simulated host, with virtual time and the simulated network."""
+"""The part of asyncio's event loop that uses the simulated network."""
 
 from __future__ import annotations
 
@@ -6,42 +6,34 @@ import asyncio
 import selectors
 import socket
 import ssl
-import warnings
 from asyncio import base_events, selector_events, sslproto
 from collections.abc import Callable
 from contextvars import Context, copy_context
-from itertools import count
 from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakValueDictionary
 
-from greenlet import GreenletExit
-
 from kactors.programs.current import current
-from kactors.programs.errors import NotSimulated, ProgramError
-from kactors.programs.resolver import addresses_of, resolve
-from kactors.programs.server import ProgramServer
-from kactors.programs.sockets import LINGER, linger_of
-from kactors.programs.transport import AsyncioTransport
-from kactors.programs.wires import ListeningWire, Wire
+from kactors.programs.errors import NotSimulated
+from kactors.programs.network.resolver import addresses_of, resolve
+from kactors.programs.network.server import ProgramServer
+from kactors.programs.network.sockets import LINGER, linger_of
+from kactors.programs.network.transport import AsyncioTransport
+from kactors.programs.network.wires import ListeningWire, Wire
 from kactors.transport.streams.base import StreamError
 from kactors.transport.streams.sim.endpoint import Backlog
 
 if TYPE_CHECKING:
-    from kactors.programs.process import Process
-    from kactors.programs.thread import ProgramThread
+    from kactors.programs.processes.process import Process
     from kactors.transport.streams.sim.endpoint import Endpoint
 
 
 _AS_EXECUTABLE: Final = "or run the program as an executable, as in `env python3 service.py`"
-_TURNS: Final = 10
-_TURN_SECONDS: Final = 0.000_001
-"""The time that a turn of the loop takes: a program that turns until a time comes gets there."""
 
 
 class _Selector(selectors.PollSelector):
     """The sockets that a loop watches; the loop itself does the waiting."""
 
-    def __init__(self, loop: ProgramLoop) -> None:
+    def __init__(self, loop: NetworkLoop) -> None:
         super().__init__()
         self._loop = loop
 
@@ -68,142 +60,24 @@ class _Selector(selectors.PollSelector):
         return super().select(0)
 
 
-class ProgramLoop(selector_events.BaseSelectorEventLoop):
-    """An event loop of a program; created by the event loop policy.
-
-    It waits in virtual time. Its streams use the simulated connections directly; datagrams and the
-    methods that take a socket are asyncio's own, over `kactors.programs.wires`.
-    """
+class NetworkLoop(selector_events.BaseSelectorEventLoop):
+    """An event loop with the names and the sockets of a simulated host."""
 
     def __init__(self, process: Process) -> None:
         base_events.BaseEventLoop.__init__(self)  # the direct base would open a real socket pair
         self.process = process
-        self._clock_resolution = 1e-9
         self._selector = _Selector(self)
         self._transports: WeakValueDictionary[int, Any] = WeakValueDictionary()
-        self._turns = 0
-        self._strand: ProgramThread | None = None  # the thread that has last waited in `select`
         self._connected: dict[Any, Endpoint] = {}
-        process.loops.append(self)
-
-    # -- time and turns ------------------------------------------------------------------
-
-    def time(self) -> float:
-        """Return the host's monotonic time."""
-        return self.process.monotonic()
 
     def select(self, timeout: float | None) -> list[Any]:
         """Wait for a timer or an external event."""
-        if self.process.dead:
-            raise GreenletExit
-        thread = current.thread
-        assert thread is not None, f"{self!r} can only run in the program that has made it"
-        if timeout != 0:
-            self._turns = 0
-            self._strand = thread
-            thread.wait(timeout)
-        else:
-            self._turns += 1
-            thread.clear_wake()
-            if self._turns % _TURNS == 0:
-                thread.wait(_TURNS * _TURN_SECONDS)
-            elif self.process.observer is not None:
-                self.process.observer.stepped()
-        return []
-
-    def _close_self_pipe(self) -> None:
-        """Do nothing, because other threads wake this one directly."""
-
-    def _write_to_self(self) -> None:
-        if self._strand is not None:
-            self._strand.wake()
+        raise NotImplementedError
 
     def call_from_outside(self, callback: Callable[[], object], context: Context) -> None:
         """Call ``callback()`` in the next iteration; for events of the simulated network."""
         if not self.is_closed():
             self.call_soon_threadsafe(callback, context=context)
-
-    def close_tasks(self) -> None:
-        """Close the remaining coroutines of a killed program, in the order of their creation."""
-        tasks = [task for task in asyncio.all_tasks(self) if isinstance(task, ProgramTask)]
-        for task in sorted(tasks, key=hash):
-            task.close_coroutine()
-        self._ready.clear()  # type: ignore[attr-defined]
-        self._scheduled.clear()  # type: ignore[attr-defined]
-        if not self.is_closed() and not self.is_running():
-            self.close()
-
-    # -- tasks ---------------------------------------------------------------------------
-
-    def next_hash(self) -> int:
-        """Return the hash for a new task or future."""
-        return _next_hash()
-
-    def create_future(self) -> asyncio.Future[Any]:
-        """Create a future whose hash, and so its order in sets, is reproducible."""
-        return ProgramFuture(loop=self)
-
-    def create_task(self, coro: Any, **options: Any) -> Any:
-        """Create a task whose hash, and so its order in sets, is reproducible."""
-        if (factory := self.get_task_factory()) is not None:
-            if factory is not getattr(asyncio, "eager_task_factory", None):
-                return super().create_task(coro, **options)
-            options.setdefault("eager_start", True)
-        self._check_closed()  # type: ignore[attr-defined]
-        task = ProgramTask(coro, loop=self, **options)
-        hash(task)  # numbers it now, which asyncio itself does only before Python 3.14
-        if self.process.observer is not None:
-            task.add_done_callback(self._note_failure)
-        return task
-
-    def _note_failure(self, task: Any) -> None:
-        """Tell the observer of an exception that no other task awaits."""
-
-        def tell() -> None:
-            if task._log_traceback:
-                self.process.failed(task._exception)
-
-        # asyncio logs it only when the task is collected, and a member often keeps its tasks.
-        if task._log_traceback:
-            self.call_later(_TURNS * _TURNS * _TURN_SECONDS, tell)
-
-    def call_exception_handler(self, context: dict[str, Any]) -> None:
-        """Log an error, and tell the observer of one in a callback."""
-        if isinstance(context.get("exception"), GreenletExit):
-            return  # the task was in a blocking call when its process was killed
-        if "exception" in context and "future" not in context:
-            self.process.failed(context["exception"])
-        super().call_exception_handler(context)
-
-    def run_in_executor(  # type: ignore[override]
-        self,
-        executor: Any,
-        func: Callable[..., Any],
-        *args: Any,
-    ) -> Any:
-        """Run a blocking function in a thread of the program."""
-        self._check_closed()  # type: ignore[attr-defined]
-        if executor is not None:  # it may have fewer threads than there is to do
-            return super().run_in_executor(executor, func, *args)
-        future = self.create_future()
-
-        def set_outcome(error: BaseException | None, result: Any) -> None:
-            if future.cancelled():
-                return
-            if error is None:
-                future.set_result(result)
-            elif isinstance(error, StopIteration):
-                wrapped = RuntimeError(f"{func!r} raised {error!r}")
-                future.set_exception(wrapped.with_traceback(error.__traceback__))
-            else:
-                future.set_exception(error)
-
-        def on_thread_done(thread: Any) -> None:
-            if not self.is_closed():
-                self.call_soon_threadsafe(set_outcome, thread.error, thread.result)
-
-        self.process.start_thread(lambda: func(*args), on_thread_done)
-        return future
 
     # -- names ---------------------------------------------------------------------------
 
@@ -363,18 +237,6 @@ class ProgramLoop(selector_events.BaseSelectorEventLoop):
             )
         return wire.hand_over()
 
-    # -- signals -------------------------------------------------------------------------
-
-    def add_signal_handler(  # type: ignore[override]
-        self, sig: int, callback: Callable[..., Any], *args: Any
-    ) -> None:
-        """Call ``callback(*args)`` when the program receives a signal."""
-        self.process.handlers[sig] = (self, callback, args)
-
-    def remove_signal_handler(self, sig: int) -> bool:
-        """Restore the default action of a signal."""
-        return self.process.handlers.pop(sig, None) is not None
-
 
 def _unsupported_method(name: str, instead: str) -> Any:
     def raise_not_simulated(*_: Any, **__: Any) -> Any:
@@ -396,72 +258,11 @@ for _name, _instead in {
     "subprocess_exec": _NO_PROCESSES,
     "subprocess_shell": _NO_PROCESSES,
 }.items():
-    setattr(ProgramLoop, _name, _unsupported_method(_name, _instead))
-
-
-# Python 3.14 deprecates policies, but they remain the only way to choose the loop of `asyncio.run`
-# in a program that is not changed.
-with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
-    from asyncio import DefaultEventLoopPolicy
-
-
-class ProgramPolicy(DefaultEventLoopPolicy):
-    """The event loop policy of programs, which creates simulated loops."""
-
-    def new_event_loop(self) -> asyncio.AbstractEventLoop:
-        """Return a new event loop for the running program."""
-        thread = current.thread
-        if thread is None:
-            raise ProgramError("this policy is for programs on simulated hosts: see `run_program`")
-        return ProgramLoop(thread.process)
+    setattr(NetworkLoop, _name, _unsupported_method(_name, _instead))
 
 
 def _as_system_error(error: StreamError) -> OSError:
     """Return the equivalent `OSError` with an error number."""
-    from kactors.programs.transport import system_error
+    from kactors.programs.network.transport import system_error
 
     return system_error(error)
-
-
-CLOSINGS_MAX: Final = 100
-"""The number of times that a coroutine is closed again that awaits while it is closed."""
-
-_outside: Final = count(1)
-
-
-def _next_hash() -> int:
-    thread = current.thread
-    return next(_outside) if thread is None else thread.process.next_hash()
-
-
-class _Numbered:
-    """Base of objects with a reproducible hash."""
-
-    _hash: int | None = None
-    get_loop: Any
-
-    def __hash__(self) -> int:
-        if self._hash is None:
-            self._hash = self.get_loop().next_hash()
-        return self._hash
-
-
-class ProgramFuture(_Numbered, asyncio.Future[Any]):
-    """A future with a reproducible hash."""
-
-
-class ProgramTask(_Numbered, asyncio.Task[Any]):
-    """A task with a reproducible hash."""
-
-    def close_coroutine(self) -> None:
-        """Close the coroutine of a killed program."""
-        self._log_destroy_pending = False
-        coroutine: Any = self.get_coro()
-        for _ in range(CLOSINGS_MAX):
-            try:
-                coroutine.close()
-            except RuntimeError:
-                continue  # it has awaited something
-            except BaseException:  # noqa: BLE001 - cleanup of a killed program
-                return
-            return

@@ -7,8 +7,8 @@ import errno
 from contextvars import Context, copy_context
 from typing import TYPE_CHECKING, Any, Final
 
-from kactors.programs.resolver import peer_address, socket_address
-from kactors.programs.sockets import SimulatedSocket, resets
+from kactors.programs.network.resolver import peer_address, socket_address
+from kactors.programs.network.sockets import SimulatedSocket, resets
 from kactors.transport.streams.base import (
     AddressInUse,
     ConnectionRefused,
@@ -18,8 +18,8 @@ from kactors.transport.streams.base import (
 )
 
 if TYPE_CHECKING:
-    from kactors.programs.loop import ProgramLoop
-    from kactors.programs.server import ProgramServer
+    from kactors.programs.network.network_loop import NetworkLoop
+    from kactors.programs.network.server import ProgramServer
     from kactors.transport.streams.sim.endpoint import Endpoint
 
 READ_BYTES: Final = 262_144
@@ -56,7 +56,7 @@ class AsyncioTransport(asyncio.Transport):
 
     def __init__(
         self,
-        loop: ProgramLoop,
+        loop: NetworkLoop,
         endpoint: Endpoint,
         protocol: Any,
         waiter: Any = None,

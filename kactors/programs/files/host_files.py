@@ -30,7 +30,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.platforms import KERNEL_FOLDERS
-from kactors.programs.open_files import on_machine
+from kactors.programs.files.open_files import on_machine
 from kactors.storage.medium import Content
 from kactors.storage.mirror import Mirror
 from kactors.storage.sim_disk import SimDisk

@@ -34,10 +34,10 @@ from types import FunctionType, ModuleType
 from typing import Any, Final
 
 from kactors.programs.current import current
-from kactors.programs.modules import HIDDEN, stand_ins
+from kactors.programs.imports.modules import HIDDEN, stand_ins
 
 _LARGE: Final = frozenset({"kubernetes", "kubernetes_asyncio", "botocore", "googleapiclient"})
-"""Generated packages; their only state is exchanged by `kactors.programs.modules`."""
+"""Generated packages; their only state is exchanged by `kactors.programs.imports.modules`."""
 
 _SIMULATOR_PACKAGES: Final = frozenset(
     [

@@ -6,7 +6,7 @@ import struct
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.errors import NotSimulated
-from kactors.programs.resolver import family_of
+from kactors.programs.network.resolver import family_of
 
 if TYPE_CHECKING:
     from kactors.transport.streams.sim.endpoint import Endpoint

@@ -22,14 +22,14 @@ from typing import TYPE_CHECKING, Any, Final, TypeGuard
 
 from greenlet import GreenletExit, getcurrent, greenlet
 
-from kactors.programs.blocked import watch
 from kactors.programs.current import current
+from kactors.programs.processes.blocked import watch
 from kactors.runtime import Waiter, sleep, waiter
 from kactors.runtime.frames import awaiting, calling, is_from_below_python, raising_module
 from kactors.runtime.sim.watchdog import Interrupter
 
 if TYPE_CHECKING:
-    from kactors.programs.process import Process
+    from kactors.programs.processes.process import Process
 
 _NO_HOOKS: Any = (None, None)
 _ASKED_MAX: Final = 10_000

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakKeyDictionary
 
 if TYPE_CHECKING:
-    from kactors.programs.process import Process
+    from kactors.programs.processes.process import Process
     from kactors.transport.streams.sim.tcp_stack import TcpStack
 
 _written: Final[WeakKeyDictionary[object, dict[str, bool]]] = WeakKeyDictionary()

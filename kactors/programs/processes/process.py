@@ -17,18 +17,18 @@ from typing import TYPE_CHECKING, Any, Final, NoReturn, Protocol
 from greenlet import GreenletExit
 
 from kactors.programs.current import current
-from kactors.programs.module_space import ModuleSpace, leave
-from kactors.programs.modules import ModuleGlobals
-from kactors.programs.open_files import OpenFiles
+from kactors.programs.files.open_files import OpenFiles
+from kactors.programs.imports.module_space import ModuleSpace, leave
+from kactors.programs.imports.modules import ModuleGlobals
+from kactors.programs.network.wires import Wires
 from kactors.programs.patches.threads import end_executors, forget_executors
-from kactors.programs.thread import ProgramThread
-from kactors.programs.wires import Wires
+from kactors.programs.processes.thread import ProgramThread
 from kactors.runtime import sleep
 from kactors.runtime.clock import NANOSECONDS
 
 if TYPE_CHECKING:
-    from kactors.programs.loop import ProgramLoop
-    from kactors.programs.output import Output
+    from kactors.programs.loops.loop import ProgramLoop
+    from kactors.programs.processes.output import Output
     from kactors.runtime.sim import SimHost
     from kactors.transport.streams.sim.endpoint import Backlog, Endpoint
     from kactors.transport.streams.sim.tcp_stack import TcpStack

@@ -24,15 +24,15 @@ from weakref import WeakSet
 
 from greenlet import GreenletExit
 
-from kactors.programs.datagrams import Datagram, Datagrams, DatagramSocket
-from kactors.programs.resolver import addresses_of, peer_address, socket_address
-from kactors.programs.transport import system_error
+from kactors.programs.network.datagrams import Datagram, Datagrams, DatagramSocket
+from kactors.programs.network.resolver import addresses_of, peer_address, socket_address
+from kactors.programs.network.transport import system_error
 from kactors.transport.streams.sim.endpoint import Backlog
 from kactors.transport.streams.sim.ports import EVERY, LOCAL, Binding, is_loopback
 
 if TYPE_CHECKING:
-    from kactors.programs.process import Process
-    from kactors.programs.thread import ProgramThread
+    from kactors.programs.processes.process import Process
+    from kactors.programs.processes.thread import ProgramThread
     from kactors.transport.streams.sim.endpoint import Endpoint
 
 T = TypeVar("T")

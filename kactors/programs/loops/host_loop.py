@@ -30,13 +30,13 @@ from weakref import WeakSet
 from kactors.programs import patches
 from kactors.programs.current import current
 from kactors.programs.errors import NotSimulated, ProgramError
-from kactors.programs.garbage import COLLECT_SECONDS, own_garbage
-from kactors.programs.loop import ProgramLoop, ProgramPolicy, ProgramTask
-from kactors.programs.module_space import leave
-from kactors.programs.modules import ModuleGlobals
+from kactors.programs.imports.module_space import leave
+from kactors.programs.imports.modules import ModuleGlobals
+from kactors.programs.loops.loop import ProgramLoop, ProgramPolicy, ProgramTask
 from kactors.programs.patches.locks import is_real_queue
-from kactors.programs.process import Process, ProcessGlobals
-from kactors.programs.thread import ProgramThread, swap_running
+from kactors.programs.processes.garbage import COLLECT_SECONDS, own_garbage
+from kactors.programs.processes.process import Process, ProcessGlobals
+from kactors.programs.processes.thread import ProgramThread, swap_running
 from kactors.runtime import interface
 from kactors.runtime.aio.bridge import run_on_loop
 from kactors.runtime.aio.leftovers import note_leftovers

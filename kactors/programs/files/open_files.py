@@ -12,7 +12,7 @@ from weakref import WeakSet
 from kactors.programs.current import current
 
 if TYPE_CHECKING:
-    from kactors.programs.host_files import HostFiles
+    from kactors.programs.files.host_files import HostFiles
 
 
 class _Ending(_local):

@@ -1,0 +1,1 @@
+"""The files of Python programs, on their host's disk."""

@@ -1,0 +1,1 @@
+"""The modules of Python programs, which each process has for itself."""

@@ -1,0 +1,1 @@
+"""asyncio's event loops on simulated hosts."""

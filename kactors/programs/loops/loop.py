@@ -1,0 +1,225 @@
+"""asyncio's event loop on a simulated host, with virtual time and the simulated network."""
+
+from __future__ import annotations
+
+import asyncio
+import warnings
+from collections.abc import Callable
+from itertools import count
+from typing import TYPE_CHECKING, Any, Final
+
+from greenlet import GreenletExit
+
+from kactors.programs.current import current
+from kactors.programs.errors import ProgramError
+from kactors.programs.network.network_loop import NetworkLoop
+
+if TYPE_CHECKING:
+    from kactors.programs.processes.process import Process
+    from kactors.programs.processes.thread import ProgramThread
+
+
+_TURNS: Final = 10
+_TURN_SECONDS: Final = 0.000_001
+"""The time that a turn of the loop takes: a program that turns until a time comes gets there."""
+
+
+class ProgramLoop(NetworkLoop):
+    """An event loop of a program; created by the event loop policy.
+
+    It waits in virtual time.
+    """
+
+    def __init__(self, process: Process) -> None:
+        super().__init__(process)
+        self._clock_resolution = 1e-9
+        self._turns = 0
+        self._strand: ProgramThread | None = None  # the thread that has last waited in `select`
+        process.loops.append(self)
+
+    # -- time and turns ------------------------------------------------------------------
+
+    def time(self) -> float:
+        """Return the host's monotonic time."""
+        return self.process.monotonic()
+
+    def select(self, timeout: float | None) -> list[Any]:
+        """Wait for a timer or an external event."""
+        if self.process.dead:
+            raise GreenletExit
+        thread = current.thread
+        assert thread is not None, f"{self!r} can only run in the program that has made it"
+        if timeout != 0:
+            self._turns = 0
+            self._strand = thread
+            thread.wait(timeout)
+        else:
+            self._turns += 1
+            thread.clear_wake()
+            if self._turns % _TURNS == 0:
+                thread.wait(_TURNS * _TURN_SECONDS)
+            elif self.process.observer is not None:
+                self.process.observer.stepped()
+        return []
+
+    def _close_self_pipe(self) -> None:
+        """Do nothing, because other threads wake this one directly."""
+
+    def _write_to_self(self) -> None:
+        if self._strand is not None:
+            self._strand.wake()
+
+    def close_tasks(self) -> None:
+        """Close the remaining coroutines of a killed program, in the order of their creation."""
+        tasks = [task for task in asyncio.all_tasks(self) if isinstance(task, ProgramTask)]
+        for task in sorted(tasks, key=hash):
+            task.close_coroutine()
+        self._ready.clear()  # type: ignore[attr-defined]
+        self._scheduled.clear()  # type: ignore[attr-defined]
+        if not self.is_closed() and not self.is_running():
+            self.close()
+
+    # -- tasks ---------------------------------------------------------------------------
+
+    def next_hash(self) -> int:
+        """Return the hash for a new task or future."""
+        return _next_hash()
+
+    def create_future(self) -> asyncio.Future[Any]:
+        """Create a future whose hash, and so its order in sets, is reproducible."""
+        return ProgramFuture(loop=self)
+
+    def create_task(self, coro: Any, **options: Any) -> Any:
+        """Create a task whose hash, and so its order in sets, is reproducible."""
+        if (factory := self.get_task_factory()) is not None:
+            if factory is not getattr(asyncio, "eager_task_factory", None):
+                return super().create_task(coro, **options)
+            options.setdefault("eager_start", True)
+        self._check_closed()  # type: ignore[attr-defined]
+        task = ProgramTask(coro, loop=self, **options)
+        hash(task)  # numbers it now, which asyncio itself does only before Python 3.14
+        if self.process.observer is not None:
+            task.add_done_callback(self._note_failure)
+        return task
+
+    def _note_failure(self, task: Any) -> None:
+        """Tell the observer of an exception that no other task awaits."""
+
+        def tell() -> None:
+            if task._log_traceback:
+                self.process.failed(task._exception)
+
+        # asyncio logs it only when the task is collected, and a member often keeps its tasks.
+        if task._log_traceback:
+            self.call_later(_TURNS * _TURNS * _TURN_SECONDS, tell)
+
+    def call_exception_handler(self, context: dict[str, Any]) -> None:
+        """Log an error, and tell the observer of one in a callback."""
+        if isinstance(context.get("exception"), GreenletExit):
+            return  # the task was in a blocking call when its process was killed
+        if "exception" in context and "future" not in context:
+            self.process.failed(context["exception"])
+        super().call_exception_handler(context)
+
+    def run_in_executor(  # type: ignore[override]
+        self,
+        executor: Any,
+        func: Callable[..., Any],
+        *args: Any,
+    ) -> Any:
+        """Run a blocking function in a thread of the program."""
+        self._check_closed()  # type: ignore[attr-defined]
+        if executor is not None:  # it may have fewer threads than there is to do
+            return super().run_in_executor(executor, func, *args)
+        future = self.create_future()
+
+        def set_outcome(error: BaseException | None, result: Any) -> None:
+            if future.cancelled():
+                return
+            if error is None:
+                future.set_result(result)
+            elif isinstance(error, StopIteration):
+                wrapped = RuntimeError(f"{func!r} raised {error!r}")
+                future.set_exception(wrapped.with_traceback(error.__traceback__))
+            else:
+                future.set_exception(error)
+
+        def on_thread_done(thread: Any) -> None:
+            if not self.is_closed():
+                self.call_soon_threadsafe(set_outcome, thread.error, thread.result)
+
+        self.process.start_thread(lambda: func(*args), on_thread_done)
+        return future
+
+    # -- signals -------------------------------------------------------------------------
+
+    def add_signal_handler(  # type: ignore[override]
+        self, sig: int, callback: Callable[..., Any], *args: Any
+    ) -> None:
+        """Call ``callback(*args)`` when the program receives a signal."""
+        self.process.handlers[sig] = (self, callback, args)
+
+    def remove_signal_handler(self, sig: int) -> bool:
+        """Restore the default action of a signal."""
+        return self.process.handlers.pop(sig, None) is not None
+
+
+# Python 3.14 deprecates policies, but they remain the only way to choose the loop of `asyncio.run`
+# in a program that is not changed.
+with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
+    from asyncio import DefaultEventLoopPolicy
+
+
+class ProgramPolicy(DefaultEventLoopPolicy):
+    """The event loop policy of programs, which creates simulated loops."""
+
+    def new_event_loop(self) -> asyncio.AbstractEventLoop:
+        """Return a new event loop for the running program."""
+        thread = current.thread
+        if thread is None:
+            raise ProgramError("this policy is for programs on simulated hosts: see `run_program`")
+        return ProgramLoop(thread.process)
+
+
+CLOSINGS_MAX: Final = 100
+"""The number of times that a coroutine is closed again that awaits while it is closed."""
+
+_outside: Final = count(1)
+
+
+def _next_hash() -> int:
+    thread = current.thread
+    return next(_outside) if thread is None else thread.process.next_hash()
+
+
+class _Numbered:
+    """Base of objects with a reproducible hash."""
+
+    _hash: int | None = None
+    get_loop: Any
+
+    def __hash__(self) -> int:
+        if self._hash is None:
+            self._hash = self.get_loop().next_hash()
+        return self._hash
+
+
+class ProgramFuture(_Numbered, asyncio.Future[Any]):
+    """A future with a reproducible hash."""
+
+
+class ProgramTask(_Numbered, asyncio.Task[Any]):
+    """A task with a reproducible hash."""
+
+    def close_coroutine(self) -> None:
+        """Close the coroutine of a killed program."""
+        self._log_destroy_pending = False
+        coroutine: Any = self.get_coro()
+        for _ in range(CLOSINGS_MAX):
+            try:
+                coroutine.close()
+            except RuntimeError:
+                continue  # it has awaited something
+            except BaseException:  # noqa: BLE001 - cleanup of a killed program
+                return
+            return

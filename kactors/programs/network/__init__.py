@@ -1,0 +1,1 @@
+"""The sockets of programs, on the simulated network."""
