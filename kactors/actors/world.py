@@ -19,6 +19,7 @@ from kactors.evidence.trace import Level, Recorder
 from kactors.runtime.probes import Probes, probing
 from kactors.runtime.sim import Simulation
 from kactors.runtime.sim.hardware import SimHardware
+from kactors.runtime.sim.timing import TimingName
 from kactors.storage.disk_faults import DiskLatency, SsdLatency
 from kactors.storage.sim_disk import SimDisk
 from kactors.transport.link import LatencyOf
@@ -41,6 +42,9 @@ class World:
 
     Args:
         seed: the seed from which all random decisions are derived.
+        timing: the races that the seed explores: ``varied`` lets messages, bytes and threads
+            interleave, and leaves timers on time; with ``stalls`` turns of the event loop take
+            time, too; ``ideal`` does neither. See docs/races.md.
         latency_of: the latency between two hosts; see `kactors.transport.link`.
         disk_latency: the latency of disks; by default that of solid-state disks.
         trace: keep a structured trace in ``recorder``.
@@ -76,6 +80,7 @@ class World:
         self,
         seed: int = 0,
         *,
+        timing: TimingName = "varied",
         latency_of: LatencyOf | None = None,
         disk_latency: DiskLatency | None = None,
         trace: bool = False,
@@ -88,11 +93,16 @@ class World:
         observer: Observer | None = None,
         **limits: Any,
     ) -> None:
-        self.simulation = Simulation(seed, **limits)
+        self.simulation = Simulation(seed, timing=timing, **limits)
         kernel = self.simulation.kernel
         self.recorder = Recorder(lambda: kernel.now_ns) if trace else None
         self.network = SimNetwork(
-            kernel, seed, latency_of=latency_of, digest=digest, recorder=self.recorder
+            kernel,
+            seed,
+            latency_of=latency_of,
+            digest=digest,
+            recorder=self.recorder,
+            timing=kernel.timing,
         )
         self.probes = probes
         self.disk_latency = disk_latency or SsdLatency()

@@ -73,7 +73,14 @@ def bench_world(seed: int, *, instant: bool = False) -> World:
     latency, disk = (_INSTANT, _INSTANT_DISK) if instant else (_NEAR, _DISK)
     near = same_everywhere(latency, loopback=latency)
     shortcuts = SHORTCUTS if instant else ()
-    return World(seed, latency_of=near, disk_latency=disk, digest=_NoDigest(), shortcuts=shortcuts)
+    return World(
+        seed,
+        timing="ideal",
+        latency_of=near,
+        disk_latency=disk,
+        digest=_NoDigest(),
+        shortcuts=shortcuts,
+    )
 
 
 class BenchCluster:

@@ -25,6 +25,7 @@ import attrs
 
 from kactors import classes
 from kactors.runtime.random import BlockStream, Random, stream
+from kactors.runtime.sim.timing import Timing
 from kactors.transport.latency import (
     LAN,
     LATENCIES,
@@ -249,9 +250,11 @@ class Link:
         lost: messages lost, by reason: ``cut``, ``loss``, ``backlog``, and what the network adds.
         ahead: latencies of the next messages in nanoseconds, the last one first; by kind of
             message, filled by `draw`.
+        timing: its ticks make messages arrive together; None if latencies are exactly as drawn.
     """
 
     __slots__ = (
+        "_judged",
         "_latency",
         "_seed",
         "_sources",
@@ -261,6 +264,7 @@ class Link:
         "rules",
         "source",
         "target",
+        "timing",
     )
 
     def __init__(self, seed: int, source: str, target: str, latency: Latency) -> None:
@@ -269,6 +273,8 @@ class Link:
         self.rules: tuple[AppliedRule, ...] = ()
         self.horizon_ns = -1
         self.lost: dict[str, int] = {}
+        self.timing: Timing | None = None
+        self._judged = 0
         self._seed = seed
         self._latency = latency
         self._sources: dict[int, BlockStream | Sampler] = {}
@@ -344,7 +350,7 @@ class Link:
                 # Nothing is drawn: the message is judged again when it is let go.
                 applied.setting.felt.messages += 1
                 return HELD
-        fate = _Fate(self.draw(kind))
+        fate = _Fate(self._until_tick(now_ns, self.draw(kind)))
         for applied in self.rules:
             applied.meet(fate, now_ns, kind, size)
         if fate.lost:
@@ -358,6 +364,15 @@ class Link:
         if not fate.echoes:
             return (delay_ns,)
         return (delay_ns, *(delay_ns + echo_ns for echo_ns in fate.echoes))
+
+    def _until_tick(self, now_ns: int, latency_ns: int) -> int:
+        """Round a latency up or down to a tick of the receiver, so that its mean remains."""
+        if self.timing is None:
+            return latency_ns
+        self._judged += 1
+        tick_ns = self.timing.tick_ns
+        dither_ns = int(self.timing.number(now_ns + latency_ns, self._judged) * tick_ns)
+        return max(0, (now_ns + latency_ns + dither_ns) // tick_ns * tick_ns - now_ns)
 
     def lose(self, reason: str) -> None:
         """Count a lost message, and log the first for each reason."""
@@ -399,10 +414,15 @@ class LinkRules:
 
     Args:
         latency_of: the latency between two hosts; `LAN` by default.
+        timing: varies the default latencies. Those that the user has chosen are kept.
     """
 
-    def __init__(self, seed: int, latency_of: LatencyOf | None = None) -> None:
+    def __init__(
+        self, seed: int, latency_of: LatencyOf | None = None, timing: Timing | None = None
+    ) -> None:
         self._seed = seed
+        self.timing = timing or Timing(seed)
+        self._has_ticks = latency_of is None
         self._latency_of = latency_of or same_everywhere(LAN)
         self._links: dict[tuple[str, str], Link] = {}
         self._settings: list[OwnedRule] = []
@@ -420,6 +440,7 @@ class LinkRules:
         link = self._links.get((source, target))
         if link is None:
             link = Link(self._seed, source, target, self._latency_of(source, target))
+            link.timing = self._ticking()
             self._links[source, target] = link
             self._refresh(link)
         return link
@@ -429,6 +450,10 @@ class LinkRules:
         self._seed = seed
         for link in self._links.values():
             link.reseed(seed)
+            link.timing = self._ticking()
+
+    def _ticking(self) -> Timing | None:
+        return self.timing if self._has_ticks and self.timing.tick_ns else None
 
     def links(self) -> tuple[Link, ...]:
         """Return the links that have been used so far."""

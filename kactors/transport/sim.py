@@ -23,6 +23,7 @@ from kactors.evidence.digest import Digest
 from kactors.evidence.trace import Level, Recorder, Value
 from kactors.runtime.host import Host
 from kactors.runtime.interface import Nursery
+from kactors.runtime.sim.timing import Timing
 from kactors.transport.envelope import Deliver, Envelope, Kind, LifeOver
 from kactors.transport.hooks import MessageHooks, Verdict
 from kactors.transport.link import HELD, LatencyOf, Link, LinkRules
@@ -311,6 +312,7 @@ class SimNetwork(MessageHooks):
         latency_of: the latency between two hosts.
         digest: takes every delivery into account.
         recorder: records every message; may be None.
+        timing: the kernel's; ideal by default.
 
     Attributes:
         rules: the rules of the links, by which faults affect messages.
@@ -326,10 +328,11 @@ class SimNetwork(MessageHooks):
         latency_of: LatencyOf | None = None,
         digest: Digest | None = None,
         recorder: Recorder | None = None,
+        timing: Timing | None = None,
     ) -> None:
         super().__init__(lambda: scheduler.now_ns)
         self.scheduler = scheduler
-        self.rules = LinkRules(seed, latency_of)
+        self.rules = LinkRules(seed, latency_of, timing)
         self.rules.on_change.append(self.release_clogged)
         self.digest = digest or Digest()
         self.tcp = TcpNetwork(scheduler, self.rules, self.digest)
@@ -401,7 +404,7 @@ class SimTransport:
                 return
         link = route.link
         network = self._network
-        if link.rules or network.on_send or network.recorder is not None:
+        if link.rules or link.timing or network.on_send or network.recorder is not None:
             route.send(envelope)
             return
         # The quick way: `Link.judge` without rules, written out.

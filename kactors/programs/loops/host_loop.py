@@ -41,6 +41,7 @@ from kactors.runtime import interface
 from kactors.runtime.aio.bridge import run_on_loop
 from kactors.runtime.aio.leftovers import note_leftovers
 from kactors.runtime.aio.runtime import AsyncioRuntime
+from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.interface import AsyncFunction
 from kactors.runtime.sim import SimHost
 
@@ -128,6 +129,11 @@ class _HostLoop(ProgramLoop):
             self._collect_at = self.time() + COLLECT_SECONDS
             gc.collect()
         return super().select(timeout)
+
+    def _longest_delay(self) -> float:
+        # A message calls its plain handler at once, and must not overtake what is ready.
+        kernel = self.process.host.kernel
+        return (kernel.quiet_until_ns() - kernel.now_ns) / NANOSECONDS
 
     def _check_closed(self) -> None:
         """Accept work after a crash as well; it is never done."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import warnings
 from collections.abc import Callable
 from itertools import count
@@ -12,6 +13,7 @@ from greenlet import GreenletExit
 
 from kactors.programs.current import current
 from kactors.programs.errors import ProgramError
+from kactors.programs.loops.late_turns import LateTurns
 from kactors.programs.network.network_loop import NetworkLoop
 
 if TYPE_CHECKING:
@@ -34,6 +36,7 @@ class ProgramLoop(NetworkLoop):
         super().__init__(process)
         self._clock_resolution = 1e-9
         self._turns = 0
+        self._late_turns = LateTurns(self, process.host.kernel)
         self._strand: ProgramThread | None = None  # the thread that has last waited in `select`
         process.loops.append(self)
 
@@ -60,7 +63,13 @@ class ProgramLoop(NetworkLoop):
                 thread.wait(_TURNS * _TURN_SECONDS)
             elif self.process.observer is not None:
                 self.process.observer.stepped()
+        if (delay := self._late_turns.next_delay()) and delay < self._longest_delay():
+            thread.sleep(delay)
         return []
+
+    def _longest_delay(self) -> float:
+        """Return the seconds that the coming turn may be late."""
+        return math.inf
 
     def _close_self_pipe(self) -> None:
         """Do nothing, because other threads wake this one directly."""

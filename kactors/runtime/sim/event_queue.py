@@ -25,6 +25,7 @@ from kactors.runtime.sim.task import (
     Entry,
     Task,
 )
+from kactors.runtime.sim.timing import Timing, TimingName
 
 if TYPE_CHECKING:
     from kactors.runtime.sim.host import SimHost
@@ -37,6 +38,12 @@ SPLIT_FROM: Final = 256
 
 _SLOT_BITS: Final = 27
 """A time slot has two to this power of nanoseconds, which is 134 ms."""
+
+_TOGETHER_NS: Final = 1_000
+"""Messages that are closer than this have arrived together, and differ only to keep their order."""
+
+_TIMERS: Final = (Task, SimCancelScope)
+"""The arguments of the events that are timers."""
 
 _HUGE_PAGES_EVERY: Final = 3_000
 """The number of events between two checks whether the process should get huge pages."""
@@ -52,12 +59,14 @@ class EventQueue:
         task: the running task, whose key determines the order of simultaneous events that it
             schedules.
         tie_key: the key for events that are scheduled outside of tasks.
+        timing: the races that the seed explores.
         skewed: whether any host's clock has a different rate than true time.
         horizon_ns: the heap holds all events before this time, and no others.
         discarding: whether `call_at` returns cancelled events.
     """
 
-    def __init__(self, seed: int) -> None:
+    def __init__(self, seed: int, timing: TimingName = "ideal") -> None:
+        self.timing = Timing(seed, timing)
         self.reseed(seed)
         self.now_ns = 0
         self.sequence = 0
@@ -80,6 +89,7 @@ class EventQueue:
     def reseed(self, seed: int) -> None:
         """Use another seed from now on."""
         self.seed = seed
+        self.timing.reseed(seed)
         self.tie_key = derive_seed(seed, "ties") & TIE_MASK | 1
 
     def call_at(self, true_ns: int, callback: Callable[[Any], object], argument: Any) -> Entry:
@@ -129,7 +139,7 @@ class EventQueue:
             (entry, clock.local_ns(entry[TRUE_NS]))
             for entry in self._heap
             # Only timers move. Messages under way keep their arrival, which is in true time.
-            if isinstance(entry[ARGUMENT], (Task, SimCancelScope)) and entry[ARGUMENT].host is host
+            if isinstance(entry[ARGUMENT], _TIMERS) and entry[ARGUMENT].host is host
         ]
         change()
         self.skewed = True
@@ -139,6 +149,27 @@ class EventQueue:
             # The tie is the time XOR the task's key, which the entry does not store.
             entry[TIE] ^= before_ns ^ true_ns
         heapify(self._heap)
+
+    def _next_falls_into_turn(self, known: int, count: int, until_ns: int) -> bool:
+        """Decide whether the next event comes before the tasks that are ready.
+
+        Args:
+            known: the number of the last event that was scheduled before the turn which has woken
+                these tasks. A later one is an effect of that turn, and no real loop would let it
+                overtake them.
+            count: the number of events and steps at this instant.
+            until_ns: the end of the run.
+        """
+        if not self._heap and not self._refill():
+            return False
+        entry, now_ns = self._heap[0], self.now_ns
+        if entry[CALLBACK] is None:
+            return True
+        if entry[SEQUENCE] > known or (turn_ns := self.timing.turn_ns(now_ns, count)) is None:
+            return False
+        if entry[TRUE_NS] - now_ns < _TOGETHER_NS and not isinstance(entry[ARGUMENT], _TIMERS):
+            entry[TRUE_NS] = now_ns  # it stays the first of the heap
+        return bool(entry[TRUE_NS] <= min(now_ns + turn_ns, until_ns))
 
     def _postpone(self, entry: Entry) -> None:
         """Add an event at or after the horizon to its time slot."""

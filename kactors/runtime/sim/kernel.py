@@ -10,6 +10,9 @@ interface arranges for the wake-up first and yields then, so the kernel never in
 yielded. Tasks woken at this instant are collected in ``ready`` and run as one batch, in an
 order that follows from the seed (see `TIE_MASK`). Ties between events of the heap are decided
 the same way; events that one task schedules for one instant keep their order.
+
+With ideal timing, all ready tasks run before the next event. Otherwise the seed may let events in
+between two batches; see `kactors.runtime.sim.timing`.
 """
 
 from __future__ import annotations
@@ -34,6 +37,7 @@ from kactors.runtime.sim.garbage import rare_collections
 from kactors.runtime.sim.nursery import RUN_ENDS, Owner, SimNursery
 from kactors.runtime.sim.one_core import leave_core
 from kactors.runtime.sim.task import ARGUMENT, CALLBACK, TIE_FACTOR, TIE_MASK, TRUE_NS, Entry, Task
+from kactors.runtime.sim.timing import TimingName
 from kactors.runtime.sim.user_tasks import USER_HOST, UserNursery
 from kactors.runtime.sim.waiter import SimWaiter
 from kactors.runtime.sim.watchdog import watchdog
@@ -51,6 +55,7 @@ class Kernel(EventQueue):
 
     Args:
         seed: determines the order of simultaneous events, and all random streams.
+        timing: see `Timing.name`.
         steps_at_one_instant_max: the maximum number of task steps before virtual time must advance.
         step_seconds_max: the maximum CPU time of one task step.
 
@@ -68,10 +73,11 @@ class Kernel(EventQueue):
         self,
         seed: int = 0,
         *,
+        timing: TimingName = "ideal",
         steps_at_one_instant_max: int = 1_000_000,
         step_seconds_max: float = 30.0,
     ) -> None:
-        super().__init__(seed)
+        super().__init__(seed, timing)
         self.batch = Batch()
         self.steps = 0
         self.ready: list[Task] = []
@@ -236,12 +242,14 @@ class Kernel(EventQueue):
         now_ns = self.now_ns
         repeated = 0  # what was done since time moved
         repeated_max = self._steps_at_one_instant_max
+        timing, known = self.timing, 0  # the last event scheduled before the latest turn began
         while True:
             if stop is not None and stop():
                 return True
-            # Ready tasks come before events, also of this instant: a chain of wake-ups is complete
-            # before the next message is delivered.
-            if self.ready:
+            if not self.ready:
+                known = self.sequence
+            elif not (timing.intensity and self._next_falls_into_turn(known, repeated, until_ns)):
+                known = self.sequence
                 repeated += self._run_batch()
                 if repeated > repeated_max:
                     self._raise_livelock(repeated)

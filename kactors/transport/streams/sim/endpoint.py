@@ -132,7 +132,7 @@ class Endpoint:
         if size and (on_send := self.stack.network.on_send) is not None:
             on_send(self.stack)
         for begin in range(0, size, SEGMENT_BYTES):
-            self.flow.send(SegmentKind.DATA, bytes(view[begin : min(begin + SEGMENT_BYTES, size)]))
+            self.flow.send_data(bytes(view[begin : min(begin + SEGMENT_BYTES, size)]))
         self.room -= size
         return size
 

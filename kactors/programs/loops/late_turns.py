@@ -1,0 +1,53 @@
+"""The delays of an asyncio loop's turns, which let timers meet other events in one turn."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from typing import TYPE_CHECKING, Any, Final
+
+from kactors.runtime.clock import NANOSECONDS
+
+if TYPE_CHECKING:
+    from kactors.runtime.sim import Kernel
+
+_RESOLUTION_SECONDS: Final = 0.000_99
+"""A real loop waits for whole milliseconds, so timers that are closer often fire in one turn."""
+
+_MEETING_CHANCE: Final = 0.3
+"""Low enough for a timer to meet any of the first few steps that another one has caused."""
+
+
+class LateTurns:
+    """Draws how late each turn of a loop begins; see `kactors.runtime.sim.timing`."""
+
+    def __init__(self, loop: asyncio.BaseEventLoop, kernel: Kernel) -> None:
+        self._loop: Any = loop
+        self._kernel = kernel
+        self._draws = 0
+
+    def next_delay(self) -> float:
+        """Return the seconds by which the coming turn is late."""
+        timing, now_ns = self._kernel.timing, self._kernel.now_ns
+        if not timing.intensity:
+            return 0.0
+        self._draws += 2
+        delay = (timing.turn_ns(now_ns, self._draws) or 0) / NANOSECONDS
+        # Without stalls, a turn is late only to meet a close timer. All others are exactly on time.
+        now = self._loop.time()
+        gap = self._next_timer(now + self._loop._clock_resolution) - now
+        if gap < _RESOLUTION_SECONDS and timing.number(now_ns, self._draws + 1) < _MEETING_CHANCE:
+            return float(max(delay, gap))
+        return delay
+
+    def _next_timer(self, now: float) -> float:
+        """Return the time of the first timer that is not yet due, if it is close."""
+        heap, first, unseen = self._loop._scheduled, math.inf, [0]
+        while unseen:
+            index = unseen.pop()
+            if index < len(heap) and (when := heap[index].when()) < now + _RESOLUTION_SECONDS:
+                if when > now and not heap[index].cancelled():
+                    first = min(first, when)
+                else:
+                    unseen += (2 * index + 1, 2 * index + 2)
+        return first
