@@ -1,0 +1,1 @@
+"""Generated programs, each run really and in simulation; `harness` explains how."""

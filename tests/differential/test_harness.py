@@ -1,0 +1,59 @@
+import itertools
+from types import SimpleNamespace
+
+from tests.differential.harness import SCHEDULES, Comparison
+
+
+def compare(result_of, *, name="fake", lines=("setup", "a()", "b()", "c()"), **more):
+    """Compare an original whose results are all 0 with ``result_of(line, seed)``."""
+
+    def original(lines, seed):
+        return [(line, 0) for line in lines]
+
+    def imitation(lines, seed):
+        return [(line, result_of(line, seed)) for line in lines]
+
+    generator = SimpleNamespace(
+        __name__=f"tests.differential.{name}",
+        generate=lambda _: list(lines),
+        RUNNERS=[original, imitation],
+        **more,
+    )
+    return Comparison(generator, range(2))
+
+
+def test_equal_results_pass():
+    assert compare(lambda *_: 0).passed
+
+
+def test_a_difference_fails_and_is_shown_once_with_the_lines_that_it_needs():
+    comparison = compare(lambda line, _: int(line == "b()"))
+    assert not comparison.passed
+    assert comparison.examples == ["seed 0: setup ;; b()\n    imitation at b(): expected 0, got 1"]
+    assert str(comparison).endswith("2 programs, 2 differences")
+
+
+def test_a_difference_that_does_not_repeat_fails():
+    calls = itertools.count()
+    comparison = compare(lambda *_: int(next(calls) == 0))
+    assert not comparison.passed
+    assert "does not repeat" in str(comparison)
+
+
+def test_a_runner_that_raises_fails_even_if_the_program_has_races():
+    assert not compare(lambda *_: 1 / 0).passed
+    assert not compare(lambda _, seed: 0 / seed, has_races=lambda _: True).passed
+
+
+def test_an_accepted_difference_is_counted_only_for_its_generator():
+    comparison = compare(lambda *_: "!NotSimulated", name="tasks", lines=["child()"])
+    assert comparison.passed
+    assert "2 accepted: child processes" in str(comparison)
+    assert not compare(lambda *_: "!NotSimulated", lines=["child()"]).passed
+
+
+def test_a_program_with_races_needs_one_seed_with_the_result_of_the_original():
+    assert compare(lambda _, seed: seed - 30, has_races=lambda _: True).passed
+    comparison = compare(lambda _, seed: seed - SCHEDULES, has_races=lambda _: True)
+    assert not comparison.passed
+    assert "for 1 of 2 programs with races (50.0%)" in str(comparison)
