@@ -164,6 +164,8 @@ def load(path: Path, images: Sequence[str] = (), text: str | None = None) -> Loa
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always", UnrepeatableChart)
         loaded = _load(path, images, text)
+    if loaded.seed is not None:
+        loaded = attrs.evolve(loaded, scenario=loaded.scenario.as_saved(loaded.seed))
     own = [str(warning.message) for warning in caught if warning.category is UnrepeatableChart]
     for other in caught:
         if other.category is not UnrepeatableChart:

@@ -30,6 +30,7 @@ from kactors.faults.checks import as_call
 from kactors.faults.errors import InvalidFaultError, UnknownHostError
 from kactors.faults.fault import PEER, SYMBOL
 from kactors.faults.plan import FaultPlan
+from kactors.runtime.sim.timing import TIMINGS, TimingName
 from kactors.scenario.application_clients import Clients
 from kactors.scenario.assertions.goals import Goal
 from kactors.scenario.behaviour_checks import check_behaviours
@@ -60,6 +61,8 @@ Core = Literal["everything", "random"]
 ROLES: Final = ("@controllers", "@leader", "@scheduler")
 #: Begins the name of the node of a pod, as ``@pod:default/app=web``.
 POD: Final = "@pod:"
+#: The seeds whose timing is ideal by default: those that people give to a single run.
+IDEAL_SEEDS: Final = range(10)
 
 
 def _object_tuple(objects: Iterable[Object]) -> tuple[Object, ...]:
@@ -176,6 +179,8 @@ class Scenario:
             not, so that only safety is checked, and not liveness.
         core: the part of the cluster that is healed when the faults end: ``everything``, or a
             ``random`` quorum with some nodes.
+        timing: the races that the seed explores: ``ideal``, ``varied`` or ``stalls``. By default
+            the seeds 0 to 9 are ideal, and all others have stalls.
         later_seeds: pairs of a time in whole seconds and a seed. From that time on, the seed
             replaces the previous one, including for the later faults of a storm.
         is_drawn: whether a storm has drawn the faults; `drawn` sets it.
@@ -211,6 +216,9 @@ class Scenario:
     )
     core: Core = attrs.field(
         default="everything", validator=_choice_validator("everything", "random")
+    )
+    timing: TimingName | None = attrs.field(
+        default=None, validator=attrs.validators.optional(_choice_validator(*TIMINGS)), repr=False
     )
     later_seeds: tuple[tuple[int, int], ...] = attrs.field(
         default=(), converter=_seed_pairs, repr=False
@@ -282,9 +290,11 @@ class Scenario:
     def drawn(self, seed: int) -> "Scenario":
         """Return the scenario as it is run with a seed.
 
-        It has hosts instead of zones, and the faults and knobs that its storm draws. It is at
-        the level of detail ``exact`` if ``fast`` cannot express a part of it.
+        It has hosts instead of zones, a timing, and the faults and knobs that its storm draws. It
+        is at the level of detail ``exact`` if ``fast`` cannot express a part of it.
         """
+        if self.timing is None and seed not in IDEAL_SEEDS:
+            return attrs.evolve(self, timing="stalls").drawn(seed)
         if changes := self._zones_as_hosts():
             return attrs.evolve(self, **changes).drawn(seed)
         if isinstance(self.faults, FaultPlan):
@@ -303,6 +313,10 @@ class Scenario:
         plan = drawn.plan + controller_faults(seed, self.name, self.controllers, self.chaos_s)
         scenario = attrs.evolve(self, faults=plan, topology=topology, is_drawn=True)
         return at_needed_detail(with_drawn_knobs(scenario, self.topology))
+
+    def as_saved(self, seed: int) -> "Scenario":
+        """Return the scenario of a saved run, which was ideal unless it names another timing."""
+        return self if self.timing or seed in IDEAL_SEEDS else attrs.evolve(self, timing="ideal")
 
     def _zones_as_hosts(self) -> dict[str, Any]:
         """Return the fields that name zones, with the hosts of these instead."""

@@ -8,7 +8,8 @@ A run whose seed changes on the way has its later seeds in SEED, too: with ``7+1
 begins with 7, and goes on with 345 from second 12 on, and with 678 from second 20 on.
 
 PLAN ends with ``.fast`` or ``.lean``, or both, if the run's topology had these settings. A token
-without them is of an exact run. Each fault that ``--fault`` has named adds ``.only-NAME``.
+without them is of an exact run. A timing other than the ideal one adds its name, such as
+``.stalls``. Each fault that ``--fault`` has named adds ``.only-NAME``.
 """
 
 import hashlib
@@ -17,6 +18,7 @@ import attrs
 
 from kactors import classes
 from kactors.cluster.topology import EXACT, FAST
+from kactors.runtime.sim.timing import TIMINGS, TimingName
 from kactors.scenario.build import build_id
 from kactors.scenario.detail import with_detail
 from kactors.scenario.errors import UnknownToken
@@ -42,6 +44,7 @@ class Token:
         later_seeds: as in the scenario.
         detail, lean: as in the scenario's topology.
         faults: the names of the faults that have replaced those of the scenario.
+        timing: of the run.
     """
 
     build: str
@@ -52,18 +55,20 @@ class Token:
     detail: str = EXACT
     lean: bool = False
     faults: tuple[str, ...] = ()
+    timing: TimingName = "ideal"
 
     def __str__(self) -> str:
         seeds = "".join((str(self.seed), *(f"+{at_s}.{seed}" for at_s, seed in self.later_seeds)))
         plan = self.plan + f".{FAST}" * (self.detail == FAST) + f".{_LEAN}" * self.lean
+        plan += f".{self.timing}" * (self.timing != "ideal")
         plan += "".join(f".{_ONLY}{name}" for name in self.faults)
         return f"{_SCHEMA}:{self.build}:{self.scenario}:{seeds}:{plan}"
 
     def applied_to(self, scenario: Scenario) -> Scenario:
-        """Return a file's scenario with the later seeds, the faults and the detail of this run."""
+        """Return a file's scenario with the seeds, faults, detail and timing of this run."""
         from kactors.scenario.storms.selection import with_only_faults
 
-        reseeded = attrs.evolve(scenario, later_seeds=self.later_seeds)
+        reseeded = attrs.evolve(scenario, later_seeds=self.later_seeds, timing=self.timing)
         return with_detail(with_only_faults(reseeded, self.faults), self.detail, self.lean)
 
     @classmethod
@@ -91,14 +96,15 @@ class Token:
             raise UnknownToken(f"{text!r} has the seed {seeds!r}: give a number") from None
         plan, *marks = plan_with_marks.split(".")
         faults = tuple(mark.removeprefix(_ONLY) for mark in marks if mark.startswith(_ONLY))
-        known = {FAST, _LEAN, *(_ONLY + name for name in storm_fault_names())}
+        known = {FAST, _LEAN, *TIMINGS, *(_ONLY + name for name in storm_fault_names())}
         if unknown := [mark for mark in marks if mark not in known]:
             raise UnknownToken(
                 f"{text!r} has the level of detail {unknown[0]!r}: this version of kactors knows "
                 f"{FAST} and {_LEAN}"
             )
         detail = FAST if FAST in marks else EXACT
-        return cls(build, name, seed, plan, tuple(pairs), detail, _LEAN in marks, faults)
+        timing = next((timing for timing in TIMINGS if timing in marks), "ideal")
+        return cls(build, name, seed, plan, tuple(pairs), detail, _LEAN in marks, faults, timing)
 
 
 def with_fault_names(token: str, names: tuple[str, ...]) -> str:
@@ -115,5 +121,6 @@ def token_for(scenario: Scenario, seed: int) -> Token:
     """Return the token of a run with this build."""
     plan, topology = digest_of(scenario), scenario.topology
     return Token(
-        build_id(), scenario.name, seed, plan, scenario.later_seeds, topology.detail, topology.lean
-    )
+        build_id(), scenario.name, seed, plan, scenario.later_seeds, topology.detail, topology.lean,
+        timing=scenario.timing or "ideal",
+    )  # fmt: skip

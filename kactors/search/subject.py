@@ -153,6 +153,12 @@ def plainer(name: str) -> Simpler[Any]:
     return simpler_schedules
 
 
+def with_ideal_timing(schedule: Any) -> Iterator[Any]:
+    """Yield a schedule without its timing, so that only a failure that is a race keeps it."""
+    if schedule.timing not in {None, "ideal"}:
+        yield attrs.evolve(schedule, timing="ideal")
+
+
 def milder(name: str) -> Simpler[Any]:
     """Return a function for `Subject.simpler` that shortens the faults of a plan in a field."""
     return lambda schedule: (

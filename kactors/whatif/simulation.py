@@ -147,7 +147,7 @@ def _running(
 ) -> Iterator[tuple[SimulatedCluster, StandIns]]:
     """Start a simulated copy of a dumped cluster, with its pods on their nodes."""
     stand_ins = stand_ins_of(dump)
-    with SimulatedCluster(stand_ins.topology, seed) as cluster:
+    with SimulatedCluster(stand_ins.topology, seed, timing="ideal") as cluster:
         if on_progress is not None:
             on_progress(f"starting {stand_ins.topology.nodes} nodes", 0.0)
         try:

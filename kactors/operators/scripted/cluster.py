@@ -33,6 +33,7 @@ from kactors.operators.scripted.text_timeline import TextTimeline
 from kactors.programs.endings import ends_at_every_start
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.random import stream
+from kactors.runtime.sim.timing import TimingName
 from kactors.scenario.assertions.goals import Goal
 from kactors.scenario.runner.coverage import coverage_of
 from kactors.scenario.runner.goal_checker import GoalChecker
@@ -119,7 +120,9 @@ class Cluster:
         self.chance_seed = chance
         self._chance = stream(chance, "test's actions")
         self.faults = RunFaults(environment, options, replay, aim, followed=followed)
-        environment.part(environment.scenario, chance)
+        # Without stalls, because a test may compare exact times.
+        timing: TimingName = "ideal" if replay.is_ideal else "varied"
+        environment.part(attrs.evolve(environment.scenario, timing=timing), chance)
         self.timeline = TextTimeline(environment)
         self.failed_calls = FailedCalls(environment, self._writers.keys)
         self._stored: dict[str, list[Object]] = {}

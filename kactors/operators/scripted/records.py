@@ -65,7 +65,7 @@ class Run:
     @property
     def schedule(self) -> Replay:
         """The seed, with the faults that have begun."""
-        return Replay(self.replay.seed, tuple(self.facts.faults))
+        return attrs.evolve(self.replay, kept=tuple(self.facts.faults), only=())
 
     @property
     def violation(self) -> str | None:

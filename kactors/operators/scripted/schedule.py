@@ -20,6 +20,7 @@ from kactors.scenario.storms.storm import Storm
 
 #: Maximum seeds with aimed faults.
 _AIMED: Final = 16
+_IDEAL: Final = "-ideal"
 
 Place = tuple[int, int]
 """The part of a run in which a fault was drawn, and its place in that part's plan."""
@@ -33,16 +34,19 @@ class Replay:
         kept: the places of those faults that happen; ``None`` for all.
         only: the names of the only kinds of faults that happen; empty for all. The text of a replay
             lacks them, because the places say the same.
+        is_ideal: whether the timing is ideal, as in replay files that name none, and not varied.
     """
 
     seed: int
     kept: tuple[Place, ...] | None = None
     only: tuple[str, ...] = attrs.field(default=(), repr=False)
+    is_ideal: bool = attrs.field(default=False, repr=False)
 
     def __str__(self) -> str:
+        seed = f"{self.seed}{_IDEAL * self.is_ideal}"
         if self.kept is None:
-            return str(self.seed)
-        return f"{self.seed}:{','.join(f'{part}.{position}' for part, position in self.kept)}"
+            return seed
+        return f"{seed}:{','.join(f'{part}.{position}' for part, position in self.kept)}"
 
     @classmethod
     def parse(cls, text: str) -> "Replay":
@@ -55,16 +59,15 @@ class Replay:
             >>> Replay.parse("7:0.2,1.0")
             Replay(seed=7, kept=((0, 2), (1, 0)))
         """
-        if re.fullmatch(r"\d+(:(\d+\.\d+(,\d+\.\d+)*)?)?", text) is None:
+        if re.fullmatch(rf"\d+({_IDEAL})?(:(\d+\.\d+(,\d+\.\d+)*)?)?", text) is None:
             raise KactorsError(
                 f"--kactors-replay={text}: give a seed, such as 7, or what a failure has printed, "
                 "such as 7:0.2,1.0"
             )
         seed, colon, places = text.partition(":")
-        if not colon:
-            return cls(int(seed))
         pairs = [entry.split(".") for entry in places.split(",") if entry]
-        return cls(int(seed), tuple((int(part), int(position)) for part, position in pairs))
+        kept = tuple((int(part), int(position)) for part, position in pairs) if colon else None
+        return cls(int(seed.removesuffix(_IDEAL)), kept, is_ideal=seed.endswith(_IDEAL))
 
 
 @attrs.frozen

@@ -110,7 +110,8 @@ class PytestSource(SubjectSource):
 
     def fields_of(self, schedule: Replay) -> dict[str, Any]:
         """Return the test, and the value of ``--kactors-replay``."""
-        return {"test": self.test, "replay": str(schedule)}
+        timing = "ideal" if schedule.is_ideal else "varied"
+        return {"test": self.test, "replay": str(schedule), "timing": timing}
 
     @classmethod
     def from_saved(cls, saved: SavedFailure, scratch: Path) -> tuple[Self, Replay]:
@@ -121,7 +122,9 @@ class PytestSource(SubjectSource):
             raise PytestFails(f"there is no file {path!r}: name the test with --subject FILE::TEST")
         test = f"./{file}" if str(file).startswith("-") else str(file)
         replay = Replay.parse(saved.fields["replay"])
-        return cls(test + colons + name, scratch), attrs.evolve(replay, kept=replay.kept or ())
+        is_ideal = saved.fields.get("timing", "ideal") == "ideal"
+        replay = attrs.evolve(replay, kept=replay.kept or (), is_ideal=is_ideal)
+        return cls(test + colons + name, scratch), replay
 
     def explain(self, schedule: Replay, outcome: PytestOutcome) -> Explanation:
         """Return the output of pytest."""

@@ -44,7 +44,7 @@ class Timing:
     def reseed(self, seed: int) -> None:
         """Draw the timing of another seed."""
         chance = stream(seed, "timing")
-        is_calm = self.name == "ideal" or (self.name == "varied" and seed in _CALM_SEEDS)
+        is_calm = self.name == "ideal" or seed in _CALM_SEEDS
         self.intensity = 0.0 if is_calm else chance.choice(_INTENSITIES)
         self.tick_ns = chance.choice(_TICKS_NS) if self.intensity else 0
         self._turn_ns = chance.choice(_TURNS_NS) if self.name == "stalls" else 0

@@ -27,6 +27,7 @@ from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import run
 from kactors.scenario.scenario import Scenario
 from kactors.search.delta_debugging import RUNS_MAX, Search, ddmin
+from kactors.search.subject import with_ideal_timing
 
 __all__ = ["RUNS_MAX", "Attempt", "Minimise", "Shrunk", "shrink"]
 
@@ -128,6 +129,7 @@ def _run_shrink_passes(
     search: Search[Scenario, Outcome], minimise: Minimise, signature_of: Callable[[Scenario], str]
 ) -> None:
     _drop(search, minimise, lambda best: best.plan.faults, _field_replacer("faults", FaultPlan))
+    search.descend(with_ideal_timing)
     if search.best.later_seeds:
         _drop(search, minimise, lambda best: best.later_seeds, _field_replacer("later_seeds"))
     _drop(search, minimise, lambda best: best.script, _field_replacer("script"))

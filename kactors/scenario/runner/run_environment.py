@@ -198,6 +198,7 @@ class RunEnvironment:
             controllers=scenario.controllers,
             plugins=scenario.plugins,
             images=scenario.images if scenario.images or takes_images else None,
+            timing=scenario.timing or "ideal",
             trace=trace,
             digest=digest,
             probes=Probes(beginning, buggify=False),
@@ -304,7 +305,7 @@ class RunEnvironment:
         current = self.scenario
         return (
             beginning_of(seed) == self.beginning
-            and scenario.topology == current.topology
+            and (scenario.topology, scenario.timing) == (current.topology, current.timing)
             and scenario.workload == current.workload
             and (scenario.setup, scenario.setup_s) == (current.setup, current.setup_s)
             and scenario.controllers == current.controllers
@@ -388,6 +389,7 @@ class RunEnvironment:
         """Switch to a run's own seed, after the shared start of the cluster."""
         self.scenario, self.seed = scenario, seed
         self.scene.core = core_of(scenario, seed)
+        self.world.simulation.kernel.timing.name = scenario.timing or "ideal"
         self.world.reseed(seed)
 
     # -- each second -----------------------------------------------------------------------

@@ -14,6 +14,7 @@ from kactors.etcd.server.member import MEMBER_POLICY, EtcdMember
 from kactors.etcd.server.member_base import Parts
 from kactors.etcd.server.store import Store
 from kactors.raft.messages import Entry
+from kactors.runtime.sim.timing import TimingName
 from kactors.storage.disk_faults import SsdLatency
 from kactors.testing.etcd.knobs import Knobs
 from kactors.testing.etcd.schedule import CLIENT_HOST
@@ -72,13 +73,14 @@ class Cluster:
     #: The requests that take shortcuts; none, because tests of etcd are exact.
     shortcuts: ClassVar[tuple[type, ...]] = ()
 
-    def __init__(self, knobs: Knobs, seed: int) -> None:
+    def __init__(self, knobs: Knobs, seed: int, timing: TimingName = "ideal") -> None:
         self.knobs = knobs
         latency = Exponential(knobs.latency_ms / 1000) if knobs.latency_ms else LAN
         sync_ns = knobs.sync_ms * _MS
         disk = SsdLatency(sync_min_ns=sync_ns // 2, sync_extra_ns_mean=sync_ns // 2)
         self.world = World(
             seed,
+            timing=timing,
             latency_of=same_everywhere(latency),
             disk_latency=disk if sync_ns else None,
             expect_crashes=True,

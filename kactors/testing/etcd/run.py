@@ -65,7 +65,7 @@ class _Over(Exception):
 
 def run(schedule: Schedule, kind: type[Cluster] = Cluster) -> EtcdOutcome:
     """Run ``schedule`` on a cluster of a class; the result is always the same."""
-    cluster = kind(schedule.knobs, schedule.seed)
+    cluster = kind(schedule.knobs, schedule.seed, schedule.timing)
     current = _Run(schedule, cluster)
     try:
         try:

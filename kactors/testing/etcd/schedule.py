@@ -12,6 +12,7 @@ from enum import Enum
 import attrs
 
 from kactors.faults import FaultPlan, UnknownHostError
+from kactors.runtime.sim.timing import TimingName
 from kactors.testing.etcd.knobs import InvalidSchedule, Knobs
 from kactors.testing.raft.knobs import short_repr
 
@@ -72,6 +73,7 @@ class Schedule:
         plan: the faults; their times count from the election of the first leader.
         chaos_ms: the duration of the phase with faults.
         seed: decides what the schedule leaves open: delays, timeouts, what clients choose.
+        timing: the races that the seed explores, as for `kactors.actors.World`.
     """
 
     knobs: Knobs = attrs.field(factory=Knobs)
@@ -79,6 +81,7 @@ class Schedule:
     plan: FaultPlan = attrs.field(factory=FaultPlan)
     chaos_ms: int = 5000
     seed: int = 0
+    timing: TimingName = "ideal"
 
     def __attrs_post_init__(self) -> None:
         for worker in self.workers:
@@ -108,5 +111,7 @@ class Schedule:
         if self.plan.faults:
             lines += ["    plan=FaultPlan(("]
             lines += [*(f"        {fault!r}," for fault in self.plan.faults), "    )),"]
+        if self.timing != "ideal":
+            lines.append(f"    timing={self.timing!r},")
         lines += [f"    chaos_ms={self.chaos_ms},", f"    seed={self.seed},", ")"]
         return "\n".join(lines)

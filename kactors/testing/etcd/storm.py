@@ -289,6 +289,7 @@ def storm(rng: Rng) -> Schedule:
         plan=FaultPlan(_with_one_slow_disk(faults)),
         chaos_ms=round(seconds * 1000),
         seed=rng.below(1 << 32),
+        timing="stalls",
     )
 
 

@@ -8,6 +8,7 @@ from kactors import search
 from kactors.faults.injector import Counts
 from kactors.search import Hunt as AnyHunt
 from kactors.search import Subject, explore, items_of, milder, plainer
+from kactors.search.subject import with_ideal_timing
 from kactors.testing.etcd.run import EtcdOutcome, run
 from kactors.testing.etcd.schedule import Schedule
 from kactors.testing.etcd.storm import storm
@@ -56,7 +57,12 @@ class StoreSubject(Subject[Schedule, EtcdOutcome]):
     ) -> None:
         self._schedule_of = schedule_of
         self._run_one = run_one
-        self.simpler = (plainer("knobs"), _shorter_schedules, _with_simpler_workers)
+        self.simpler = (
+            with_ideal_timing,
+            plainer("knobs"),
+            _shorter_schedules,
+            _with_simpler_workers,
+        )
 
     def draw(self, seed: int, number: int) -> Schedule:
         """Return schedule ``number`` of the series ``seed``."""

@@ -64,7 +64,7 @@ class Cluster:
         self._settings = settings
         self._waiting = set(self.nodes)
         self._real_start = time.monotonic()
-        self.world = World(settings.seed, latency_of=self._latency_of)
+        self.world = World(settings.seed, timing=settings.timing, latency_of=self._latency_of)
         self.ready = Event()
         self.processes: list[NodeProcess] = []
         process_type = RealTimeProcess if self.real_time else TracedProcess

@@ -131,7 +131,8 @@ class ProgramSubject(Subject["Settings", MaelstromOutcome]):
     def draw(self, seed: int, number: int) -> Settings:
         """Return the settings of a test."""
         folder = self._settings.folder / f"{self.name}-{seed + number}"
-        return attrs.evolve(self._settings, seed=seed + number, folder=folder)
+        # Without stalls, which would change the latencies that the results report.
+        return attrs.evolve(self._settings, seed=seed + number, folder=folder, timing="varied")
 
     def run(self, schedule: Settings) -> MaelstromOutcome:
         """Run a test; its folder replaces that of an earlier one when it is complete."""

@@ -5,6 +5,7 @@ from pathlib import Path
 import attrs
 
 from kactors.faults import FaultPlan
+from kactors.runtime.sim.timing import TimingName
 
 
 @attrs.frozen(kw_only=True)
@@ -29,6 +30,7 @@ class Settings:
         key_count, max_txn_length, max_writes_per_key: the limits of transactions and logs.
         consistency_model: the consistency models of transactions, separated by commas.
         availability: the share of requests that must succeed; None if any will do.
+        timing: the races that the seed explores, as for `kactors.actors.World`.
     """
 
     workload: str
@@ -50,6 +52,7 @@ class Settings:
     max_writes_per_key: int = 16
     consistency_model: str = "strict-serializable"
     availability: float | None = None
+    timing: TimingName = "ideal"
 
     @property
     def nodes(self) -> list[str]:

@@ -95,7 +95,13 @@ def run(
     liveness = schedule.calm is not Calm.NONE
     violation: Violation | None = None
     with World.open(
-        tested, schedule.knobs, schedule.seed, recorder=recorder, observe=observe, liveness=liveness
+        tested,
+        schedule.knobs,
+        schedule.seed,
+        schedule.timing,
+        recorder=recorder,
+        observe=observe,
+        liveness=liveness,
     ) as world:
         world.known = schedule.known
         try:

@@ -10,6 +10,7 @@ from enum import Enum
 
 import attrs
 
+from kactors.runtime.sim.timing import TimingName
 from kactors.testing.raft.errors import InvalidSchedule
 from kactors.testing.raft.knobs import Knobs, short_repr
 
@@ -244,6 +245,8 @@ class Schedule:
         specification: compare each step with etcd/raft's TLA+ specification, too.
         known: texts of failures that do not fail the run. Each is a part of a violated rule, or of
             the name, the message or the place of an exception.
+        timing: for a Raft with its own I/O, the races that the seed explores, as for
+            `kactors.actors.World`.
     """
 
     knobs: Knobs = attrs.field(factory=Knobs)
@@ -254,6 +257,7 @@ class Schedule:
     seed: int = 0
     specification: bool = False
     known: tuple[str, ...] = attrs.field(default=(), converter=known_texts)
+    timing: TimingName = "ideal"
 
     @property
     def chaos_ms(self) -> int:

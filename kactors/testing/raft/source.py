@@ -75,6 +75,8 @@ class RaftSource(SubjectSource):
         plain = cattrs.unstructure(schedule)
         if not schedule.known:
             del plain["known"]  # so that earlier releases open the file
+        if schedule.timing == "ideal":
+            del plain["timing"]
         sizes = {"members": self.scope.members} if self.scope.members else {}
         return {"implementation": self.implementation, **sizes, "schedule": plain}
 

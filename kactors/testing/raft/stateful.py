@@ -86,7 +86,8 @@ class RaftMachine(RuleBasedStateMachine):
         )
         drawn = Schedule(self._knobs, warm_up_ms=3 * _TIMEOUT_MS, seed=seed)
         self.schedule = attrs.evolve(self._scope.prepare(drawn, self._tested), wind_down_ms=0)
-        self.world = self._opened.enter_context(World.open(self._tested, self.schedule.knobs, seed))
+        opened = World.open(self._tested, self.schedule.knobs, seed, self.schedule.timing)
+        self.world = self._opened.enter_context(opened)
         self.world.known = self.schedule.known
         self.injector = Injector(self.world)
         self._step(self.world.begin)

@@ -12,6 +12,7 @@ from kactors import search
 from kactors.search import Hunt as AnyHunt
 from kactors.search import Subject, explore
 from kactors.search.signatures import refined
+from kactors.search.subject import with_ideal_timing
 from kactors.testing.raft.adapter_check import first_checks, untested_sizes, working_sizes
 from kactors.testing.raft.aimed_storm import aimed_storm
 from kactors.testing.raft.dice import Dice
@@ -138,7 +139,12 @@ class RaftSubject(Subject[Schedule, RaftOutcome]):
         self.name = self.implementation.name
         self.scope = scope
         self.parts = (_removable_faults,)
-        self.simpler = (self._with_milder_settings, _with_simpler_faults, _with_shorter_times)
+        self.simpler = (
+            with_ideal_timing,
+            self._with_milder_settings,
+            _with_simpler_faults,
+            _with_shorter_times,
+        )
 
     def draw(self, seed: int, number: int) -> Schedule:
         """Return schedule ``number`` of the series ``seed``."""

@@ -10,6 +10,7 @@ from contextlib import closing
 from typing import Any, Final, Self
 
 from kactors.checking.raft_invariants import RaftObserver, Violation
+from kactors.runtime.sim.timing import TimingName
 from kactors.search.cpu_limit import EndlessLoop
 from kactors.search.signatures import place_of, refined
 from kactors.search.user_code import is_standard, located
@@ -119,12 +120,17 @@ class World:
 
     @classmethod
     def open(
-        cls, implementation: Implementation, knobs: Knobs, seed: int, **options: Any
+        cls,
+        implementation: Implementation,
+        knobs: Knobs,
+        seed: int,
+        timing: TimingName = "ideal",
+        **options: Any,
     ) -> closing[Self]:
         """Return the world that an implementation needs, as a context manager."""
-        return closing(
-            getattr(implementation, "world_class", cls)(implementation, knobs, seed, **options)
-        )
+        if hosted := getattr(implementation, "world_class", None):
+            return closing(hosted(implementation, knobs, seed, timing, **options))
+        return closing(cls(implementation, knobs, seed, **options))
 
     def close(self) -> None:
         """Release what the members have used; members without I/O use nothing."""

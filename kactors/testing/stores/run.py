@@ -17,6 +17,7 @@ from kactors.faults.injector import Counts
 from kactors.faults.vocabulary import add_roles, damaged_hosts
 from kactors.search import Subject, items_of, milder
 from kactors.search.signatures import LAST_WORDS, refined, without_details
+from kactors.search.subject import with_ideal_timing
 from kactors.testing.stores.clients import PAUSE_S, Clients
 from kactors.testing.stores.history import check_history
 from kactors.testing.stores.schedule import CLIENTS, STORM_S, Schedule, draw_schedule
@@ -87,6 +88,7 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
     together = 5
     parts = (items_of("plan"), items_of("steps"))
     simpler = (
+        with_ideal_timing,
         milder("plan"),
         lambda schedule: (
             attrs.evolve(schedule, clients=count) for count in range(1, schedule.clients)
@@ -117,7 +119,7 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
         for step in schedule.steps:
             if step.operation not in store.operations or {step.member, step.ask} - {*store.members}:
                 raise StoreError(f"the store lacks the operation or a member of the step {step}")
-        with redirect_stderr(io.StringIO()), World(seed=schedule.seed) as world:
+        with redirect_stderr(io.StringIO()), World(schedule.seed, timing=schedule.timing) as world:
             programs = dict(self._start_members(world, schedule.processors))
             world.run_for(store.start)
             # Programs may end at first, for instance while the others are not there yet.

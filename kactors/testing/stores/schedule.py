@@ -12,6 +12,7 @@ from kactors.faults.fault import Fault
 from kactors.faults.names import present_name
 from kactors.faults.vocabulary import VOCABULARY, draw_named_fault
 from kactors.runtime import Random, stream
+from kactors.runtime.sim.timing import TIMINGS, TimingName
 from kactors.testing.stores.store import FAMILIES, MEMBERSHIP, OPERATIONS, Store, StoreError
 
 #: The start and the duration of each fault, in seconds.
@@ -69,6 +70,7 @@ class Schedule:
         late_reads: if not 0, a stopped member gets only this many reads, just before it wakes. A
             deposed leader has time for one or two requests, and earlier ones would be in front.
         processors: the value of ``GOMAXPROCS``; with 1, Go nearly always runs timers before input.
+        timing: the races that the seed explores, as for `kactors.actors.World`.
     """
 
     seed: int
@@ -80,13 +82,14 @@ class Schedule:
     idle_from: float | None = None
     late_reads: int = 0
     processors: int = 1
+    timing: TimingName = "ideal"
 
     def to_json(self) -> str:
         """Return the schedule as the contents of a replay file."""
         body = {
             "seed": self.seed, "clients": self.clients, "seconds": self.seconds,
             "open_loop": self.open_loop, "idle_from": self.idle_from,
-            "late_reads": self.late_reads, "processors": self.processors,
+            "late_reads": self.late_reads, "processors": self.processors, "timing": self.timing,
             "faults": json.loads(to_json(self.plan)),
             "steps": [attrs.asdict(step) for step in self.steps],
         }  # fmt: skip
@@ -108,6 +111,7 @@ class Schedule:
             idle_from = None if body.get("idle_from") is None else float(body["idle_from"])
             late_reads = max(0, int(body.get("late_reads", 0)))
             processors = max(1, int(body.get("processors", 1)))
+            timing = TIMINGS[TIMINGS.index(body.get("timing", "ideal"))]
         except (ValueError, KeyError, TypeError, OverflowError, KactorsError) as problem:
             raise StoreError(f"this is not a replay file of a store: {problem!r}") from problem
         numbers = type(seed) is int and type(clients) is int
@@ -117,7 +121,7 @@ class Schedule:
             )
         return cls(
             seed, plan, clients, seconds, open_loop=bool(body.get("open_loop")), steps=steps,
-            idle_from=idle_from, late_reads=late_reads, processors=processors,
+            idle_from=idle_from, late_reads=late_reads, processors=processors, timing=timing,
         )  # fmt: skip
 
 
@@ -145,6 +149,7 @@ def draw_schedule(store: Store, seed: int, number: int) -> Schedule:
         idle_from=round(chance.uniform(1.0, 9.0), 1) if is_idle else None,
         late_reads=chance.choice((0, 1, 1, 1, 2)),
         processors=2,
+        timing="stalls",
     )
 
 

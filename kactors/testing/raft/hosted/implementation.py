@@ -183,6 +183,7 @@ class HostedRaft(Adapter):
         return attrs.evolve(
             schedule, knobs=knobs, faults=faults, wind_down_ms=scaled(schedule.wind_down_ms),
             warm_up_ms=scaled(schedule.warm_up_ms) + max(0, self.start_ms - 2 * self.timeout_ms),
+            timing="stalls",
         )  # fmt: skip
 
     def can_have(self, kind: Kind) -> bool:

@@ -14,6 +14,7 @@ from kactors import actors
 from kactors.programs.errors import NotSimulated
 from kactors.runtime.frames import calling
 from kactors.runtime.sim.errors import LivelockError, NeverAwaitsError
+from kactors.runtime.sim.timing import TimingName
 from kactors.storage.sim_disk import SimDisk
 from kactors.testing.raft.coverage import ENDED_EARLY
 from kactors.testing.raft.errors import HarnessError
@@ -106,10 +107,18 @@ class HostedWorld(World):
     steps_max = _STEPS_MAX
 
     def __init__(
-        self, implementation: "HostedRaft", knobs: Knobs, seed: int, **options: Any
+        self,
+        implementation: "HostedRaft",
+        knobs: Knobs,
+        seed: int,
+        timing: TimingName = "ideal",
+        **options: Any,
     ) -> None:
         self.machines = actors.World(
-            seed, step_seconds_max=_STEP_SECONDS_MAX, steps_at_one_instant_max=_STEPS_MAX
+            seed,
+            timing=timing,
+            step_seconds_max=_STEP_SECONDS_MAX,
+            steps_at_one_instant_max=_STEPS_MAX,
         )
         self._kernel = self.machines.simulation.kernel
         self.timeout_ns = implementation.timeout_ms * 1_000_000
