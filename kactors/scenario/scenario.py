@@ -218,7 +218,7 @@ class Scenario:
         default="everything", validator=_choice_validator("everything", "random")
     )
     timing: TimingName | None = attrs.field(
-        default=None, validator=attrs.validators.optional(_choice_validator(*TIMINGS)), repr=False
+        default=None, validator=attrs.validators.optional(_choice_validator(*TIMINGS))
     )
     later_seeds: tuple[tuple[int, int], ...] = attrs.field(
         default=(), converter=_seed_pairs, repr=False

@@ -68,7 +68,9 @@ class Token:
         """Return a file's scenario with the seeds, faults, detail and timing of this run."""
         from kactors.scenario.storms.selection import with_only_faults
 
-        reseeded = attrs.evolve(scenario, later_seeds=self.later_seeds, timing=self.timing)
+        timing = None if self.timing == "ideal" else self.timing
+        reseeded = attrs.evolve(scenario, later_seeds=self.later_seeds, timing=timing)
+        reseeded = reseeded.as_saved(self.seed)
         return with_detail(with_only_faults(reseeded, self.faults), self.detail, self.lean)
 
     @classmethod
@@ -113,7 +115,9 @@ def with_fault_names(token: str, names: tuple[str, ...]) -> str:
 
 
 def digest_of(scenario: Scenario) -> str:
-    """Return twelve digits of a hash of the scenario."""
+    """Return twelve digits of a hash of the scenario, without its timing."""
+    if scenario.timing:  # so that tokens which name no timing keep their hash
+        scenario = attrs.evolve(scenario, timing=None)
     return hashlib.blake2b(repr(scenario).encode(), digest_size=6).hexdigest()
 
 

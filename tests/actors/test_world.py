@@ -15,7 +15,7 @@ from tests.storage.driver import drive
 def told(seeds: tuple[int, ...]) -> tuple[list[int], int]:
     """Ask for half a second with each seed; return the times of all deliveries, and the middle."""
     digest = Digest(keep=(0, 10_000))
-    world = World(seeds[0], digest=digest)
+    world = World(seeds[0], timing="ideal", digest=digest)
     for name in ("a", "b"):
         world.add_host(name)
     serve(world)

@@ -93,7 +93,10 @@ class Way:
         link, kernel, kind = self.link, self._kernel, header.kind
         # This must draw exactly as `SimTransport.send` does, so that both take the same time.
         ahead = link.ahead.get(kind)
-        arrival_ns = kernel.now_ns + (ahead.pop() if ahead else link.draw(kind))
+        latency_ns = ahead.pop() if ahead else link.draw(kind)
+        if link.timing:
+            latency_ns = link._until_tick(kernel.now_ns, latency_ns)
+        arrival_ns = kernel.now_ns + latency_ns
         if arrival_ns <= link.horizon_ns:
             arrival_ns = link.horizon_ns + 1
         link.horizon_ns = arrival_ns

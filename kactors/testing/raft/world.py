@@ -128,9 +128,10 @@ class World:
         **options: Any,
     ) -> closing[Self]:
         """Return the world that an implementation needs, as a context manager."""
-        if hosted := getattr(implementation, "world_class", None):
-            return closing(hosted(implementation, knobs, seed, timing, **options))
-        return closing(cls(implementation, knobs, seed, **options))
+        world_class = getattr(implementation, "world_class", cls)
+        if timing != "ideal" and world_class is not cls:  # members without I/O have no turns
+            options["timing"] = timing
+        return closing(world_class(implementation, knobs, seed, **options))
 
     def close(self) -> None:
         """Release what the members have used; members without I/O use nothing."""
