@@ -26,12 +26,13 @@ from kactors.runtime.interface import Nursery
 from kactors.runtime.sim.timing import Timing
 from kactors.transport.envelope import Deliver, Envelope, Kind, LifeOver
 from kactors.transport.hooks import MessageHooks, Verdict
-from kactors.transport.link import HELD, LatencyOf, Link, LinkRules
+from kactors.transport.link import HELD, Delays, LatencyOf, Link, LinkRules
 from kactors.transport.losses import BURST_BYTES_MAX, BURST_MAX
 from kactors.transport.streams.sim.network import SimStreamNetwork
 from kactors.transport.streams.sim.tcp_stack import TcpNetwork
 
 _REQUEST: Final = int(Kind.REQUEST)
+_ANSWERS: Final = frozenset({Kind.REPLY, Kind.FAILURE})
 
 
 class EventScheduler(Protocol):
@@ -118,7 +119,17 @@ class Route:
     rules, hooks, a trace or the state of the host matter.
     """
 
-    __slots__ = ("_burst", "_network", "_scheduler", "_source", "link", "port", "sent", "turn")
+    __slots__ = (
+        "_burst",
+        "_network",
+        "_scheduler",
+        "_source",
+        "_under_way",
+        "link",
+        "port",
+        "sent",
+        "turn",
+    )
 
     def __init__(self, network: SimNetwork, link: Link, source: Port, port: Port) -> None:
         self._network = network
@@ -128,6 +139,7 @@ class Route:
         self.port = port
         self.sent = 0
         self.turn = -1  # in which the latest message was sent
+        self._under_way = 0  # messages of a host to itself
         self._burst = (-1, 0, 0)  # a turn with several messages, their number and their bytes
 
     def has_room(self, envelope: Envelope) -> bool:
@@ -168,6 +180,9 @@ class Route:
             return
         if not delays:
             self._trace_loss("lost", envelope, flow)
+        if self.link.timing is not None and self.port is self._source:
+            self._send_to_itself(envelope, flow, delays)
+            return
         traced = self._network.recorder is not None
         for delay_ns in delays:
             if traced:
@@ -175,6 +190,21 @@ class Route:
                 self._scheduler.call_at(now_ns + delay_ns, arrival, envelope)
             else:
                 self._scheduler.call_at(now_ns + delay_ns, self.arrive, envelope)
+
+    def _send_to_itself(self, envelope: Envelope, flow: int, delays: Delays) -> None:
+        """Deliver an answer at once unless a message is before it, as a live host does."""
+        if envelope.kind in _ANSWERS and not (self._under_way or self.link.rules):
+            self._arrive_with_hooks(envelope, flow)
+            return
+
+        def arrive(envelope: Envelope, flow: int = flow) -> None:
+            if not self._absent(envelope, flow, arrive):
+                self._under_way -= 1
+                self._arrive_with_hooks(envelope, flow)
+
+        for delay_ns in delays:
+            self._under_way += 1
+            self._scheduler.call_at(self._scheduler.now_ns + delay_ns, arrive, envelope)
 
     def arrive(self, envelope: Envelope) -> None:
         """Hand a message to its receiver, if that listens."""

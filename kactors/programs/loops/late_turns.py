@@ -1,4 +1,4 @@
-"""The delays of an asyncio loop's turns, which let timers meet other events in one turn."""
+"""What may come between two turns of an asyncio loop: other events, and a delay."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import math
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.runtime.clock import NANOSECONDS
+from kactors.runtime.sim.timing import TOGETHER_NS
 
 if TYPE_CHECKING:
     from kactors.runtime.sim import Kernel
@@ -25,6 +26,18 @@ class LateTurns:
         self._loop: Any = loop
         self._kernel = kernel
         self._draws = 0
+        self._sequence = 0  # the kernel's, when the latest turn began
+
+    def has_company(self) -> bool:
+        """Return whether something else is due now, which a real loop would poll for."""
+        kernel = self._kernel
+        return bool(kernel.timing.intensity) and (
+            kernel.quiet_until_ns() - kernel.now_ns < TOGETHER_NS
+        )
+
+    def has_effects(self) -> bool:
+        """Return whether the latest turn may have sent a message that arrives without latency."""
+        return bool(self._kernel.timing.intensity) and self._kernel.sequence != self._sequence
 
     def next_delay(self) -> float:
         """Return the seconds by which the coming turn is late."""
@@ -32,6 +45,7 @@ class LateTurns:
         if not timing.intensity:
             return 0.0
         self._draws += 2
+        self._sequence = self._kernel.sequence
         delay = (timing.turn_ns(now_ns, self._draws) or 0) / NANOSECONDS
         # Without stalls, a turn is late only to meet a close timer. All others are exactly on time.
         now = self._loop.time()

@@ -59,8 +59,12 @@ class ProgramLoop(NetworkLoop):
         else:
             self._turns += 1
             thread.clear_wake()
-            if self._turns % _TURNS == 0:
+            # While time passes, a message of the latest turn could overtake what is ready.
+            if self._turns >= (_TURNS * _TURNS if self._late_turns.has_effects() else _TURNS):
+                self._turns = 0
                 thread.wait(_TURNS * _TURN_SECONDS)
+            elif self._late_turns.has_company():
+                thread.sleep(0.0)
             elif self.process.observer is not None:
                 self.process.observer.stepped()
         if (delay := self._late_turns.next_delay()) and delay < self._longest_delay():

@@ -25,7 +25,7 @@ from kactors.runtime.sim.task import (
     Entry,
     Task,
 )
-from kactors.runtime.sim.timing import Timing, TimingName
+from kactors.runtime.sim.timing import TOGETHER_NS, Timing, TimingName
 
 if TYPE_CHECKING:
     from kactors.runtime.sim.host import SimHost
@@ -38,9 +38,6 @@ SPLIT_FROM: Final = 256
 
 _SLOT_BITS: Final = 27
 """A time slot has two to this power of nanoseconds, which is 134 ms."""
-
-_TOGETHER_NS: Final = 1_000
-"""Messages that are closer than this have arrived together, and differ only to keep their order."""
 
 _TIMERS: Final = (Task, SimCancelScope)
 """The arguments of the events that are timers."""
@@ -167,7 +164,7 @@ class EventQueue:
             return True
         if entry[SEQUENCE] > known or (turn_ns := self.timing.turn_ns(now_ns, count)) is None:
             return False
-        if entry[TRUE_NS] - now_ns < _TOGETHER_NS and not isinstance(entry[ARGUMENT], _TIMERS):
+        if entry[TRUE_NS] - now_ns < TOGETHER_NS and not isinstance(entry[ARGUMENT], _TIMERS):
             entry[TRUE_NS] = now_ns  # it stays the first of the heap
         return bool(entry[TRUE_NS] <= min(now_ns + turn_ns, until_ns))
 

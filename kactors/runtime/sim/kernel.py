@@ -344,11 +344,15 @@ class Kernel(EventQueue):
             task = self.running()
         if task.scope.cancelled:
             raise Cancelled
-        # `not >=` also catches NaN.
-        if seconds >= NEVER_SECONDS or not seconds >= 0.0:
+        # `not >` also catches NaN.
+        if seconds >= NEVER_SECONDS or not seconds > 0.0:
             if seconds >= NEVER_SECONDS:
                 yield from SimWaiter(self).wait()
-            raise ValueError(f"a sleep takes a number of seconds from 0 on, not {seconds!r}")
+            if seconds != 0.0:
+                raise ValueError(f"a sleep takes a number of seconds from 0 on, not {seconds!r}")
+            if self.timing.intensity:  # real loops take one turn; a timer may wait for many
+                yield from self.checkpoint()
+                return
         # `floor`, because int() would take three times as long. And time always moves: a loop that
         # sleeps for what is left until a float, and is left with less than a nanosecond, must end.
         true_ns = self.now_ns + (floor(seconds * 1e9 + 0.5) or seconds > 0.0)

@@ -12,6 +12,9 @@ from kactors.runtime.random import stream
 TimingName = Literal["ideal", "varied", "stalls"]
 TIMINGS: Final[tuple[TimingName, ...]] = get_args(TimingName)
 
+TOGETHER_NS: Final = 1_000
+"""Messages that are closer than this have arrived together, and differ only to keep their order."""
+
 _CALM_SEEDS: Final = (0, 1)
 """The default seed and that of most examples, which should show the plainest run."""
 _INTENSITIES: Final = (0.0, 0.1, 0.3, 0.5, 0.5, 0.7, 0.9, 0.9)
