@@ -17,6 +17,7 @@ Only the first difference of a program counts. `tests.differential.accepted` lis
 """
 
 import asyncio
+import gc
 import importlib
 import itertools
 import logging
@@ -127,6 +128,7 @@ class Comparison:
             with warnings.catch_warnings(action="ignore"):
                 for seed in seeds:
                     self._judge(generator.generate(random.Random(seed)), seed)
+                gc.collect()  # or the errors of forgotten tasks would be logged later
         finally:
             logging.disable(level)
 
