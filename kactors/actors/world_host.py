@@ -102,6 +102,7 @@ class WorldHost:
     Attributes:
         system: the actor system since the latest start.
         on_program: called with each new program whose failure is to fail the test.
+        programs: those that a clean shutdown stops with SIGTERM.
     """
 
     def __init__(
@@ -113,6 +114,7 @@ class WorldHost:
     ) -> None:
         self.machine = machine
         self.on_program: list[Callable[[Lives], None]] = []
+        self.programs: list[Lives] = []
         self._new_system = new_system
         self._gave_up = gave_up
         self._deployments: list[Deployment] = []
@@ -259,6 +261,7 @@ def run_program(
         files=files or {},
     )
     host.deploy(lambda: ProgramActor(installed), installed.name, policy=PROGRAM_POLICY)
+    host.programs.append(installed)
     if not may_fail:
         for listener in host.on_program:
             listener(installed)

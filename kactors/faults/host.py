@@ -1,7 +1,7 @@
 """Faults of hosts, actors and clocks, each below its effect."""
 
 from collections.abc import Collection
-from typing import ClassVar
+from typing import ClassVar, Final
 
 import attrs
 
@@ -17,6 +17,7 @@ from kactors.faults.checks import (
 )
 from kactors.faults.errors import UnsupportedFaultError
 from kactors.faults.fault import Effect, Fault, FaultTarget, Overlap, Overlaps, kind_of_fault
+from kactors.runtime.clock import NANOSECONDS
 from kactors.transport.envelope import Address
 
 
@@ -37,7 +38,7 @@ class Down(Effect[HostFault]):
     keeps running, and one that another fault has stopped again stays down.
     """
 
-    #: False if the host shuts down in order, with its disk synced.
+    #: False if only the host's processes end, so that all writes are kept.
     loses_power: ClassVar[bool] = True
     #: True if the host starts again with an empty disk.
     loses_disk: ClassVar[bool] = False
@@ -78,10 +79,39 @@ class Down(Effect[HostFault]):
             self._target.restart(host)
 
 
+_STOP_NS: Final = 30 * NANOSECONDS
+"""The time from SIGTERM to SIGKILL, which is also the default for pods."""
+
+
 class _ShutDown(Down):
-    """Shuts a host down in order, and starts it again."""
+    """Shuts a host down in order, and starts it again when it is down and the fault has ended."""
 
     loses_power = False
+    _is_over = False
+
+    def begin(self) -> bool:
+        """Stop the programs of the host, or the host at once if it has none."""
+        target, host = self._target, self._fault.host
+        self._incarnation = target.incarnation(host)
+        shut_down = getattr(target, "shut_down", None)  # only simulated hosts have programs
+        if shut_down and target.up(host) and shut_down(host, _STOP_NS, self._start_if_over):
+            self._felt = True
+            return True
+        return super().begin()
+
+    def end(self) -> None:
+        """Start the host, now or as soon as it is down."""
+        self._is_over = True
+        super().end()
+
+    def heal(self, core: Collection[str] | None) -> None:
+        """Start the host if it is to be healed, now or as soon as it is down."""
+        self._is_over |= core is None or self._fault.host in core
+        super().heal(core)
+
+    def _start_if_over(self) -> None:
+        if self._is_over:
+            super().end()
 
 
 @kind_of_fault
@@ -138,7 +168,11 @@ class Bounce(HostFault):
 @kind_of_fault
 @classes.frozen(repr=False)
 class Reboot(HostFault):
-    """A host shuts down cleanly, with its disk synced, and starts again when the fault ends."""
+    """A host shuts down cleanly, and starts again when the fault ends; all writes are kept.
+
+    Its programs get SIGTERM, and are killed if they still run after 30 seconds. The host goes down
+    with its actors when the last program has ended, even if the fault is over by then.
+    """
 
     live = True
     effect = _ShutDown

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from kactors.actors.world import World
@@ -188,6 +189,32 @@ class SimTarget(WorldTarget):
     def crash(self, host: str, *, power: bool) -> None:
         """Crash a host; a power failure also discards what its disk has not synced."""
         self._world.crash(host, power=power)
+
+    def shut_down(self, host: str, limit_ns: int, is_down: Callable[[], None]) -> bool:
+        """Stop a host's programs, and then the host; return False if it has no programs.
+
+        Args:
+            limit_ns: how long the programs may take; those that still run then are killed.
+            is_down: called at the end, unless something else has brought the host down before.
+        """
+        programs, life = self._hosts[host].programs, self.incarnation(host)
+        kernel = self._world.simulation.kernel
+
+        def go_down(is_late: bool) -> None:
+            if is_late or not any(program.has_process for program in programs):
+                kernel.call_off(limit)
+                if self.up(host) and self.incarnation(host) == life:
+                    self.crash(host, power=False)
+                    for program in programs:
+                        program.sync()
+                    is_down()
+
+        if programs:
+            limit = kernel.call_at(kernel.now_ns + limit_ns, go_down, True)
+            for program in programs:
+                program.stop(partial(kernel.call_at, 0, go_down, False))
+            go_down(False)
+        return bool(programs)
 
 
 class LiveTarget(WorldTarget):

@@ -1,5 +1,6 @@
 """Command lines: finds the Python code that a shell command runs."""
 
+import builtins
 import runpy
 import shlex
 import shutil
@@ -98,9 +99,12 @@ def parse(line: str) -> Command:
 
 def _run_script(name: str) -> None:
     sys.path.insert(0, str(Path(name).resolve().parent))
-    runpy.run_path(name, run_name="__main__")
+    # Not `runpy.run_path`, whose module is gone while other threads and exit functions still run.
+    variables = vars(sys.modules["__main__"])
+    variables.update(__file__=name, __cached__=None, __builtins__=builtins)
+    exec(compile(Path(name).read_bytes(), name, "exec", dont_inherit=True), variables)  # noqa: S102 - the program
 
 
 def _run_module(name: str) -> None:
     sys.path.insert(0, str(Path.cwd()))
-    runpy.run_module(name, run_name="__main__", alter_sys=True)
+    runpy._run_module_as_main(name)  # type: ignore[attr-defined]  # private, but what `-m` calls

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import signal
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from typing import Any, Final, Protocol
@@ -10,6 +11,13 @@ import attrs
 
 from kactors.runtime import sleep
 from kactors.runtime.clock import NANOSECONDS
+
+_START_SECONDS: Final = 0.000_123
+"""The time that a program takes to start.
+
+Real programs hardly ever see a time with whole seconds, and Python writes such a one without its
+fraction, which some libraries cannot read.
+"""
 
 _START_SECONDS_MAX: Final = 1.0
 """A program that ends within this time has not come up at all."""
@@ -58,6 +66,7 @@ class Lives(ABC):
             looked at `exits` or `running` since.
         ended_at_start: whether its last exit came right after its start.
         on_exit: called after each exit.
+        has_process: True from a start until the end of that process, whatever has caused it.
     """
 
     def __init__(self, host: ProgramHost, name: str, restart_after: float | None) -> None:
@@ -70,6 +79,9 @@ class Lives(ABC):
         self._restart_after = restart_after
         self._signalled = False
         self._lives = 0
+        self.has_process = False
+        self._stopped_in = -1
+        self._on_stopped: list[Callable[[], object]] = []
 
     def __repr__(self) -> str:
         state = "running" if self._is_running() else "not running"
@@ -105,11 +117,48 @@ class Lives(ABC):
         """Return sentences about what the simulation has left untested."""
         return []
 
+    @abstractmethod
+    def signal(self, number: int = signal.SIGTERM) -> None:
+        """Send a signal to the program, if it runs."""
+
+    @abstractmethod
+    def sync(self) -> None:
+        """Make the files of all programs of this kind durable, after the host has gone down."""
+
+    def stop(self, stopped: Callable[[], object]) -> None:
+        """Ask the program to end, as an init system does; it starts again with its host.
+
+        Args:
+            stopped: called when its process has ended, if it has one.
+        """
+        is_new, self._stopped_in = not self._is_stopped(), self.host.machine.incarnation
+        if self.has_process:
+            self._on_stopped.append(stopped)
+            if is_new:
+                self.signal(signal.SIGTERM)
+                self.signal(signal.SIGCONT)
+                self._signalled = False
+
+    def _is_stopped(self) -> bool:
+        return bool(self._stopped_in == self.host.machine.incarnation)
+
     async def live(self) -> None:
         """Run the program, and restart it if that is configured."""
         while True:
             began = self.host.machine.clock.monotonic_ns() / NANOSECONDS
-            self._exits.append(end := await self._live_once())
+            await sleep(_START_SECONDS)
+            if self._is_stopped():
+                return
+            self.has_process = True
+            try:
+                end = await self._live_once()
+            finally:
+                self.has_process = False
+                while self._on_stopped:
+                    self._on_stopped.pop()()
+            if self._is_stopped():
+                return
+            self._exits.append(end)
             self.ended_at_start = end.at - began < _START_SECONDS_MAX
             self.unnoticed, self._signalled = None if self._signalled else end, False
             for listener in self.on_exit:

@@ -7,13 +7,12 @@ import inspect
 import shlex
 import signal
 import sys
-import traceback
 from collections.abc import Callable, Mapping
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs import patches
 from kactors.programs.command import is_python, parse, split_env
+from kactors.programs.current import current
 from kactors.programs.errors import ProgramError
 from kactors.programs.files.host_files import HostFiles
 from kactors.programs.imports.module_space import ModuleSpace
@@ -22,16 +21,15 @@ from kactors.programs.lives import Exit, Lives, ProgramHost
 from kactors.programs.loops.loop import ProgramPolicy
 from kactors.programs.patches import files as file_patches
 from kactors.programs.processes.garbage import own_garbage
+from kactors.programs.processes.interpreter import own_variables, report_of
 from kactors.programs.processes.output import Output
 from kactors.programs.processes.process import Process, ProcessGlobals
-from kactors.runtime import sleep
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.interface import name_of as name_of_function
 from kactors.runtime.sim import SimHost
 
 if TYPE_CHECKING:
     from kactors.programs.native import NativeProgram
-    from kactors.programs.processes.thread import ProgramThread
 
 Main = Callable[[], Any]
 """Returns the main coroutine of an asyncio program, or is itself a program that blocks."""
@@ -44,17 +42,8 @@ ENVIRONMENT: Final = {
 }
 """The environment of each program, besides what it is given."""
 
-START_SECONDS: Final = 0.000_123
-"""The time that a program takes to start.
-
-Real programs hardly ever see a time with whole seconds, and Python writes such a one without its
-fraction, which some libraries cannot read.
-"""
-
 _WRITING_IN_C: Final = ("apsw", "duckdb", "h5py", "lmdb", "plyvel", "rocksdb", "rocksdict")
 _UTC: Final = (b"", b"UTC", b"UTC0", b"Etc/UTC", b"GMT")
-_OURS: Final = (str(Path(__file__).parent), "<frozen runpy>")
-"""The files whose frames a traceback of the real program would not have."""
 
 
 class Program(Lives):
@@ -123,6 +112,10 @@ class Program(Lives):
             self._signalled = self._is_running()
             self.process.signal(number)
 
+    def sync(self) -> None:
+        """Make the files of the host's Python programs durable."""
+        files_of(self.host).mirror.write_back(everything=True)
+
     def mount(self, path: str, file: str) -> None:
         """Make a real file visible to the program at a path."""
         self._files[path] = file
@@ -130,13 +123,12 @@ class Program(Lives):
     async def _live_once(self) -> Exit:
         """Run the program once, and return how it ended."""
         machine: Any = self.host.machine
-        await sleep(START_SECONDS)
         self._lives += 1
         environment = {**ENVIRONMENT, "HOSTNAME": machine.name, **self._environment}
         modules = ModuleGlobals(environment, script=self._script)
         space = ModuleSpace(shared=not self._script)
         own = ProcessGlobals(environment, list(self._arguments), ProgramPolicy(), modules, space)
-        own.output = Output(self._output)
+        own.output, own.variables = Output(self._output), own_variables()
         stack = machine.network.stack
         process = self.process = Process(machine, stack, self.name, self._lives, own)
         process.is_command = self._script
@@ -148,9 +140,7 @@ class Program(Lives):
                 thread = await process.run(lambda: _run(process, self._main))
             finally:
                 process.kill()
-        status, error, report = _ending(process, thread)
-        sys.stderr.write(report)
-        self._output.append(report)
+        status, error = _ending(process, thread.error)
         message = thread.error.code if isinstance(thread.error, SystemExit) else None
         now = machine.clock.monotonic_ns() / NANOSECONDS
         unprompted = status - 128 not in process.received
@@ -263,28 +253,41 @@ def name_of(program: str | Main) -> str:
 
 def _run(process: Process, main: Main) -> Any:
     """Run a program in its main thread, and end it as Python does unless it is killed."""
+    thread = current.thread
+    assert thread is not None, "this is the function of a thread"
     try:
         result = main()
         return asyncio.run(result) if inspect.iscoroutine(result) else result
+    except BaseException as error:
+        if thread.ends_the_run(error):
+            process.close()
+        elif not process.dead:
+            _report(error)
+        raise
     finally:
         if not process.dead:
-            process.finish()
+            process.interpreter.finish(thread)
 
 
-def _ending(process: Process, thread: ProgramThread) -> tuple[int, BaseException | None, str]:
-    """Return Python's exit status, the unhandled exception, and what Python prints about it."""
-    error = thread.error
-    if process.status is not None:
-        return process.status, None, ""
-    if error is None:
-        return 0, None, ""
+def _report(error: BaseException) -> None:
+    """Print what Python does about the exception that ends a program."""
     if isinstance(error, SystemExit):
-        if error.code is None or isinstance(error.code, int):
-            return error.code or 0, None, ""
-        return 1, None, f"{error.code}\n"
+        if not isinstance(error.code, int | None):
+            sys.stderr.write(f"{error.code}\n")
+    elif sys.excepthook is sys.__excepthook__:
+        sys.stderr.write(report_of(error))
+    else:
+        try:
+            sys.excepthook(type(error), error, error.__traceback__)
+        except Exception as other:  # noqa: BLE001 - reported as Python does, with its context
+            sys.stderr.write(f"Error in sys.excepthook:\n{report_of(other)}")
+
+
+def _ending(process: Process, error: BaseException | None) -> tuple[int, BaseException | None]:
+    """Return Python's exit status, and the unhandled exception."""
+    if process.status is not None or error is None:
+        return process.status or 0, None
+    if isinstance(error, SystemExit):
+        return (error.code or 0) & 0xFF if isinstance(error.code, int | None) else 1, None
     status = 128 + signal.SIGINT if isinstance(error, KeyboardInterrupt) else 1
-    if status - 128 in process.received:
-        return status, None, ""
-    report = traceback.TracebackException.from_exception(error)
-    report.stack[:] = [frame for frame in report.stack if not frame.filename.startswith(_OURS)]
-    return status, error, "".join(report.format())
+    return status, None if status - 128 in process.received else error

@@ -44,7 +44,7 @@ def connect_locally() -> None:
         (lambda: os.system("true"), "run_program"),
         (lambda: os.fork(), "run_program"),  # noqa: PLW0108 - replaced later
         (lambda: os.kill(2**30, signal.SIGTERM), "only signal itself"),  # no process has this ID
-        (lambda: signal.alarm(1), "loop.call_later"),
+        (lambda: signal.setitimer(signal.ITIMER_PROF, 1), "ITIMER_REAL"),
     ],
 )
 def test_a_program_cannot_leave(world: World, action: Callable[[], Any], advice: str) -> None:

@@ -20,8 +20,6 @@ import gc
 import os
 import sys
 from collections.abc import Callable, Coroutine, Iterator
-from concurrent import futures
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from contextvars import Context
 from typing import Any, Final, NoReturn, TypeVar
@@ -33,7 +31,6 @@ from kactors.programs.errors import NotSimulated, ProgramError
 from kactors.programs.imports.module_space import leave
 from kactors.programs.imports.modules import ModuleGlobals
 from kactors.programs.loops.loop import ProgramLoop, ProgramPolicy, ProgramTask
-from kactors.programs.patches.locks import is_real_queue
 from kactors.programs.processes.garbage import COLLECT_SECONDS, own_garbage
 from kactors.programs.processes.process import Process, ProcessGlobals
 from kactors.programs.processes.thread import ProgramThread, swap_running
@@ -51,11 +48,6 @@ _NAME: Final = "actors"
 _LIFE: Final = 99
 """Part of the process ID, which must differ from those of the host's programs."""
 
-_INITIALIZER: Final = (
-    ("_create_worker_context",) if sys.version_info >= (3, 14) else ("_initializer", "_initargs")
-)
-"""The attributes in which a pool of threads keeps its initializer."""
-
 
 async def run_on_host_loop(host: SimHost, async_fn: AsyncFunction, *args: Any) -> Any:
     """Run ``async_fn(*args)`` on the host's asyncio loop, which starts at its first use."""
@@ -72,15 +64,6 @@ async def run_on_host_loop(host: SimHost, async_fn: AsyncFunction, *args: Any) -
         raise
 
 
-def _has_real_threads(executor: object) -> bool:
-    """Return whether an executor is a pool of plain threads from outside of the simulation."""
-    return (
-        isinstance(executor, ThreadPoolExecutor)
-        and not isinstance(executor, getattr(futures, "InterpreterPoolExecutor", ()))
-        and is_real_queue(executor._work_queue)
-    )
-
-
 class _HostLoop(ProgramLoop):
     """A simulated loop that also takes work from code outside of its own thread."""
 
@@ -88,7 +71,6 @@ class _HostLoop(ProgramLoop):
         super().__init__(process)
         self.set_debug(False)  # the debug mode refuses calls from other threads
         self._collect_at = self.time() + COLLECT_SECONDS
-        self._executors: dict[ThreadPoolExecutor, ThreadPoolExecutor] = {}
         self._users_tasks: WeakSet[Any] = WeakSet()
         note_leftovers(self)
 
@@ -106,17 +88,6 @@ class _HostLoop(ProgramLoop):
                 self.call_exception_handler(
                     {"message": message, "exception": task.exception(), "future": task}
                 )
-
-    def run_in_executor(self, executor: Any, func: Callable[..., Any], *args: Any) -> Any:  # type: ignore[override]  # any arguments
-        """Run a blocking function in a simulated thread."""
-        # A pool that was created outside, such as a module's global, would block for real.
-        if _has_real_threads(executor):
-            if executor not in self._executors:
-                own = self._executors[executor] = ThreadPoolExecutor(executor._max_workers)
-                for name in _INITIALIZER:
-                    setattr(own, name, getattr(executor, name))
-            executor = self._executors[executor]
-        return super().run_in_executor(executor, func, *args)
 
     def next_hash(self) -> int:
         """Return the hash for a new task or future, whoever creates it."""

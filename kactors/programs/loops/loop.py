@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 import math
 import warnings
-from collections.abc import Callable
+from asyncio.unix_events import _UnixSelectorEventLoop
+from contextvars import Context
 from itertools import count
 from typing import TYPE_CHECKING, Any, Final
 
@@ -15,12 +16,15 @@ from kactors.programs.current import current
 from kactors.programs.errors import ProgramError
 from kactors.programs.loops.late_turns import LateTurns
 from kactors.programs.network.network_loop import NetworkLoop
+from kactors.programs.processes.signals import LoopDescriptor
 
 if TYPE_CHECKING:
     from kactors.programs.processes.process import Process
     from kactors.programs.processes.thread import ProgramThread
 
 
+_Unix: Final[Any] = _UnixSelectorEventLoop
+_NO_DESCRIPTOR: Final = 2**30
 _TURNS: Final = 10
 _TURN_SECONDS: Final = 0.000_001
 """The time that a turn of the loop takes: a program that turns until a time comes gets there."""
@@ -38,6 +42,9 @@ class ProgramLoop(NetworkLoop):
         self._turns = 0
         self._late_turns = LateTurns(self, process.host.kernel)
         self._strand: ProgramThread | None = None  # the thread that has last waited in `select`
+        self._signal_handlers: dict[int, asyncio.Handle] = {}
+        self._csock = LoopDescriptor(_NO_DESCRIPTOR)
+        self._csock.write = self._on_signal
         process.loops.append(self)
 
     # -- time and turns ------------------------------------------------------------------
@@ -134,47 +141,23 @@ class ProgramLoop(NetworkLoop):
             self.process.failed(context["exception"])
         super().call_exception_handler(context)
 
-    def run_in_executor(  # type: ignore[override]
-        self,
-        executor: Any,
-        func: Callable[..., Any],
-        *args: Any,
-    ) -> Any:
-        """Run a blocking function in a thread of the program."""
-        self._check_closed()  # type: ignore[attr-defined]
-        if executor is not None:  # it may have fewer threads than there is to do
-            return super().run_in_executor(executor, func, *args)
-        future = self.create_future()
-
-        def set_outcome(error: BaseException | None, result: Any) -> None:
-            if future.cancelled():
-                return
-            if error is None:
-                future.set_result(result)
-            elif isinstance(error, StopIteration):
-                wrapped = RuntimeError(f"{func!r} raised {error!r}")
-                future.set_exception(wrapped.with_traceback(error.__traceback__))
-            else:
-                future.set_exception(error)
-
-        def on_thread_done(thread: Any) -> None:
-            if not self.is_closed():
-                self.call_soon_threadsafe(set_outcome, thread.error, thread.result)
-
-        self.process.start_thread(lambda: func(*args), on_thread_done)
-        return future
-
     # -- signals -------------------------------------------------------------------------
 
-    def add_signal_handler(  # type: ignore[override]
-        self, sig: int, callback: Callable[..., Any], *args: Any
-    ) -> None:
-        """Call ``callback(*args)`` when the program receives a signal."""
-        self.process.handlers[sig] = (self, callback, args)
+    add_signal_handler = _Unix.add_signal_handler
+    remove_signal_handler = _Unix.remove_signal_handler
+    _check_signal = _Unix._check_signal
+    _handle_signal = _Unix._handle_signal
 
-    def remove_signal_handler(self, sig: int) -> bool:
-        """Restore the default action of a signal."""
-        return self.process.handlers.pop(sig, None) is not None
+    def _on_signal(self, data: bytes) -> None:
+        if not self.is_closed():
+            self.call_soon_threadsafe(_Unix._process_self_data, self, data, context=Context())
+
+    def close(self) -> None:
+        """Close the loop, and give its signals their default actions."""
+        super().close()
+        for number in () if self.process.dead else tuple(self._signal_handlers):
+            self.remove_signal_handler(number)
+        self._signal_handlers.clear()
 
 
 # Python 3.14 deprecates policies, but they remain the only way to choose the loop of `asyncio.run`

@@ -75,13 +75,13 @@ class MachineDisk:
         if host not in _disks:
             disk = _disks[host] = MachineDisk()
             host.on_crash.append(partial(disk._on_crash, host))
-            host.on_close.insert(0, disk._end_tracers)  # before the files are deleted
+            host.on_close.insert(0, disk.end_tracers)  # before the files are deleted
         return _disks[host]
 
     def boot(self, host: SimHost, address: str, wipes: int) -> HostFolder:
         """Return the folder for a program that starts now."""
         if wipes != self._wipes:
-            self._end_tracers()
+            self.end_tracers()
             if self.folders:
                 self.folders[-1].remove()
                 self.folders[-1].sandbox.remove()
@@ -116,9 +116,10 @@ class MachineDisk:
             for process in tuple(self._tracers):
                 self.note_end(process)
         else:
-            self._end_tracers(power=True)
+            self.end_tracers(power=True)
 
-    def _end_tracers(self, *, power: bool = False) -> None:
+    def end_tracers(self, *, power: bool = False) -> None:
+        """Kill all programs; what they have written is durable, unless the power has failed."""
         while self._tracers:  # the newest first: its writes may lie over those of others
             self._tracers.popitem()[0].end(power=power)
 

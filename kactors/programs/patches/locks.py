@@ -30,6 +30,8 @@ class ProgramLock:
         if thread is None or not blocking:
             taken: bool = self._lock.acquire(blocking, timeout)
             return taken
+        if timeout != -1:
+            _allocate().acquire(True, timeout)  # raises what Python does for a wrong timeout
         if self._lock.acquire(False):
             return True
         self._waiting.append(thread)
@@ -37,6 +39,8 @@ class ProgramLock:
             return thread.wait_until(lambda: self._lock.acquire(False), timeout)
         finally:
             self._waiting.remove(thread)
+            if self._waiting and not self.locked():  # a signal's handler has ended this wait
+                self._waiting[0].wake()
 
     def release(self) -> None:
         """Release the lock."""
@@ -59,6 +63,10 @@ class ProgramLock:
         self.release()
 
 
+def _is_outside() -> bool:
+    return current.thread is None and not current.preparing
+
+
 class _Either(type):
     """The type of a replacement class whose calls return an instance of one of its ``kinds``."""
 
@@ -77,15 +85,14 @@ class _Lock(metaclass=_Either):
 
     def __new__(cls) -> Any:
         """Return a simulated lock for programs and their modules; otherwise a real one."""
-        return _allocate() if current.thread is None and not current.preparing else ProgramLock()
+        return _allocate() if _is_outside() else ProgramLock()
 
 
 _original_rlock: Final[Any] = threading.RLock
 
 
 def _new_rlock() -> Any:
-    outside = current.thread is None and not current.preparing
-    return _original_rlock() if outside else _PythonRLock()
+    return _original_rlock() if _is_outside() else _PythonRLock()
 
 
 # If this module is imported again, `queue.SimpleQueue` is already its earlier replacement.
@@ -100,7 +107,7 @@ class _SimpleQueue(_RealQueue, metaclass=_Either):  # type: ignore[misc]  # the 
 
     def __new__(cls, *arguments: Any, **options: Any) -> Any:
         if cls is _SimpleQueue:
-            return _RealQueue() if current.thread is None else _PythonQueue()
+            return _RealQueue() if _is_outside() else _PythonQueue()
         return super().__new__(cls, *arguments, **options)
 
 

@@ -101,6 +101,7 @@ def install() -> None:
         return
     from kactors.programs.patches import (
         chance,
+        exits,
         handshakes,
         identity,
         locks,
@@ -110,7 +111,7 @@ def install() -> None:
         threads,
     )
 
-    for part in (handshakes, identity, locks, ordering, signals, sockets, threads):
+    for part in (exits, handshakes, identity, locks, ordering, signals, sockets, threads):
         _installed.extend(part.replacements())
     replace(_installed, in_place=False)
     # Local variables of real threads are one for all threads of a program.

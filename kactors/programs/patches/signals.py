@@ -1,149 +1,227 @@
-"""Signals and exit functions of programs, which affect only the simulated process."""
+"""Signals of programs, which affect only the simulated process.
 
-import atexit
-import io
+The functions of the module `_signal` are replaced, so those of `signal` still convert the numbers.
+"""
+
+import _signal  # type: ignore[import-not-found]  # it has no stubs
+import _thread
+import errno
 import os
 import signal
-from collections.abc import Callable, Iterator
-from functools import partial, wraps
-from pathlib import Path
+from collections.abc import Iterable, Iterator
+from operator import index
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.errors import NotSimulated
-from kactors.programs.files.open_files import ending
-from kactors.programs.files.surviving_files import note_open
-from kactors.programs.patches.in_place import copy_of
-from kactors.programs.patches.replacing import Replacement, for_programs, replacements_in
+from kactors.programs.patches.exits import unless_killed
+from kactors.programs.patches.replacing import Replacement, replacements_in
+from kactors.programs.processes.signals import LoopDescriptor
 
 if TYPE_CHECKING:
     from kactors.programs.processes.thread import ProgramThread
 
+_VALID: Final = frozenset(map(int, signal.valid_signals()))
+_CATCHABLE: Final = _VALID - {signal.SIGKILL, signal.SIGSTOP}
 
-def _set_signal_handler(thread: "ProgramThread", signalnum: int, handler: Any) -> Any:
-    before = _get_signal_handler(thread, signalnum)
-    thread.process.handlers[signalnum] = handler
+
+def _invalid(kind: type[OSError] = OSError) -> OSError:
+    return kind(errno.EINVAL, os.strerror(errno.EINVAL))
+
+
+def _in_range(number: int) -> int:
+    if not 0 < index(number) < signal.NSIG:
+        raise ValueError("signal number out of range")
+    return index(number)
+
+
+def _set_of(numbers: Iterable[int]) -> frozenset[int]:
+    return _VALID.intersection([_in_range(number) for number in numbers])
+
+
+def _require_main(thread: "ProgramThread", name: str) -> None:
+    if not thread.is_main:
+        raise ValueError(f"{name} only works in main thread of the main interpreter")
+
+
+# -- handlers ------------------------------------------------------------------------------
+
+
+def _set_handler(thread: "ProgramThread", number: int, handler: Any) -> Any:
+    _require_main(thread, "signal")
+    before = _get_handler(thread, number)
+    if not callable(handler):
+        if handler not in (signal.SIG_DFL, signal.SIG_IGN):
+            raise TypeError(
+                "signal handler must be signal.SIG_IGN, signal.SIG_DFL, or a callable object"
+            )
+        handler = signal.Handlers(handler)
+    _allow_restarts(thread, number, False)
+    thread.process.signals.handle(thread)
+    thread.process.signals.set_handler(number, handler)
     return before
 
 
-def _get_signal_handler(thread: "ProgramThread", signalnum: int) -> Any:
-    default = signal.default_int_handler if signalnum == signal.SIGINT else signal.SIG_DFL
-    return thread.process.handlers.get(signalnum, default)
+def _get_handler(thread: "ProgramThread", number: int) -> Any:
+    default = signal.SIG_DFL if _in_range(number) in _VALID else None
+    return thread.process.signals.handlers.get(number, default)
 
 
-def _simulated_kill(thread: "ProgramThread", target: int, number: int) -> None:
-    if target not in {0, thread.process.number}:
+def _allow_restarts(_: "ProgramThread", number: int, _flag: int) -> None:
+    """Only check the number, as Python itself repeats the calls that a signal has interrupted."""
+    if _in_range(number) not in _CATCHABLE:
+        raise _invalid()
+
+
+def _set_wakeup(thread: "ProgramThread", descriptor: int, /, **_options: bool) -> int:
+    _require_main(thread, "set_wakeup_fd")
+    is_real = descriptor != -1 and not isinstance(descriptor, LoopDescriptor)
+    if is_real and os.get_blocking(index(descriptor)):
+        raise ValueError(f"the fd {descriptor} must be in non-blocking mode")
+    signals = thread.process.signals
+    before, signals.wakeup = signals.wakeup, descriptor
+    return before
+
+
+# -- sending -------------------------------------------------------------------------------
+
+
+def _send(thread: "ProgramThread", number: int, target: "ProgramThread | None") -> None:
+    if not 0 <= index(number) < signal.NSIG:
+        raise _invalid()
+    process = thread.process
+    if number == signal.SIGKILL:  # a thread cannot be unwound from within
+        process.received.add(number)
+        process.exit(thread, 128 + number)
+    if number:
+        process.signal(number, target)
+    process.signals.handle(thread)
+
+
+def _kill(thread: "ProgramThread", target: int, number: int) -> None:
+    if index(target) not in {0, thread.process.number}:
         raise NotSimulated(
             f"{thread.process!r} signals process {target}: a program can only signal itself"
         )
-    _raise_signal(thread, number)
+    _send(thread, number, None)
 
 
-def _kill_thread(thread: "ProgramThread", _thread: int, number: int) -> None:
-    _raise_signal(thread, number)
+def _kill_thread(thread: "ProgramThread", ident: int, number: int) -> None:
+    for target in thread.process.threads:
+        if target.number == index(ident):
+            _send(thread, number, target)
 
 
 def _raise_signal(thread: "ProgramThread", number: int) -> None:
-    if number == signal.SIGKILL:  # a thread cannot be unwound from within
+    _send(thread, number, thread)
+
+
+def _interrupt_main(thread: "ProgramThread", number: int = signal.SIGINT) -> None:
+    if callable(_get_handler(thread, number)):
         thread.process.received.add(number)
-        thread.process.exit(128 + number)
-    thread.process.signal(number)
-    thread.process.handle_signals(thread)
+        thread.process.signals.note(number)
+        thread.process.signals.handle(thread)
 
 
-def _exit(thread: "ProgramThread", status: int) -> None:
-    """End the simulated process with a status, as ``os._exit``."""
-    thread.process.exit(status)
+# -- blocking and waiting ------------------------------------------------------------------
 
 
-def _simulated_abort(thread: "ProgramThread") -> None:
-    thread.process.exit(128 + signal.SIGABRT)
+def _set_mask(thread: "ProgramThread", how: int, numbers: Iterable[int]) -> set[int]:
+    before, given = thread.blocked, _set_of(numbers)
+    masks: dict[int, frozenset[int]] = {
+        signal.SIG_BLOCK: before | given,
+        signal.SIG_UNBLOCK: before - given,
+        signal.SIG_SETMASK: given,
+    }
+    if index(how) not in masks:
+        raise _invalid()
+    thread.process.signals.set_mask(thread, masks[how])
+    thread.process.signals.handle(thread)
+    return set(before)
 
 
-def _refuse_timer(thread: "ProgramThread", *_: Any) -> Any:
-    raise NotSimulated(
-        f"{thread.process!r} sets a timer for a signal: use `loop.call_later`, or run the program "
-        "as an executable, as in `env python3 service.py`"
-    )
+def _pending(thread: "ProgramThread") -> set[int]:
+    return thread.process.signals.pending(thread)
 
 
-def _no_descriptor(_strand: "ProgramThread", *_arguments: Any, **_options: Any) -> int:
-    return -1
+def _wait(thread: "ProgramThread", numbers: Iterable[int], timeout: float = -1) -> int:
+    signals, wanted = thread.process.signals, _set_of(numbers) & _CATCHABLE
+    before, thread.awaited = thread.awaited, wanted
+    try:
+        thread.wait_until(lambda: bool(wanted & signals.pending(thread)), timeout)
+    finally:
+        thread.awaited = before
+    return signals.take(thread, wanted)
 
 
-_open: Final[Any] = io.open
+def _wait_for_details(thread: "ProgramThread", numbers: Iterable[int], timeout: float = -1) -> Any:
+    number = _wait(thread, numbers, timeout)
+    details = (number, 0, 0, thread.process.number, os.getuid(), 0, 0)
+    return _signal.struct_siginfo(details) if number else None
 
 
-def _simulated_open(thread: "ProgramThread", file: Any, *rest: Any, **options: Any) -> Any:
-    opened = _open(thread.process.files.real(file), *rest, **options)
-    if isinstance(file, int):
-        return opened
-    note_open(thread.process, file, rest[0] if rest else options.get("mode", "r"))
-    return thread.process.files.opened(opened)
+def _wait_with_timeout(thread: "ProgramThread", numbers: Iterable[int], timeout: float) -> Any:
+    if timeout < 0:
+        raise ValueError("timeout must be non-negative")
+    return _wait_for_details(thread, numbers, timeout)
 
 
-def _at_real_path(original: Any) -> Callable[..., Any]:
-    def call_at_real_path(thread: "ProgramThread", path: Any, *rest: Any, **options: Any) -> Any:
-        return original(thread.process.files.real(path), *rest, **options)
-
-    return call_at_real_path
+def _pause(thread: "ProgramThread") -> None:
+    before = thread.handled
+    thread.wait_until(lambda: thread.handled != before, -1)
 
 
-def _register_at_exit(
-    thread: "ProgramThread", function: Callable[..., Any], *args: Any, **kw: Any
-) -> Any:
-    thread.process.at_exit.append(partial(function, *args, **kw))
-    return function
+# -- timers --------------------------------------------------------------------------------
 
 
-def _unregister_at_exit(thread: "ProgramThread", function: Callable[..., Any]) -> None:
-    known = thread.process.at_exit
-    known[:] = [handler for handler in known if getattr(handler, "func", None) != function]
+def _get_timer(thread: "ProgramThread", which: int) -> tuple[float, float]:
+    if index(which) not in {signal.ITIMER_REAL, signal.ITIMER_VIRTUAL, signal.ITIMER_PROF}:
+        raise _invalid(signal.ItimerError)
+    return thread.process.signals.timer() if which == signal.ITIMER_REAL else (0.0, 0.0)
 
 
-def _unless_killed(original: Any, simulated: Callable[..., Any]) -> Any:
-    """Dispatch as `for_programs` does, but ignore the finalizers of a process that is killed.
+def _set_timer(
+    thread: "ProgramThread", which: int, seconds: float, interval: float = 0.0
+) -> tuple[float, float]:
+    before = _get_timer(thread, which)
+    if min(seconds, interval) < 0:
+        raise _invalid(signal.ItimerError)
+    if which == signal.ITIMER_REAL:
+        thread.process.signals.set_timer(seconds, interval)
+    elif seconds:
+        raise NotSimulated(
+            f"{thread.process!r} sets a timer of CPU time, but computing takes no virtual time: "
+            "use ITIMER_REAL, or run the program as an executable, as in `env python3 service.py`"
+        )
+    return before
 
-    They run outside of its threads. uvicorn's would install its earlier handlers in the test.
-    """
-    original = copy_of(original)
 
-    @wraps(original)
-    def outside(*arguments: Any, **options: Any) -> Any:
-        return original(*arguments, **options) if ending.files is None else signal.SIG_DFL
-
-    return for_programs(outside, simulated)
+def _alarm(thread: "ProgramThread", seconds: int) -> int:
+    left, _ = _set_timer(thread, signal.ITIMER_REAL, index(seconds) % 2**32)
+    return max(int(left + 0.5), 1) if left else 0
 
 
 def replacements() -> Iterator[Replacement]:
-    """Yield replacements for signals, open files and exit functions."""
+    """Yield replacements for signals."""
     yield from replacements_in(
-        signal,
+        _signal,
         {
-            "signal": _set_signal_handler,
-            "getsignal": _get_signal_handler,
+            "signal": _set_handler,
+            "getsignal": _get_handler,
+            "siginterrupt": _allow_restarts,
+            "set_wakeup_fd": _set_wakeup,
             "raise_signal": _raise_signal,
             "pthread_kill": _kill_thread,
-            "set_wakeup_fd": _no_descriptor,
-            "siginterrupt": _no_descriptor,
-            "alarm": _refuse_timer,
-            "setitimer": _refuse_timer,
+            "pthread_sigmask": _set_mask,
+            "sigpending": _pending,
+            "sigwait": _wait,
+            "sigwaitinfo": _wait_for_details,
+            "sigtimedwait": _wait_with_timeout,
+            "pause": _pause,
+            "alarm": _alarm,
+            "getitimer": _get_timer,
+            "setitimer": _set_timer,
         },
-        _unless_killed,
+        unless_killed,
     )
-    yield from replacements_in(
-        os,
-        {
-            "kill": _simulated_kill,
-            "killpg": _simulated_kill,
-            "_exit": _exit,
-            "abort": _simulated_abort,
-        },
-        _unless_killed,
-    )
-    yield from replacements_in(io, {"open": _simulated_open})
-    looks = {name: _at_real_path(getattr(os.path, name)) for name in ("exists", "isfile")}
-    yield from replacements_in(os.path, looks)
-    yield from replacements_in(Path, {"stat": _at_real_path(Path.stat)})
-    yield from replacements_in(
-        atexit, {"register": _register_at_exit, "unregister": _unregister_at_exit}
-    )
+    yield from replacements_in(os, {"kill": _kill, "killpg": _kill}, unless_killed)
+    yield from replacements_in(_thread, {"interrupt_main": _interrupt_main}, unless_killed)

@@ -5,29 +5,43 @@ import os
 import sys
 import threading
 from collections.abc import Iterator
-from concurrent.futures import thread as executors
+from concurrent.futures import ThreadPoolExecutor
 from contextvars import Context, copy_context
 from typing import TYPE_CHECKING, Any, Final
 
 from greenlet import GreenletExit
 
-from kactors.programs.patches.replacing import Replacement, replacements_in
+from kactors.programs.patches.locks import is_real_queue
+from kactors.programs.patches.replacing import Replacement, for_programs, replacements_in
+from kactors.programs.processes.interpreter import Phase
 from kactors.runtime.sim.watchdog import Interrupter
 
 if TYPE_CHECKING:
     from kactors.programs.processes.thread import ProgramThread
 
 _CORES: Final = 4
-_join: Final[Any] = threading.Thread.join
-_is_alive: Final[Any] = threading.Thread.is_alive
+_REFUSES_THREADS_FROM: Final = (
+    Phase.ENDING_THREADS if (3, 12) <= sys.version_info < (3, 12, 3) else Phase.FINALIZING
+)
+_INITIALIZER: Final = (
+    ("_create_worker_context",) if sys.version_info >= (3, 14) else ("_initializer", "_initargs")
+)
+"""The attributes in which a pool of threads keeps its initializer."""
+
+_Thread: Final[Any] = threading.Thread
+_Pool: Final[Any] = ThreadPoolExecutor
+_join, _is_alive = _Thread.join, _Thread.is_alive
+_submit, _shut_down = _Pool.submit, _Pool.shutdown
 
 
 def _start_thread(thread: "ProgramThread", new: Any) -> None:
     process = thread.process
     if not getattr(new, "_initialized", False):
         raise RuntimeError("thread.__init__() not called")
-    if new in process.own_threads or new._started.is_set():
+    if new._started.is_set():
         raise RuntimeError("threads can only be started once")
+    if process.interpreter.phase >= _REFUSES_THREADS_FROM:
+        raise RuntimeError("can't create new thread at interpreter shutdown")
     # Only since Python 3.14 can a thread be given a context, or inherit one.
     inherits = getattr(sys.flags, "thread_inherit_context", None)
     context = None if inherits is None else new._context
@@ -39,97 +53,121 @@ def _start_thread(thread: "ProgramThread", new: Any) -> None:
             context.run(new.run)
         except GreenletExit:
             raise
-        except SystemExit:
-            pass
         except BaseException as error:  # reported as Python does
             if error is Interrupter.pending:
                 raise
-            process.failed(error)
-            arguments = threading.ExceptHookArgs([*sys.exc_info(), new])
-            threading.excepthook(arguments)
+            if not isinstance(error, SystemExit):
+                process.failed(error)
+            elif _is_hook_of_test():
+                return
+            new._invoke_excepthook(new)
+        finally:
+            process.interpreter.forget(new)
 
-    process.own_threads[new] = process.start_thread(run_thread, lambda _: None, new)
+    started = process.interpreter.threads[new] = process.start_thread(run_thread, new)
+    started.blocked = thread.blocked
+    new._ident = new._native_id = started.number
+    new._is_simulated = True
     new._started.set()
+
+
+def _is_hook_of_test() -> bool:
+    """Return whether pytest gets the errors of threads; it takes `SystemExit` for one."""
+    hook = getattr(threading.excepthook, "func", threading.excepthook)
+    return str(getattr(hook, "__module__", "")).startswith("_pytest")
 
 
 def _start_plain_thread(
     thread: "ProgramThread", function: Any, args: Any, kwargs: Any = None
 ) -> int:
-    new = threading.Thread(target=function, args=args, kwargs=kwargs, daemon=True)
+    new = threading.Thread(target=function, args=args, kwargs=kwargs, name="Dummy", daemon=True)
     new.start()
-    return thread.process.own_threads[new].number
+    return thread.process.interpreter.threads[new].number
 
 
 def _join_thread(thread: "ProgramThread", other: Any, timeout: float | None = None) -> None:
-    process = thread.process
-    if other not in process.own_threads:
-        _join(other, timeout)
-        return
-    if other is thread.python:
+    if other is _current_thread(thread):
         raise RuntimeError("cannot join current thread")
-    process.own_threads[other].join(thread, -1 if timeout is None else max(0.0, timeout))
+    seconds = -1 if timeout is None else max(0.0, timeout)
+    if other is threading.main_thread():
+        thread.wait_until(lambda: not _is_thread_alive(thread, other), seconds)
+    elif simulated := thread.process.interpreter.threads.get(other):
+        simulated.join(thread, seconds)
+    elif not hasattr(other, "_is_simulated"):
+        _join(other, timeout)
 
 
 def _is_thread_alive(thread: "ProgramThread", other: Any) -> bool:
-    simulated = thread.process.own_threads.get(other)
-    return bool(_is_alive(other)) if simulated is None else not simulated.ended
+    interpreter = thread.process.interpreter
+    if other is threading.main_thread():
+        return interpreter.phase < Phase.MAIN_THREAD_ENDED
+    return other in interpreter.threads if hasattr(other, "_is_simulated") else _is_alive(other)
 
 
 def _get_ident(thread: "ProgramThread") -> int:
     return thread.number
 
 
+def _ident_of(thread: "ProgramThread", other: Any) -> Any:
+    return thread.process.number if other is threading.main_thread() else other._ident
+
+
 def _current_thread(thread: "ProgramThread") -> Any:
-    if thread.python is None:
-        if thread.number == thread.process.number:
-            thread.python = threading.main_thread()
-        else:  # of an executor of the loop
-            name = f"asyncio_{thread.number % 1000}"
-            thread.python = threading.Thread(name=name, daemon=True)
-            thread.process.own_threads[thread.python] = thread
+    # The real object, because modules that were imported outside have set its local variables.
+    if thread.python is None and thread.is_main:
+        thread.python = threading.main_thread()
+    elif thread.python is None:  # a harness has started it
+        thread.python = threading.Thread(name=f"Dummy-{thread.number % 1000}", daemon=True)
     return thread.python
 
 
 def _enumerate_threads(thread: "ProgramThread") -> list[Any]:
-    own = thread.process.own_threads
-    return [
-        threading.main_thread(),
-        *(real for real, simulated in own.items() if not simulated.ended),
-    ]
+    return [threading.main_thread(), *thread.process.interpreter.threads]
 
 
 def _active_count(thread: "ProgramThread") -> int:
     return len(_enumerate_threads(thread))
 
 
+def _next_number(thread: "ProgramThread", kind: str = "thread") -> int:
+    names = thread.process.interpreter.names
+    names[kind] += 1
+    return names[kind]
+
+
 def _cpu_count(_: "ProgramThread") -> int:
     return _CORES
 
 
-def end_executors(own: Any) -> None:
-    """Stop the threads of executors after their work, as Python does at exit."""
-    waiting: Any = executors._threads_queues
-    for each_thread, work in tuple(waiting.items()):
-        if each_thread in own and not own[each_thread].ended:
-            executor = each_thread._args[0]()
-            if executor is not None:
-                executor._shutdown = True
-            work.put(None)
+def _own_pool(thread: "ProgramThread", pool: Any) -> Any:
+    """Return a pool, or a copy if it was created outside, where it would block for real."""
+    if not is_real_queue(pool._work_queue) or pool._shutdown:
+        return pool
+    pools = thread.process.interpreter.pools
+    if pool not in pools:
+        pools[pool] = ThreadPoolExecutor(pool._max_workers, pool._thread_name_prefix)
+        for name in _INITIALIZER:
+            setattr(pools[pool], name, getattr(pool, name))
+    return pools[pool]
 
 
-def forget_executors(own: Any) -> None:
-    """Remove killed threads of executors, so that Python does not wait for them."""
-    waiting: Any = executors._threads_queues
-    for each_thread in own:
-        waiting.pop(each_thread, None)
+def _submit_job(thread: "ProgramThread", pool: Any, /, *arguments: Any, **options: Any) -> Any:
+    if thread.process.interpreter.phase is not Phase.RUNNING:
+        raise RuntimeError("cannot schedule new futures after interpreter shutdown")
+    return _submit(_own_pool(thread, pool), *arguments, **options)
+
+
+def _shut_down_pool(thread: "ProgramThread", pool: Any, *arguments: Any, **options: Any) -> None:
+    _shut_down(_own_pool(thread, pool), *arguments, **options)
 
 
 def replacements() -> Iterator[Replacement]:
     """Yield replacements for starting and identifying threads."""
     yield from replacements_in(
-        threading.Thread,
-        {"start": _start_thread, "join": _join_thread, "is_alive": _is_thread_alive},
+        _Thread, {"start": _start_thread, "join": _join_thread, "is_alive": _is_thread_alive}
     )
+    for name in ("ident", "native_id"):
+        yield _Thread, name, property(for_programs(getattr(_Thread, name).fget, _ident_of))
     yield from replacements_in(
         threading,
         {
@@ -138,9 +176,13 @@ def replacements() -> Iterator[Replacement]:
             "current_thread": _current_thread,
             "enumerate": _enumerate_threads,
             "active_count": _active_count,
+            "_counter": _next_number,
         },
     )
     yield from replacements_in(
         _thread, {"start_new_thread": _start_plain_thread, "start_new": _start_plain_thread}
     )
+    yield from replacements_in(_Pool, {"submit": _submit_job, "shutdown": _shut_down_pool})
+    counter = for_programs(_Pool._counter, lambda thread: _next_number(thread, "pool") - 1)
+    yield _Pool, "_counter", staticmethod(counter)
     yield from replacements_in(os, {"cpu_count": _cpu_count, "process_cpu_count": _cpu_count})

@@ -2,8 +2,12 @@
 
 import sys
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from typing import Any, Final
+
+from kactors.programs.current import current
+from kactors.programs.files.open_files import ending
 
 _WRITES_KEPT: Final = 1000
 
@@ -37,6 +41,15 @@ class Output:
         self._own = sys.stdout, sys.stderr
         sys.stdout, sys.stderr = self._outside.pop()
 
+    @contextmanager
+    def entered(self) -> Iterator[None]:
+        """Install the streams of the process for code that runs outside of its threads."""
+        self.enter()
+        try:
+            yield
+        finally:
+            self.leave()
+
 
 class _Copier:
     """A text stream that keeps a copy of what it passes on."""
@@ -46,6 +59,8 @@ class _Copier:
         self._kept = kept
 
     def write(self, text: str) -> Any:
+        if ending.files is not None or (current.thread and current.thread.process.dead):
+            return len(text)  # a killed process would not have come so far
         count = self.target.write(text)
         self._kept.append(text)
         return count

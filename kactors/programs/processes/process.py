@@ -8,11 +8,10 @@ import logging
 import os
 import signal
 import sys
-import traceback
 import warnings
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any, Final, NoReturn, Protocol
+from contextlib import contextmanager, nullcontext
+from typing import TYPE_CHECKING, Any, NoReturn, Protocol
 
 from greenlet import GreenletExit
 
@@ -21,7 +20,8 @@ from kactors.programs.files.open_files import OpenFiles
 from kactors.programs.imports.module_space import ModuleSpace, leave
 from kactors.programs.imports.modules import ModuleGlobals
 from kactors.programs.network.wires import Wires
-from kactors.programs.patches.threads import end_executors, forget_executors
+from kactors.programs.processes.interpreter import Interpreter
+from kactors.programs.processes.signals import Signals
 from kactors.programs.processes.thread import ProgramThread
 from kactors.runtime import sleep
 from kactors.runtime.clock import NANOSECONDS
@@ -32,10 +32,6 @@ if TYPE_CHECKING:
     from kactors.runtime.sim import SimHost
     from kactors.transport.streams.sim.endpoint import Backlog, Endpoint
     from kactors.transport.streams.sim.tcp_stack import TcpStack
-
-
-_HARMLESS: Final = frozenset({signal.SIGCHLD, signal.SIGCONT, signal.SIGURG, signal.SIGWINCH})
-"""Signals that do nothing unless they are handled."""
 
 
 class ProcessObserver(Protocol):
@@ -67,6 +63,7 @@ class ProcessGlobals:
         modules: variables of shared libraries.
         space: the modules that it imports for itself.
         output: its standard output and error, unless it uses those of the test.
+        variables: further variables, each as its owner, its name and the value that is put away.
     """
 
     def __init__(
@@ -83,6 +80,7 @@ class ProcessGlobals:
         self.modules = modules
         self.space = space or ModuleSpace(shared=True)
         self.output: Output | None = None
+        self.variables: list[tuple[Any, str, Any]] = []
 
     def enter(self) -> tuple[Any, ...]:
         """Install the values of the process; return the previous ones.
@@ -98,7 +96,7 @@ class ProcessGlobals:
             self.arguments,
             self.policy,
         )
-        self.modules.exchange()
+        self._exchange()
         if self.output is not None:
             self.output.enter()
         return before
@@ -109,9 +107,15 @@ class ProcessGlobals:
         environ: Any = os.environ
         if self.output is not None:
             self.output.leave()
-        self.modules.exchange()
+        self._exchange()
         self.arguments, self.policy = sys.argv, events._event_loop_policy
         environ._data, sys.argv, events._event_loop_policy = before
+
+    def _exchange(self) -> None:
+        self.modules.exchange()
+        for place, (owner, name, value) in enumerate(self.variables):
+            self.variables[place] = owner, name, getattr(owner, name)
+            setattr(owner, name, value)
 
 
 class Process:
@@ -126,15 +130,14 @@ class Process:
         loops: the event loops that it has created.
         random: the stream of chance from which all its random numbers come.
         seeds: the stream for the seeds of generators that its code creates; `random` by default.
-        handlers: the handlers of signals, by number.
+        signals: its handlers of signals, and the signals that are pending.
         status: the exit status, once it is known.
         received: the signals that it was sent.
         is_command: True if it was given as a command line, and not as a function.
         files: the files that its code has opened.
         backlogs: the ports at which it listens.
         wires: the sockets of code that blocks or polls.
-        at_exit: the functions that it has registered with `atexit`.
-        own_threads: the threads that its code has started, by their `threading.Thread`.
+        interpreter: the threads that its code has started, and its exit functions.
         observer: the harness that watches it, if there is one.
     """
 
@@ -149,18 +152,15 @@ class Process:
         self.dead = False
         self.loops: list[ProgramLoop] = []
         self.random = self.seeds = host.random("program", name, life)
-        self.handlers: dict[int, Any] = {}
+        self.signals = Signals(self)
         self.status: int | None = None
         self.received: set[int] = set()
         self.is_command = False
         self.files = OpenFiles()
         self.wires = Wires()
-        self.at_exit: list[Callable[[], Any]] = []
+        self.interpreter = Interpreter()
         host.kernel.on_return = leave
-        self._signals: list[int] = []
-        self._main: ProgramThread | None = None
         self._threads: dict[ProgramThread, None] = {}
-        self.own_threads: dict[Any, ProgramThread] = {}
         self._kill_is_due = False
         self._numbers = 0
         self._endpoints: dict[Endpoint, None] = {}
@@ -216,7 +216,6 @@ class Process:
 
     async def _run(self, thread: ProgramThread) -> ProgramThread:
         """Run a thread until it ends, and return it."""
-        self._main = self._main or thread
         self._threads[thread] = None
         try:
             await thread.run()
@@ -227,45 +226,21 @@ class Process:
                 self.kill()
         return thread
 
-    def start_thread(
-        self,
-        function: Callable[[], Any],
-        done: Callable[[ProgramThread], None],
-        python: Any = None,
-    ) -> ProgramThread:
-        """Run ``function()`` in a new thread; call ``done`` with the thread at its end.
+    def start_thread(self, function: Callable[[], Any], python: Any = None) -> ProgramThread:
+        """Run ``function()`` in a new thread, from the next turn on.
 
         Args:
             python: the `threading.Thread` object of the program, if there is one.
         """
         thread = ProgramThread(self, function, python)
-
-        async def run() -> None:
-            await self._run(thread)
-            if not self.dead:
-                done(thread)
-
-        self.host.spawn(self._guarded, run, name=f"thread of {self.name}")
+        self._threads[thread] = None
+        self.host.spawn(self._run_later, thread, name=f"thread of {self.name}")
         return thread
 
     def next_thread(self) -> int:
         """Return the number of a new thread."""
         self._numbers += 1
         return self.number if self._numbers == 1 else 1000 * self.number + self._numbers
-
-    def finish(self) -> None:
-        """End as Python does: wait for threads, call exit functions, and flush files."""
-        end_executors(self.own_threads)
-        main = self._main
-        for python, thread in tuple(self.own_threads.items()):
-            if main is not None and not python.daemon:
-                thread.join(main, -1)
-        while self.at_exit:
-            try:
-                self.at_exit.pop()()
-            except Exception:  # noqa: BLE001 - reported as Python does
-                traceback.print_exc()
-        self.files.flush()
 
     @property
     def threads(self) -> list[ProgramThread]:
@@ -276,47 +251,30 @@ class Process:
         """Return the threads that are in `time.sleep` or similar functions."""
         return [thread for thread in self._threads if thread.nap is not None]
 
-    async def _guarded(self, run: Callable[[], Any]) -> None:
-        """Call ``run`` in the next turn, unless the process has died."""
+    async def _run_later(self, thread: ProgramThread) -> None:
         await sleep(0.0)
         if not self.dead:
-            await run()
+            await self._run(thread)
 
     # -- signals -------------------------------------------------------------------------
 
-    def signal(self, number: int) -> None:
-        """Send a signal to the process; SIGKILL has no handler."""
+    def signal(self, number: int, thread: ProgramThread | None = None) -> None:
+        """Send a signal to the process, or to one of its threads; SIGKILL has no handler."""
         self.received.add(number)
         if number == signal.SIGKILL:
             self.status = 128 + number
             self.kill()
         elif not self.dead:
-            self._signals.append(number)
-            if self._main is not None:
-                self._main.interrupt()
+            self.signals.send(number, thread)
 
-    def handle_signals(self, thread: ProgramThread) -> None:
-        """Call the handlers of pending signals, if this is the main thread."""
-        while self._signals and thread is self._main:
-            number = self._signals.pop(0)
-            default = signal.default_int_handler if number == signal.SIGINT else signal.SIG_DFL
-            handler = self.handlers.get(number, default)
-            if isinstance(handler, tuple):
-                loop, callback, arguments = handler
-                loop.call_soon_threadsafe(callback, *arguments)
-            elif callable(handler):
-                handler(number, None)
-            elif handler == signal.SIG_DFL and number not in _HARMLESS:
-                self.exit(128 + number)
-
-    def exit(self, status: int) -> NoReturn:
-        """End the process immediately, from within."""
-        self.status = status
-        if self.observer is not None:
-            self.observer.exiting()
-        self.close()
-        if self._main is not None:
-            self._main.interrupt()
+    def exit(self, thread: ProgramThread, status: int) -> NoReturn:
+        """End the process immediately, from within a thread."""
+        if not self.dead:
+            self.status = status
+            if self.observer is not None:
+                self.observer.exiting()
+            self.close()
+            thread.halt()
         raise GreenletExit
 
     # -- the end -------------------------------------------------------------------------
@@ -324,6 +282,8 @@ class Process:
     def close(self) -> None:
         """Close all resources, as the operating system does at the end of a process."""
         self.dead = True
+        self.signals.set_timer(0.0)
+        self.interpreter.abandon()
         self.files.lose()
         # What `changed` was set to would keep the program's objects as long as the world.
         for backlog in self.backlogs:
@@ -344,15 +304,15 @@ class Process:
         self._kill_is_due = False
         if not self.dead:
             self.close()
-        with _silence(), self.files.ending():
+        output = self.globals.output
+        with _silence(), self.files.ending(), output.entered() if output else nullcontext():
             for thread in tuple(self._threads):
                 thread.kill()
             self._threads.clear()
             self.close_loops()
-            self.handlers.clear()
-            self.at_exit.clear()
-            forget_executors(self.own_threads)
-            self.own_threads.clear()
+            self.signals.handlers.clear()
+            self.globals.variables.clear()
+            self.interpreter = Interpreter()
             self.globals.space.end()
             # Now, while its effects are ignored: later, finalizers of the dead program would run at
             # a moment that the seed does not decide.

@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from kactors.programs.processes.process import Process
 
 _NO_HOOKS: Any = (None, None)
+_NO_SIGNALS: Final[frozenset[int]] = frozenset()
 _ASKED_MAX: Final = 10_000
 _SLOWEST: Final = 256
 _ASK_SECONDS: Final = 0.000_000_1
@@ -76,6 +77,9 @@ class ProgramThread:
         error: the exception that it raised.
         python: the `threading.Thread`, if there is one.
         number: identifies it in the process; that of the main thread is the process's.
+        blocked: the signals that it blocks.
+        awaited: the signals for which it waits in `signal.sigwait`.
+        handled: the number of signals with a handler that were delivered to it.
         nap: the present `sleep`, an object of its own; nothing while it does not sleep.
         until: when that is over, by the host's monotonic time.
     """
@@ -90,8 +94,9 @@ class ProgramThread:
         self._function = function
         self._greenlet = greenlet(self._run_function)
         self._waiter: Waiter[None] | None = None
-        self._woken = self._deaf = self._interrupted = False
-        self._asked = self._busy_rounds = 0
+        self._woken = self._deaf = False
+        self._asked = self._busy_rounds = self._interruptions = self.handled = 0
+        self.blocked = self.awaited = _NO_SIGNALS
         self._ending = False
         self.until = 0.0
         self.nap: object = None
@@ -113,6 +118,11 @@ class ProgramThread:
                 thread.wake()
 
     @property
+    def is_main(self) -> bool:
+        """True for the first thread of a process, which calls the handlers of signals."""
+        return self.number == self.process.number
+
+    @property
     def ended(self) -> bool:
         """True if the code has ended."""
         return self._ending
@@ -131,10 +141,14 @@ class ProgramThread:
         """Run the code until it returns; kill it if this coroutine is cancelled or closed."""
         try:
             while not self._has_ended():
+                if self.process.signals.stopped:
+                    self._waiter = waiter()
+                    await self._waiter.wait()
+                    continue
                 seconds = self._switch()
                 if Interrupter.pending is not None:  # a thread or a future may have kept it
                     raise Interrupter.pending
-                if self._has_ended():
+                if self._has_ended() or self.process.dead:
                     break
                 if self._deaf and not seconds:
                     await sleep(0.0)
@@ -149,8 +163,14 @@ class ProgramThread:
             self._waiter = None
             if not self._has_ended():
                 self.process.kill()
-        if _is_ctrl_c(self.error) and signal.SIGINT not in self.process.received:
-            raise self.error  # it is the run that shall end, not the program
+        if self.error is not None and self.ends_the_run(self.error):
+            raise self.error
+
+    def ends_the_run(self, error: BaseException) -> bool:
+        """Return whether an exception is meant for the simulation, and not for the program."""
+        return error is Interrupter.pending or (
+            _is_ctrl_c(error) and signal.SIGINT not in self.process.received
+        )
 
     def _has_ended(self) -> bool:
         """Return whether the code has ended."""
@@ -228,13 +248,18 @@ class ProgramThread:
         until = self.process.monotonic() + seconds
         try:
             while True:
-                self.until, self.nap, self._interrupted = until, object(), False
+                self.until, self.nap, before = until, object(), self._interruptions
                 self._switch_to_scheduler(seconds, deaf=True)
                 seconds = until - self.process.monotonic()
-                if not self._interrupted or seconds <= 0:
+                if self._interruptions == before or seconds <= 0:
                     break
         finally:
             self.nap = None
+
+    def halt(self) -> None:
+        """Wait to be unwound with the other threads, after this one has ended the process."""
+        if (parent := self._greenlet.parent) is not None and self._greenlet is getcurrent():
+            parent.switch(None)
 
     def _switch_to_scheduler(self, seconds: float | None, *, deaf: bool) -> None:
         process = self.process
@@ -254,7 +279,7 @@ class ProgramThread:
         # Threads that hand work to each other until a deadline wait often, but for no time at all.
         if process.host.clock.monotonic_ns() != before_ns:
             self._asked = self._busy_rounds = 0
-        process.handle_signals(self)
+        process.signals.handle(self)
 
     def ask_time(self) -> None:
         """Count a clock reading; after many at one instant, advance the time a little."""
@@ -271,7 +296,8 @@ class ProgramThread:
 
     def interrupt(self) -> None:
         """End the present wait, whatever it is for, so that signal handlers run."""
-        self._interrupted, self._deaf = True, False
+        self._interruptions += 1
+        self._deaf = False
         self.wake()
 
     def wake(self) -> None:

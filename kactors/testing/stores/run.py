@@ -188,6 +188,7 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
                 except KactorsError as problem:
                     raise StoreError(f"{member}: {problem}") from problem
                 yield (f"{member} {number + 1}" if number else member), program
+            world.hosts[member].programs.clear()  # the fault `reboot` has to kill a member
 
     def _judge(
         self, clients: Clients, exits: list[str]

@@ -197,7 +197,7 @@ def call_in(
             done(result)
 
     if loop is None:
-        process.start_thread(lambda: settle(function), lambda _: None)
+        process.start_thread(lambda: settle(function))
     else:
         loop.call_soon_threadsafe(settle, function)
 

@@ -1,0 +1,182 @@
+"""What Python keeps for the end of a process, and the steps of that end (``Py_FinalizeEx``)."""
+
+from __future__ import annotations
+
+import logging
+import sys
+import threading
+import traceback
+import weakref
+from collections import Counter
+from collections.abc import Callable, Iterator
+from concurrent.futures import thread as executors
+from contextlib import contextmanager, suppress
+from enum import IntEnum
+from pathlib import Path
+from queue import Empty
+from typing import TYPE_CHECKING, Any, Final
+
+from greenlet import GreenletExit
+
+from kactors.runtime.sim.watchdog import Interrupter
+
+if TYPE_CHECKING:
+    from kactors.programs.processes.thread import ProgramThread
+
+ExitFunction = tuple[Callable[..., Any], tuple[Any, ...], dict[str, Any]]
+"""A function with its arguments."""
+
+_OURS: Final = (str(Path(__file__).parent.parent), "<frozen runpy>")
+_QUEUES: Final[Any] = executors._threads_queues
+_UNREGISTERS_WHILE_EXITING: Final[bool] = sys.version_info < (3, 14)
+_WAITS_AFTER_EXIT_FUNCTIONS: Final[bool] = sys.version_info >= (3, 15)
+
+
+class Phase(IntEnum):
+    """How far a process has come with its end."""
+
+    RUNNING = 0
+    ENDING_THREADS = 1
+    MAIN_THREAD_ENDED = 2
+    FINALIZING = 3
+
+
+class Interpreter:
+    """The threads and the exit functions of a process.
+
+    Attributes:
+        threads: the threads that have not ended, by their `threading.Thread`.
+        names: counts the threads and pools that have got a number as their name.
+        pools: its own copies of pools of threads that were created outside of the simulation.
+        before_threads: the functions of `threading._register_atexit`.
+        at_exit: the functions of `atexit.register`.
+        finalizers: its objects of the class `weakref.finalize`.
+    """
+
+    def __init__(self) -> None:
+        self.phase = Phase.RUNNING
+        self.threads: dict[Any, ProgramThread] = {}
+        self.names: Counter[str] = Counter()
+        self.pools: dict[Any, Any] = {}
+        self.before_threads: list[Callable[[], Any]] = []
+        self.at_exit: list[ExitFunction] = []
+        self.finalizers: list[weakref.finalize[..., Any]] = []
+
+    def forget(self, python: Any) -> None:
+        """Forget the `threading.Thread` of a thread that has ended."""
+        self.threads.pop(python, None)
+        _QUEUES.pop(python, None)
+        python._is_stopped = True
+
+    def finish(self, main: ProgramThread) -> None:
+        """End in the main thread: wait for threads, call exit functions, and flush files."""
+        self.phase = Phase.ENDING_THREADS
+        with _errors_ignored("on threading shutdown"):
+            for function in reversed(self.before_threads):
+                function()
+            self._end_pools(main)
+            self.phase = Phase.MAIN_THREAD_ENDED
+            for thread in self.threads.values():
+                thread.wake()  # it may be joining the main thread
+            self._join_threads(main)
+        self.run_exit_functions()
+        with _errors_ignored("in atexit callback logging.shutdown"):
+            logging.shutdown()
+        while _WAITS_AFTER_EXIT_FUNCTIONS and (self.at_exit or self._next_thread()):
+            with _errors_ignored("on threading shutdown"):
+                self._join_threads(main)
+            self.run_exit_functions()
+        self.phase = Phase.FINALIZING
+        if main.process.is_command:
+            _delete_variables(vars(sys.modules["__main__"]))
+        main.process.files.flush()
+
+    def run_exit_functions(self) -> None:
+        """Call the functions of `atexit`, but not those that they register, and forget all."""
+        for entry in self.at_exit[::-1]:
+            if not _UNREGISTERS_WHILE_EXITING or any(entry is other for other in self.at_exit):
+                function, arguments, options = entry
+                with _errors_ignored(f"in atexit callback {getattr(function, '__name__', '')}"):
+                    function(*arguments, **options)
+        self.at_exit.clear()
+
+    def run_finalizers(self) -> None:
+        """Call the remaining finalizers; the original would call those of all processes."""
+        while self.finalizers:
+            if (finalizer := self.finalizers.pop()).atexit:
+                try:
+                    finalizer()
+                except Exception:  # noqa: BLE001 - reported as Python does
+                    sys.excepthook(*sys.exc_info())
+
+    def abandon(self) -> None:
+        """Give up the remaining work of a process that has ended.
+
+        A worker of a pool survives the exception that unwinds it, and would take the next job. And
+        the real interpreter would wait for it, and call the finalizers, at its own exit.
+        """
+        for thread in self.threads:
+            if (jobs := _QUEUES.pop(thread, None)) is not None:
+                with suppress(Empty):
+                    while True:
+                        jobs.get_nowait()
+        for finalizer in self.finalizers:
+            finalizer.atexit = False
+
+    def _end_pools(self, main: ProgramThread) -> None:
+        """Let the pools finish their jobs; the original would end those of all processes."""
+        workers = {python: thread for python, thread in self.threads.items() if python in _QUEUES}
+        for python in workers:
+            if (pool := python._args[0]()) is not None:
+                pool._shutdown = True
+            _QUEUES[python].put(None)
+        for thread in workers.values():
+            thread.join(main, -1)
+
+    def _next_thread(self) -> ProgramThread | None:
+        return next((thread for python, thread in self.threads.items() if not python.daemon), None)
+
+    def _join_threads(self, main: ProgramThread) -> None:
+        while thread := self._next_thread():
+            thread.join(main, -1)
+
+
+def own_variables() -> list[tuple[Any, str, Any]]:
+    """Return the hooks and the handlers of logs that a program begins with, with their places."""
+    handlers: list[Any] = []
+    return [
+        (sys, "excepthook", sys.__excepthook__),
+        (sys, "unraisablehook", sys.unraisablehook),
+        (threading, "excepthook", threading.excepthook),
+        (logging, "_handlerList", handlers),
+        (logging.shutdown, "__defaults__", (handlers,)),
+    ]
+
+
+def _delete_variables(variables: dict[str, Any]) -> None:
+    """Finalize the objects of a module, while what they may need is still there."""
+    for name in [name for name, value in variables.items() if hasattr(type(value), "__del__")]:
+        variables.pop(name, None)
+    for name in list(variables)[::-1]:
+        if not name.startswith("__") and not callable(variables.get(name)):
+            variables.pop(name, None)
+
+
+@contextmanager
+def _errors_ignored(where: str) -> Iterator[None]:
+    """Print an exception and go on, even after `SystemExit`."""
+    try:
+        yield
+    except GreenletExit:
+        raise
+    except BaseException as error:
+        if error is Interrupter.pending:
+            raise
+        sys.stderr.write(f"Exception ignored {where}:\n{report_of(error)}")
+
+
+def report_of(error: BaseException) -> str:
+    """Return the traceback of an exception, without frames that the real program would not have."""
+    report = traceback.TracebackException.from_exception(error)
+    report.stack[:] = [frame for frame in report.stack if not frame.filename.startswith(_OURS)]
+    return "".join(report.format())
