@@ -204,6 +204,37 @@ def test_the_cleanup_of_killed_tasks_does_not_reach_real_files(world: World) -> 
     assert Path("config").read_text() == "real"
 
 
+def test_a_folder_of_the_machine_is_renamed_only_for_the_host(world: World) -> None:
+    on(world, "a", lambda: os.rename("templates", "pages"))
+    assert on(world, "a", tree) == {"config": "real", "pages": "/", "pages/page": "page"}
+    assert tree() == {"config": "real", "templates": "/", "templates/page": "page"}
+
+
+@pytest.mark.parametrize(
+    ("function", "paths", "code"),
+    [
+        (os.link, ("missing", "config"), errno.ENOENT),
+        (os.rename, ("missing", "templates"), errno.ENOENT),
+        (os.rename, ("missing", "config/inner"), errno.ENOTDIR),
+        (os.rename, ("config", "templates"), errno.EISDIR),
+        (os.rename, ("templates/page", "templates"), errno.ENOTEMPTY),
+        (os.rename, ("templates", "templates/inner"), errno.EINVAL),
+    ],
+)
+def test_new_names_fail_as_on_linux(world: World, function: Any, paths: Any, code: int) -> None:
+    with pytest.raises(OSError, match=os.strerror(code)):
+        on(world, "a", lambda: function(*paths))
+
+
+def test_entries_follow_the_links_of_the_host_to_files_of_the_machine(world: World) -> None:
+    def main() -> Any:
+        os.symlink("config", "link")
+        entry = next(entry for entry in os.scandir() if entry.name == "link")
+        return entry.is_file(), entry.is_file(follow_symlinks=False), entry.stat().st_size
+
+    assert on(world, "a", main) == (True, False, 4)
+
+
 def test_links_directories_locks_and_dates_are_those_of_the_host(world: World) -> None:
     real = Path("config").absolute()
     world.hosts["a"].files.shared.clear()

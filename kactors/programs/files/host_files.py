@@ -242,6 +242,17 @@ class HostFiles:
                         offset = os.lseek(number, 0, os.SEEK_CUR)
                         _reopen(number, self._root + path, os.O_RDONLY, offset)
 
+    def claim_tree(self, path: str) -> str:
+        """Like `claim`, but copy a folder of the machine with all that is in it."""
+        real = self.claim(path)
+        if not self.owns(path):
+            if self._root.startswith(f"{path}/") or os.path.ismount(path):
+                raise os_error(errno.EXDEV, path)
+            for entry in self.scan(path):
+                self.claim_tree(f"{path}/{entry.name}")
+            self._own.add(path)
+        return real
+
     def claim_for_removal(self, path: str) -> str:
         """Like `claim`, but hide a folder of the machine, which must be empty for the host."""
         real = self.claim(path)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import os
 import stat
+import sys
 from collections.abc import Callable
 from functools import partial
 from typing import Any, Final, Self
@@ -73,13 +74,17 @@ def symlink(call: Call, src: Any, dst: Any, *_: Any, dir_fd: Any = None, **__: A
 
 def link(call: Call, src: Any, dst: Any, **options: Any) -> None:
     """Implement `os.link`."""
-    old = call.to_change(src, options.get("src_dir_fd"))
+    # Before Python 3.14, the default is to link to a symbolic link itself.
+    follow = options.get("follow_symlinks", sys.version_info >= (3, 14))
+    old = call.to_change(src, options.get("src_dir_fd"), follow=follow)
     if not old and not call.to_change(dst, options.get("dst_dir_fd"), follow=False):
         call.original(call.to_read(src), call.to_read(dst), **options)
         return
     if not old or not call.to_change(dst, options.get("dst_dir_fd"), follow=False):
         raise os_error(errno.EXDEV, src)
-    add_name = partial(call.original, call.host.claim(old))
+    with call.changing(src):
+        os.lstat(real := call.host.claim(old))  # raises if there is nothing
+    add_name = partial(call.original, real, follow_symlinks=False)
     create(call._replace(original=add_name), call.spelled(dst, options.get("dst_dir_fd")))
 
 
@@ -114,18 +119,20 @@ def rename(
         call.original(source, target, src_dir_fd=src_dir_fd, dst_dir_fd=dst_dir_fd)
         return
     with call.changing(src, dst):
-        source = host.claim(old) if old else source
-        if old and not host.owns(old):
-            raise os_error(errno.EXDEV, old)  # a folder of the machine, as on any overlay
-        target = host.claim_for_removal(new) if new else target
+        source = host.claim_tree(old) if old else source
+        target = host.claim(new) if new else target
+        if new and not host.owns(new):  # a folder of the machine, which looks empty in the root
+            if not stat.S_ISDIR(os.lstat(source).st_mode) and not old.startswith(f"{new}/"):
+                raise os_error(errno.EISDIR, old)
+            host.claim_for_removal(new)
         host.mirror.check("write_error", old)
-        if old and not host.mirror.has(old):
+        if old and not host.mirror.has(old) and os.path.lexists(source):
             host.adopt(old)
         replaced = os.lstat(target) if os.path.lexists(target) else None
         if replaced is not None and old and new and _are_two_files(os.lstat(source), replaced):
             os.unlink(target)  # or ext4 would write the new file to the machine's disk at once
         call.original(source, target)
-        if old == new:
+        if os.path.lexists(source):  # both are names of one file, so nothing has happened
             return
         for name in filter(None, (old, new)):
             host.date_changes(name)
@@ -147,8 +154,10 @@ def _are_two_files(one: os.stat_result, other: os.stat_result) -> bool:
 class _Entry:
     """An `os.DirEntry` with the path that the program knows."""
 
-    def __init__(self, entry: os.DirEntry[str], folder: Any) -> None:
+    def __init__(self, entry: os.DirEntry[str], folder: Any, on_host: str) -> None:
         self._entry = entry
+        # The host's link may lead to a file of the machine, or vice versa.
+        self._link = entry.is_symlink() and os.path.join(on_host, entry.name)
         self.name: Any = os.fsencode(entry.name) if isinstance(folder, bytes) else entry.name
         self.path = self.name if isinstance(folder, int) else os.path.join(folder, self.name)
 
@@ -156,7 +165,19 @@ class _Entry:
         return self.path
 
     def __getattr__(self, name: str) -> Any:
-        return getattr(self._entry, name)
+        method = getattr(self._entry, name)
+        if not self._link or name not in _FOLLOWING:
+            return method
+        return lambda *, follow_symlinks=True: (
+            _FOLLOWING[name](self._link) if follow_symlinks else method(follow_symlinks=False)
+        )
+
+
+_FOLLOWING: Final[dict[str, Callable[..., Any]]] = {
+    "is_dir": os.path.isdir,
+    "is_file": os.path.isfile,
+    "stat": os.stat,
+}
 
 
 class _Entries:
@@ -187,7 +208,7 @@ def scan(call: Call, path: Any = None) -> Any:
     if not name or (call.to_read(folder) is folder and not call.host.differs(name)):
         return call.original(path)
     with named(folder):
-        entries = [_Entry(entry, folder) for entry in call.host.scan(name)]
+        entries = [_Entry(entry, folder, name) for entry in call.host.scan(name)]
     is_listdir = call.original.__name__ == "listdir"
     return [entry.name for entry in entries] if is_listdir else _Entries(entries)
 
