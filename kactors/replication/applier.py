@@ -85,7 +85,7 @@ class Applier(ABC, Generic[StoreT, ResultT]):
             if pending is not None:
                 pending.proposer.wake(None)
 
-    def fail_pending(self, error: Exception, *, upto: float = math.inf) -> None:
-        """Answer the proposers of all entries up to an index with the same error."""
-        for index in [index for index in self.pending if index <= upto]:
+    def fail_pending(self, error: Exception, *, after: int = 0, upto: float = math.inf) -> None:
+        """Answer the proposers of all entries in a range of indexes with the same error."""
+        for index in [index for index in self.pending if after < index <= upto]:
             self.pending.pop(index).proposer.wake(error)

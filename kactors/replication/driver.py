@@ -135,7 +135,7 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
         self._pump = Wakeup()
         self._writer = Wakeup()
         self._chunk_reader = Wakeup()
-        self._led_until = 0
+        self._led_until = self._led_term = 0
         self._submitted_at = self._wrote_at = -BURST_SECONDS
         self._closing = False
 
@@ -236,6 +236,7 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
             Exception: one of `DriverErrors`.
         """
         pending: Waiter[ResultT | None] = waiter()
+        self._give_up_on_cut_proposals()
         try:
             index = self.raft.propose_conf_change(change)
         except ProposalDropped as dropped:
@@ -321,6 +322,14 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
         elif raft.now - self._led_until >= 2 * raft.config.election_ticks:
             self.applier.fail_pending(self._errors.leader_changed())
 
+    def _give_up_on_cut_proposals(self) -> None:
+        """Fail the proposals of an earlier term that the log of this new leader no longer has."""
+        # New proposals would take their indexes, and their proposers would wait forever.
+        raft = self.raft
+        if raft.term != self._led_term and self.leads():
+            self._led_term = raft.term
+            self.applier.fail_pending(self._errors.leader_changed(), after=raft.opening_index)
+
     async def _run_pump(self) -> None:
         while True:
             await self._pump.wait()
@@ -329,6 +338,8 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
     def _turn(self) -> None:
         """Process all events that have arrived, without waiting."""
         raft, reads = self.raft, self.reads
+        if raft.term != self._led_term:
+            self._give_up_on_cut_proposals()
         if self._proposals:
             self._propose()
         if reads.new:

@@ -1,4 +1,4 @@
-"""The driver answers the proposers of entries that a leader's snapshot replaces."""
+"""The driver answers the proposers of entries that have left its log."""
 
 from types import SimpleNamespace
 
@@ -26,3 +26,18 @@ def test_the_outcome_of_an_entry_that_a_snapshot_covers_is_unknown() -> None:
 
     assert [type(outcome) for outcome in outcomes] == [LeadershipLost]
     assert list(driver.applier.pending) == [101]
+
+
+def test_a_member_that_leads_again_answers_the_proposers_of_entries_that_it_has_lost() -> None:
+    group = Group()
+    leader = group.replicas[group.leader()]._driver
+    drivers = [replica._driver for replica in group.replicas.values()]
+    successor = next(driver for driver in drivers if driver is not leader)
+    outcomes = []
+    successor.applier.pending[100] = PendingProposal(0, None, SimpleNamespace(wake=outcomes.append))
+
+    leader.raft.transfer_leadership(successor.raft.member)
+    assert group.world.run_until(successor.leads, timeout=1)
+    group.world.run_for(1)
+
+    assert [type(outcome) for outcome in outcomes] == [LeadershipLost]
