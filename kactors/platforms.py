@@ -104,13 +104,17 @@ def needs_linux(feature: str) -> str:
     return "" if IS_LINUX else f"{feature} needs Linux, and this is {description()}"
 
 
-def raise_open_files_limit() -> None:
-    """Raise the 256 open files that a terminal of macOS allows; a live cluster needs more."""
-    if sys.platform == "darwin":
+def raise_open_files_limit(needed: int = 0) -> None:
+    """Raise the limit of open files as far as it is needed and allowed.
+
+    A terminal of macOS allows 256, which is too few for a live cluster, too.
+    """
+    wanted = _OPEN_FILES if sys.platform == "darwin" else needed
+    if wanted:
         import resource
 
         soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-        wanted = _OPEN_FILES if hard == resource.RLIM_INFINITY else min(hard, _OPEN_FILES)
+        wanted = wanted if hard == resource.RLIM_INFINITY else min(hard, wanted)
         if soft != resource.RLIM_INFINITY and soft < wanted:
             resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
 

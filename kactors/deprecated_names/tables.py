@@ -45,7 +45,7 @@ MODULES: Final[Mapping[str, str]] = {
     "programs.sockets": "programs.network.sockets",
     "programs.surviving_files": "programs.files.surviving_files",
     "programs.thread": "programs.processes.thread",
-    "programs.wires": "programs.network.wires",
+    "programs.wires": "programs.network.sockets",
     "scenario.branches": "scenario.campaigns.branches",
     "scenario.campaigns.planted_bugs": "scenario.corpus.planted_bugs",
     "scenario.perturbation": "operators",

@@ -62,6 +62,7 @@ class NetworkHost(Host, Protocol):
     """The part of a host that the network needs."""
 
     on_crash: list[Callable[[], None]]
+    on_pause: list[Callable[[], None]]
 
     def when_resumed(self, hook: Callable[[], None], /) -> None:
         """Call ``hook`` once when the host resumes; a crash forgets it."""

@@ -10,7 +10,6 @@ import queue
 import threading
 import time
 import uuid
-from asyncio import selector_events
 from inspect import Parameter
 
 import pytest
@@ -19,8 +18,6 @@ from kactors.programs import patches
 from kactors.programs.loops.host_loop import _HostLoop
 from kactors.programs.loops.loop import ProgramLoop
 from kactors.programs.network.network_loop import _Selector
-from kactors.programs.network.server import ProgramServer
-from kactors.programs.network.transport import AsyncioTransport
 from kactors.programs.patches import files, locks, replacing
 
 
@@ -63,8 +60,6 @@ def test_a_missing_or_required_or_renamed_parameter_is_found(imitation):
 @pytest.mark.parametrize(
     ("imitation", "original", "left_out"),
     [
-        (ProgramServer, asyncio.Server, ""),
-        (AsyncioTransport, selector_events._SelectorSocketTransport, "max_size"),
         (ProgramLoop, asyncio.SelectorEventLoop, ""),
         (_HostLoop, asyncio.SelectorEventLoop, ""),
         (_Selector, _Selector.__base__, ""),

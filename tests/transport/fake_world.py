@@ -50,6 +50,7 @@ class FakeHost:
         self.up = True
         self.paused = False
         self.on_crash: list[Callable[[], None]] = []
+        self.on_pause: list[Callable[[], None]] = []
         self.resumed: list[Callable[[], None]] = []
 
     def random(self, *key: str | int) -> Random:

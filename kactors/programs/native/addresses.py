@@ -6,13 +6,12 @@ from functools import lru_cache
 from struct import Struct
 from typing import Final
 
+from kactors.programs.network.socket_rules import Address
+
 ADDRESS_SIZE: Final = 20
 _ADDRESS: Final = Struct("<16sH2x")
 _MAPPED: Final = bytes(10) + b"\xff\xff"
 """Begins an IPv4 address within IPv6."""
-
-Address = tuple[str, int]
-"""An IP address and a port."""
 
 
 def pack_address(address: str, port: int) -> bytes:

@@ -2,82 +2,109 @@
 
 from __future__ import annotations
 
-import asyncio
+import select
 import selectors
-import socket
-import ssl
-from asyncio import base_events, selector_events, sslproto
-from collections.abc import Callable
-from contextvars import Context, copy_context
+from asyncio import base_events, selector_events
 from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakValueDictionary
 
 from kactors.programs.current import current
-from kactors.programs.errors import NotSimulated
-from kactors.programs.network.resolver import addresses_of, resolve
-from kactors.programs.network.server import ProgramServer
-from kactors.programs.network.sockets import LINGER, linger_of
-from kactors.programs.network.transport import AsyncioTransport
-from kactors.programs.network.wires import ListeningWire, Wire
-from kactors.transport.streams.base import StreamError
-from kactors.transport.streams.sim.endpoint import Backlog
+from kactors.programs.errors import NotSimulated, ProgramError, or_as_executable
+from kactors.programs.network.resolver import resolve
+from kactors.programs.network.sockets import DESCRIPTORS, READABLE, WRITABLE, Socket
 
 if TYPE_CHECKING:
     from kactors.programs.processes.process import Process
-    from kactors.transport.streams.sim.endpoint import Endpoint
 
 
-_AS_EXECUTABLE: Final = "or run the program as an executable, as in `env python3 service.py`"
-
-
-class _Selector(selectors.PollSelector):
+class _Selector(selectors.SelectSelector):
     """The sockets that a loop watches; the loop itself does the waiting."""
 
     def __init__(self, loop: NetworkLoop) -> None:
         super().__init__()
         self._loop = loop
+        self._numbers: dict[Socket, list[int]] = {}
+        # In the order of their events, because the numbers of descriptors differ from run to run.
+        self._candidates: dict[Socket, None] = {}
+        self._sockets: dict[int, Socket] = {}
 
     def register(self, fileobj: Any, events: int, data: Any = None) -> selectors.SelectorKey:
         """Watch a socket of the simulated network."""
-        descriptor = fileobj if isinstance(fileobj, int) else fileobj.fileno()
-        if self._loop.process.wires.find(descriptor) is None:
+        number = fileobj if isinstance(fileobj, int) else fileobj.fileno()
+        if (descriptor := DESCRIPTORS.get(number)) is None:
             raise NotSimulated(
-                f"a loop on a simulated host cannot wait for descriptor {descriptor}, which is no "
-                f"bound or connected socket: use streams, {_AS_EXECUTABLE}"
+                f"a loop on a simulated host cannot wait for descriptor {number}, which is no "
+                f"socket that the program has bound or connected: use streams"
+                + or_as_executable(self._loop.process)
             )
-        return super().register(fileobj, events, data)
+        key = super().register(fileobj, events, data)
+        socket = self._sockets[number] = descriptor.socket
+        self._numbers.setdefault(socket, []).append(number)
+        socket.watchers[self._on_change] = self._candidates[socket] = None
+        return key
+
+    def unregister(self, fileobj: Any) -> selectors.SelectorKey:
+        """Stop watching a socket."""
+        key = super().unregister(fileobj)
+        socket = self._sockets.pop(key.fd)
+        self._numbers[socket].remove(key.fd)
+        if not self._numbers[socket]:
+            del self._numbers[socket]
+            socket.watchers.pop(self._on_change, None)
+        return key
+
+    def _on_change(self, socket: Socket) -> None:
+        self._candidates[socket] = None
+        self._loop._write_to_self()
 
     def select(self, timeout: float | None = None) -> list[Any]:
         """Return the sockets that are ready, after waiting if there are none."""
-        if not self.get_map():
-            return self._loop.select(timeout)
-        wires = self._loop.process.wires
-        wires.pump()
-        is_ready = bool(super().select(0))
-        with wires.waking(current.thread):
-            self._loop.select(0 if is_ready else timeout)
-        wires.pump()
-        return super().select(0)
+        self._loop.select(0 if timeout == 0 or self._ready() else timeout)
+        return self._ready()
+
+    def _ready(self) -> list[Any]:
+        ready = []
+        for socket in tuple(self._candidates):
+            count, flags = len(ready), socket.events() if socket.descriptors else 0
+            events = selectors.EVENT_READ if flags & READABLE else 0
+            events |= selectors.EVENT_WRITE if flags & (WRITABLE | select.POLLHUP) else 0
+            for number in self._numbers.get(socket, ()):
+                key = self._fd_to_key[number]  # type: ignore[attr-defined]  # private, but fast
+                if events & key.events:
+                    ready.append((key, events & key.events))
+            if len(ready) == count:
+                del self._candidates[socket]
+        return ready
+
+
+class _AddressInfo(tuple[Any, ...]):
+    """An address of a server; `create_server` binds them in the order of a set."""
+
+    __slots__ = ()
+
+    def __hash__(self) -> int:
+        return 0
 
 
 class NetworkLoop(selector_events.BaseSelectorEventLoop):
-    """An event loop with the names and the sockets of a simulated host."""
+    """An event loop with the names and the sockets of a simulated host.
+
+    Its servers and transports are asyncio's own.
+    """
 
     def __init__(self, process: Process) -> None:
         base_events.BaseEventLoop.__init__(self)  # the direct base would open a real socket pair
         self.process = process
         self._selector = _Selector(self)
         self._transports: WeakValueDictionary[int, Any] = WeakValueDictionary()
-        self._connected: dict[Any, Endpoint] = {}
 
     def select(self, timeout: float | None) -> list[Any]:
         """Wait for a timer or an external event."""
         raise NotImplementedError
 
-    def call_from_outside(self, callback: Callable[[], object], context: Context) -> None:
-        """Call ``callback()`` in the next iteration; for events of the simulated network."""
-        if not self.is_closed():
-            self.call_soon_threadsafe(callback, context=context)
+    def _write_to_self(self) -> None:
+        """End the wait of `select`."""
+        raise NotImplementedError
 
     # -- names ---------------------------------------------------------------------------
 
@@ -96,152 +123,32 @@ class NetworkLoop(selector_events.BaseSelectorEventLoop):
 
     # -- connections ---------------------------------------------------------------------
 
-    async def sock_connect(self, sock: Any, address: Any) -> None:
-        """Open a simulated connection; the real socket remains unused."""
-        if sock.type == socket.SOCK_DGRAM:
-            sock.connect(address)
-            return
-        stack = self.process.stack
-        try:
-            endpoint = stack.dial(addresses_of(self.process, address[0])[0], address[1])
-        except StreamError as error:
-            raise socket.gaierror(socket.EAI_NONAME, str(error)) from error
-        self.process.owns(endpoint)
-        opened = self.create_future()
-        context = copy_context()
+    async def _ensure_resolved(self, *arguments: Any, **options: Any) -> Any:
+        """Precede each `connect` and `bind`, which would be real outside of a program's thread."""
+        if current.thread is None or self.process.dead:
+            raise ProgramError(f"{self!r} can only open sockets while its program runs")
+        return await super()._ensure_resolved(*arguments, **options)  # type: ignore[misc]  # private, so not in the stubs
 
-        def on_endpoint_changed() -> None:
-            if (endpoint.opened or endpoint.error is not None) and not opened.done():
-                opened.set_result(None)
-
-        endpoint.changed = lambda: self.call_from_outside(on_endpoint_changed, context)
-        try:
-            await opened
-        except BaseException:
-            self._close_endpoint(endpoint)
-            raise
-        if endpoint.error is not None:
-            self._close_endpoint(endpoint)
-            raise _as_system_error(endpoint.error)
-        self._connected[sock] = endpoint
-
-    def _wired(self, sock: Any) -> Any:
-        """Let a socket carry its connection itself, because no transport has taken that over."""
-        if (endpoint := self._connected.pop(sock, None)) is not None:
-            Wire(self.process, endpoint, sock.fileno())
-            sock.setblocking(False)
-        return sock
-
-    async def sock_recv(self, sock: Any, n: int) -> bytes:
-        """Receive from a socket."""
-        return await super().sock_recv(self._wired(sock), n)
-
-    async def sock_recv_into(self, sock: Any, buf: Any) -> int:
-        """Receive from a socket into a buffer."""
-        return await super().sock_recv_into(self._wired(sock), buf)
-
-    async def sock_sendall(self, sock: Any, data: Any) -> None:
-        """Send data on a socket."""
-        await super().sock_sendall(self._wired(sock), data)
+    async def _create_server_getaddrinfo(self, *arguments: Any, **options: Any) -> Any:
+        infos = await super()._create_server_getaddrinfo(*arguments, **options)  # type: ignore[misc]  # private, so not in the stubs
+        return [_AddressInfo(info) for info in infos]
 
     def _make_datagram_transport(self, sock: Any, *arguments: Any, **options: Any) -> Any:
-        self.process.wires.of_datagrams(self.process, sock)
+        if not sock.getsockname()[1]:  # the selector knows only sockets that are in use
+            sock.bind(("", 0))
         return super()._make_datagram_transport(sock, *arguments, **options)  # type: ignore[misc]  # private, so not in the stubs
 
-    def _close_endpoint(self, endpoint: Endpoint) -> None:
-        self.process.disowns(endpoint)
-        endpoint.close()
-
-    def _make_socket_transport(
-        self,
-        sock: Any,
-        protocol: Any,
-        waiter: Any = None,
-        *,
-        extra: Any = None,
-        server: Any = None,
-        context: Context | None = None,
-    ) -> Any:
-        endpoint = self._connected.pop(sock, None)
-        if endpoint is None:
-            raise NotSimulated(
-                f"{sock!r} was not connected by the loop: connect it with `loop.sock_connect`, or "
-                "give host and port to `create_connection`"
-            )
-        transport = AsyncioTransport(self, endpoint, protocol, waiter, extra, server, context)
-        transport.get_extra_info("socket").setsockopt(*LINGER, linger_of(sock))
-        sock.close()
-        return transport
-
-    def _make_ssl_transport(
-        self,
-        rawsock: Any,
-        protocol: Any,
-        sslcontext: ssl.SSLContext,
-        waiter: Any = None,
-        **options: Any,
-    ) -> Any:
-        of_transport = {name: options.pop(name, None) for name in ("extra", "server", "context")}
-        secured = self.secure(protocol, sslcontext, waiter, **options)
-        self._make_socket_transport(rawsock, secured, **of_transport)
-        return secured._app_transport
-
-    def secure(
-        self, protocol: Any, context: ssl.SSLContext, waiter: Any = None, **options: Any
-    ) -> Any:
-        """Add asyncio's own TLS layer between a protocol and its transport."""
-        make: Any = sslproto.SSLProtocol
-        return make(self, protocol, context, waiter, **options)
-
-    async def create_server(  # type: ignore[override]
-        self,
-        protocol_factory: Callable[[], Any],
-        host: Any = None,
-        port: int | None = None,
-        *,
-        ssl: ssl.SSLContext | None = None,
-        start_serving: bool = True,
-        ssl_handshake_timeout: float | None = None,
-        ssl_shutdown_timeout: float | None = None,
-        **options: Any,
-    ) -> ProgramServer:
-        """Listen at a port of the host; options for real sockets are ignored."""
-        sock = options.get("sock")
-        backlog = self._listen(host, port) if sock is None else self._take_over(sock)
-        timeouts = {
-            "ssl_handshake_timeout": ssl_handshake_timeout,
-            "ssl_shutdown_timeout": ssl_shutdown_timeout,
-        }
-        server = ProgramServer(self, backlog, protocol_factory, ssl, timeouts, sock)
-        if start_serving:
-            await server.start_serving()
-            await asyncio.sleep(0)
-        return server
-
-    def _listen(self, host: Any, port: int | None) -> Backlog:
-        hosts = [host] if host is None or isinstance(host, str) else list(host)
-        local = all(host in {"localhost", "127.0.0.1", "::1"} for host in hosts)
-        try:
-            backlog = Backlog(self.process.stack, int(port or 0), local=local)
-        except StreamError as error:
-            raise _as_system_error(error) from error
-        self.process.listens(backlog)
-        return backlog
-
-    def _take_over(self, sock: socket.socket) -> Backlog:
-        wire = self.process.wires.find(sock.fileno())
-        if not isinstance(wire, ListeningWire):
-            raise NotSimulated(
-                f"{sock!r} was not bound by this program, or is a duplicate: give host and port, "
-                f"{_AS_EXECUTABLE}"
-            )
-        return wire.hand_over()
+    def forget_transports(self) -> None:
+        """Make the transports of a dead process inert, so that their finalizers do not warn."""
+        for transport in tuple(self._transports.values()):
+            transport._sock, transport._closing = None, True
+            transport._conn_lost += 1
 
 
 def _unsupported_method(name: str, instead: str) -> Any:
-    def raise_not_simulated(*_: Any, **__: Any) -> Any:
+    def raise_not_simulated(self: NetworkLoop, *_: Any, **__: Any) -> Any:
         raise NotSimulated(
-            f"loop.{name} does not exist on simulated hosts: {instead}, {_AS_EXECUTABLE}"
+            f"loop.{name} does not exist on simulated hosts: {instead}{or_as_executable(self.process)}"
         )
 
     return raise_not_simulated
@@ -259,10 +166,3 @@ for _name, _instead in {
     "subprocess_shell": _NO_PROCESSES,
 }.items():
     setattr(NetworkLoop, _name, _unsupported_method(_name, _instead))
-
-
-def _as_system_error(error: StreamError) -> OSError:
-    """Return the equivalent `OSError` with an error number."""
-    from kactors.programs.network.transport import system_error
-
-    return system_error(error)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import ipaddress
+import operator
 import socket
 from typing import TYPE_CHECKING, Any, Final
 
@@ -10,8 +12,8 @@ from kactors.transport.streams.sim.tcp_stack import LOOPBACK, is_address
 
 if TYPE_CHECKING:
     from kactors.programs.processes.process import Process
-    from kactors.transport.streams.sim.endpoint import Endpoint
 
+_MAPPED: Final = "::ffff:"
 _SERVICES: Final = {"http": 80, "https": 443}
 #: All addresses of a host, and its loopback address, by whether they are of IPv6.
 _OWN: Final = (("0.0.0.0", "127.0.0.1"), ("::", "::1"))  # noqa: S104 - simulated
@@ -32,6 +34,11 @@ def addresses_of(process: Process, host: str) -> list[str]:
     except HostNotFound as error:
         raise socket.gaierror(socket.EAI_NONAME, str(error)) from error
     return process.random.sample(addresses, len(addresses)) if len(addresses) > 1 else addresses
+
+
+def _addresses_in_family(process: Process, host: str, family: int) -> list[str]:
+    is_v6 = host == "localhost" and family == socket.AF_INET6
+    return ["::1"] if is_v6 else addresses_of(process, host)
 
 
 def resolve(
@@ -59,12 +66,15 @@ def resolve(
     if isinstance(port, str | bytes):
         text = port if isinstance(port, str) else port.decode()
         port = int(text) if text.isdecimal() else _SERVICES.get(text, 0)
-    if not host:
-        wildcard, loopback = _OWN[family == socket.AF_INET6]
-        host = wildcard if flags & socket.AI_PASSIVE else loopback
+    if host:
+        addresses = _addresses_in_family(process, host, family)
+    elif flags & socket.AI_PASSIVE:
+        addresses = [wildcard for wildcard, _ in _OWN]
+    else:
+        addresses = [_OWN[family == socket.AF_INET6][1]]
     infos = [
-        (kind, *protocol, "", socket_address(address, port or 0))
-        for address in addresses_of(process, host)
+        (kind, *protocol, "", socket_address(address, port or 0, kind))
+        for address in addresses
         for kind in (family_of(address),)
         if family in {socket.AF_UNSPEC, kind}
     ]
@@ -78,14 +88,31 @@ def family_of(address: str) -> socket.AddressFamily:
     return socket.AF_INET6 if ":" in address else socket.AF_INET
 
 
-def socket_address(address: str, port: int) -> tuple[Any, ...]:
-    """Return a socket address, which has two further fields for IPv6."""
-    return (address, port, 0, 0) if ":" in address else (address, port)
+def socket_address(address: str, port: int, family: int) -> tuple[Any, ...]:
+    """Return an address as a socket of a family shows it."""
+    if family == socket.AF_INET:
+        return address, port
+    return address if ":" in address else _MAPPED + address, port, 0, 0
 
 
-def peer_address(endpoint: Endpoint) -> tuple[Any, ...]:
-    """Return the socket address of the other side; that of a Service if one was called."""
-    if endpoint.dialed is not None and endpoint.route is not None and endpoint.route.service:
-        return socket_address(*endpoint.dialed)
-    peer = endpoint.peer
-    return socket_address(peer.stack.network.names.address(peer.stack.name), peer.port)
+def internal_address(process: Process, family: int, address: Any, call: str) -> tuple[str, int]:
+    """Return the IP address and the port that a program means in a call of a socket."""
+    is_v6 = family == socket.AF_INET6
+    if not isinstance(address, tuple) or not 2 <= len(address) <= (4 if is_v6 else 2):
+        kind = socket.AddressFamily(family).name
+        raise TypeError(f"{call}(): {kind} address must be a pair (host, port), not {address!r}")
+    host, port = address[0], operator.index(address[1])
+    if not 0 <= port <= 0xFFFF:
+        raise OverflowError(f"{call}(): port must be 0-65535.")
+    if host == "<broadcast>":
+        return "255.255.255.255", port
+    if not isinstance(host, str | bytes):
+        raise TypeError(f"str, bytes or bytearray expected, not {type(host).__name__}")
+    if not is_address(name := host if isinstance(host, str) else host.decode()):
+        name = resolve(process, name, 0, family, flags=socket.AI_PASSIVE)[0][4][0]
+    if is_written_as_v6 := ":" in name:
+        parsed = ipaddress.IPv6Address(name.partition("%")[0])
+        name = str(parsed.ipv4_mapped or parsed)
+    if not is_written_as_v6 if is_v6 else ":" in name:
+        raise socket.gaierror(socket.EAI_ADDRFAMILY, f"{name} is no address of that family")
+    return name, port

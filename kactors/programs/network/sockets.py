@@ -1,129 +1,422 @@
-"""The sockets of simulated connections, for programs."""
+"""The sockets of Python programs, as the kernel would keep them.
 
+Theory of operation
+===================
+
+A program's socket object keeps the real socket that it was created with, but that is never bound
+or connected: its descriptor only names a `Socket`. All state is in memory, so a fork of the world
+has its own, and the machine's buffer sizes do not matter. `kactors.programs.patches.sockets` leads
+the object's methods here, and `kactors.programs.network.lending` serves code in C.
+"""
+
+from __future__ import annotations
+
+import _socket
+import errno
 import os
+import select
 import socket
-import struct
-from typing import TYPE_CHECKING, Any, Final
+from collections.abc import Callable
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, Final, NoReturn, TypeVar
+from weakref import ref
 
-from kactors.programs.errors import NotSimulated
-from kactors.programs.network.resolver import family_of
+from greenlet import GreenletExit
+
+from kactors import platforms
+from kactors.programs.current import current
+from kactors.programs.errors import NotSimulated, ProgramError, or_as_executable
+from kactors.programs.network.options import Options, name_of
+from kactors.programs.network.resolver import internal_address, socket_address
+from kactors.programs.network.socket_rules import Address, Claim, SocketRules, system_error
+from kactors.transport.streams.sim.endpoint import Backlog
+from kactors.transport.streams.sim.ports import ANY_V4, ANY_V6, Binding, is_loopback
 
 if TYPE_CHECKING:
-    from kactors.transport.streams.sim.endpoint import Endpoint
+    from kactors.programs.processes.process import Process
+    from kactors.programs.processes.thread import ProgramThread
+
+T = TypeVar("T")
+
+READABLE: Final = select.POLLIN | select.POLLHUP | select.POLLERR
+WRITABLE: Final = select.POLLOUT | select.POLLERR
+"""The events for which `select.select` reports a socket."""
+PEER_ENDED: Final[int] = getattr(select, "POLLRDHUP", 0)
+DONT_WAIT: Final = int(socket.MSG_DONTWAIT)
+PEEK: Final = int(socket.MSG_PEEK)
+_KNOWN_FLAGS: Final = int(
+    DONT_WAIT
+    | PEEK
+    | socket.MSG_WAITALL
+    | getattr(socket, "MSG_NOSIGNAL", 0)
+    | getattr(socket, "MSG_MORE", 0)
+)
+_ANY: Final = frozenset({ANY_V4, ANY_V6})
+_MANY_DESCRIPTORS: Final = 200
+_fstat: Final = (os.fstat,)  # in a tuple, where the patches do not find it
+
+DESCRIPTORS: Final[dict[int, Descriptor]] = {}
+"""The descriptors of all programs' sockets; they share the numbers of the real process."""
 
 
-class _Descriptors:
-    """Two shared pipes: one that is never readable, and one that always is.
+class Descriptor:
+    """A number that stands for a socket, until it is closed or its object is collected.
 
-    Before libraries reuse an idle connection, they check its file descriptor: if it is readable,
-    the other side has closed the connection.
+    Attributes:
+        socket: the socket, which duplicates of the descriptor share.
     """
 
-    def __init__(self) -> None:
-        self._quiet: tuple[int, int] | None = None
-        self._ended: int | None = None
+    def __init__(self, number: int, simulated: Socket, holder: Any = None) -> None:
+        if (before := DESCRIPTORS.get(number)) is not None:  # code in C has closed it
+            before.close()
+        if number >= _MANY_DESCRIPTORS:
+            platforms.raise_open_files_limit(2 * number)  # all hosts share one limit
+        self.number = number
+        self.socket = simulated
+        self.hold(holder)
+        DESCRIPTORS[number] = simulated.table.descriptors[number] = self
+        simulated.descriptors += 1
+
+    def hold(self, holder: Any) -> None:
+        """Let a socket object own the descriptor; with None, the program has only its number."""
+        self._holder = None if holder is None else ref(holder, lambda _: self.close())
+        self._inode = _fstat[0](self.number).st_ino if holder is None else 0
 
     @property
-    def quiet(self) -> int:
-        """A descriptor that is never readable."""
-        if self._quiet is None:
-            self._quiet = os.pipe()
-        return self._quiet[0]
+    def holder(self) -> Any:
+        """The socket object, if there is one."""
+        return self._holder and self._holder()
 
-    @property
-    def ended(self) -> int:
-        """A descriptor that is always readable."""
-        if self._ended is None:
-            self._ended, other = os.pipe()
-            os.close(other)
-        return self._ended
-
-
-_descriptors: Final = _Descriptors()
-
-
-LINGER: Final = socket.SOL_SOCKET, socket.SO_LINGER
-_LINGER_VALUE: Final = struct.Struct("ii")
-
-
-def linger_of(sock: Any) -> bytes:
-    """Return the option ``SO_LINGER`` of a socket."""
-    return bytes(sock.getsockopt(*LINGER, _LINGER_VALUE.size))
-
-
-def resets(linger: bytes) -> bool:
-    """Return whether a value of ``SO_LINGER`` makes `close` reset the connection."""
-    is_on, seconds = _LINGER_VALUE.unpack_from(linger)
-    return bool(is_on and not seconds)
-
-
-class SimulatedSocket:
-    """A connected or listening socket without I/O, for libraries that inspect it.
-
-    Args:
-        address: the local address.
-        peer: the remote address; None if the socket is listening.
-    """
-
-    type = socket.SOCK_STREAM
-    proto = socket.IPPROTO_TCP
-    linger = bytes(_LINGER_VALUE.size)
-
-    def __init__(
-        self,
-        address: tuple[Any, ...],
-        peer: tuple[Any, ...] | None = None,
-        endpoint: "Endpoint | None" = None,
-    ) -> None:
-        self.family = family_of(address[0])
-        self._address = address
-        self._peer = peer
-        self._endpoint = endpoint
-
-    def __repr__(self) -> str:
-        return f"<simulated socket {self._address} - {self._peer}>"
-
-    def fileno(self) -> int:
-        """Return a real descriptor, which is readable if there are data."""
-        endpoint = self._endpoint
-        if endpoint is None:
-            return _descriptors.quiet
-        if endpoint.closed:
-            return -1
-        if endpoint.unread or endpoint.ended or endpoint.error is not None:
-            return _descriptors.ended
-        return _descriptors.quiet
-
-    def getsockname(self) -> tuple[Any, ...]:
-        """Return the local address."""
-        return self._address
-
-    def getpeername(self) -> tuple[Any, ...]:
-        """Return the address of the other side."""
-        if self._peer is None:
-            raise OSError("a listening socket has no peer")
-        return self._peer
-
-    def setsockopt(self, level: int, option: int, value: Any, *_: Any) -> None:
-        """Keep only ``SO_LINGER``: data is sent at once, and addresses are always reusable."""
-        if (level, option) == LINGER:
-            self.linger = bytes(value)
-
-    def getsockopt(self, *_: Any) -> int:
-        """Return 0, which means no error."""
-        return 0
-
-    def setblocking(self, _: bool) -> None:
-        """Do nothing."""
-
-    def gettimeout(self) -> float:
-        """Return 0: it does not block."""
-        return 0.0
+    @staticmethod
+    def socket_of(sock: Any) -> Socket | None:
+        """Return the simulated socket of a socket object, if it has one."""
+        descriptor = DESCRIPTORS.get(sock.fileno())
+        if descriptor is None:
+            return None
+        if descriptor._holder is None:
+            if _fstat[0](descriptor.number).st_ino != descriptor._inode:
+                descriptor.close()
+                return None
+            descriptor.hold(sock)
+        return descriptor.socket
 
     def close(self) -> None:
-        """Do nothing: the transport closes."""
+        """Forget the number, and close the socket if no duplicate is left."""
+        self._holder = None
+        if DESCRIPTORS.get(self.number) is self:
+            del DESCRIPTORS[self.number], self.socket.table.descriptors[self.number]
+            self.socket.descriptors -= 1
+            if not self.socket.descriptors:
+                self.socket.close()
 
-    def __getattr__(self, name: str) -> Any:
-        if name.startswith("_"):
-            raise AttributeError(name)
-        raise NotSimulated(f"a simulated socket has no {name}: use the transport that it is of")
+
+class Sockets:
+    """The sockets of a process, and the threads that wait for them.
+
+    Attributes:
+        descriptors: those that are open, in the order of their creation.
+    """
+
+    def __init__(self, process: Process) -> None:
+        self.process = process
+        self.rules = SocketRules(process.host, process.stack, self._report_limit)
+        self.descriptors: dict[int, Descriptor] = {}
+        self._waiting: dict[ProgramThread, None] = {}
+
+    def _report_limit(self, predicate: str) -> None:
+        host = self.process.host
+        host.report_limit(f"{self.process.name} on {host.name} {predicate}")
+
+    @property
+    def local_ports(self) -> list[int]:
+        """The ports at which the process listens for its own host alone."""
+        bindings = (descriptor.socket.binding for descriptor in self.descriptors.values())
+        backlogs = (binding.receiver for binding in bindings if binding is not None)
+        return sorted({one.port for one in backlogs if isinstance(one, Backlog) and one.local})
+
+    def changed(self) -> None:
+        """Wake the threads that wait for a socket."""
+        for thread in self._waiting:
+            thread.wake()
+
+    def attempt(self, action: Callable[[], T], timeout: float | None) -> T:
+        """Call a function, and again after each change as long as it raises `BlockingIOError`.
+
+        Raises:
+            TimeoutError: the timeout has expired.
+            BlockingIOError: the call would block, and ``timeout`` is 0.
+        """
+        deadline = None
+        while True:
+            try:
+                return action()
+            except BlockingIOError:
+                if timeout == 0:
+                    raise
+            left = None
+            if timeout is not None:
+                now = self.process.monotonic()
+                deadline = now + timeout if deadline is None else deadline
+                if (left := deadline - now) <= 0:
+                    raise TimeoutError("timed out")
+            self._wait(left)
+
+    def _wait(self, seconds: float | None) -> None:
+        thread = current.thread
+        if thread is None:
+            raise ProgramError(f"only {self.process!r} can wait for its socket: let it do that")
+        self._waiting[thread] = None
+        try:
+            thread.wait(seconds)
+        finally:
+            del self._waiting[thread]
+
+    def end(self) -> None:
+        """Close all sockets, as the operating system does at the end of a process."""
+        for loop in self.process.loops:
+            loop.forget_transports()
+        for descriptor in tuple(self.descriptors.values()):
+            holder = descriptor.holder
+            descriptor.close()
+            if holder is not None:
+                with suppress(OSError):  # it was closed by its number
+                    _socket.socket.close(holder)
+
+
+class Socket:
+    """What TCP and UDP have in common.
+
+    Methods with the names of `socket.socket` take the socket object, for its timeout.
+
+    Attributes:
+        descriptors: the number of descriptors that stand for it.
+        binding: its claim to a port.
+        own: its address, with the port 0 until it has one.
+        peer: the address to which it is connected.
+        changes: counts its events.
+        watchers: called with the socket after each event.
+    """
+
+    datagrams = False
+
+    def __init__(self, table: Sockets, family: int, kind: int) -> None:
+        if table.process.dead:
+            raise GreenletExit
+        self.table = table
+        self.rules = table.rules
+        self.family = family
+        self.options = Options(family, kind)
+        self.descriptors = self.changes = 0
+        self.binding: Binding[Any] | None = None
+        self._unbound: Address = (ANY_V6 if family == socket.AF_INET6 else ANY_V4, 0)
+        self.own = self._unbound
+        self.peer: Address | None = None
+        self.watchers: dict[Callable[[Socket], None], None] = {}
+        self.shut_read = self.shut_write = False
+
+    def changed(self) -> None:
+        """Let those who wait look at this socket again."""
+        self.changes += 1
+        for watcher in self.watchers:
+            watcher(self)
+        self.table.changed()
+
+    def events(self) -> int:
+        """Return the events that `poll` would report."""
+        raise NotImplementedError
+
+    def take_error(self) -> int:
+        """Return the error that no call has reported yet, and forget it; 0 if there is none."""
+        raise NotImplementedError
+
+    def close(self) -> None:
+        """Release the port."""
+        self._unbind()
+        self.watchers.clear()
+        self.changed()
+
+    def _unbind(self) -> None:
+        if self.binding is not None:
+            self.rules.unbind(self.binding)
+            self.binding = None
+
+    def _raise_error(self) -> None:
+        if number := self.take_error():
+            raise system_error(number)
+
+    def _refuse_feature(self, text: str) -> NoReturn:
+        process = self.table.process
+        raise NotSimulated(f"{process!r} uses a socket with {text}{or_as_executable(process)}")
+
+    def _blocking(
+        self, sock: Any, action: Callable[[], T], flags: int = 0, *, sends: bool = False
+    ) -> T:
+        """Call a function, and repeat that as long as the socket object would block."""
+        if flags & ~_KNOWN_FLAGS:
+            self._refuse_feature(f"{socket.MsgFlag(flags)!r}: leave it out")
+        timeout = sock.gettimeout()
+        if timeout == 0 or (timeout is None and flags & DONT_WAIT):
+            return action()
+
+        def while_open() -> T:
+            if not self.descriptors:
+                raise system_error(errno.EBADF)
+            if timeout and not self.events() & (WRITABLE | select.POLLHUP if sends else READABLE):
+                raise BlockingIOError  # Python polls first
+            return action()
+
+        if timeout is not None:
+            return self.table.attempt(while_open, timeout)
+        try:
+            return self.table.attempt(
+                while_open, self.options.seconds("SO_SNDTIMEO" if sends else "SO_RCVTIMEO")
+            )
+        except TimeoutError as error:
+            if error.errno:
+                raise
+        raise system_error(errno.EAGAIN)
+
+    # -- addresses -----------------------------------------------------------------------
+
+    def _claim(self, own: Address) -> Claim:
+        names = "SO_REUSEADDR", "SO_REUSEPORT", "IPV6_V6ONLY", "IP_FREEBIND"
+        return Claim(own, self.datagrams, *(bool(self.options[name]) for name in names))
+
+    def _bind(self, own: Address) -> Binding[Any]:
+        self.binding = self.rules.bind(self._claim(own))
+        self.own = own[0], self.binding.port
+        return self.binding
+
+    def _route(self, address: Any, call: str) -> tuple[str, Address]:
+        """Return the source and the target of the packets to an address of the program."""
+        host, port = internal_address(self.table.process, self.family, address, call)
+        if host in _ANY:
+            host = "::1" if host == ANY_V6 else "127.0.0.1"
+        if ":" not in host and self.options["IPV6_V6ONLY"]:
+            raise system_error(errno.ENETUNREACH)
+        self.rules.check_route(host)
+        source = self.own[0] if self.binding is not None else ANY_V4
+        if source in _ANY or not self.rules.stack.owns(source):  # the latter for a group
+            source = self.rules.source_for(host)
+        return source, (host, port)
+
+    def _check_source(self, source: str, target: str) -> None:
+        if is_loopback(source) and not self.rules.stack.owns(target):
+            raise system_error(errno.EINVAL)
+
+    def bind(self, _: Any, address: Any) -> None:
+        """Take an address and a port."""
+        own = internal_address(self.table.process, self.family, address, "bind")
+        if self.binding is not None:
+            raise system_error(errno.EINVAL)
+        self._bind(own)
+
+    def getsockname(self, _: Any) -> Any:
+        """Return the socket's address."""
+        return socket_address(*self.own, self.family)
+
+    def getpeername(self, _: Any) -> Any:
+        """Return the address of the other side."""
+        if self.peer is None:
+            raise system_error(errno.ENOTCONN)
+        return socket_address(*self.peer, self.family)
+
+    def connect(self, sock: Any, address: Any) -> None:
+        """Connect to an address."""
+        raise NotImplementedError
+
+    def connect_ex(self, sock: Any, address: Any) -> int:
+        """Connect; return an error instead of raising it."""
+        try:
+            self.connect(sock, address)
+        except socket.gaierror:
+            raise
+        except OSError as error:
+            return error.errno or errno.EAGAIN  # the latter after a timeout
+        return 0
+
+    def listen(self, _: Any, __: int = 0) -> None:
+        """Fail, unless the socket is one of TCP."""
+        raise system_error(errno.EOPNOTSUPP)
+
+    def accept(self, _: Any) -> Any:
+        """Fail, unless the socket is one of TCP."""
+        raise system_error(errno.EOPNOTSUPP)
+
+    def shutdown(self, _: Any, how: int) -> None:
+        """End one direction or both."""
+        if how not in {socket.SHUT_RD, socket.SHUT_WR, socket.SHUT_RDWR}:
+            raise system_error(errno.EINVAL)
+        self.shut_read |= how != socket.SHUT_WR
+        self.shut_write |= how != socket.SHUT_RD
+        self.changed()
+        if self.peer is None:
+            raise system_error(errno.ENOTCONN)
+
+    def _events_of_shutdown(self, *, reading: bool, writing: bool) -> int:
+        return (select.POLLIN | PEER_ENDED | select.POLLHUP * writing) if reading else 0
+
+    # -- options -------------------------------------------------------------------------
+
+    def setsockopt(self, _: Any, level: int, option: int, value: Any, *size: int) -> None:
+        """Set an option, with a warning if it has no effect."""
+        if not self.options.set(level, option, value, *size):
+            self.rules.report_limit(
+                f"set the socket option {name_of(level, option)}, which has no effect here; what "
+                "it changes on Linux was not tested."
+            )
+
+    def getsockopt(self, _: Any, level: int, option: int, size: int = 0) -> int | bytes:
+        """Return an option."""
+        if (level, option) == (socket.SOL_SOCKET, socket.SO_ERROR):
+            number = self.take_error()
+        elif (level, option) == (socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
+            number = int(self.binding is not None and self.binding.listens)
+        else:
+            return self.options.get(level, option, size)
+        return number.to_bytes(4, "little")[:size] if size else number
+
+    # -- data ----------------------------------------------------------------------------
+
+    def send(self, sock: Any, data: Any, flags: int = 0) -> int:
+        """Send to the peer; return the number of bytes."""
+        return self.sendto(sock, data, flags, None)
+
+    def sendto(self, sock: Any, data: Any, *flags_and_address: Any) -> int:
+        """Send to an address; return the number of bytes."""
+        raise NotImplementedError
+
+    def sendall(self, sock: Any, data: Any, flags: int = 0) -> None:
+        """Send all data."""
+        self.send(sock, data, flags)
+
+    def sendmsg(
+        self, sock: Any, buffers: Any, ancillary: Any = (), flags: int = 0, address: Any = None
+    ) -> int:
+        """Send several buffers, as transports do from Python 3.12 on."""
+        if ancillary:
+            self._refuse_feature("ancillary data: use `sendto`")
+        return self.sendto(sock, b"".join(buffers), flags, address)
+
+    def recvfrom(self, sock: Any, size: int, flags: int = 0) -> tuple[bytes, Any]:
+        """Return data and their sender."""
+        raise NotImplementedError
+
+    def recv(self, sock: Any, size: int, flags: int = 0) -> bytes:
+        """Return data."""
+        return self.recvfrom(sock, size, flags)[0] if size else b""
+
+    def recvfrom_into(self, sock: Any, buffer: Any, nbytes: int = 0, flags: int = 0) -> Any:
+        """Receive into a buffer; return the number of bytes and their sender."""
+        with memoryview(buffer) as whole, whole.cast("B") as view:
+            if view.readonly:
+                raise TypeError("recv_into() argument 'buffer' must be read-write")
+            if nbytes > len(view):
+                raise ValueError("buffer too small for requested bytes")
+            data, sender = self.recvfrom(sock, nbytes or len(view), flags)
+            view[: len(data)] = data
+        return len(data), sender
+
+    def recv_into(self, sock: Any, buffer: Any, nbytes: int = 0, flags: int = 0) -> int:
+        """Receive into a buffer; return the number of bytes."""
+        return int(self.recvfrom_into(sock, buffer, nbytes, flags)[0])

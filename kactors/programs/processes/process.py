@@ -19,7 +19,7 @@ from kactors.programs.current import current
 from kactors.programs.files.open_files import OpenFiles
 from kactors.programs.imports.module_space import ModuleSpace, leave
 from kactors.programs.imports.modules import ModuleGlobals
-from kactors.programs.network.wires import Wires
+from kactors.programs.network.sockets import Sockets
 from kactors.programs.processes.interpreter import Interpreter
 from kactors.programs.processes.signals import Signals
 from kactors.programs.processes.thread import ProgramThread
@@ -30,7 +30,6 @@ if TYPE_CHECKING:
     from kactors.programs.loops.loop import ProgramLoop
     from kactors.programs.processes.output import Output
     from kactors.runtime.sim import SimHost
-    from kactors.transport.streams.sim.endpoint import Backlog, Endpoint
     from kactors.transport.streams.sim.tcp_stack import TcpStack
 
 
@@ -135,8 +134,7 @@ class Process:
         received: the signals that it was sent.
         is_command: True if it was given as a command line, and not as a function.
         files: the files that its code has opened.
-        backlogs: the ports at which it listens.
-        wires: the sockets of code that blocks or polls.
+        sockets: the sockets that its code has opened.
         interpreter: the threads that its code has started, and its exit functions.
         observer: the harness that watches it, if there is one.
     """
@@ -157,14 +155,12 @@ class Process:
         self.received: set[int] = set()
         self.is_command = False
         self.files = OpenFiles()
-        self.wires = Wires()
+        self.sockets = Sockets(self)
         self.interpreter = Interpreter()
         host.kernel.on_return = leave
         self._threads: dict[ProgramThread, None] = {}
         self._kill_is_due = False
         self._numbers = 0
-        self._endpoints: dict[Endpoint, None] = {}
-        self.backlogs: dict[Backlog, None] = {}
         self._hashes = 0
         self.observer: ProcessObserver | None = None
 
@@ -189,21 +185,6 @@ class Process:
         """Tell the observer of an exception that the program does not handle."""
         if self.observer is not None and not self.dead:
             self.observer.failed(error)
-
-    # -- what it has open ----------------------------------------------------------------
-
-    def owns(self, endpoint: Endpoint) -> None:
-        """Register a connection to be closed with the process."""
-        self._endpoints[endpoint] = None
-
-    def disowns(self, endpoint: Endpoint) -> None:
-        """Unregister a connection that the program has closed."""
-        endpoint.changed = _ignore
-        self._endpoints.pop(endpoint, None)
-
-    def listens(self, backlog: Backlog) -> None:
-        """Register a listening port to be closed with the process."""
-        self.backlogs[backlog] = None
 
     # -- threads -------------------------------------------------------------------------
 
@@ -285,16 +266,7 @@ class Process:
         self.signals.set_timer(0.0)
         self.interpreter.abandon()
         self.files.lose()
-        # What `changed` was set to would keep the program's objects as long as the world.
-        for backlog in self.backlogs:
-            backlog.changed = _ignore
-            backlog.close()
-        for endpoint in self._endpoints:
-            endpoint.changed = _ignore
-            endpoint.close()
-        self.backlogs.clear()
-        self._endpoints.clear()
-        self.wires.end()
+        self.sockets.end()
 
     def kill(self) -> None:
         """Kill the process, without any effect of its cleanup code."""
@@ -327,10 +299,6 @@ class Process:
         """Close the remaining tasks of the killed process."""
         for loop in self.loops:
             loop.close_tasks()
-
-
-def _ignore() -> None:
-    """Ignore a change, because the process has ended."""
 
 
 @contextmanager

@@ -28,6 +28,7 @@ class SimHost(HostState):
 
     Attributes:
         tasks: the running tasks in the order of their creation.
+        on_pause: called before each pause.
         limits_met: the sentences of `report_limit`, in the order of their first report.
         asyncio_process: runs the actors that use asyncio; see `kactors.programs.loops.host_loop`.
         plain_code: has the random numbers of users' other code; see `kactors.programs.plain_code`.
@@ -41,6 +42,7 @@ class SimHost(HostState):
         self.clock = clock
         self.tasks: dict[Task, None] = {}
         self.limits_met: dict[str, None] = {}
+        self.on_pause: list[Callable[[], None]] = []
         self.asyncio_process: object | None = None
         self.plain_code: object | None = None
         self.kernel_runs = False
@@ -168,6 +170,8 @@ class SimHost(HostState):
     def pause(self) -> None:
         """Suspend the host's tasks, while its clocks continue."""
         self.kernel_runs = False
+        for hook in self.on_pause:
+            hook()
         if self.up and not self.paused:
             self.paused = True
             self._tell("pause")

@@ -29,7 +29,7 @@ WINDOW_BYTES: Final = 262_144
 """The most that may be on its way or unread in one direction of a connection."""
 
 
-def _ignore_change() -> None:
+def ignore_change() -> None:
     """Do nothing: the default callback for changes of the connection's state."""
 
 
@@ -48,6 +48,7 @@ class Endpoint:
         opened: whether the connection is established.
         ended: whether the other side has ended its half.
         closed: whether the program on this side has closed.
+        shut_read: whether it has said that it reads no more.
         error: why the connection broke, if it did.
         room: the number of bytes that may be sent now.
         unread: the number of bytes that have arrived and were not taken.
@@ -70,7 +71,7 @@ class Endpoint:
         self.connection = connection
         self.peer: Endpoint
         self.opened = self.ended = self.closed = False
-        self.sent_end = False
+        self.sent_end = self.shut_read = False
         self.sending = True
         self.opaque = False
         self.dialed: tuple[str, int] | None = None
@@ -80,9 +81,9 @@ class Endpoint:
         self.keepalive: Keepalive | None = None
         self.heard_ns = self.urgent = 0
         self.error: StreamError | None = None
-        self.room = WINDOW_BYTES
+        self.room = self._window = WINDOW_BYTES
         self.unread = 0
-        self.changed: Callable[[], None] = _ignore_change
+        self.changed: Callable[[], None] = ignore_change
         self._received: deque[bytes] = deque()
         self._read = 0  # bytes taken since the last window update to the other side
         self.flow: SegmentFlow
@@ -101,6 +102,11 @@ class Endpoint:
         if self.dialed is None or self.route is None or not self.route.problem:
             return str(self.peer)
         return f"{self.dialed[0]}:{self.dialed[1]} ({self.route.problem})"
+
+    @property
+    def finished(self) -> bool:
+        """True if both sides have ended their halves, so that closing resets nothing."""
+        return self.ended and self.sent_end
 
     @property
     def retrying(self) -> bool:
@@ -127,7 +133,7 @@ class Endpoint:
 
     def push(self, data: bytes | memoryview) -> int:
         """Send as much of ``data`` as the window permits; return how much that was."""
-        size = min(len(data), self.room)
+        size = max(0, min(len(data), self.room))
         view = memoryview(data)
         if size and (on_send := self.stack.network.on_send) is not None:
             on_send(self.stack)
@@ -136,27 +142,45 @@ class Endpoint:
         self.room -= size
         return size
 
+    def peek(self, max_bytes: int) -> bytes:
+        """Return up to ``max_bytes`` that have arrived, without taking them."""
+        parts = []
+        for part in self._received:
+            parts.append(part[:max_bytes])
+            if (max_bytes := max_bytes - len(part)) <= 0:
+                break
+        return b"".join(parts)
+
     def pull(self, max_bytes: int) -> bytes:
         """Return up to ``max_bytes`` that have arrived; empty if there are none."""
         received = self._received
         if not received:
             return b""
-        if len(received[0]) < max_bytes and len(received) > 1:
-            parts, size = [], 0
-            while received and size + len(received[0]) <= max_bytes:
+        data = received.popleft()
+        if len(data) < max_bytes and received:
+            parts, size = [data], len(data)
+            while received and size < max_bytes:
                 parts.append(received.popleft())
                 size += len(parts[-1])
             data = b"".join(parts)
-        elif len(received[0]) <= max_bytes:
-            data = received.popleft()
-        else:
-            data, received[0] = received[0][:max_bytes], received[0][max_bytes:]
+        if len(data) > max_bytes:
+            received.appendleft(data[max_bytes:])
+            data = data[:max_bytes]
         self.unread -= len(data)
-        self._read += len(data)
-        if self._read >= WINDOW_BYTES // 2 and not self.ended and self.sending:
+        self._give_credit(len(data))
+        return data
+
+    def resize_window(self, size: int) -> None:
+        """Set the most that may be on its way to this side or unread (``SO_RCVBUF``)."""
+        growth, self._window = size - self._window, size
+        self.peer.room += min(growth, 0)
+        self._give_credit(max(growth, 0))
+
+    def _give_credit(self, size: int) -> None:
+        self._read += size
+        if self._read >= self._window // 2 and not self.ended and self.sending:
             self.flow.send(SegmentKind.WINDOW, credit=self._read)
             self._read = 0
-        return data
 
     def end(self) -> None:
         """End the sending direction; the peer reads the end of the stream."""
@@ -176,7 +200,7 @@ class Endpoint:
         self.closed = True
         if not self.opened:
             self.abandon()
-        elif self.unread and self.sending:
+        elif self.unread and self.sending and not self.finished:
             self.abort()
         else:
             self.end()
@@ -195,9 +219,11 @@ class Endpoint:
         self.sending = False
         self.flow.stop()
         self.stack.endpoints.pop(self, None)
+        if self.peer.keepalive is not None:
+            self.peer.keepalive.resume()
         # A sender with a full window has nothing on its way that could draw a reset. Linux probes
         # such a window periodically; only a probe from now on can have an effect.
-        if self.peer.sending and not self.peer.room:
+        if self.peer.sending and self.peer.room <= 0:
             self.peer.flow.send(SegmentKind.PROBE)
 
     def _remove_if_finished(self) -> None:
@@ -214,6 +240,9 @@ class Endpoint:
         match kind:
             case SegmentKind.DATA if self.closed:
                 self.abort(segment)
+            case SegmentKind.DATA if self.shut_read and self.sent_end:
+                self.on_reset()
+                self.flow.reset(segment)
             case SegmentKind.DATA:
                 self._received.append(segment.data)
                 self.unread += len(segment.data)
@@ -303,11 +332,16 @@ class Backlog:
         self.local = local
         self.size = BACKLOG
         self.held = 0
-        self.changed: Callable[[], None] = _ignore_change
+        self.changed: Callable[[], None] = ignore_change
         self.stack = stack
         self.port = port.port
         self._binding = port
         self._waiting: deque[Endpoint] = deque()
+
+    @property
+    def waiting(self) -> int:
+        """The number of connections that `next` has for the taking."""
+        return len(self._waiting)
 
     @property
     def full(self) -> bool:

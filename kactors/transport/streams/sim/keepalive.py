@@ -19,7 +19,8 @@ class Keepalive:
     """Probes the other side of an idle connection, and breaks the connection if none answers.
 
     A probe and its answer take no time and leave no trace: the links decide at once whether both
-    get through. So an idle connection costs one timer for each period.
+    get through. While nothing could make a probe fail, there is no timer at all, because it would
+    keep an idle world from ever coming to rest; `resume` is called when that may have changed.
 
     Args:
         idle: the seconds of silence before the first probe (``TCP_KEEPIDLE``).
@@ -27,7 +28,7 @@ class Keepalive:
         count: the number of probes that may stay unanswered (``TCP_KEEPCNT``).
     """
 
-    __slots__ = ("_count", "_endpoint", "_idle_ns", "_interval_ns", "_unanswered")
+    __slots__ = ("__weakref__", "_count", "_endpoint", "_idle_ns", "_interval_ns", "_unanswered")
 
     def __init__(self, endpoint: Endpoint, idle: float, interval: float, count: int) -> None:
         self._endpoint = endpoint
@@ -36,7 +37,37 @@ class Keepalive:
         self._count = count
         self._unanswered = 0
         endpoint.keepalive = self
-        self._set_timer(self._idle_ns)
+        self._wait_while_idle()
+
+    def _wait_while_idle(self) -> None:
+        endpoint = self._endpoint
+        local, remote = endpoint.stack, endpoint.peer.stack
+        network, hosts = local.network, (local.host_name, remote.host_name)
+        is_doubtful = (
+            not (endpoint.opened and endpoint.peer.sending and remote.answers)
+            or local.paused
+            or remote.paused
+            or network.pod_links.active
+            or network.rules.link(*hosts).rules
+            or network.rules.link(*reversed(hosts)).rules
+        )
+        if is_doubtful:
+            self._set_timer(self._idle_ns)
+        else:
+            network.resting[self] = None
+
+    @property
+    def _is_needed(self) -> bool:
+        endpoint = self._endpoint
+        return endpoint.keepalive is self and endpoint.sending and not endpoint.closed
+
+    def resume(self) -> None:
+        """Set the timer for the next probe, as if all earlier ones had been sent and answered."""
+        endpoint, network = self._endpoint, self._endpoint.stack.network
+        if network.resting.pop(self, self) is None and self._is_needed:
+            now_ns = network.scheduler.now_ns
+            endpoint.heard_ns = now_ns - (now_ns - endpoint.heard_ns) % self._idle_ns
+            self._set_timer(endpoint.heard_ns + self._idle_ns - now_ns)
 
     def _set_timer(self, ns: int) -> None:
         scheduler = self._endpoint.stack.network.scheduler
@@ -44,7 +75,7 @@ class Keepalive:
 
     def _on_timer(self, _: None) -> None:
         endpoint = self._endpoint
-        if endpoint.keepalive is not self or not endpoint.sending or endpoint.closed:
+        if not self._is_needed:
             return
         silent_ns = endpoint.stack.network.scheduler.now_ns - endpoint.heard_ns
         if not endpoint.opened or endpoint.resending or endpoint.stack.paused:
@@ -75,7 +106,7 @@ class Keepalive:
         elif endpoint.peer.sending:
             self._unanswered = 0
             endpoint.heard_ns = local.network.scheduler.now_ns
-            self._set_timer(self._idle_ns)
+            self._wait_while_idle()
         else:
             endpoint.on_reset()
 

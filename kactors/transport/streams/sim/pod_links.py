@@ -1,6 +1,6 @@
 """The rules for the packets of single pods, which apply in addition to those of hosts' links."""
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kactors.runtime import current_time, sleep
@@ -37,7 +37,10 @@ class PodLinks:
         active: whether there is any rule; callers ask this first, so that other runs pay nothing.
     """
 
-    def __init__(self, scheduler: "EventScheduler", host_rules: LinkRules) -> None:
+    def __init__(
+        self, scheduler: "EventScheduler", host_rules: LinkRules, on_set: Callable[[], None]
+    ) -> None:
+        self._on_set = on_set
         self.active = False
         self._scheduler = scheduler
         self._host_rules = host_rules
@@ -71,6 +74,7 @@ class PodLinks:
             self._rules.set(owner, others, ends, rule)
         self._named[owner] = frozenset((*pods, *(peers or ())))
         self.active = True
+        self._on_set()
 
     def clear(self, owner: str) -> None:
         """Remove the rules of an owner."""

@@ -1,0 +1,126 @@
+"""Real descriptors for code in C that reads or writes a simulated connection, such as OpenSSL.
+
+For the time of one call, the socket's descriptor is one end of a new pair of local sockets, which
+holds what has arrived. Afterwards the bytes that were read and written are booked on the simulated
+connection, and the pair is closed. So nothing is left in the kernel that a fork could share.
+"""
+
+from __future__ import annotations
+
+import _socket
+import errno
+import os
+import socket
+from collections.abc import Callable
+from contextlib import closing, suppress
+from typing import TYPE_CHECKING, Any, Final, TypeVar
+
+from kactors.programs.network.socket_rules import system_error
+
+if TYPE_CHECKING:
+    from kactors.programs.network.tcp import TcpSocket
+
+T = TypeVar("T")
+
+_BYTES: Final = 65_536
+_PAIR_BYTES: Final = 4 * _BYTES
+_REAL: Final[dict[str, Any]] = {"dup2": os.dup2, "dup": os.dup, "close": _socket.close}
+"""Stored in a dict, where the patches do not find them."""
+
+
+def call_lending(
+    simulated: TcpSocket,
+    descriptor: int,
+    function: Callable[[], T],
+    timeout: float | None,
+    again: tuple[type[Exception], ...],
+) -> T:
+    """Call a function that uses a descriptor, and repeat that as long as it would block.
+
+    Args:
+        timeout: that of the socket.
+        again: the exceptions by which the function says that it would block.
+    """
+    blocked: list[Exception] = []
+
+    def call() -> T:
+        while True:
+            if simulated.connection is None:
+                raise system_error(errno.ENOTCONN if simulated.descriptors else errno.EBADF)
+            with closing(_Loan(simulated, descriptor)) as loan:
+                try:
+                    return function()
+                except again as error:
+                    blocked[:] = [error]
+                except (BrokenPipeError, ConnectionResetError):
+                    raise system_error(simulated.take_error() or errno.EPIPE) from None
+            if not loan.has_moved_data:
+                raise BlockingIOError
+
+    try:
+        return simulated.table.attempt(call, timeout)
+    except BlockingIOError:
+        raise blocked.pop() from None
+    finally:
+        blocked.clear()  # the exception refers to this frame
+
+
+class _Loan:
+    """A pair of sockets in the state of a simulated connection.
+
+    Attributes:
+        has_moved_data: whether something was read or written; known once it is closed.
+    """
+
+    def __init__(self, simulated: TcpSocket, descriptor: int) -> None:
+        assert simulated.connection is not None, "the caller has checked that"
+        self.has_moved_data = False
+        self._simulated, self._descriptor = simulated, descriptor
+        self._endpoint = endpoint = simulated.connection.endpoint
+        # Not `socket.socketpair`, whose sockets have the methods that programs get.
+        self._outer, self._inner = outer, inner = _socket.socketpair()
+        for end in (outer, inner):
+            end.setblocking(False)
+            end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, _PAIR_BYTES)
+        self._lent = inner.send(endpoint.peek(_BYTES)) if endpoint.unread else 0
+        self._filler = 0
+        is_all, room = self._lent == endpoint.unread, simulated.room
+        self._resets = is_all and simulated.has_error and not endpoint.ended
+        if self._resets:
+            outer.send(b"unread data make it a reset")
+            inner.close()
+        else:
+            if is_all and (endpoint.ended or endpoint.error or simulated.shut_read):
+                inner.shutdown(socket.SHUT_WR)
+            if room < 0:
+                outer.shutdown(socket.SHUT_WR)
+            elif not room:
+                outer.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 1)
+                with suppress(BlockingIOError):
+                    while True:
+                        self._filler += outer.send(bytes(_BYTES))
+        self._own = _REAL["dup"](descriptor)
+        _REAL["dup2"](outer.fileno(), descriptor, inheritable=False)
+
+    def close(self) -> None:
+        """Give the descriptor its own socket again, and book what has happened."""
+        _REAL["dup2"](self._own, self._descriptor, inheritable=False)
+        _REAL["close"](self._own)
+        with closing(self._outer), closing(self._inner):
+            if self._resets and not self._outer.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
+                self._simulated.take_error()
+            taken = self._lent and self._lent - len(_drain(self._outer))
+            written = b"" if self._resets else _drain(self._inner)[self._filler :]
+        if taken:
+            self._endpoint.pull(taken)
+        if written:
+            self._simulated.write(written)
+        self.has_moved_data = bool(taken or written)
+
+
+def _drain(end: _socket.socket) -> bytes:
+    parts = []
+    with suppress(BlockingIOError):
+        while data := end.recv(_BYTES):
+            parts.append(data)
+    return b"".join(parts)
