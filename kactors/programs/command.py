@@ -83,6 +83,10 @@ def parse(line: str) -> Command:
     if not words:
         raise ProgramError(f"{line!r} names no program: give one as in 'kopf run operator.py'")
     name = words[0]
+    if name.startswith("-"):
+        raise ProgramError(
+            f"Python's option {name} is not simulated: run it as an executable, as in `env {line}`"
+        )
     if name.endswith(".py"):
         if not Path(name).is_file():
             raise ProgramError(f"there is no file {name!r}: give its path")

@@ -16,3 +16,12 @@ class NotSimulated(ProgramError, NotImplementedError, OSError):
         # Programs catch `OSError` around their connections, and then merely seem to be broken.
         if current.thread is not None:
             current.thread.process.failed(self)
+
+
+def or_as_executable(process: object) -> str:
+    """Return the end of a refusal: how the code of a process can run under the tracer instead."""
+    if getattr(process, "observer", None) is not None:  # a Raft's harness, which has no `env`
+        return ", or test the server as an executable, with `kactors store`"
+    if getattr(process, "is_command", False):
+        return ", or run the program as an executable, as in `env python3 service.py`"
+    return ', or run this code as an executable, as in `run_program("env python3 service.py")`'

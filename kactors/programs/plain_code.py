@@ -68,7 +68,7 @@ def plain_code(host: SimHost, caller: FrameType | None) -> Any:
     for frame in calling(caller):
         if str(frame.f_globals.get("__name__")).startswith(_DEBUGGERS):
             return None
-    if is_importing():
+    if _is_importing():
         return None
     code = host.plain_code
     if not isinstance(code, PlainCode) or code.key != (host.incarnation, host.seed):
@@ -82,7 +82,7 @@ def _is_passing_on(frame: FrameType) -> bool:
     return module.partition(".")[0] in sys.stdlib_module_names or module.startswith(_PATCHES)
 
 
-def is_importing() -> bool:
+def _is_importing() -> bool:
     """Return whether the caller runs because code in the simulation imports a module."""
     return any(
         frame.f_code.co_name == "_load_unlocked" and "importlib" in frame.f_code.co_filename

@@ -4,21 +4,20 @@ Theory of operation
 ===================
 
 Python has one table of modules per process of the operating system, which simulated processes have
-to share. *Shared* modules are the standard library, packages with extensions in C, which cannot be
-loaded twice, large generated packages, and whatever these import. All others are *private*: the
-user's modules, and frameworks with state in module variables, such as kopf and prometheus_client.
+to share. *Shared* modules are the standard library, packages that are tied to an extension in C,
+which cannot be loaded twice, large generated packages, and whatever these import. All others are
+*private*: the user's modules, and frameworks with state in module variables, such as SQLAlchemy.
 Each simulated process has its own copies of private modules, which are in the table while its code
 runs. They are replaced only when another process, or the code around the simulation, continues.
 
-Changes of shared modules by a process, such as a replaced function, are undone when it ends, unless
-another process runs at that time.
+For the extensions of private packages see `extensions`, and for what processes change in shared
+packages, `shared_state`.
 
 Importing a framework takes long, so processes that fork many runs keep unused copies of private
 modules in reserve: see `stock`.
 """
 
 import logging
-import os
 import random
 import re
 import sys
@@ -27,13 +26,13 @@ from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
 from functools import cache
 from importlib import import_module
-from importlib.machinery import EXTENSION_SUFFIXES
 from importlib.util import find_spec
-from pathlib import Path
 from types import FunctionType, ModuleType
 from typing import Any, Final
 
 from kactors.programs.current import current
+from kactors.programs.imports import shared_state
+from kactors.programs.imports.extensions import is_tied_to_c
 from kactors.programs.imports.modules import HIDDEN, stand_ins
 
 _LARGE: Final = frozenset({"kubernetes", "kubernetes_asyncio", "botocore", "googleapiclient"})
@@ -83,8 +82,6 @@ _WARNINGS: Final = tuple(
 )
 """The filters of warnings in a new Python process."""
 
-_STATELESS: Final = (".models.", ".model.")
-
 Names = dict[str, ModuleType]
 
 
@@ -100,12 +97,13 @@ class _Table:
         scanned: the modules whose imports are known.
         stocked: sets of private modules that no process has used yet.
         used: names of private modules that processes have imported.
-        pristine: functions and classes of shared modules, as they were at first.
+        crowded: whether several of the processes have run at once.
     """
 
     owner: "ModuleSpace | None" = None
     seen: tuple[int, str, int] | None = None
     alive = 0
+    crowded = False
 
     def __init__(self) -> None:
         self.outside: Names = {}
@@ -114,19 +112,9 @@ class _Table:
         self.scanned: set[str] = set()
         self.stocked: list[Names] = []
         self.used: dict[str, None] = {}
-        self.pristine: dict[Any, dict[str, Any]] = {}
 
 
 _TABLE: Final = _Table()
-
-
-@cache
-def _has_c_extensions(location: str) -> bool:
-    """Return whether a package contains C extensions."""
-    endings = tuple(EXTENSION_SUFFIXES)
-    if not Path(location).is_dir():
-        return location.endswith(endings)
-    return any(file.endswith(endings) for _, _, files in os.walk(location) for file in files)
 
 
 def _is_installed(top: str) -> bool:
@@ -160,7 +148,23 @@ def is_private(name: str) -> bool:
     location = _location_of(sys.modules.get(top) or sys.modules.get(name))
     if not location or (top.startswith("_") and _LIBRARY.search(location) is not None):
         return False  # made by Python itself, or by a package in C
-    return not _has_c_extensions(location)
+    return not is_tied_to_c(location)
+
+
+def is_imported_afresh(name: str) -> bool:
+    """Return whether the running code has its own copy of a module, unlike actors and the test."""
+    return (_TABLE.owner is not None or current.preparing) and is_private(name)
+
+
+def is_watched(name: str) -> bool:
+    """Return whether a module is of a shared package that only programs use while they run."""
+    top = name.partition(".")[0]
+    return not (top in sys.stdlib_module_names or top in _SIMULATOR_PACKAGES or is_private(name))
+
+
+def has_processes() -> bool:
+    """Return whether a process with its own modules is alive."""
+    return _TABLE.alive > 0
 
 
 def _look_for_needed() -> None:
@@ -231,10 +235,14 @@ class ModuleSpace:
     Args:
         shared: whether the process uses the modules of the test, because its code is a function
             there.
+        report: takes the warnings about what the process has left in shared packages.
     """
 
-    def __init__(self, *, shared: bool = False) -> None:
+    def __init__(
+        self, *, shared: bool = False, report: Callable[[str], None] = lambda _: None
+    ) -> None:
         self._shared = shared
+        self._report = report
         self._path = list(sys.path if _TABLE.owner is None else _TABLE.path)
         self._modules: Names = {}
         self._loggers: Any = None
@@ -243,7 +251,8 @@ class ModuleSpace:
             return
         _look_for_needed()
         _TABLE.alive += 1
-        if _TABLE.alive == 1:
+        _TABLE.crowded = _TABLE.alive > 1
+        if not _TABLE.crowded:
             _remember_shared()
         self._modules = _TABLE.stocked.pop() if _TABLE.stocked else {}
         self._modules[_MAIN] = ModuleType(_MAIN)
@@ -299,11 +308,22 @@ class ModuleSpace:
         if _TABLE.owner is self:
             leave()
         if not self._shared:
+            _TABLE.alive -= 1
+            self.review()
             self._shared = True
             self._modules = {}
-            _TABLE.alive -= 1
-            if not _TABLE.alive:
-                _restore_shared()
+
+    def review(self) -> None:
+        """Report changes of shared packages; after the last process, undo those that can be."""
+        if not self._shared:
+            own = {_MAIN, *filter(_is_not_needed, _TABLE.used)}
+            is_alone, undo = not _TABLE.crowded, not _TABLE.alive
+            for text in shared_state.review(own, is_alone=is_alone, undo=undo):
+                self._report(text)
+
+
+def _is_not_needed(name: str) -> bool:
+    return name.partition(".")[0] not in _TABLE.needed
 
 
 def leave() -> None:
@@ -350,59 +370,11 @@ def _exchange_warnings(own: list[Any]) -> list[Any]:
     return before
 
 
-# -- what is shared ----------------------------------------------------------------------
-
-
-def _restore_shared() -> None:
-    """Undo changes by processes to shared modules and their classes."""
-    for owner, name, value in _changed_attributes():
-        with suppress(Exception):
-            setattr(owner, name, value)
-
-
-def _changed_attributes() -> list[tuple[Any, str, Any]]:
-    """Return the changed attributes of shared modules, with their original values."""
-    return [
-        (owner, name, value)
-        for owner, values in _TABLE.pristine.items()
-        for now in (vars(owner),)
-        for name, value in values.items()
-        if now.get(name) is not value
-    ]
-
-
 def _remember_shared() -> None:
-    """Store the state of shared modules, which tests may have patched deliberately."""
-    known = _TABLE.pristine
-    for owner, name, _ in _changed_attributes():
-        if name in vars(owner):
-            known[owner][name] = vars(owner)[name]
-        else:
-            del known[owner][name]
-    for name, module in tuple(sys.modules.items()):
-        top = name.partition(".")[0]
-        if (
-            not issubclass(type(module), ModuleType)  # a stub may be any object
-            or module in known
-            or top in _SIMULATOR_PACKAGES
-            or any(part in name for part in _STATELESS)
-        ):
-            continue
-        if top in sys.stdlib_module_names or is_private(name):
-            continue
-        known[module] = _functions_and_classes(vars(module))
-        for value in tuple(known[module].values()):
-            if isinstance(value, type) and value.__module__ == name:
-                known[value] = _functions_and_classes(vars(value))
-
-
-def _functions_and_classes(namespace: Any) -> dict[str, Any]:
-    """Return the functions and classes in a namespace, which programs may patch."""
-    return {
-        name: value
-        for name, value in tuple(namespace.items())
-        if not name.startswith("__") and callable(value)
-    }
+    is_top_watched = cache(is_watched)
+    shared_state.begin(
+        name for name in tuple(sys.modules) if is_top_watched(name.partition(".")[0])
+    )
 
 
 # -- a stock ---------------------------------------------------------------------------------

@@ -116,6 +116,9 @@ class ProgramLoop(NetworkLoop):
                 return super().create_task(coro, **options)
             options.setdefault("eager_start", True)
         self._check_closed()  # type: ignore[attr-defined]
+        if options.get("name") is None:  # asyncio's own counter goes on from run to run
+            (names := self.process.interpreter.names)["task"] += 1
+            options["name"] = f"Task-{names['task']}"
         task = ProgramTask(coro, loop=self, **options)
         hash(task)  # numbers it now, which asyncio itself does only before Python 3.14
         if self.process.observer is not None:

@@ -2,42 +2,69 @@
 
 import os
 import random
+import sys
 import uuid
 from collections.abc import Callable, Iterator
 from functools import partial
 from inspect import unwrap
 from types import FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any, Final
-from weakref import WeakKeyDictionary
+from weakref import WeakKeyDictionary, WeakSet
 
 from kactors.programs.current import current
+from kactors.programs.imports.module_space import is_imported_afresh
+from kactors.programs.patches.caches import note_callers, stores_of
 from kactors.programs.patches.importing import when_imported
 from kactors.programs.patches.replacing import Replacement, for_all_code, replacements_in
-from kactors.programs.plain_code import is_importing
+from kactors.runtime.frames import calling, is_users
+from kactors.runtime.random import stream
 
 if TYPE_CHECKING:
     from kactors.programs.processes.thread import ProgramThread
 
 
 _random_module: Any = random
+_PASSING_ON: Final = sys.stdlib_module_names | {"kactors"}
+_CALLERS: Final = 12
+
+_of_modules: Final[dict[str, random.Random]] = {}
+"""The streams of modules that are imported once, in whichever run comes first."""
+_of_callers: Final[WeakKeyDictionary[Any, dict[str, random.Random]]] = WeakKeyDictionary()
+_seeded: Final[WeakSet[Any]] = WeakSet()
+"""The processes that have set or read the state of `random`, which then holds for all its users."""
 
 
-_for_modules: Final = random.Random(0)  # noqa: S311 - no secrets
-"""Serves modules while they are imported.
+def _chance_of(thread: "ProgramThread", *, may_be_seeded: bool = False) -> random.Random:
+    """Return the stream for the calling code.
 
-That happens once in a process of the machine, in whichever run comes first; the numbers of its
-programs must not depend on it.
-"""
-
-
-def _chance_of(thread: "ProgramThread") -> random.Random:
-    """Return the random stream of a program, or that for modules during an import."""
-    return _for_modules if is_importing() else thread.process.random
+    Each function of a library has its own, and so has one that may keep its result. Whether that
+    draws a number may depend on earlier runs, and must not shift the numbers of other code.
+    """
+    process, caller = thread.process, None
+    note_callers(process.host, _CALLERS)
+    for frame in reversed(calling(sys._getframe(1))):
+        if frame.f_code.co_name == "_load_unlocked" and "importlib" in frame.f_code.co_filename:
+            if not is_imported_afresh(name := frame.f_locals["spec"].name):
+                return _of_modules.get(name) or _of_modules.setdefault(name, stream(0, name))
+        elif caller is None:
+            module = str(frame.f_globals.get("__name__"))
+            if module.partition(".")[0] in _PASSING_ON:
+                continue
+            is_apart = not is_users(frame) or stores_of(frame) is not None
+            caller = f"{module}.{frame.f_code.co_qualname}" if is_apart else ""
+    if not caller or (may_be_seeded and process in _seeded):
+        return process.random
+    streams = _of_callers.setdefault(process, {})
+    if caller not in streams:
+        streams[caller] = process.host.random(repr(process), caller)
+    return streams[caller]
 
 
 def _simulated_method(name: str) -> Callable[..., Any]:
     def method_of_thread(thread: "ProgramThread", *arguments: Any, **options: Any) -> Any:
-        return getattr(_chance_of(thread), name)(*arguments, **options)
+        if name in {"seed", "getstate", "setstate"}:
+            _seeded.add(thread.process)
+        return getattr(_chance_of(thread, may_be_seeded=True), name)(*arguments, **options)
 
     return method_of_thread
 
@@ -52,7 +79,7 @@ def _simulated_seed(
 ) -> None:
     if a is None:
         chance = _chance_of(thread)
-        a = (chance if chance is _for_modules else thread.process.seeds).getrandbits(64)
+        a = (thread.process.seeds if chance is thread.process.random else chance).getrandbits(64)
     _original_seed(generator, a, version)
 
 
@@ -70,7 +97,7 @@ def _own_uuid(name: str, thread: "ProgramThread", *arguments: int) -> Any:
 
     They hold the latest timestamp, which must not be that of another host or run.
     """
-    chance = _chance_of(thread)
+    chance = thread.process.random
     if chance not in _uuid_variables:
         fresh = {key: None for key in vars(uuid) if key.startswith("_last_timestamp")}
         _uuid_variables[chance] = vars(uuid) | fresh
@@ -87,6 +114,10 @@ def _uuid_of_node(
         chance.getrandbits(48) if node is None else node,
         chance.getrandbits(14) if clock_seq is None else clock_seq,
     )
+
+
+def _hardware_address(thread: "ProgramThread") -> int:
+    return stream(0, thread.process.host.name).getrandbits(40)
 
 
 class _OwnChance:
@@ -135,6 +166,7 @@ def replacements() -> Iterator[Replacement]:
         os, dict.fromkeys(("urandom", "getrandom"), _simulated_urandom), for_all_code
     )
     yield from replacements_in(random.Random, {"seed": _simulated_seed}, for_all_code)
+    yield from replacements_in(uuid, {"getnode": _hardware_address}, for_all_code)
     for name in _UUID_CODE:
         simulated = partial(_own_uuid if name == "uuid7" else _uuid_of_node, name)
         yield from replacements_in(uuid, {name: simulated}, for_all_code)

@@ -13,6 +13,7 @@ from datetime import UTC, date, datetime, tzinfo
 from functools import partial, wraps
 from typing import TYPE_CHECKING, Any, Final
 
+from kactors.programs.patches.caches import note_callers
 from kactors.programs.patches.importing import when_imported
 from kactors.programs.patches.in_place import (
     can_change,
@@ -31,12 +32,14 @@ if TYPE_CHECKING:
 def wall_ns(thread: "ProgramThread") -> int:
     """Return the host's wall time in nanoseconds since the epoch."""
     thread.ask_time()
+    note_callers(thread.process.host)
     return thread.process.host.clock.wall_ns()
 
 
 def monotonic_ns(thread: "ProgramThread") -> int:
     """Return the host's monotonic time in nanoseconds."""
     thread.ask_time()
+    note_callers(thread.process.host)
     return thread.process.host.clock.monotonic_ns()
 
 

@@ -5,19 +5,21 @@ import platform
 import socket
 import ssl
 from collections.abc import Iterator
-from importlib import import_module
-from importlib.util import find_spec
+from types import ModuleType
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.files.open_files import on_machine
 from kactors.programs.network.resolver import addresses_of, resolve
-from kactors.programs.patches.replacing import Replacement, replacements_in
+from kactors.programs.patches.caches import note_callers
+from kactors.programs.patches.importing import when_imported
+from kactors.programs.patches.replacing import Replacement, for_programs, replacements_in
 
 if TYPE_CHECKING:
     from kactors.programs.processes.thread import ProgramThread
 
 
 def _getpid(thread: "ProgramThread") -> int:
+    note_callers(thread.process.host)
     return thread.process.number
 
 
@@ -30,13 +32,14 @@ def _ignore_environment_change(_strand: "ProgramThread", *_arguments: Any) -> No
 
 
 def _gethostname(thread: "ProgramThread") -> str:
+    note_callers(thread.process.host)
     return thread.process.host.name
 
 
 def _uname(thread: "ProgramThread") -> os.uname_result:
     with on_machine():
         system, _, *rest = os.uname()
-    return os.uname_result((system, thread.process.host.name, *rest))
+    return os.uname_result((system, _gethostname(thread), *rest))
 
 
 def _platform_uname(thread: "ProgramThread") -> platform.uname_result:
@@ -60,7 +63,7 @@ def _gethostbyname_ex(thread: "ProgramThread", host: str) -> tuple[str, list[str
 
 
 def _getfqdn(thread: "ProgramThread", name: str = "") -> str:
-    return name or thread.process.host.name
+    return name or _gethostname(thread)
 
 
 def _getnameinfo(thread: "ProgramThread", address: Any, _flags: int = 0) -> tuple[str, str]:
@@ -70,17 +73,14 @@ def _getnameinfo(thread: "ProgramThread", address: Any, _flags: int = 0) -> tupl
 _real_number: Final = os.getpid
 
 
-def _psutil_replacements() -> Iterator[Replacement]:
-    """Yield replacements that let psutil read the process of the simulation."""
-    if find_spec("psutil") is None:
-        return
-    owner: Any = import_module("psutil").Process
+def _let_psutil_read_simulator(psutil: ModuleType) -> None:
+    owner = psutil.Process
     make = owner.__init__
 
     def init_with_real_pid(thread: "ProgramThread", instance: Any, pid: int | None = None) -> None:
         make(instance, _real_number() if pid in (None, thread.process.number) else pid)
 
-    yield from replacements_in(owner, {"__init__": init_with_real_pid})
+    owner.__init__ = for_programs(make, init_with_real_pid)
 
 
 def _load_authorities(_: "ProgramThread", context: ssl.SSLContext) -> None:
@@ -106,7 +106,7 @@ def _load_file(
 
 def replacements() -> Iterator[Replacement]:
     """Yield replacements for names, addresses, process numbers and trusted authorities."""
-    yield from _psutil_replacements()
+    when_imported("psutil", _let_psutil_read_simulator)
     yield from replacements_in(platform, {"uname": _platform_uname})
     yield from replacements_in(
         os,

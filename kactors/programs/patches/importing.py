@@ -1,45 +1,110 @@
-"""Changes modules that most simulations never load, as soon as they are imported."""
+"""Takes part in imports: changes modules when they are loaded, and notes what imports do."""
 
 import sys
-from collections.abc import Callable
+import warnings
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, nullcontext
+from functools import cache
 from importlib.machinery import ModuleSpec
 from types import ModuleType
 from typing import Any, Final
+
+from kactors.errors import UntestedWarning
+from kactors.programs.current import current
+from kactors.programs.imports import compiled, extensions, module_space, shared_state
 
 _changes: Final[dict[str, Callable[[ModuleType], None]]] = {}
 
 
 def when_imported(name: str, change: Callable[[ModuleType], None]) -> None:
     """Call ``change`` with a module now if it is loaded, and whenever it is imported."""
-    if not _changes:
-        sys.meta_path.insert(0, _Finder())
+    _install_finder()
     _changes[name] = change
     if (module := sys.modules.get(name)) is not None:
         change(module)
 
 
+@cache
+def _install_finder() -> None:
+    sys.meta_path.insert(0, _Finder())
+    for module in tuple(sys.modules.values()):
+        extensions.remember(module)
+
+
 class _Finder:
-    """An import finder for the modules that have to be changed."""
+    """An import finder that asks the others, and adapts their answers."""
 
     def find_spec(self, name: str, path: Any = None, target: Any = None) -> ModuleSpec | None:
-        """Return the specification of such a module; None for others."""
-        if name not in _changes:
-            return None
-        for finder in sys.meta_path:
-            spec = None if finder is self else finder.find_spec(name, path, target)
-            if spec is not None:
-                if spec.loader is not None:  # else it is a user's folder of that name
-                    _change_when_loaded(name, spec.loader)
+        """Return the specification of a module; None to leave it to the others."""
+        is_library = name.partition(".")[0] not in sys.stdlib_module_names
+        if path is not None and name not in _changes and module_space.is_imported_afresh(name):
+            return compiled.kept(name, path) or self._find_afresh(name, path, target)
+        is_followed = name in _changes or (is_library and current.thread is not None)
+        may_be_repeated = path is not None and module_space.is_private(name)
+        spec = self._ask_others(name, path, target) if is_followed or may_be_repeated else None
+        if spec is not None and may_be_repeated:
+            spec = extensions.repeatable(spec, prefer_source=False)
+        if spec is not None and is_followed and hasattr(spec.loader, "exec_module"):
+            _follow(name, spec.loader)
+        return spec
+
+    def _find_afresh(self, name: str, path: Any, target: Any) -> ModuleSpec | None:
+        spec = self._ask_others(name, path, target)
+        spec = spec and extensions.repeatable(spec, prefer_source=True)
+        return spec and compiled.keeping(spec, path)
+
+    def _ask_others(self, name: str, path: Any, target: Any) -> ModuleSpec | None:
+        # Not the earlier ones, which may ask all finders as this one does.
+        for finder in sys.meta_path[sys.meta_path.index(self) + 1 :]:
+            if hasattr(finder, "find_spec") and (spec := finder.find_spec(name, path, target)):
                 return spec
         return None
 
 
-def _change_when_loaded(name: str, loader: Any) -> None:
+def _follow(name: str, loader: Any) -> None:
+    # The loaders of pytest and of archives serve many modules.
+    if name not in _changes and getattr(loader, "name", None) != name:
+        return
     load = loader.exec_module
 
     def load_and_change(module: ModuleType) -> None:
-        load(module)
-        if module.__name__ == name:  # the loaders of pytest and of archives serve many modules
-            _changes[name](module)
+        if module.__name__ != name:
+            load(module)
+            return
+        is_watched = module_space.has_processes() and module_space.is_watched(name)
+        with shared_state.importing(name) if is_watched else nullcontext(), _checked(name):
+            load(module)
+            if name in _changes:
+                _changes[name](module)
 
     loader.exec_module = load_and_change
+
+
+@contextmanager
+def _checked(name: str) -> Iterator[None]:
+    """Warn if an import that later runs will skip takes virtual time, or starts something."""
+    thread = current.thread
+    if thread is None or module_space.is_imported_afresh(name):
+        yield
+        return
+    process = thread.process
+
+    def progress() -> tuple[int, ...]:
+        asyncio = sys.modules["asyncio"]
+        loop = asyncio._get_running_loop()
+        tasks = asyncio.all_tasks(loop) if loop else ()
+        return process.host.clock.monotonic_ns(), len(process.threads), len(tasks)
+
+    before = progress()
+    yield
+    if progress() != before:
+        text = (
+            f"{name.partition('.')[0]} waits, or starts a thread or a task, while it is imported. "
+            "Only the first run in a process imports it, so that run may not repeat: run the "
+            "program as an executable, as in `env python3 service.py`."
+        )
+        if process.files.host is not None:
+            process.files.host.report(text)
+        else:  # of actors, which have no `Program` that would warn at the end
+            process.host.report_limit(text)
+            warnings.warn(text, UntestedWarning, stacklevel=1)

@@ -1,15 +1,24 @@
-"""Sets of asyncio, which programs iterate in the order of creation and not of memory addresses."""
+"""Sets of threads, futures and tasks, whose order must not depend on addresses in memory."""
 
 import asyncio
-from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING, Any
+import threading
+from asyncio import selector_events
+from collections.abc import Callable, Iterable, Iterator
+from concurrent import futures
+from functools import wraps
+from typing import TYPE_CHECKING, Any, Final
+from weakref import WeakKeyDictionary, WeakSet
 
+from kactors.programs.current import current
+from kactors.programs.patches.in_place import allow_changes
 from kactors.programs.patches.replacing import Replacement, replacements_in
 
 if TYPE_CHECKING:
     from kactors.programs.processes.thread import ProgramThread
 
 _as_completed, _all_tasks = asyncio.as_completed, asyncio.all_tasks
+_note_generator: Final[Any] = vars(asyncio.BaseEventLoop)["_asyncgen_firstiter_hook"]
+_address: Final = object.__hash__
 
 
 class _Ordered(set[Any]):
@@ -39,8 +48,60 @@ def _tasks_in_order(_: "ProgramThread", loop: Any = None) -> Any:
     return _Ordered(_all_tasks(loop))
 
 
+class _WeakList(WeakKeyDictionary[Any, None]):
+    """A `WeakSet` that iterates in the order of insertion."""
+
+    def add(self, item: object) -> None:
+        self[item] = None
+
+    def discard(self, item: object) -> None:
+        self.pop(item, None)
+
+
+def _note_generator_in_order(_: "ProgramThread", loop: Any, generator: object) -> None:
+    """Let a loop close its asynchronous generators, which cannot be given hashes, in order."""
+    if isinstance(loop._asyncgens, WeakSet):
+        loop._asyncgens = _WeakList()
+    _note_generator(loop, generator)
+
+
+def _numbering(initialize: Callable[..., None]) -> Callable[..., None]:
+    """Number objects at their creation, because older ones may be in sets already."""
+
+    @wraps(initialize)
+    def number_and_initialize(self: Any, *arguments: Any, **options: Any) -> None:
+        if (thread := current.thread) is not None:
+            vars(self).setdefault("_hash_in_program", thread.process.next_hash())
+        initialize(self, *arguments, **options)
+
+    return number_and_initialize
+
+
+def _hash_by_number(self: Any) -> int:
+    return getattr(self, "_hash_in_program", None) or _address(self)
+
+
+def _hash_by_loop(future: Any) -> int:
+    """Return the hash of a future or a task that was not created through its loop."""
+    if not hasattr(future._loop, "next_hash"):
+        return _address(future)
+    if not hasattr(future, "_hash"):
+        future._hash = future._loop.next_hash()
+    number: int = future._hash
+    return number
+
+
 def replacements() -> Iterator[Replacement]:
-    """Yield replacements for the functions that take or return sets of tasks."""
+    """Yield replacements for hashes, and for the functions of sets of tasks."""
+    for kind in (threading.Thread, futures.Future, selector_events._SelectorTransport):  # type: ignore[attr-defined]  # private, so not in the stubs
+        yield kind, "__init__", _numbering(kind.__init__)
+        yield kind, "__hash__", _hash_by_number
+    allow_changes(asyncio.Future)
+    yield asyncio.Future, "__hash__", _hash_by_loop
+    vars(futures._base)["id"] = hash  # by which `wait` orders the locks of futures
+    yield from replacements_in(
+        asyncio.BaseEventLoop, {"_asyncgen_firstiter_hook": _note_generator_in_order}
+    )
     yield from replacements_in(
         asyncio, {"as_completed": _sorted_coroutines, "all_tasks": _tasks_in_order}
     )

@@ -19,7 +19,7 @@ from functools import partial
 from types import ModuleType
 from typing import TYPE_CHECKING, Any, Final
 
-from kactors.programs.errors import NotSimulated
+from kactors.programs.errors import NotSimulated, or_as_executable
 from kactors.programs.patches.importing import when_imported
 from kactors.programs.patches.replacing import (
     Replacement,
@@ -40,15 +40,17 @@ _INTERPRETERS: Final = "another interpreter would run outside of the simulated w
 _TIMERS: Final = "a timer of the kernel would run in real time: use `loop.call_later`"
 _CLOCK: Final = "that would set the clock of the real machine: use the fault `ClockJump`"
 _ROOT: Final = "all hosts share one real process: leave this call out in simulations"
-_PROCESSES: Final = (
-    "a real process would run outside of the simulated world: use threads or a single worker, or "
-    "run the other program on the host, too, with `run_program`"
-)
+_NAMESPACES: Final = "that would reach the real machine: leave this call out in simulations"
+_PROCESSES: Final = "a real process would run outside of the simulated world: use threads"
+_ZMQ: Final = "it is written in C and would reach real addresses: use sockets or asyncio"
+
+_NOT_FOR_EXECUTABLES: Final = (_CLOCK, _NAMESPACES, NEEDS_LOOP)
 
 
 def _unsupported_function(name: str, instead: str) -> Callable[..., Any]:
     def raise_not_simulated(thread: "ProgramThread", *_: Any, **__: Any) -> Any:
-        raise NotSimulated(f"{thread.process!r} calls {name}: {instead}")
+        way_out = "" if instead in _NOT_FOR_EXECUTABLES else or_as_executable(thread.process)
+        raise NotSimulated(f"{thread.process!r} calls {name}: {instead}{way_out}")
 
     return raise_not_simulated
 
@@ -69,7 +71,8 @@ def replacements() -> Iterator[Replacement]:
     yield from _refuse_functions(_posixsubprocess, "", ("fork_exec",), _PROCESSES)
     yield from _refuse_functions(_thread, "_thread.", ("start_joinable_thread",), _THREADS)
     yield from _refuse_functions(os, "os.", ("timerfd_create",), _TIMERS)
-    yield from _refuse_functions(os, "os.", ("chroot", "setns", "unshare"), _ROOT)
+    yield from _refuse_functions(os, "os.", ("setns", "unshare"), _NAMESPACES)
+    yield from _refuse_functions(os, "os.", ("chroot",), _ROOT)
     yield from _refuse_functions(time, "time.", ("clock_settime", "clock_settime_ns"), _CLOCK)
     # Programs have simulated forms of these.
     lookups = ("getaddrinfo", "getnameinfo", "gethostbyname", "gethostbyname_ex", "gethostbyaddr")
@@ -118,7 +121,7 @@ def _refusing_in_programs(original: Any, name: str, instead: str) -> Any:
     def raise_not_simulated(thread: "ProgramThread", *_: Any, **__: Any) -> Any:
         raise NotSimulated(
             f"{thread.process!r} calls {name}, which is written in C and would reach real "
-            f"addresses: use {instead}"
+            f"addresses: use {instead}{or_as_executable(thread.process)}"
         )
 
     return for_all_code(original, raise_not_simulated)
@@ -155,6 +158,6 @@ def refuse_in_libraries() -> None:
             _INTERPRETERS,
             for_all_code,
         ),
-        ("zmq.sugar.context", "Context", "socket", "use sockets or asyncio", for_all_code),
+        ("zmq.sugar.context", "Context", "socket", _ZMQ, for_all_code),
     ):
         when_imported(name, partial(_refuse_method, kind, method, instead, dispatch))

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator
 from operator import index
 from typing import TYPE_CHECKING, Any, Final
 
-from kactors.programs.errors import NotSimulated
+from kactors.programs.errors import NotSimulated, or_as_executable
 from kactors.programs.patches.exits import unless_killed
 from kactors.programs.patches.replacing import Replacement, replacements_in
 from kactors.programs.processes.signals import LoopDescriptor
@@ -100,7 +100,8 @@ def _send(thread: "ProgramThread", number: int, target: "ProgramThread | None") 
 def _kill(thread: "ProgramThread", target: int, number: int) -> None:
     if index(target) not in {0, thread.process.number}:
         raise NotSimulated(
-            f"{thread.process!r} signals process {target}: a program can only signal itself"
+            f"{thread.process!r} signals process {target}: a program can only signal itself; call "
+            f"`Program.signal` in the test{or_as_executable(thread.process)}"
         )
     _send(thread, number, None)
 
@@ -190,7 +191,7 @@ def _set_timer(
     elif seconds:
         raise NotSimulated(
             f"{thread.process!r} sets a timer of CPU time, but computing takes no virtual time: "
-            "use ITIMER_REAL, or run the program as an executable, as in `env python3 service.py`"
+            f"use ITIMER_REAL{or_as_executable(thread.process)}"
         )
     return before
 

@@ -15,7 +15,7 @@ from typing import Any, Final
 
 from kactors import platforms
 from kactors.programs.current import current
-from kactors.programs.errors import NotSimulated
+from kactors.programs.errors import NotSimulated, or_as_executable
 from kactors.runtime.frames import calling, place
 
 _LOOK_SECONDS: Final = 0.25
@@ -90,7 +90,7 @@ def _interrupt(_: int, frame: FrameType | None) -> None:
         f"{thread.process!r} has waited for five real seconds in {place(calling(frame))}\n"
         "It waits for something outside of the simulated world, in which nothing else can happen "
         "meanwhile: wait with asyncio, or with threading's locks, conditions and queues, which "
-        "take virtual time"
+        f"take virtual time{or_as_executable(thread.process)}"
     )
 
 

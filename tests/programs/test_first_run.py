@@ -1,0 +1,189 @@
+"""A run does not depend on the runs before it in the process, nor on addresses in memory."""
+
+import asyncio
+import importlib
+import random
+import sys
+import threading
+import time
+import uuid
+from collections.abc import Callable, Iterator
+from concurrent import futures
+from itertools import count
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kactors.actors import World
+from kactors.errors import UntestedWarning
+
+_numbers = count()
+_IMPORTS = "import functools, os, random, socket, threading, time, uuid\n"
+_CACHES = {
+    "variable": "_kept = None\ndef get():\n global _kept\n _kept = _kept or {}\n return _kept",
+    "function": "@functools.cache\ndef get(): return {}",
+    "table": "_kept = dict()\ndef get():\n if not _kept: _kept[0] = {}\n return _kept[0]",
+    "class": (
+        "class Kept:\n value = None\n @classmethod\n def get(cls):\n"
+        "  cls.value = cls.value or {}\n  return cls.value\nget = Kept.get"
+    ),
+}
+Install = Callable[[str], str]
+
+
+@pytest.fixture
+def install(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Install]:
+    """Return a function that installs a library with some source, and returns its name."""
+    (folder := tmp_path / "site-packages").mkdir()
+    monkeypatch.syspath_prepend(folder)
+    name = f"library{next(_numbers)}"
+
+    def write(source: str) -> str:
+        (folder / f"{name}.py").write_text(_IMPORTS + source)
+        return name
+
+    yield write
+    sys.modules.pop(name, None)
+
+
+def result_of(function: Callable[[], Any], kind: str = "program", seed: int = 1) -> Any:
+    """Return what a function returns in a new world, in one of the kinds of simulated code."""
+    found = []
+
+    async def plain(_: object) -> None:
+        found.append(function())
+
+    async def on_loop(_: object) -> None:
+        await asyncio.sleep(0)
+        found.append(function())
+
+    with World(seed, timing="ideal") as world:
+        host = world.add_host(f"host{seed}")
+        world.run_for(seed)
+        if kind == "program":
+            host.run_program(lambda: found.append(function()))
+            world.run_for(100.0)
+        else:
+            world.call(host.name, plain if kind == "plain" else on_loop)
+    return found[0]
+
+
+@pytest.mark.parametrize("cache", _CACHES)
+@pytest.mark.parametrize(
+    ("kind", "value"),
+    [
+        ("plain", "uuid.uuid4()"),
+        ("plain", "time.time()"),
+        ("loop", "random.random()"),
+        ("loop", "socket.gethostname()"),
+        ("program", "time.monotonic()"),
+        ("program", "os.uname().nodename"),
+    ],
+)
+def test_a_library_keeps_no_value_of_an_earlier_world(
+    install: Install, cache: str, kind: str, value: str
+) -> None:
+    get = importlib.import_module(install(_CACHES[cache].format(value))).get
+    first, other, again = (
+        result_of(lambda: (get(), get(), random.random()), kind, seed) for seed in (1, 2, 1)
+    )
+
+    assert first == again
+    assert other[0] != first[0] == first[1]
+
+
+@pytest.mark.parametrize("kind", ["plain", "loop", "program"])
+def test_a_value_that_a_library_hides_shifts_no_other_numbers(install: Install, kind: str) -> None:
+    source = "def get(kept=[]): kept or kept.append(random.random())"
+    get = importlib.import_module(install(source)).get
+
+    assert len({result_of(lambda: (get(), random.random()), kind) for _ in range(2)}) == 1
+
+
+def test_a_seed_of_the_program_holds_for_its_libraries(install: Install) -> None:
+    get = importlib.import_module(install("def get(): return random.random()")).get
+    assert result_of(lambda: random.seed(7) or get()) == random.Random(7).random()
+
+
+@pytest.mark.parametrize("kind", ["loop", "program"])
+def test_a_late_import_shifts_no_numbers(install: Install, kind: str) -> None:
+    name = install("ID = uuid.uuid4(); lock = threading.Lock()")
+
+    def draw() -> tuple[object, ...]:
+        return importlib.import_module(name).ID, random.random(), uuid.uuid4()
+
+    assert result_of(draw, kind) == result_of(draw, kind)
+
+
+@pytest.mark.parametrize("kind", ["loop", "program"])
+@pytest.mark.parametrize("source", ["time.sleep(1)", "threading.Timer(1, int).start()"])
+def test_a_late_import_that_waits_or_starts_something_gives_a_warning(
+    install: Install, kind: str, source: str
+) -> None:
+    name = install(source)
+    with pytest.warns(UntestedWarning, match=f"{name} waits, or starts .* may not repeat"):
+        result_of(lambda: importlib.import_module(name), kind)
+
+
+def test_the_hardware_address_is_that_of_the_host() -> None:
+    first, other, again = (result_of(uuid.getnode, seed=seed) for seed in (1, 2, 1))
+    assert first == again != other
+
+
+def finished_futures() -> list[int]:
+    with futures.ThreadPoolExecutor(8) as pool:
+        jobs = [pool.submit(int, number) for number in range(20)]
+    return [job.result() for job in (*futures.as_completed(jobs), *futures.wait(jobs).done)]
+
+
+def workers_of_a_pool() -> list[str]:
+    with futures.ThreadPoolExecutor(20) as pool:
+        list(pool.map(time.sleep, [1] * 20))
+    return [thread.name for thread in (*pool._threads, *{threading.Thread() for _ in range(9)})]
+
+
+async def futures_of_no_factory() -> list[Any]:
+    waits = [asyncio.Task(asyncio.sleep(0, number)) for number in range(9)]
+    waits += [asyncio.gather(asyncio.sleep(0, number)) for number in range(9)]
+    return [future.result() for future in (await asyncio.wait(waits))[0]]
+
+
+async def names_of_tasks() -> list[str]:
+    return [asyncio.ensure_future(asyncio.sleep(0)).get_name() for _ in range(2)]
+
+
+def closed_generators() -> list[int]:
+    closed = []
+
+    async def numbers(number: int) -> Any:
+        try:
+            yield
+        finally:
+            closed.append(number)
+
+    async def start() -> None:
+        for generator in generators:
+            await anext(generator)
+
+    generators = [numbers(number) for number in range(20)]
+    asyncio.run(start())
+    return closed
+
+
+@pytest.mark.parametrize(
+    "function",
+    [finished_futures, workers_of_a_pool, futures_of_no_factory, names_of_tasks, closed_generators],
+)
+def test_sets_and_counters_of_the_standard_library_repeat(function: Callable[[], Any]) -> None:
+    kept = []
+
+    def order() -> Any:
+        # Occupies the addresses that the last run has freed.
+        kept.extend(kind() for kind in (futures.Future, threading.Event) * 7)
+        result = function()
+        return asyncio.run(result) if asyncio.iscoroutine(result) else result
+
+    first = result_of(order)
+    assert first
+    assert [result_of(order), result_of(order)] == [first, first]
