@@ -102,7 +102,6 @@ class WorldHost:
     Attributes:
         system: the actor system since the latest start.
         on_program: called with each new program whose failure is to fail the test.
-        programs: those that a clean shutdown stops with SIGTERM.
     """
 
     def __init__(
@@ -114,7 +113,7 @@ class WorldHost:
     ) -> None:
         self.machine = machine
         self.on_program: list[Callable[[Lives], None]] = []
-        self.programs: list[Lives] = []
+        self.programs: list[Lives] = []  # those that a clean shutdown stops with SIGTERM
         self._new_system = new_system
         self._gave_up = gave_up
         self._deployments: list[Deployment] = []

@@ -155,7 +155,7 @@ class Lives(ABC):
             finally:
                 self.has_process = False
                 while self._on_stopped:
-                    self._on_stopped.pop()()
+                    self._on_stopped.pop(0)()
             if self._is_stopped():
                 return
             self._exits.append(end)

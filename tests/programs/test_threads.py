@@ -21,6 +21,7 @@ import pytest
 
 from kactors.actors import Actor, World
 from kactors.programs import Program
+from tests.programs.running import run
 
 
 def ended(program: Program) -> None:
@@ -274,7 +275,8 @@ def test_connect_without_blocking_is_called_again_for_its_result(world, port, er
     world.run_for(3)
 
     ended(program)
-    assert results == [errno.EINPROGRESS, errno.EALREADY, False, True, error, error, later]
+    result = error and errno.ECONNABORTED  # reading SO_ERROR has cleared it
+    assert results == [errno.EINPROGRESS, errno.EALREADY, False, True, error, result, later]
 
 
 def test_time_passes_while_threads_hand_work_to_each_other_until_a_deadline(world):
@@ -336,3 +338,54 @@ def test_code_that_crashes_its_own_host_leaves_no_thread_behind(world, as_progra
     world.run_for(5)
     assert sorted(ended) == ["main", "thread"]
     assert gc.isenabled()
+
+
+@pytest.mark.parametrize("as_program", [True, False])
+def test_the_default_executor_has_eight_threads_on_any_machine(world, as_program):
+    ends = []
+
+    async def main():
+        async def work():
+            await asyncio.to_thread(time.sleep, 1)
+            ends.append(round(time.monotonic()))
+
+        await asyncio.gather(*(work() for _ in range(9)))
+
+    run(world, main) if as_program else world.call("a", lambda _: main())
+
+    assert ends == [1] * 8 + [2]
+
+
+@pytest.mark.parametrize("made_outside", [True, False])
+def test_a_default_executor_with_one_thread_does_one_job_at_a_time(world, made_outside):
+    outside = ThreadPoolExecutor(1)
+
+    async def main():
+        pool = outside if made_outside else ThreadPoolExecutor(1)
+        asyncio.get_running_loop().set_default_executor(pool)
+        await asyncio.gather(*(asyncio.to_thread(time.sleep, 1) for _ in range(3)))
+        return round(time.monotonic())
+
+    assert [run(world, main), run(world, main)] == [3, 6]
+
+
+def test_the_waiting_jobs_of_a_killed_process_never_begin(world, caplog):
+    begun = []
+
+    def main():
+        pool = ThreadPoolExecutor(1)
+        pool.submit(lambda: (time.sleep(1), os._exit(3)))
+        pool.submit(begun.append, "job")
+
+    program = world.hosts["a"].run_program(main)
+    world.run_for(2)
+
+    assert ([end.status for end in program.exits], begun, caplog.text) == ([3], [], "")
+
+
+def test_threads_and_pools_are_numbered_in_each_process_anew(world):
+    async def main():
+        with ThreadPoolExecutor() as pool:
+            return threading.Thread().name, pool.submit(threading.current_thread).result().name
+
+    assert run(world, main) == run(world, main) == ("Thread-1", "ThreadPoolExecutor-0_0")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from _thread import _local
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakSet
@@ -69,11 +69,12 @@ class OpenFiles:
         self._files.add(file)
         return file
 
-    def flush(self) -> None:
-        """Flush all file objects, as Python does at exit."""
+    def flush(self, but: Collection[object]) -> None:
+        """Flush the file objects, as Python does at exit, except for those that stay alive."""
         for file in self._open_by_descriptor():
-            with suppress(OSError, ValueError):
-                file.flush()
+            if not any(file is other for other in but):
+                with suppress(OSError, ValueError):
+                    file.flush()
 
     @contextmanager
     def ending(self) -> Iterator[None]:

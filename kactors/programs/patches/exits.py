@@ -81,9 +81,11 @@ def _before_threads(thread: "ProgramThread", function: Any, /, *args: Any, **opt
 
 def _new_finalizer(thread: "ProgramThread", finalizer: Any, /, *args: Any, **options: Any) -> None:
     interpreter = thread.process.interpreter
-    if not interpreter.finalizers:
-        _at_exit(thread, interpreter.run_finalizers)
     _init_finalizer(finalizer, *args, **options)
+    if interpreter.has_run_finalizers:
+        finalizer.detach()
+    elif not interpreter.finalizers:
+        _at_exit(thread, interpreter.run_finalizers)
     interpreter.finalizers.append(finalizer)
 
 

@@ -12,7 +12,6 @@ if TYPE_CHECKING:
     from kactors.programs.processes.thread import ProgramThread
 
 _allocate: Final[Any] = threading._allocate_lock  # type: ignore[attr-defined]
-_PythonRLock: Final[Any] = threading._RLock
 
 
 class ProgramLock:
@@ -63,6 +62,15 @@ class ProgramLock:
         self.release()
 
 
+class _ProgramRLock(threading._RLock):  # type: ignore[misc]  # final only in the stubs
+    """Python's own reentrant lock, with the checks and the result of that in C."""
+
+    def acquire(self, blocking: bool = True, timeout: float = -1) -> bool:
+        if timeout != -1:
+            _allocate().acquire(blocking, timeout)
+        return bool(super().acquire(blocking, timeout))
+
+
 def _is_outside() -> bool:
     return current.thread is None and not current.preparing
 
@@ -92,7 +100,7 @@ _original_rlock: Final[Any] = threading.RLock
 
 
 def _new_rlock() -> Any:
-    return _original_rlock() if _is_outside() else _PythonRLock()
+    return _original_rlock() if _is_outside() else _ProgramRLock()
 
 
 # If this module is imported again, `queue.SimpleQueue` is already its earlier replacement.

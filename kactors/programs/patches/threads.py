@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from greenlet import GreenletExit
 
+from kactors.programs.patches.exits import unless_killed
 from kactors.programs.patches.locks import is_real_queue
 from kactors.programs.patches.replacing import Replacement, for_programs, replacements_in
 from kactors.programs.processes.interpreter import Phase
@@ -152,7 +153,7 @@ def _own_pool(thread: "ProgramThread", pool: Any) -> Any:
 
 
 def _submit_job(thread: "ProgramThread", pool: Any, /, *arguments: Any, **options: Any) -> Any:
-    if thread.process.interpreter.phase is not Phase.RUNNING:
+    if thread.process.dead or thread.process.interpreter.phase is not Phase.RUNNING:
         raise RuntimeError("cannot schedule new futures after interpreter shutdown")
     return _submit(_own_pool(thread, pool), *arguments, **options)
 
@@ -163,9 +164,8 @@ def _shut_down_pool(thread: "ProgramThread", pool: Any, *arguments: Any, **optio
 
 def replacements() -> Iterator[Replacement]:
     """Yield replacements for starting and identifying threads."""
-    yield from replacements_in(
-        _Thread, {"start": _start_thread, "join": _join_thread, "is_alive": _is_thread_alive}
-    )
+    yield from replacements_in(_Thread, {"start": _start_thread}, unless_killed)
+    yield from replacements_in(_Thread, {"join": _join_thread, "is_alive": _is_thread_alive})
     for name in ("ident", "native_id"):
         yield _Thread, name, property(for_programs(getattr(_Thread, name).fget, _ident_of))
     yield from replacements_in(
@@ -182,7 +182,8 @@ def replacements() -> Iterator[Replacement]:
     yield from replacements_in(
         _thread, {"start_new_thread": _start_plain_thread, "start_new": _start_plain_thread}
     )
-    yield from replacements_in(_Pool, {"submit": _submit_job, "shutdown": _shut_down_pool})
+    yield from replacements_in(_Pool, {"submit": _submit_job}, unless_killed)
+    yield from replacements_in(_Pool, {"shutdown": _shut_down_pool})
     counter = for_programs(_Pool._counter, lambda thread: _next_number(thread, "pool") - 1)
     yield _Pool, "_counter", staticmethod(counter)
     yield from replacements_in(os, {"cpu_count": _cpu_count, "process_cpu_count": _cpu_count})

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from greenlet import GreenletExit
 
+from kactors.runtime.frames import calling
 from kactors.runtime.sim.watchdog import Interrupter
 
 if TYPE_CHECKING:
@@ -59,8 +60,9 @@ class Interpreter:
         self.names: Counter[str] = Counter()
         self.pools: dict[Any, Any] = {}
         self.before_threads: list[Callable[[], Any]] = []
-        self.at_exit: list[ExitFunction] = []
+        self.at_exit: list[ExitFunction] = [(logging.shutdown, (), {})]
         self.finalizers: list[weakref.finalize[..., Any]] = []
+        self.has_run_finalizers = False
 
     def forget(self, python: Any) -> None:
         """Forget the `threading.Thread` of a thread that has ended."""
@@ -70,7 +72,7 @@ class Interpreter:
 
     def finish(self, main: ProgramThread) -> None:
         """End in the main thread: wait for threads, call exit functions, and flush files."""
-        self.phase = Phase.ENDING_THREADS
+        self.phase, waits_again = Phase.ENDING_THREADS, False
         with _errors_ignored("on threading shutdown"):
             for function in reversed(self.before_threads):
                 function()
@@ -79,17 +81,18 @@ class Interpreter:
             for thread in self.threads.values():
                 thread.wake()  # it may be joining the main thread
             self._join_threads(main)
+            waits_again = _WAITS_AFTER_EXIT_FUNCTIONS
         self.run_exit_functions()
-        with _errors_ignored("in atexit callback logging.shutdown"):
-            logging.shutdown()
-        while _WAITS_AFTER_EXIT_FUNCTIONS and (self.at_exit or self._next_thread()):
-            with _errors_ignored("on threading shutdown"):
-                self._join_threads(main)
+        while waits_again and (self.at_exit or self._next_thread()):
+            self._join_threads(main)
             self.run_exit_functions()
         self.phase = Phase.FINALIZING
-        if main.process.is_command:
-            _delete_variables(vars(sys.modules["__main__"]))
-        main.process.files.flush()
+        variables = vars(sys.modules["__main__"]) if main.process.is_command else {}
+        frames = (frame for thread in self.threads.values() for frame in calling(thread.frame))
+        # A daemon thread keeps the variables of its module alive, so their files are never flushed.
+        if not any(frame.f_globals is variables for frame in frames):
+            _delete_variables(variables)
+        main.process.files.flush(but=variables.values())
 
     def run_exit_functions(self) -> None:
         """Call the functions of `atexit`, but not those that they register, and forget all."""
@@ -103,11 +106,12 @@ class Interpreter:
     def run_finalizers(self) -> None:
         """Call the remaining finalizers; the original would call those of all processes."""
         while self.finalizers:
-            if (finalizer := self.finalizers.pop()).atexit:
-                try:
-                    finalizer()
-                except Exception:  # noqa: BLE001 - reported as Python does
-                    sys.excepthook(*sys.exc_info())
+            finalizer = self.finalizers.pop()
+            try:
+                finalizer() if finalizer.atexit else finalizer.detach()
+            except Exception:  # noqa: BLE001 - reported as Python does
+                sys.excepthook(*sys.exc_info())
+        self.has_run_finalizers = True
 
     def abandon(self) -> None:
         """Give up the remaining work of a process that has ended.

@@ -141,7 +141,7 @@ class Signals:
         elif self.wakeup >= 0:
             with suppress(OSError):  # it is full, so its reader wakes anyway
                 os.write(self.wakeup, bytes([number]))
-            self._process.wires.changed()
+            self._process.sockets.changed()
 
     def handle(self, thread: ProgramThread) -> None:
         """Let delivered signals take effect in the running thread."""
@@ -152,7 +152,7 @@ class Signals:
         while self._noted and thread.is_main:
             self._noted.remove(number := min(self._noted))
             if callable(handler := self.handlers.get(number)):
-                frames = calling(sys._getframe())
+                frames = reversed(calling(sys._getframe()))
                 own = (
                     f for f in frames if not str(f.f_globals.get("__name__")).startswith("kactors.")
                 )

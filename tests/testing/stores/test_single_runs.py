@@ -6,6 +6,7 @@ import pytest
 from click.testing import CliRunner
 
 from kactors.cli.main import main
+from kactors.programs.lives import Lives
 from kactors.testing.stores.source import named_subject
 
 #: A store in memory, which refuses requests for some of every seven seconds.
@@ -63,6 +64,15 @@ def test_a_hunt_with_hardly_an_answer_is_no_success(store, seconds, status):
 
     assert result.exit_code == status, result.output
     assert ("too few requests were answered" in result.output) == bool(status)
+
+
+def test_a_reboot_kills_the_members_of_a_store_without_sigterm(store, monkeypatch):
+    monkeypatch.setattr(Lives, "stop", lambda *_: pytest.fail("a member was asked to stop"))
+
+    result = store("--schedule", "0", "--fault", "reboot")
+
+    assert result.exit_code == 0, result.output
+    assert "Reboot" in result.output
 
 
 def test_options_replace_the_faults_of_a_store(store):

@@ -1,0 +1,111 @@
+"""A process ends as CPython does, and its end leaves the test's own interpreter alone."""
+
+import atexit
+import logging
+import os
+import pickle
+import signal
+import sys
+import threading
+import time
+import weakref
+
+import pytest
+
+
+def test_a_process_lives_until_its_last_thread_has_ended(world):
+    ticks = []
+
+    def tick():
+        ticks.append(round(time.monotonic()))
+        if len(ticks) < 4:
+            threading.Timer(1, tick).start()
+
+    program = world.hosts["a"].run_program(tick)
+    world.run_for(10)
+
+    assert ticks == [0, 1, 2, 3]
+    assert [(end.status, round(end.at)) for end in program.exits] == [(0, 3)]
+
+
+def test_a_failure_is_printed_before_the_wait_for_threads(world):
+    def main():
+        threading.Timer(5, int).start()
+        raise LookupError("planted")
+
+    program = world.hosts["a"].run_program(main, may_fail=True)
+    world.run_for(1)
+
+    assert program.running
+    assert program.output.endswith("LookupError: planted\n")
+
+
+def test_a_handler_that_exits_ends_the_wait_for_threads(world):
+    def main():
+        signal.signal(signal.SIGTERM, lambda *_: sys.exit(3))
+        atexit.register(print, "last")
+        threading.Timer(50, int).start()
+
+    program = world.hosts["a"].run_program(main)
+    world.run_for(1)
+    program.signal()
+    world.run_for(1)
+
+    assert [end.status for end in program.exits] == [0]
+    assert program.output.endswith("SystemExit: 3\nlast\n")
+
+
+@pytest.mark.parametrize("command", ["python ends.py", "python -m ends"])
+def test_the_main_module_outlives_its_code(world, tmp_path, monkeypatch, command):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "ends.py").write_text(
+        "import atexit, pickle\n"
+        "class State:\n"
+        "    def __del__(self): print('deleted')\n"
+        "state = State()\n"
+        "atexit.register(lambda: print(pickle.dumps(state).hex()))\n"
+    )
+    program = world.hosts["a"].run_program(command)
+    world.run_for(1)
+
+    saved, last = program.output.split()
+    assert (bytes.fromhex(saved)[-1:], last) == (pickle.STOP, "deleted")
+
+
+@pytest.mark.parametrize("is_killed", [False, True])
+def test_only_the_finalizers_and_log_handlers_of_the_process_end_with_it(world, is_killed):
+    calls, kept = [], []
+
+    class Handler(logging.Handler):
+        def close(self):
+            calls.append("closed")
+
+    def main():
+        sys.excepthook = threading.excepthook = print
+        kept.extend([Handler(), weakref.finalize(Handler, calls.append, "own")])
+        if is_killed:
+            os.abort()
+
+    kept.extend([Handler(), weakref.finalize(Handler, calls.append, "of the test")])
+    hooks = sys.excepthook, threading.excepthook
+    world.hosts["a"].run_program(main, may_fail=True)
+    world.run_for(1)
+
+    assert calls == ([] if is_killed else ["own", "closed"])
+    assert (kept[1].atexit, kept[3].atexit) == (True, False)
+    assert hooks == (sys.excepthook, threading.excepthook)
+
+
+def test_a_killed_process_prints_nothing_more(world, capsys):
+    def main():
+        try:
+            time.sleep(9)
+        finally:
+            sys.stdout.write("unwound")
+
+    program = world.hosts["a"].run_program(main)
+    world.run_for(1)
+    program.signal()
+    world.run_for(1)
+
+    assert ([end.status for end in program.exits], capsys.readouterr().out) == ([143], "")
