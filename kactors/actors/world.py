@@ -229,11 +229,11 @@ class World:
         return disk
 
     def crash(self, name: str, *, power: bool = True) -> None:
-        """Crash a host, or shut it down cleanly.
+        """Crash a host at once; the fault `Reboot` shuts it down cleanly.
 
         Args:
             power: whether the power fails, so that data that was not synced is lost. Otherwise only
-                the process ends, and written data remains.
+                the processes are killed, and written data remains.
         """
         self._power, self._has_faults = power, True
         try:
