@@ -10,15 +10,15 @@ from tests.differential import net
 FLOOD = 1_500_000
 """More than the buffers of the sockets and of a stream reader hold."""
 TEMPLATES = {
-    "streams": """flood(w[$I].transport); flood(w[$I].transport); w[$I].drain(); empty(r[$I]); empty(r[$I])
-        w[$I].transport.get_write_buffer_size() > 0; w[$I].write_eof(); w[$I].close()
-        w[$I].transport.abort(); w[$I].is_closing(); w[$I].wait_closed(); r[$I].at_eof()""",
+    "streams": """flood(w[$I].transport); flood(w[$I].transport); w[$I].drain()
+        empty(r[$I]); empty(r[$I]); w[$I].transport.get_write_buffer_size() > 0; w[$I].write_eof()
+        w[$I].close(); w[$I].transport.abort(); w[$I].is_closing(); w[$I].wait_closed()
+        r[$I].at_eof()""",
     "protocols": """flood(t[0]); flood(t[0]); t[1].pause_reading(); t[1].pause_reading()
         t[1].resume_reading(); t[0].get_write_buffer_size() > 0; t[0].write_eof(); t[0].close()
         t[$I].abort(); t[$I].is_closing(); t[0].set_write_buffer_limits(0)""",
     "sockets": """fill(s[$I]); fill(s[$I]); take(s[$I]); take(s[$I]); s[$I].close()
-        events(s[$I], select.POLLIN)
-        s[$I].shutdown(socket.SHUT_WR); s[$I].setsockopt(*RESET)
+        events(s[$I], select.POLLIN); s[$I].shutdown(socket.SHUT_WR); s[$I].setsockopt(*RESET)
         s[$I].getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)""",
 }
 generate = net.programs_of(TEMPLATES, net.WORDS)

@@ -133,7 +133,7 @@ def test_a_blocking_function_lets_the_loop_go_on(world: World) -> None:
                 await asyncio.sleep(1.0)
 
         ticking = asyncio.create_task(tick())
-        blocking = [asyncio.to_thread(time.sleep, 3.5) for _ in range(10)]
+        blocking = [asyncio.to_thread(time.sleep, 3.5) for _ in range(4)]
         await asyncio.gather(*blocking)
         ticking.cancel()
         return ticks

@@ -64,8 +64,8 @@ def test_a_missing_or_required_or_renamed_parameter_is_found(imitation):
         (_HostLoop, asyncio.SelectorEventLoop, ""),
         (_Selector, _Selector.__base__, ""),
         (locks.ProgramLock, type(threading.Lock()), "acquire_lock locked_lock release_lock"),
-        (locks._PythonRLock, type(threading.RLock()), ""),
-        (locks._PythonQueue, type(queue.SimpleQueue()), ""),
+        (locks._ProgramRLock, type(threading.RLock()), ""),
+        (locks._SimpleQueue, type(queue.SimpleQueue()), ""),
     ],
 )
 def test_a_class_has_the_methods_of_its_original(imitation, original, left_out):

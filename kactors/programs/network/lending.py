@@ -23,7 +23,8 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 _BYTES: Final = 65_536
-_PAIR_BYTES: Final = 4 * _BYTES
+_PAIR_BYTES: Final = 100_000
+"""Less than kernels allow, so that a call writes the same amount on every machine."""
 _REAL: Final[dict[str, Any]] = {"dup2": os.dup2, "dup": os.dup, "close": _socket.close}
 """Stored in a dict, where the patches do not find them."""
 
@@ -121,6 +122,6 @@ class _Loan:
 def _drain(end: _socket.socket) -> bytes:
     parts = []
     with suppress(BlockingIOError):
-        while data := end.recv(_BYTES):
+        while data := end.recv(_BYTES, socket.MSG_DONTWAIT):  # the borrower may have made it block
             parts.append(data)
     return b"".join(parts)

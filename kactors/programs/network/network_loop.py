@@ -148,7 +148,8 @@ class NetworkLoop(selector_events.BaseSelectorEventLoop):
 def _unsupported_method(name: str, instead: str) -> Any:
     def raise_not_simulated(self: NetworkLoop, *_: Any, **__: Any) -> Any:
         raise NotSimulated(
-            f"loop.{name} does not exist on simulated hosts: {instead}{or_as_executable(self.process)}"
+            f"loop.{name} does not exist on simulated hosts: {instead}"
+            + or_as_executable(self.process)
         )
 
     return raise_not_simulated

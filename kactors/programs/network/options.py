@@ -61,6 +61,9 @@ _NUMBER: Final = struct.Struct("i")
 _LINGER: Final = struct.Struct("ii")
 _TIME: Final = struct.Struct("li")
 _MOST_BYTES: Final = 256
+_MOST_BUFFER: Final = 4 << 20
+_LEAST_BUFFERS: Final = {"SO_SNDBUF": 4608, "SO_RCVBUF": 2304}
+_OF_INTERFACES: Final = ("SO_BINDTODEVICE", "IP_MULTICAST_IF")
 
 
 def name_of(level: int, option: int) -> str:
@@ -97,7 +100,14 @@ class Options:
         """Set an option; return False if that would matter on Linux, but has no effect here."""
         name = name_of(level, option)
         value = value if isinstance(value, int | str | None) else bytes(memoryview(value))
-        kept = self.values[name] = _as_kept(*self._socket, level, option, value, *size)
+        # What the kernel makes of these would depend on the machine's limits and interfaces.
+        if name in _LEAST_BUFFERS and isinstance(value, int):
+            kept = _NUMBER.pack(max(2 * min(value, _MOST_BUFFER), _LEAST_BUFFERS[name]))
+        elif name in _OF_INTERFACES and isinstance(value, bytes):
+            kept = value
+        else:
+            kept = _as_kept(*self._socket, level, option, value, *size)
+        self.values[name] = kept
         if name == "SO_LINGER":  # `close` never waits
             return not all(_LINGER.unpack(kept))
         return name in _WITH_EFFECT or (value is not None and not any(kept))

@@ -398,6 +398,10 @@ class Socket:
             self._refuse_feature("ancillary data: use `sendto`")
         return self.sendto(sock, b"".join(buffers), flags, address)
 
+    def recvmsg_into(self, *_: Any) -> NoReturn:
+        """Refuse, as `recvmsg` does."""
+        self._refuse_feature("ancillary data: use `recv_into` or `recvfrom_into`")
+
     def recvfrom(self, sock: Any, size: int, flags: int = 0) -> tuple[bytes, Any]:
         """Return data and their sender."""
         raise NotImplementedError

@@ -1,0 +1,446 @@
+"""Sockets of Python programs, in what `tests.differential.net` cannot compare with real ones."""
+
+import asyncio
+import errno
+import os
+import resource
+import select
+import selectors
+import socket
+import ssl
+import struct
+import sys
+import threading
+import time
+
+import pytest
+
+from kactors import platforms
+from kactors.faults import At, Bounce, For, Partition, Pause
+from kactors.forks.forked_process import in_copy
+from kactors.programs import NotSimulated, ProgramError
+from kactors.programs.loops.host_loop import run_on_host_loop
+from kactors.runtime.sim.errors import DeadlockError
+from tests.programs.running import run
+from tests.programs.test_datagrams import run_beside
+from tests.programs.test_network import CA, SERVER, serve
+
+pytestmark = [
+    pytest.mark.skipif(not platforms.IS_LINUX, reason="they use the options of Linux"),
+    # The programs leave their sockets to the collector.
+    pytest.mark.filterwarnings("ignore:unclosed:ResourceWarning"),
+]
+HERE = "127.0.0.1"
+
+
+def contexts():
+    server, client = (
+        ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER),
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT),
+    )
+    SERVER.configure_cert(server)
+    CA.configure_trust(client)
+    return server, client
+
+
+def alone(function):
+    """Return the result of a function that runs as a program."""
+    return run_beside(lambda: None, function)
+
+
+def pair():
+    with socket.create_server((HERE, 0)) as listener:
+        return socket.create_connection(listener.getsockname()), listener.accept()[0]
+
+
+def set_keepalive(sock):
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    for name, value in ("IDLE", 5), ("INTVL", 1), ("CNT", 3):
+        sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, f"TCP_KEEP{name}"), value)
+
+
+# -- asyncio's own code ------------------------------------------------------------------
+
+
+def test_an_error_of_a_protocol_ends_its_connection(world):
+    class Parser(asyncio.Protocol):
+        data_received = int
+
+    async def main():
+        loop, errors = asyncio.get_running_loop(), []
+        loop.set_exception_handler(lambda _, context: errors.append(type(context["exception"])))
+        await loop.create_server(Parser, HERE, 7)
+        reader, writer = await asyncio.open_connection(HERE, 7)
+        writer.write(b"oops")
+        return await reader.read(), errors
+
+    assert run(world, main) == (b"", [ValueError])
+
+
+def test_a_server_waits_for_its_clients_only_from_python_3_12_on(world):
+    async def main():
+        kept = []
+        server = await asyncio.start_server(lambda *ends: kept.append(ends), HERE, 7)
+        kept.append(await asyncio.open_connection(HERE, 7))
+        await asyncio.sleep(1)
+        server.close()
+        return (await asyncio.wait([asyncio.create_task(server.wait_closed())], timeout=1))[1]
+
+    assert bool(run(world, main)) == (sys.version_info >= (3, 12, 1))
+
+
+@pytest.mark.parametrize("hosts", [None, ["0.0.0.0", "::"]])
+def test_a_server_listens_at_both_families_in_a_fixed_order(world, hosts):
+    async def main():
+        peers = asyncio.Queue()
+        server = await asyncio.start_server(lambda _, writer: peers.put_nowait(writer), hosts, 7)
+        seen = [sock.getsockname()[0] for sock in server.sockets]
+        for address in (HERE, "::1", "a"):
+            _, writer = await asyncio.open_connection(address, 7)
+            peer = (await peers.get()).get_extra_info("peername")
+            assert peer == writer.get_extra_info("sockname")
+            seen.append(peer[0])
+        return seen
+
+    assert run(world, main) == ["0.0.0.0", "::", HERE, "::1", "198.18.0.1"]
+
+
+def test_a_loop_opens_no_socket_outside_of_its_program(world):
+    async def main():
+        loop = asyncio.get_running_loop()
+        return loop.create_connection(asyncio.Protocol, HERE, 7)
+
+    with pytest.raises(ProgramError, match="only open sockets while its program runs"):
+        run(world, main).send(None)
+
+
+def test_a_test_can_write_to_the_transport_of_a_program(world):
+    ends, heard = [], []
+
+    async def main():
+        ends.extend(await asyncio.open_connection("b", 7))
+        heard.append(await ends[0].read(5))
+
+    world.hosts["b"].run_program(serve())
+    world.hosts["a"].run_program(main)
+    world.run_for(1)
+    ends[1].write(b"hello")
+    world.run_for(1)
+
+    assert heard == [b"hello"]
+
+
+def test_the_limit_of_open_files_is_raised_for_many_sockets():
+    def main():
+        return len([socket.create_server((HERE, 0)) for _ in range(400)])
+
+    def with_few_files():
+        hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+        resource.setrlimit(resource.RLIMIT_NOFILE, (256, hard))
+        return alone(main)
+
+    assert in_copy(with_few_files) == 400
+
+
+# -- addresses and ports -----------------------------------------------------------------
+
+
+def test_a_socket_binds_only_the_addresses_of_its_host():
+    def main():
+        with socket.socket() as sock:
+            with pytest.raises(OSError, match="assign requested address"):
+                sock.bind(("b", 7))
+            sock.bind(("a", 7))
+            sock.listen()
+            with socket.socket() as client:
+                return client.connect_ex((HERE, 7))
+
+    assert alone(main) == errno.ECONNREFUSED
+
+
+def test_a_socket_of_both_families_shows_ipv4_clients_as_mapped():
+    def main():
+        options = {"family": socket.AF_INET6, "dualstack_ipv6": True}
+        with socket.create_server(("::", 7), **options) as server:
+            socket.create_connection((HERE, 7)).close()
+            accepted, address = server.accept()
+            accepted.close()
+            return address[0]
+
+    assert alone(main) == "::ffff:127.0.0.1"
+
+
+def test_listeners_that_reuse_a_port_share_its_clients_as_far_as_their_backlogs_go():
+    def main():
+        servers = [socket.create_server((HERE, 7), backlog=0, reuse_port=True) for _ in range(2)]
+        clients = [socket.create_connection((HERE, 7), 0.5) for _ in servers]
+        time.sleep(0.1)
+        with pytest.raises(TimeoutError):
+            socket.create_connection((HERE, 7), 0.5)
+        ready = select.select(servers, [], [], 0)[0]
+        return len(ready), len(clients)
+
+    assert alone(main) == (2, 2)
+
+
+def test_a_socket_that_the_test_has_bound_is_refused():
+    with socket.create_server((HERE, 0)) as real:
+
+        def main():
+            with pytest.raises(NotSimulated, match="not bound by this program"):
+                real.accept()
+            return True
+
+        assert alone(main)
+
+
+# -- the end of a connection -------------------------------------------------------------
+
+
+def test_an_answer_is_read_although_a_write_has_drawn_a_reset():
+    def main():
+        client, server = pair()
+        server.sendall(b"bye")
+        server.close()
+        time.sleep(1)
+        client.send(b"ping")
+        with pytest.raises(BrokenPipeError):
+            client.send(b"ping")
+        return client.recv(9), client.recv(9)
+
+    assert alone(main) == (b"bye", b"")
+
+
+def test_a_connection_ends_with_its_last_descriptor():
+    def main():
+        client, server = pair()
+        copy = socket.socket(fileno=os.dup(server.fileno()))
+        del server
+        number = copy.detach()
+        os.write(number, b"one")
+        time.sleep(1)
+        threading.Timer(1, os.close, [number]).start()
+        return client.recv(9, socket.MSG_WAITALL), round(time.monotonic())
+
+    assert alone(main) == (b"one", 2)
+
+
+@pytest.mark.parametrize("is_early", [False, True])
+@pytest.mark.parametrize(
+    ("fault", "error", "seconds"),
+    [
+        (Bounce("b", start=At(102), end=For(1)), ConnectionResetError, 105),
+        (Partition([["a"], ["b"]], start=At(102), end=For(50)), TimeoutError, 108),
+        (Pause("b", start=At(102), end=For(50)), TimeoutError, 108),
+    ],
+)
+def test_keepalive_ends_a_half_open_connection(world, is_early, fault, error, seconds):
+    async def main():
+        sock = socket.socket()
+        if is_early:
+            set_keepalive(sock)
+        sock.connect(("b", 7))
+        reader, writer = await asyncio.open_connection(sock=sock)
+        if not is_early:
+            set_keepalive(writer.get_extra_info("socket"))
+        with pytest.raises(error):
+            await reader.read()
+        return time.monotonic()
+
+    world.hosts["b"].run_program(serve())
+    world.inject(fault)
+    assert run(world, main, seconds=200) == pytest.approx(seconds, abs=0.1)
+
+
+def test_keepalive_lets_an_idle_world_come_to_rest(world):
+    async def main():
+        client, _server = pair()
+        set_keepalive(client)
+        await asyncio.Event().wait()
+
+    with pytest.raises(DeadlockError):
+        world.call("a", lambda _: run_on_host_loop(world.hosts["a"].machine, main))
+
+
+def test_a_user_timeout_ends_a_connection_whose_data_do_not_arrive(world):
+    async def main():
+        with socket.create_connection(("b", 7)) as sock:
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 3000)
+            world.crash("b")
+            sock.send(b"x")
+            with pytest.raises(TimeoutError, match="Connection timed out"):
+                sock.recv(1)
+        return time.monotonic()
+
+    world.hosts["b"].run_program(serve())
+    assert run(world, main) == pytest.approx(3, abs=0.1)
+
+
+# -- options -----------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("level", "name", "value", "warns"),
+    [
+        (socket.IPPROTO_TCP, "TCP_NODELAY", 1, False),
+        (socket.IPPROTO_TCP, "TCP_CORK", 0, False),
+        (socket.IPPROTO_TCP, "TCP_CORK", 1, True),
+        (socket.SOL_SOCKET, "SO_RCVLOWAT", 10, True),
+        (socket.SOL_SOCKET, "SO_LINGER", struct.pack("ii", 1, 0), False),
+        (socket.SOL_SOCKET, "SO_LINGER", struct.pack("ii", 1, 5), True),
+    ],
+)
+def test_an_option_without_effect_is_a_warning(world, level, name, value, warns):
+    async def main():
+        with socket.socket() as sock:
+            sock.setsockopt(level, getattr(socket, name), value)
+
+    run(world, main)
+    assert [name in text for text in world.simulation.limits_met] == [True] * warns
+
+
+def test_small_buffers_fill_sooner_and_a_timeout_of_the_kernel_ends_the_wait():
+    def main():
+        client, server = pair()
+        client.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 4096)
+        server.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+        client.setsockopt(socket.SOL_SOCKET, socket.SO_SNDTIMEO, struct.pack("ll", 1, 0))
+        sent = client.send(bytes(100_000))
+        with pytest.raises(BlockingIOError):
+            client.send(b"x")
+        return sent, round(time.monotonic())
+
+    assert alone(main) == (16_384, 1)
+
+
+# -- datagrams ---------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("host", [HERE, "b"])
+def test_a_connected_socket_learns_once_that_its_datagram_was_refused(host):
+    def main():
+        with socket.socket(type=socket.SOCK_DGRAM) as sock:
+            sock.connect((host, 9))
+            sock.send(b"one")
+            time.sleep(0 if host == HERE else 1)
+            with pytest.raises(ConnectionRefusedError):
+                sock.send(b"two")
+            return sock.send(b"three")
+
+    assert alone(main) == 5
+
+
+def test_a_multicast_reaches_a_member_and_a_broadcast_needs_its_option():
+    def member():
+        with socket.socket(type=socket.SOCK_DGRAM) as sock:
+            sock.bind(("", 9))
+            request = socket.inet_aton("239.1.1.1") + bytes(4)
+            sock.setsockopt(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, request)
+            sock.sendto(*sock.recvfrom(9))
+
+    def main():
+        with socket.socket(type=socket.SOCK_DGRAM) as sock:
+            with pytest.raises(PermissionError):
+                sock.sendto(b"all", ("<broadcast>", 9))
+            sock.sendto(b"group", ("239.1.1.1", 9))
+            return sock.recv(9)
+
+    assert run_beside(member, main) == b"group"
+
+
+# -- descriptors -------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("name", ["SelectSelector", "PollSelector", "EpollSelector"])
+def test_a_selector_waits_for_a_socket(name):
+    def main():
+        client, server = pair()
+        threading.Timer(2, server.send, [b"x"]).start()
+        with getattr(selectors, name)() as selector:
+            selector.register(client, selectors.EVENT_READ)
+            return len(selector.select(1)), len(selector.select()), round(time.monotonic())
+
+    assert alone(main) == (0, 1, 2)
+
+
+def test_an_edge_is_reported_once():
+    def main():
+        client, server = pair()
+        server.send(b"x")
+        with select.epoll() as poller:
+            poller.register(client, select.EPOLLIN | select.EPOLLET)
+            return len(poller.poll(1)), len(poller.poll(1))
+
+    assert alone(main) == (1, 0)
+
+
+def test_a_file_is_sent_through_the_descriptor(tmp_path):
+    data = bytes(range(256)) * 2000
+    (tmp_path / "file").write_bytes(data)
+
+    def main():
+        client, server = pair()
+        with client, (tmp_path / "file").open("rb") as file:
+            client.sendfile(file)
+        return server.makefile("rb").read()
+
+    assert alone(main) == data
+
+
+def test_a_wrapped_listener_serves_more_over_tls_than_the_buffers_hold():
+    (own, trusting), data = contexts(), bytes(range(256)) * 4096
+
+    def server():
+        listener = own.wrap_socket(socket.create_server(("", 7)), server_side=True)
+        with listener, listener.accept()[0] as connection:
+            connection.sendall(data)
+
+    def client():
+        with trusting.wrap_socket(socket.socket(), server_hostname="b") as connection:
+            connection.connect(("b", 7))
+            time.sleep(1)
+            return connection.makefile("rb").read()
+
+    assert run_beside(server, client) == data
+
+
+@pytest.mark.parametrize("kind", ["tcp", "tls", "udp"])
+def test_the_copies_of_a_run_share_no_socket(world, kind):
+    (own, trusting), heard = contexts(), []
+
+    def server():
+        if kind == "udp":
+            sock = socket.socket(type=socket.SOCK_DGRAM)
+            sock.connect(("a", 7))
+        else:
+            sock = socket.create_server(("", 7)).accept()[0]
+        sock = own.wrap_socket(sock, server_side=True) if kind == "tls" else sock
+        for _ in range(2):
+            time.sleep(3)
+            sock.send(b"event")
+
+    def client():
+        time.sleep(1)
+        if kind == "udp":
+            sock = socket.socket(type=socket.SOCK_DGRAM)
+            sock.bind(("", 7))
+        else:
+            sock = socket.create_connection(("b", 7))
+        sock = trusting.wrap_socket(sock, server_hostname="b") if kind == "tls" else sock
+        time.sleep(5)  # the first event waits at the fork
+        heard.append(sock.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE))
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        heard.extend(sock.recv(5) for _ in range(2))
+
+    def go_on(*, kills=False):
+        if kills:
+            program.signal(9)
+        world.run_for(20)
+        return heard
+
+    program = world.hosts["b"].run_program(server, may_fail=True)
+    world.hosts["a"].run_program(client, may_fail=True)
+    world.run_for(5)
+    before, faulty, after = in_copy(go_on), in_copy(lambda: go_on(kills=True)), in_copy(go_on)
+
+    assert before == after == [0, b"event", b"event"] != faulty
