@@ -3,7 +3,6 @@
 Programs that import uvloop get a replacement, which creates simulated event loops.
 """
 
-import asyncio
 import sys
 from collections.abc import Callable, Coroutine, Mapping
 from functools import cache
@@ -109,25 +108,22 @@ def _is_installed(name: str) -> bool:
     return name in sys.modules or find_spec(name) is not None
 
 
-def _new_event_loop() -> asyncio.AbstractEventLoop:
-    return asyncio.new_event_loop()
-
-
 def _install() -> None:
     """Do nothing, because the program's policy already creates simulated loops."""
 
 
-def _asyncio_run(main: Coroutine[Any, Any, Any], *, debug: bool | None = None, **_: Any) -> Any:
-    return asyncio.run(main, debug=debug)
-
-
 def uvloop() -> ModuleType:
     """Return a replacement for the module uvloop."""
+    import asyncio  # not above, because users' code without a loop needs this module, too
+
     from kactors.programs.loops.loop import ProgramLoop, ProgramPolicy
+
+    def run(main: Coroutine[Any, Any, Any], *, debug: bool | None = None, **_: Any) -> Any:
+        return asyncio.run(main, debug=debug)
 
     module: Any = ModuleType("uvloop", "Event loops of simulated hosts.")
     module.Loop = ProgramLoop
     module.EventLoopPolicy = ProgramPolicy
-    module.install, module.run, module.new_event_loop = _install, _asyncio_run, _new_event_loop
+    module.install, module.run, module.new_event_loop = _install, run, asyncio.new_event_loop
     module.__version__ = "0.0.0"
     return module  # type: ignore[no-any-return]

@@ -90,7 +90,8 @@ def _checked(name: str) -> Iterator[None]:
     process = thread.process
 
     def progress() -> tuple[int, ...]:
-        asyncio = sys.modules["asyncio"]
+        import asyncio  # loaded by now, but not for users' code without a loop
+
         loop = asyncio._get_running_loop()
         tasks = asyncio.all_tasks(loop) if loop else ()
         return process.host.clock.monotonic_ns(), len(process.threads), len(tasks)
