@@ -383,9 +383,9 @@ async def start(address, peers, folder):
     await asyncio.to_thread(lambda: first(()))
 
 def first(items):
-    return next(iter(items))
+    return items[0]
 """
-    with pytest.raises(NoImplementation, match=r"return next\(iter") as raised:
+    with pytest.raises(NoImplementation, match=r"return items\[0") as raised:
         load_variant(tmp_path, monkeypatch, glue=glue)
 
     assert " at 0x" not in str(raised.value)
