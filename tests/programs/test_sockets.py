@@ -22,7 +22,7 @@ from kactors.programs import NotSimulated, ProgramError
 from kactors.programs.loops.host_loop import run_on_host_loop
 from kactors.runtime.sim.errors import DeadlockError
 from tests.programs.running import run
-from tests.programs.test_datagrams import run_beside
+from tests.programs.test_datagrams import echo, run_beside
 from tests.programs.test_network import CA, SERVER, serve
 
 pytestmark = [
@@ -328,6 +328,21 @@ def test_a_connected_socket_learns_once_that_its_datagram_was_refused(host):
             return sock.send(b"three")
 
     assert alone(main) == 5
+
+
+def test_a_loop_watches_a_socket_that_has_no_port_yet():
+    async def main():
+        loop = asyncio.get_running_loop()
+        with socket.socket(type=socket.SOCK_DGRAM) as sock:
+            sock.setblocking(False)
+            is_readable = asyncio.Event()
+            loop.add_reader(sock, is_readable.set)
+            sock.sendto(b"hello", ("b", 9))
+            await is_readable.wait()
+            loop.remove_reader(sock)
+            return sock.recv(9)
+
+    assert run_beside(echo, main) == b"HELLO"
 
 
 def test_a_multicast_reaches_a_member_and_a_broadcast_needs_its_option():

@@ -51,7 +51,7 @@ class Connection:
 
     def __init__(self, endpoint: Endpoint) -> None:
         self.endpoint = endpoint
-        self.unsent = b""
+        self.unsent = bytearray()
         self.ending = False
         self._timeouts = Timeouts()
 
@@ -91,7 +91,7 @@ class Connection:
         if endpoint.patience and endpoint.opened and not self._timeouts.milliseconds:
             endpoint.patience = None  # it was that for connecting
         if self.unsent and endpoint.sending:
-            self.unsent = self.unsent[endpoint.push(self.unsent) :]
+            del self.unsent[: endpoint.push(self.unsent)]
         if self.ending and not self.unsent:
             endpoint.end()
 
@@ -106,7 +106,7 @@ class Connection:
         """Send the remaining data, and then close the connection, as Linux does."""
         endpoint = self.endpoint
         if self.unsent and endpoint.sending and not endpoint.closed and not endpoint.unread:
-            self.unsent = self.unsent[endpoint.push(self.unsent) :]
+            del self.unsent[: endpoint.push(self.unsent)]
             if self.unsent:
                 return
         endpoint.changed = ignore_change

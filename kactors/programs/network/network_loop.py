@@ -10,8 +10,9 @@ from weakref import WeakValueDictionary
 
 from kactors.programs.current import current
 from kactors.programs.errors import NotSimulated, ProgramError, or_as_executable
+from kactors.programs.network.new_sockets import simulate_descriptor
 from kactors.programs.network.resolver import resolve
-from kactors.programs.network.sockets import DESCRIPTORS, READABLE, WRITABLE, Socket
+from kactors.programs.network.sockets import READABLE, WRITABLE, Socket
 
 if TYPE_CHECKING:
     from kactors.programs.processes.process import Process
@@ -31,14 +32,14 @@ class _Selector(selectors.SelectSelector):
     def register(self, fileobj: Any, events: int, data: Any = None) -> selectors.SelectorKey:
         """Watch a socket of the simulated network."""
         number = fileobj if isinstance(fileobj, int) else fileobj.fileno()
-        if (descriptor := DESCRIPTORS.get(number)) is None:
+        if (socket := simulate_descriptor(self._loop.process, number)) is None:
             raise NotSimulated(
                 f"a loop on a simulated host cannot wait for descriptor {number}, which is no "
-                f"socket that the program has bound or connected: use streams"
+                "TCP or UDP socket of the program: use streams"
                 + or_as_executable(self._loop.process)
             )
         key = super().register(fileobj, events, data)
-        socket = self._sockets[number] = descriptor.socket
+        self._sockets[number] = socket
         self._numbers.setdefault(socket, []).append(number)
         socket.watchers[self._on_change] = self._candidates[socket] = None
         return key
@@ -63,7 +64,7 @@ class _Selector(selectors.SelectSelector):
         return self._ready()
 
     def _ready(self) -> list[Any]:
-        ready = []
+        ready: list[Any] = []
         for socket in tuple(self._candidates):
             count, flags = len(ready), socket.events() if socket.descriptors else 0
             events = selectors.EVENT_READ if flags & READABLE else 0
@@ -132,11 +133,6 @@ class NetworkLoop(selector_events.BaseSelectorEventLoop):
     async def _create_server_getaddrinfo(self, *arguments: Any, **options: Any) -> Any:
         infos = await super()._create_server_getaddrinfo(*arguments, **options)  # type: ignore[misc]  # private, so not in the stubs
         return [_AddressInfo(info) for info in infos]
-
-    def _make_datagram_transport(self, sock: Any, *arguments: Any, **options: Any) -> Any:
-        if not sock.getsockname()[1]:  # the selector knows only sockets that are in use
-            sock.bind(("", 0))
-        return super()._make_datagram_transport(sock, *arguments, **options)  # type: ignore[misc]  # private, so not in the stubs
 
     def forget_transports(self) -> None:
         """Make the transports of a dead process inert, so that their finalizers do not warn."""

@@ -55,7 +55,7 @@ _ANY: Final = frozenset({ANY_V4, ANY_V6})
 _MANY_DESCRIPTORS: Final = 200
 _fstat: Final = (os.fstat,)  # in a tuple, where the patches do not find it
 
-DESCRIPTORS: Final[dict[int, Descriptor]] = {}
+_DESCRIPTORS: Final[dict[int, Descriptor]] = {}
 """The descriptors of all programs' sockets; they share the numbers of the real process."""
 
 
@@ -67,14 +67,14 @@ class Descriptor:
     """
 
     def __init__(self, number: int, simulated: Socket, holder: Any = None) -> None:
-        if (before := DESCRIPTORS.get(number)) is not None:  # code in C has closed it
+        if (before := _DESCRIPTORS.get(number)) is not None:  # code in C has closed it
             before.close()
         if number >= _MANY_DESCRIPTORS:
             platforms.raise_open_files_limit(2 * number)  # all hosts share one limit
         self.number = number
         self.socket = simulated
         self.hold(holder)
-        DESCRIPTORS[number] = simulated.table.descriptors[number] = self
+        _DESCRIPTORS[number] = simulated.table.descriptors[number] = self
         simulated.descriptors += 1
 
     def hold(self, holder: Any) -> None:
@@ -88,23 +88,32 @@ class Descriptor:
         return self._holder and self._holder()
 
     @staticmethod
+    def at(number: int) -> Descriptor | None:
+        """Return the descriptor of a number, if that stands for a simulated socket."""
+        descriptor = _DESCRIPTORS.get(number)
+        if descriptor is None or descriptor._holder is not None:
+            return descriptor
+        with suppress(OSError):
+            if _fstat[0](number).st_ino == descriptor._inode:
+                return descriptor
+        descriptor.close()  # code in C has closed it
+        return None
+
+    @staticmethod
     def socket_of(sock: Any) -> Socket | None:
         """Return the simulated socket of a socket object, if it has one."""
-        descriptor = DESCRIPTORS.get(sock.fileno())
+        descriptor = Descriptor.at(sock.fileno())
         if descriptor is None:
             return None
         if descriptor._holder is None:
-            if _fstat[0](descriptor.number).st_ino != descriptor._inode:
-                descriptor.close()
-                return None
             descriptor.hold(sock)
         return descriptor.socket
 
     def close(self) -> None:
         """Forget the number, and close the socket if no duplicate is left."""
         self._holder = None
-        if DESCRIPTORS.get(self.number) is self:
-            del DESCRIPTORS[self.number], self.socket.table.descriptors[self.number]
+        if _DESCRIPTORS.get(self.number) is self:
+            del _DESCRIPTORS[self.number], self.socket.table.descriptors[self.number]
             self.socket.descriptors -= 1
             if not self.socket.descriptors:
                 self.socket.close()

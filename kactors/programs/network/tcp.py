@@ -145,7 +145,7 @@ class TcpSocket(Socket):
         self._blocking(sock, self._check_backlog)
         # Before the connection is taken, because there may be no descriptor left.
         accepted = socket.socket(self.family, socket.SOCK_STREAM, sock.proto)
-        endpoint = self.backlog and self.backlog.next()
+        endpoint = self.backlog.next() if self.backlog else None
         assert endpoint is not None, "one was waiting"
         simulated = TcpSocket(self.table, self.family, socket.SOCK_STREAM)
         simulated.options.values.update(self.options.values)

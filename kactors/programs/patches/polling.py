@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final, Self
 from greenlet import GreenletExit
 
 from kactors.programs.current import current
-from kactors.programs.network.sockets import DESCRIPTORS, READABLE, WRITABLE, Socket
+from kactors.programs.network.sockets import READABLE, WRITABLE, Descriptor, Socket
 from kactors.programs.patches.replacing import Replacement, replacements_in
 
 if TYPE_CHECKING:
@@ -80,8 +80,10 @@ class _ProgramPoll:
         self._note(_number_of(fd), eventmask)
 
     def _note(self, number: int, mask: int) -> None:
-        descriptor = DESCRIPTORS.get(number)
-        self._interests[number] = _Interest(mask | _ALWAYS, descriptor and descriptor.socket)
+        descriptor = Descriptor.at(number)
+        self._interests[number] = _Interest(
+            mask | _ALWAYS, descriptor.socket if descriptor else None
+        )
 
     def unregister(self, fd: Any) -> None:
         """Stop watching a file."""
@@ -92,11 +94,11 @@ class _ProgramPoll:
         return simulated.events() & interest.mask
 
     def _look(self, most: int) -> list[tuple[int, int]]:
-        has_files = not self._interests.keys() <= DESCRIPTORS.keys()
+        has_files = not all(map(Descriptor.at, self._interests))
         real = dict(self._poller.poll(0)) if has_files else {}
         ready = []
         for number, interest in self._interests.items():
-            descriptor = DESCRIPTORS.get(number)
+            descriptor = Descriptor.at(number)
             events = self._events(interest, descriptor.socket) if descriptor else real.get(number)
             if events:
                 ready.append((number, events))
@@ -146,7 +148,7 @@ def _program_select(
         closed = [[one for one in group if _is_closed(one)] for group in groups]
         if any(closed):
             return (*closed[:2], [])
-        files = [[one for one in group if _number_of(one) not in DESCRIPTORS] for group in groups]
+        files = [[one for one in group if not Descriptor.at(_number_of(one))] for group in groups]
         real = _select(files[0], files[1], files[2], 0) if any(files) else files
         return tuple(
             [one for one in group if one in ready or _events_of(one) & mask]
@@ -157,7 +159,7 @@ def _program_select(
 
 
 def _events_of(file: Any) -> int:
-    descriptor = DESCRIPTORS.get(_number_of(file))
+    descriptor = Descriptor.at(_number_of(file))
     return descriptor.socket.events() if descriptor else 0
 
 

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, Final
 from zlib import crc32
 
 from kactors.runtime.clock import NANOSECONDS, Clock
-from kactors.runtime.host_state import HostState
+from kactors.runtime.host_state import Hook, HostState
 from kactors.runtime.interface import current, name_of
 from kactors.runtime.random import derive_seed
 from kactors.runtime.sim.cancel import SimCancelScope
@@ -42,7 +42,7 @@ class SimHost(HostState):
         self.clock = clock
         self.tasks: dict[Task, None] = {}
         self.limits_met: dict[str, None] = {}
-        self.on_pause: list[Callable[[], None]] = []
+        self.on_pause: list[Hook] = []
         self.asyncio_process: object | None = None
         self.plain_code: object | None = None
         self.kernel_runs = False

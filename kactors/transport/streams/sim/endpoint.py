@@ -131,7 +131,7 @@ class Endpoint:
         self.stack.endpoints[self] = None
         self.flow.send(SegmentKind.CONNECT)
 
-    def push(self, data: bytes | memoryview) -> int:
+    def push(self, data: bytes | bytearray | memoryview) -> int:
         """Send as much of ``data`` as the window permits; return how much that was."""
         size = max(0, min(len(data), self.room))
         view = memoryview(data)

@@ -42,14 +42,14 @@ class Keepalive:
     def _wait_while_idle(self) -> None:
         endpoint = self._endpoint
         local, remote = endpoint.stack, endpoint.peer.stack
-        network, hosts = local.network, (local.host_name, remote.host_name)
+        network = local.network
         is_doubtful = (
             not (endpoint.opened and endpoint.peer.sending and remote.answers)
             or local.paused
             or remote.paused
             or network.pod_links.active
-            or network.rules.link(*hosts).rules
-            or network.rules.link(*reversed(hosts)).rules
+            or _may_lose(local, remote)
+            or _may_lose(remote, local)
         )
         if is_doubtful:
             self._set_timer(self._idle_ns)
@@ -109,6 +109,13 @@ class Keepalive:
             self._wait_while_idle()
         else:
             endpoint.on_reset()
+
+
+def _may_lose(source: TcpStack, target: TcpStack) -> bool:
+    """Return whether the rules of a link may keep a packet from arriving."""
+    link = source.network.rules.link(source.host_name, target.host_name)
+    rules = (applied.setting.rule for applied in link.rules)
+    return any(rule.cut or rule.clog or rule.loss or rule.throughput for rule in rules)
 
 
 def _packet_gets_through(source: TcpStack, target: TcpStack) -> bool:
