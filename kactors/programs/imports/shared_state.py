@@ -214,6 +214,8 @@ def review(own: Collection[str], *, is_alone: bool, undo: bool) -> list[str]:
 
 
 def _lasts(change: _Change, own: Collection[str], is_alone: bool) -> bool:
+    if type(change.container) in _COLLECTIONS and id(change.new) not in map(id, change.container):
+        return False
     if _is_code(change, own):
         # No other program has the key of an entry in a cache of classes.
         return not is_alone and _leads_to(own, change.new) and not _leads_to(own, change.key)
