@@ -2,7 +2,7 @@
 
 The creation, renaming or deletion of a file is durable after its directory was synced. Before that,
 each such change may survive a crash or not, but none survives without the changes that it depends
-on: a rename is lost if the creation of the file is lost.
+on: a rename is lost if the creation of the file is lost, and a directory stays if its files do.
 """
 
 from collections.abc import Iterator
@@ -33,6 +33,10 @@ class NameChange:
             yield self.removed
         if self.added is not None:
             yield self.added
+
+    def directories(self) -> set[str]:
+        """Return the directories in which names change."""
+        return set(map(parent_of, self.names()))
 
     def apply(self, names: dict[str, Content | None]) -> None:
         """Apply the change to the names on the medium."""
@@ -90,11 +94,15 @@ class Names:
         settled: list[NameChange] = []
         waiting: list[NameChange] = []
         built_on: dict[str, None] = {}
+        removed: set[str | None] = set()
         for change in reversed(self._pending):
-            here = any(parent_of(name) == directory for name in change.names())
-            if (here and change.number <= number) or any(
-                name in built_on for name in change.names()
+            directories = change.directories()
+            if (
+                (directory in directories and change.number <= number)
+                or directories & removed
+                or any(name in built_on for name in change.names())
             ):
+                removed.add(change.removed)
                 built_on.update(dict.fromkeys(change.names()))
                 settled.append(change)
             else:
@@ -106,17 +114,20 @@ class Names:
     def crash(self, chance: Chance) -> None:
         """Drop the queued changes but a random part; programs then see the durable names."""
         lost: dict[str, None] = {}
+        with_losses: set[str] = set()
         for change in self._pending:
             builds_on_lost = any(name in lost for name in change.names())
-            if not builds_on_lost and chance.below(2):
+            if not builds_on_lost and change.removed not in with_losses and chance.below(2):
                 change.apply(self._durable)
             else:
                 lost.update(dict.fromkeys(change.names()))
+                with_losses |= change.directories()
         self._pending = []
+        directories = {name for name, node in self._durable.items() if node is None}
         reachable = {
             name: node
             for name, node in self._durable.items()
-            if not name or all(above in self._durable for above in ancestors_of(name))
+            if not name or directories.issuperset(ancestors_of(name))
         }
         self._durable = reachable
         self.seen = dict(reachable)

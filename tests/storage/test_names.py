@@ -132,3 +132,20 @@ def test_what_comes_after_a_sync_began_is_not_covered() -> None:
     names.crash(choice)
 
     assert names.children("") == ("a",)
+
+
+def test_no_file_survives_below_a_name_that_is_no_directory_any_more() -> None:
+    for is_synced in (False, True):
+        choice = EveryChoice()
+        for _ in choice:
+            names = Names()
+            names.change(added="d")
+            made("d/a")(names)
+            for directory in ("", "d"):
+                names.settle(directory, names.last_number)
+            for change in (deleted("d/a"), deleted("d"), made("d")):
+                change(names)
+            if is_synced:
+                names.settle("", names.last_number)
+            names.crash(choice)
+            assert "d/a" not in names.seen or names.seen["d"] is None
