@@ -85,14 +85,15 @@ class Program(Lives):
     def hints(self) -> list[str]:
         """Return a sentence for each port that other hosts cannot reach."""
         return [
-            f"{self.name} on {self.host.name} listens at 127.0.0.1:{backlog.port}: "
+            f"{self.name} on {self.host.name} listens at 127.0.0.1:{port}: "
             "if other hosts are to reach it, let it listen at 0.0.0.0."
-            for backlog in (self.process.backlogs if self.process else ())
-            if backlog.local
+            for port in (self.process.sockets.local_ports if self.process else ())
         ]
 
     def limits(self) -> list[str]:
         """Return sentences about what the simulation has left untested."""
+        if self.process:
+            self.process.globals.space.review()
         limits = [*files_of(self.host).limits]
         if self.process and self.process.globals.environ.get(b"TZ", b"").lstrip(b":") not in _UTC:
             limits.append(
@@ -126,7 +127,7 @@ class Program(Lives):
         self._lives += 1
         environment = {**ENVIRONMENT, "HOSTNAME": machine.name, **self._environment}
         modules = ModuleGlobals(environment, script=self._script)
-        space = ModuleSpace(shared=not self._script)
+        space = ModuleSpace(shared=not self._script, report=HostFiles.of(machine).report)
         own = ProcessGlobals(environment, list(self._arguments), ProgramPolicy(), modules, space)
         own.output, own.variables = Output(self._output), own_variables()
         stack = machine.network.stack
@@ -251,22 +252,24 @@ def name_of(program: str | Main) -> str:
     return name_of_function(program).rpartition(".")[2].strip("<>")
 
 
-def _run(process: Process, main: Main) -> Any:
+def _run(process: Process, main: Main) -> None:
     """Run a program in its main thread, and end it as Python does unless it is killed."""
     thread = current.thread
     assert thread is not None, "this is the function of a thread"
+    failure = None
     try:
-        result = main()
-        return asyncio.run(result) if inspect.iscoroutine(result) else result
+        if inspect.iscoroutine(result := main()):
+            asyncio.run(result)
     except BaseException as error:
-        if thread.ends_the_run(error):
-            process.close()
-        elif not process.dead:
-            _report(error)
-        raise
-    finally:
-        if not process.dead:
-            process.interpreter.finish(thread)
+        if process.dead or thread.ends_the_run(error):
+            raise
+        failure = error
+    if failure is not None:
+        _report(failure)
+    if not process.dead:
+        process.interpreter.finish(thread)
+    if failure is not None:
+        raise failure
 
 
 def _report(error: BaseException) -> None:
@@ -279,8 +282,9 @@ def _report(error: BaseException) -> None:
     else:
         try:
             sys.excepthook(type(error), error, error.__traceback__)
-        except Exception as other:  # noqa: BLE001 - reported as Python does, with its context
-            sys.stderr.write(f"Error in sys.excepthook:\n{report_of(other)}")
+        except Exception as other:  # noqa: BLE001 - reported as Python does
+            sys.stderr.write(f"Error in sys.excepthook:\n{report_of(other)}\n")
+            sys.stderr.write(f"Original exception was:\n{report_of(error)}")
 
 
 def _ending(process: Process, error: BaseException | None) -> tuple[int, BaseException | None]:

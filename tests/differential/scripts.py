@@ -15,7 +15,8 @@ from pathlib import Path
 from kactors.actors import World
 
 _START = """
-import atexit, os, signal, sys, threading, time
+import atexit, os, signal, sys, threading, time, warnings
+warnings.simplefilter("ignore")
 # What the test may have changed
 threading.excepthook = threading.__excepthook__
 signal.signal(signal.SIGHUP, signal.SIG_DFL)

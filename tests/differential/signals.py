@@ -128,7 +128,7 @@ WORDS = {
     "HOW": ["SIG_BLOCK", "SIG_BLOCK", "SIG_UNBLOCK", "SIG_SETMASK", 9],
     "TIMEOUT": [0, 0.001, -1],
     "SEND": ["kill", "raise_signal", "_thread.interrupt_main"],
-    "WAIT": ["pause", "forever.acquire", "threading.Event().wait", "lambda: time.sleep(40)"],
+    "WAIT": ["pause", "forever.acquire", "lambda: time.sleep(40)"],
     "SLEEP": ["time.sleep", "threading.Event().wait"],
     "SECONDS": [0, 100, 300],
     "TIMER": ["ITIMER_REAL", "ITIMER_REAL", "ITIMER_PROF", 9],

@@ -83,7 +83,7 @@ def _start_plain_thread(
 ) -> int:
     new = threading.Thread(target=function, args=args, kwargs=kwargs, name="Dummy", daemon=True)
     new.start()
-    return thread.process.interpreter.threads[new].number
+    return thread.process.interpreter.threads.pop(new).number  # `threading` does not list it
 
 
 def _join_thread(thread: "ProgramThread", other: Any, timeout: float | None = None) -> None:
