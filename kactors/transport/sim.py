@@ -10,6 +10,8 @@ lost. So is what a host sends to another in one turn beyond the room of the live
 
 A message that was sent before a link was cut still arrives. If the receiver has restarted since,
 the incarnation in the envelope shows that the message was meant for its earlier life.
+
+If the link's timing varies, an answer within a host is handed over at once, as in the live world.
 """
 
 from __future__ import annotations

@@ -21,8 +21,11 @@ TEMPLATES = split("""
     ask_async $A relay $A $ACT; ask_async $A relay $A wait; ask_async $A relay $A $END
     stream $A add; stream $A wait; stream $A $END; enqueue $A add; ask $A forward $A
     $VERB a/x $END + $VERB a/x add; $VERB b/y add + $VERB b/y $END""")
-#: Two orders at once, or an actor that ends or is replaced while it has a request under way.
-RACE = re.compile(r"\+|relay \S+ (stop|fail|kill|spawn)")
+RACE = re.compile(
+    r"\+"  # two orders at once
+    r"|relay \S+ (stop|fail|kill|spawn)"  # an actor may end while it waits for an answer
+    r"|tell_async \S+ wait;.*;release"  # orders queue in a mailbox, and are released at once
+)
 
 
 def generate(rng):
@@ -31,7 +34,7 @@ def generate(rng):
 
 
 def has_races(lines):
-    return any(map(RACE.search, lines))
+    return bool(RACE.search(";".join(lines)))
 
 
 def declare(name, *bases):
