@@ -350,7 +350,7 @@ class Link:
                 # Nothing is drawn: the message is judged again when it is let go.
                 applied.setting.felt.messages += 1
                 return HELD
-        fate = _Fate(self._until_tick(now_ns, self.draw(kind)))
+        fate = _Fate(self.until_tick(now_ns, self.draw(kind)))
         for applied in self.rules:
             applied.meet(fate, now_ns, kind, size)
         if fate.lost:
@@ -365,7 +365,7 @@ class Link:
             return (delay_ns,)
         return (delay_ns, *(delay_ns + echo_ns for echo_ns in fate.echoes))
 
-    def _until_tick(self, now_ns: int, latency_ns: int) -> int:
+    def until_tick(self, now_ns: int, latency_ns: int) -> int:
         """Round a latency up or down to a tick of the receiver, so that its mean remains."""
         if self.timing is None:
             return latency_ns

@@ -95,7 +95,7 @@ class Way:
         ahead = link.ahead.get(kind)
         latency_ns = ahead.pop() if ahead else link.draw(kind)
         if link.timing:
-            latency_ns = link._until_tick(kernel.now_ns, latency_ns)
+            latency_ns = link.until_tick(kernel.now_ns, latency_ns)
         arrival_ns = kernel.now_ns + latency_ns
         if arrival_ns <= link.horizon_ns:
             arrival_ns = link.horizon_ns + 1

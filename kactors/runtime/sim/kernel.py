@@ -38,6 +38,7 @@ from kactors.runtime.sim.nursery import RUN_ENDS, Owner, SimNursery
 from kactors.runtime.sim.one_core import leave_core
 from kactors.runtime.sim.task import ARGUMENT, CALLBACK, TIE_FACTOR, TIE_MASK, TRUE_NS, Entry, Task
 from kactors.runtime.sim.timing import TimingName
+from kactors.runtime.sim.unhandled import UnhandledErrors
 from kactors.runtime.sim.user_tasks import USER_HOST, UserNursery
 from kactors.runtime.sim.waiter import SimWaiter
 from kactors.runtime.sim.watchdog import watchdog
@@ -61,6 +62,7 @@ class Kernel(EventQueue):
 
     Attributes:
         batch: see `kactors.runtime.batch`.
+        unhandled: the errors that programs have not handled.
         steps: the number of executed steps of ready tasks, without those started by timers.
         ready: the tasks to run next, at the current time.
         awaited: the task whose end stops the run.
@@ -79,12 +81,14 @@ class Kernel(EventQueue):
     ) -> None:
         super().__init__(seed, timing)
         self.batch = Batch()
+        self.unhandled = UnhandledErrors()
         self.steps = 0
         self.ready: list[Task] = []
         self.awaited: Task | None = None
         self._last_in_batch: Task | None = None
         self._until_ns = NEVER
         self.on_return: Callable[[], None] | None = None
+        self._keeps_order = False  # whether the next batch runs first in, first out
         self._round = 0
         self._round_at_ns = 0
         self._step = self.step  # bound once: every timer refers to it
@@ -248,7 +252,9 @@ class Kernel(EventQueue):
                 return True
             if not self.ready:
                 known = self.sequence
-            elif not (timing.intensity and self._next_falls_into_turn(known, repeated, until_ns)):
+            elif timing.intensity and self._next_falls_into_turn(known, repeated, until_ns):
+                self._keeps_order = True  # so that handlers begin in the order of their messages
+            else:
                 known = self.sequence
                 repeated += self._run_batch()
                 if repeated > repeated_max:
@@ -284,7 +290,9 @@ class Kernel(EventQueue):
         batch = self.ready
         self.ready = []
         self.steps += len(batch)
-        if len(batch) > 1:
+        if self._keeps_order:
+            self._keeps_order = False
+        elif len(batch) > 1:
             if self._round_at_ns != self.now_ns:
                 self._round_at_ns, self._round = self.now_ns, 0
             self._round += 1
@@ -351,6 +359,7 @@ class Kernel(EventQueue):
             if seconds != 0.0:
                 raise ValueError(f"a sleep takes a number of seconds from 0 on, not {seconds!r}")
             if self.timing.intensity:  # real loops take one turn; a timer may wait for many
+                self._keeps_order = True  # the tasks that are ready run first, as in asyncio
                 yield from self.checkpoint()
                 return
         # `floor`, because int() would take three times as long. And time always moves: a loop that

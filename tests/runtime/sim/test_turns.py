@@ -123,5 +123,5 @@ def test_an_answer_within_a_host_stays_behind_an_earlier_message(uses_asyncio):
 
 def test_a_sleep_of_no_time_takes_one_turn_unless_the_timing_is_ideal():
     begin = Begin("sleep_beside_counting")
-    assert {order.index("slept") for order in orders(begin, uses_asyncio=False)} == {0, 1, 3}
+    assert {order.index("slept") for order in orders(begin, uses_asyncio=False)} == {1, 3}
     assert orders(begin, uses_asyncio=False, timing="ideal") == {(0, 1, 2, "slept")}

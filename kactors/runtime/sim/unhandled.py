@@ -1,0 +1,164 @@
+"""The errors that nobody has handled in one simulation, and their report at its end.
+
+`kactors.programs.processes.background_errors` finds them.
+"""
+
+from __future__ import annotations
+
+import traceback
+import warnings
+from itertools import count
+from pathlib import Path
+from textwrap import indent
+from typing import Any, Final, NamedTuple
+from weakref import WeakValueDictionary
+
+from kactors.errors import UntestedWarning
+from kactors.runtime.clock import NANOSECONDS
+from kactors.runtime.frames import is_users
+
+_OURS: Final = str(Path(__file__).parents[2] / "programs")
+
+_unreported: Final[dict[UnhandledErrors, None]] = {}
+
+
+def assertion_in(error: BaseException) -> BaseException | None:
+    """Return the error, or the first of its group, that stems from ``assert`` or `pytest.fail`."""
+    if isinstance(error, BaseExceptionGroup):
+        return next(
+            (part for part in map(assertion_in, error.exceptions) if part is not None), None
+        )
+    # By name, because a program may have its own copy of pytest.
+    is_of_pytest = {"Failed", "OutcomeException"} <= {base.__name__ for base in type(error).__mro__}
+    return error if is_of_pytest or isinstance(error, AssertionError) else None
+
+
+class Origin(NamedTuple):
+    """Where and when an error has happened."""
+
+    program: str
+    host: str
+    at_ns: int
+    seed: int
+
+
+class Unhandled(NamedTuple):
+    """The errors of one class that one line has raised in one program.
+
+    Attributes:
+        kind: the class and the line, which are the same for every seed.
+        origin, traceback: those of the first error.
+    """
+
+    kind: str
+    origin: Origin
+    traceback: str
+    is_assertion: bool
+    times: int = 1
+
+    def __str__(self) -> str:
+        program, host, at_ns, seed = self.origin
+        repeats = f"{self.times} times, first " if self.times > 1 else ""
+        details = f"{repeats}at {at_ns / NANOSECONDS:.6f} s with seed {seed}:\n{self.traceback}"
+        return f"nobody has handled {self.kind} ({program} on {host})\n{indent(details, '    ')}"
+
+
+_Found = dict[tuple[str, str, str], Unhandled]
+
+
+def _count(found: _Found, origin: Origin, error: BaseException) -> None:
+    """Add an error as text: the exception itself would keep the objects of its program alive."""
+    assertion = assertion_in(error)
+    cause = error if assertion is None else assertion
+    steps = list(traceback.walk_tb(cause.__traceback__))
+    kind = type(cause).__name__
+    for frame, line in ([step for step in steps if is_users(step[0])] or steps)[-1:]:
+        kind += f" at {Path(frame.f_code.co_filename).name}:{line} in {frame.f_code.co_name}"
+    key = (origin.host, origin.program, kind)
+    known = found.get(key)
+    times = 1 if known is None else known.times + 1
+    if known is None or origin.at_ns < known.origin.at_ns:
+        report = traceback.TracebackException.from_exception(error)
+        report.stack[:] = [frame for frame in report.stack if not frame.filename.startswith(_OURS)]
+        known = Unhandled(kind, origin, "".join(report.format()).rstrip(), assertion is not None)
+    found[key] = known._replace(times=times)
+
+
+class UnhandledErrors:
+    """The unhandled errors of all hosts of a simulation.
+
+    Attributes:
+        unread: the errors of futures that still exist, so that the program may yet read them.
+    """
+
+    def __init__(self) -> None:
+        self.unread: WeakValueDictionary[int, Any] = WeakValueDictionary()
+        self._numbers = count()
+        self._found: _Found = {}
+        self._is_silent = False
+
+    def add(self, origin: Origin, error: BaseException) -> None:
+        """Record an error that can no longer be handled."""
+        _count(self._found, origin, error)
+        self._await_report()
+
+    def add_unread(self, unread: Any) -> None:
+        """Record the `UnreadError` of a future, for as long as that exists."""
+        self.unread[next(self._numbers)] = unread
+        self._await_report()
+
+    def _await_report(self) -> None:
+        if not self._is_silent:
+            _unreported[self] = None
+
+    def so_far(self) -> list[Unhandled]:
+        """Return the errors that are unhandled if the simulation ends now, the earliest first."""
+        found = dict(self._found)
+        for unread in list(self.unread.values()):
+            if unread.is_lost():
+                _count(found, unread.origin, unread.error)
+        return sorted(found.values(), key=lambda error: (error.origin, error.kind))
+
+    def assertions(self) -> list[Unhandled]:
+        """Return the failed assertions among them."""
+        return [error for error in self.so_far() if error.is_assertion]
+
+    def silence(self) -> None:
+        """Let `report` do nothing; for a harness, which puts the errors into its own verdict."""
+        self._is_silent = True
+        _unreported.pop(self, None)
+
+    def report(self, failure: BaseException | None = None) -> None:
+        """Warn of the errors since the last report, or add them to the notes of a test's failure.
+
+        Raises:
+            AssertionError: one of them is a failed assertion, and there is no other failure.
+        """
+        __tracebackhide__ = True
+        if self not in _unreported:
+            return
+        del _unreported[self]
+        errors = self.so_far()
+        self._found.clear()
+        for unread in list(self.unread.values()):
+            unread.error = None
+        text = "\n".join(map(str, sorted(errors, key=lambda error: not error.is_assertion)))
+        if not errors:
+            return
+        if failure is not None:
+            failure.add_note(text)
+        elif any(error.is_assertion for error in errors):
+            raise AssertionError(text)
+        else:
+            warnings.warn(text, UntestedWarning, stacklevel=4)
+
+
+def report_open_worlds(failure: BaseException | None = None) -> None:
+    """Report the errors of the simulations that nobody has closed."""
+    __tracebackhide__ = True
+    try:
+        for errors in list(_unreported):
+            errors.report(failure)
+    except BaseException as first:
+        report_open_worlds(first)
+        raise
