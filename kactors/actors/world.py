@@ -261,25 +261,34 @@ class World:
     def close(self) -> None:
         """Cancel all tasks silently; nothing can run in this world afterwards.
 
-        Injected faults that had no effect cause a `kactors.faults.UntestedWarning`.
+        Injected faults that had no effect cause a `kactors.faults.UntestedWarning`, and so do
+        errors that nobody has handled in tasks, callbacks and threads.
 
         Raises:
+            AssertionError: such an error is a failed assertion.
             ProgramError: a program has failed, and the test has not looked at its ``exits``.
         """
         self._end(None)
 
     def _end(self, error: BaseException | None) -> None:
+        __tracebackhide__ = True
         programs, self._programs = self._programs, None
+        unhandled = self.simulation.unhandled
         failed = True
         try:
             try:
                 if programs is not None:
                     programs.finish(error, has_faults=self._has_faults)
+                unhandled.report(error)
                 failed = error is not None
+            except Exception as other:
+                unhandled.report(other)
+                raise
             finally:
                 for listener in self.on_end:
                     listener(failed)
         finally:
+            unhandled.silence()
             self.simulation.close()
 
     def __enter__(self) -> Self:

@@ -243,8 +243,13 @@ def run_program(
     restart_after: float | None = None,
     files: Mapping[str, str] | None = None,
     may_fail: bool = False,
+    may_exit: bool = False,
 ) -> Program | NativeProgram:
-    """Run a program on a host from now on; for the arguments see `kactors.programs.run_program`."""
+    """Run a program on a host from now on; for the arguments see `kactors.programs.run_program`.
+
+    Args:
+        may_exit: like ``may_fail``, but only for its exits, which a harness judges itself.
+    """
     from kactors.programs.program import make_program, name_of
 
     if not name:  # such as "uvicorn", and "uvicorn-2" for a second one
@@ -259,9 +264,10 @@ def run_program(
         restart_after=restart_after,
         files=files or {},
     )
+    installed.may_fail = may_fail
     host.deploy(lambda: ProgramActor(installed), installed.name, policy=PROGRAM_POLICY)
     host.programs.append(installed)
-    if not may_fail:
+    if not (may_fail or may_exit):
         for listener in host.on_program:
             listener(installed)
     return installed

@@ -17,6 +17,14 @@ Verdict = Literal["held", "violated", "inconclusive"]
 EXIT_STATUS: Final[Mapping[Verdict, int]] = {"held": 0, "violated": 1, "inconclusive": 3}
 
 
+def _distinct(warnings: Iterable[str]) -> tuple[str, ...]:
+    """Return one warning for each first line; further lines are details that differ by seed."""
+    first: dict[str, str] = {}
+    for text in warnings:
+        first.setdefault(text.partition("\n")[0], text)
+    return tuple(first.values())
+
+
 @classes.frozen(kw_only=True)
 class Coverage:
     """The test coverage of one or more runs of the same scenario or program.
@@ -67,7 +75,7 @@ class Coverage:
             goals_judged=self.goals_judged + other.goals_judged,
             idle=other.idle and self.idle,
             untested=untested,
-            limits=tuple(dict.fromkeys((*self.limits, *other.limits))),
+            limits=_distinct((*self.limits, *other.limits)),
             ended_early=self.ended_early and other.ended_early,
         )
 
@@ -170,7 +178,7 @@ def judge(
         if reason and prefix and not parts[name].ended_early:
             texts.append(f"{prefix}nothing was tested, because {reason}")
         texts += [prefix + warning for warning in parts[name].warnings]
-    shown = tuple(text for text in dict.fromkeys(texts) if text not in accepted)
+    shown = tuple(text for text in _distinct(texts) if text not in accepted)
     if violated:
         return Judgement("violated", warnings=shown)
     reason = ""

@@ -14,8 +14,9 @@ class NotSimulated(ProgramError, NotImplementedError, OSError):
     def __init__(self, *arguments: object) -> None:
         super().__init__(*arguments)
         # Programs catch `OSError` around their connections, and then merely seem to be broken.
-        if current.thread is not None:
-            current.thread.process.failed(self)
+        process = current.thread.process if current.thread is not None else None
+        if process is not None and process.observer is not None:
+            process.errors.add(self)
 
 
 def or_as_executable(process: object) -> str:

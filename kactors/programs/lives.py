@@ -66,6 +66,7 @@ class Lives(ABC):
             looked at `exits` or `running` since.
         ended_at_start: whether its last exit came right after its start.
         on_exit: called after each exit.
+        may_fail: whether the errors that it does not handle are expected.
         has_process: True from a start until the end of that process, whatever has caused it.
     """
 
@@ -73,7 +74,7 @@ class Lives(ABC):
         self.host = host
         self.name = name
         self.unnoticed: Exit | None = None
-        self.ended_at_start = False
+        self.ended_at_start = self.may_fail = False
         self.on_exit: list[Callable[[], None]] = []
         self._exits: list[Exit] = []
         self._restart_after = restart_after

@@ -132,7 +132,7 @@ class Program(Lives):
         own.output, own.variables = Output(self._output), own_variables()
         stack = machine.network.stack
         process = self.process = Process(machine, stack, self.name, self._lives, own)
-        process.is_command = self._script
+        process.is_command, process.errors.expected = self._script, self.may_fail
         process.files.elsewhere = self._files
         process.files.host = HostFiles.of(machine)
         process.files.host.refresh()
@@ -172,7 +172,8 @@ def run_program(
         restart_after: the seconds until a restart after the program has ended by itself.
         files: files of this machine by the path at which the program finds them.
         may_fail: whether to ignore its failures. Otherwise the world raises `ProgramError` at its
-            end if the program has failed and the test has not looked at `Program.exits` since.
+            end if the program has failed and the test has not looked at `Program.exits` since,
+            and it reports the errors that nobody has handled in the program's tasks and threads.
 
     Raises:
         ProgramError: the host is not simulated, or the command line names no program.

@@ -68,6 +68,7 @@ def _call(
     try:
         inner(*args, **kwargs)
         if running.cluster is not None:
+            running.cluster.check_assertions()
             running.cluster.faults.check()
     except BaseException as raised:  # noqa: BLE001 - raised again in the process of hypothesis
         problem = raised

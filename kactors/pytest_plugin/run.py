@@ -119,6 +119,7 @@ def _faults_checked(item: pytest.Item, running: Running) -> Generator[None]:
         text = ""
         if running.cluster is not None:
             try:
+                running.cluster.check_assertions()
                 running.cluster.check_programs()
                 running.cluster.faults.check()
             except (ProgramFails, FaultWithoutEffect) as problem:

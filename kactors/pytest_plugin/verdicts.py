@@ -6,6 +6,7 @@ them into errors would fail without having asked for strict mode. For the same r
 `UntestedWarning` of a plain world is turned into a verdict, unless a filter names that class.
 """
 
+import re
 import sys
 import warnings
 from collections.abc import Generator, Sequence
@@ -23,6 +24,7 @@ _WARNING: Final = "kactors_warning"
 _INCONCLUSIVE: Final = "kactors_inconclusive"
 #: Looked up and not imported, because a test that has not imported it has injected no fault.
 _UNTESTED: Final = "kactors.faults.untested"
+_UNHANDLED: Final = "kactors.runtime.sim.unhandled"
 
 
 def mark_reports(
@@ -36,6 +38,19 @@ def mark_reports(
             if report.when == phase:
                 report.outcome = "failed"
                 report.longrepr = "\n".join((judgement.headline, *judgement.warning_lines()))
+
+
+def _with_unhandled_errors() -> Generator[None, object, object]:
+    """Run a phase of a test, and then report the unhandled errors of the worlds that are open."""
+    failure = None
+    try:
+        return (yield)
+    except BaseException as error:
+        failure = error
+        raise
+    finally:
+        if unhandled := sys.modules.get(_UNHANDLED):
+            unhandled.report_open_worlds(failure)
 
 
 class Verdicts:
@@ -61,7 +76,7 @@ class Verdicts:
 
             def show(message: Warning | str, category: type[Warning], *details: Any) -> None:
                 if category is UntestedWarning:
-                    self._untested += str(message).splitlines()
+                    self._untested += re.split(r"\n(?=\S)", str(message))  # details are indented
                 else:
                     show_other(message, category, *details)
 
@@ -71,7 +86,7 @@ class Verdicts:
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_call(self) -> Generator[None, object, object]:
         """Report the random faults of a test's examples, while the test can still fail."""
-        result = yield
+        result = yield from _with_unhandled_errors()
         if untested := sys.modules.get(_UNTESTED):
             untested.report_random_faults()
         return result
@@ -79,7 +94,7 @@ class Verdicts:
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_teardown(self) -> Generator[None, object, object]:
         """Report the worlds that a test and its fixtures have left open."""
-        result = yield
+        result = yield from _with_unhandled_errors()
         if untested := sys.modules.get(_UNTESTED):
             untested.report_pending()
         return result

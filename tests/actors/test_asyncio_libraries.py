@@ -28,6 +28,7 @@ from kactors.actors import (
     serves,
 )
 from kactors.actors.live_world import LiveWorld
+from kactors.errors import UntestedWarning
 from kactors.faults import At, Cut, For
 from kactors.programs.processes.garbage import own_garbage
 from kactors.runtime import sleep, sleep_forever
@@ -384,17 +385,17 @@ def test_a_global_pool_and_a_lazy_generator_do_not_tie_one_run_to_another() -> N
     assert run() == first
 
 
-def test_an_error_of_a_task_that_nobody_awaits_is_logged(caplog: pytest.LogCaptureFixture) -> None:
+def test_an_error_of_a_task_that_nobody_awaits_is_a_warning() -> None:
     class Careless(Actor):
         async def on_start(self) -> None:
             self.task = asyncio.create_task(asyncio.wait_for(asyncio.sleep(5), 1))
 
-    with small_world() as world:
-        world.hosts["a"].deploy(Careless, "careless")
-        world.run_for(2)
+    world = small_world()
+    world.hosts["a"].deploy(Careless, "careless")
+    world.run_for(2)
 
-    assert "never retrieved" in caplog.text
-    assert "TimeoutError" in caplog.text
+    with pytest.warns(UntestedWarning, match="nobody has handled TimeoutError"):
+        world.close()
 
 
 def test_replaced_classes_of_the_standard_library_remain_classes() -> None:

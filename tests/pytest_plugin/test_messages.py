@@ -82,3 +82,24 @@ def test_it(cluster):
 
     result.assert_outcomes(passed=1)
     assert (pytester.path / "runs").read_text() == "x"
+
+
+def test_an_assertion_in_a_task_of_a_program_fails_the_test(run):
+    result = run("""
+import asyncio
+
+async def audit():
+    assert False, "the books do not balance"
+
+async def main():
+    task = asyncio.create_task(audit())
+    await asyncio.sleep(1e6)
+
+@pytest.mark.kactors
+def test_it(cluster):
+    cluster.run_program(main)
+    cluster.run_for(2)
+""")
+
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(["*nobody has handled AssertionError at * in audit (main on main)"])

@@ -67,3 +67,34 @@ def test_pytest_lists_the_warnings_and_fails_only_in_strict_mode(pytester, optio
         ]
     )
     assert (pytester.path / "j.xml").read_text().count('name="kactors_warning"') >= 3
+
+
+OPEN_WORLDS = """
+import asyncio, pytest
+from kactors.actors import World
+
+async def leave_behind(_system, error):
+    async def fail():
+        raise error
+    asyncio.create_task(fail())
+    await asyncio.sleep(1)
+
+@pytest.mark.parametrize("error", [AssertionError, LookupError, asyncio.CancelledError])
+def test_it(error):
+    world = World()
+    world.add_host("a")
+    world.call("a", leave_behind, error)
+"""
+
+
+@pytest.mark.parametrize(("options", "failed"), [((), 1), (("--kactors-strict",), 2)])
+def test_unhandled_errors_are_reported_in_a_world_that_is_never_closed(pytester, options, failed):
+    pytester.makepyfile(OPEN_WORLDS)
+
+    result = pytester.runpytest_subprocess("-p", "no:randomly", *options)
+
+    result.assert_outcomes(passed=3 - failed, failed=failed)
+    result.stdout.fnmatch_lines(
+        ["  warning: nobody has handled LookupError at *", "    at 0.* s with seed 0:"],
+        consecutive=True,
+    )

@@ -152,3 +152,16 @@ def test_a_client_is_judged_by_its_history_and_its_end(run, clients, text):
 def test_a_mistake_is_refused_with_a_remedy(make, remedy):
     with pytest.raises(InvalidScenario, match=remedy):
         make()
+
+
+async def careless(history):
+    async def audit():
+        assert not history.in_chaos
+
+    await asyncio.wait([asyncio.create_task(audit())])
+
+
+@pytest.mark.slow
+def test_an_assertion_in_a_task_of_a_client_is_a_violation(run):
+    (violation,), _ = run(Clients(careless))
+    assert violation.startswith("nobody has handled AssertionError at test_application_clients.py")

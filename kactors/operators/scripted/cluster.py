@@ -337,6 +337,12 @@ class Cluster:
             if (program.restarts or never_started) and (text := ends_at_every_start(program)):
                 raise ProgramFails(text)
 
+    def check_assertions(self) -> None:
+        """Raise `AssertionError` if one has failed in a program, and nobody has handled it."""
+        __tracebackhide__ = True
+        if failed := self._environment.world.simulation.unhandled.assertions():
+            raise AssertionError("\n".join(map(str, failed)))
+
     def coverage(self) -> Coverage:
         """Return what this run of the test has tested so far."""
         storm = self._options.storm

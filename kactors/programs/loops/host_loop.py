@@ -23,14 +23,13 @@ from collections.abc import Callable, Coroutine, Iterator
 from contextlib import ExitStack, contextmanager
 from contextvars import Context
 from typing import Any, Final, NoReturn, TypeVar
-from weakref import WeakSet
 
 from kactors.programs import patches
 from kactors.programs.current import current
 from kactors.programs.errors import NotSimulated, ProgramError
-from kactors.programs.imports.module_space import leave
 from kactors.programs.imports.modules import ModuleGlobals
 from kactors.programs.loops.loop import ProgramLoop, ProgramPolicy, ProgramTask
+from kactors.programs.processes.background_errors import unraisable_hook
 from kactors.programs.processes.garbage import COLLECT_SECONDS, own_garbage
 from kactors.programs.processes.process import Process, ProcessGlobals
 from kactors.programs.processes.thread import ProgramThread, swap_running
@@ -71,23 +70,7 @@ class _HostLoop(ProgramLoop):
         super().__init__(process)
         self.set_debug(False)  # the debug mode refuses calls from other threads
         self._collect_at = self.time() + COLLECT_SECONDS
-        self._users_tasks: WeakSet[Any] = WeakSet()
         note_leftovers(self)
-
-    def create_task(self, coro: Any, **options: Any) -> Any:
-        """Create a task that belongs to no nursery."""
-        task = super().create_task(coro, **options)
-        self._users_tasks.add(task)
-        return task
-
-    def report_unretrieved_errors(self) -> None:
-        """Log the errors of tasks that nobody has awaited, as asyncio does when Python exits."""
-        for task in sorted(self._users_tasks, key=hash):
-            if task._log_traceback:
-                message = "Task exception was never retrieved"
-                self.call_exception_handler(
-                    {"message": message, "exception": task.exception(), "future": task}
-                )
 
     def next_hash(self) -> int:
         """Return the hash for a new task or future, whoever creates it."""
@@ -111,7 +94,7 @@ class _HostLoop(ProgramLoop):
 
     def _call_soon(self, callback: Any, args: Any, context: Any) -> Any:
         self._wake_from_outside()
-        return super()._call_soon(callback, args, context)  # type: ignore[misc]  # private, so not in the stubs
+        return super()._call_soon(callback, args, context)
 
     def call_at(self, when: float, callback: Any, *args: Any, context: Any = None) -> Any:  # type: ignore[override]  # any arguments
         """Call a function at a time of the host's monotonic clock."""
@@ -121,6 +104,12 @@ class _HostLoop(ProgramLoop):
     def _wake_from_outside(self) -> None:
         if current.thread is not self._strand:
             self._write_to_self()
+
+
+class _RuntimeTask(ProgramTask):
+    """A task of the runtime, whose error goes to its nursery or its caller."""
+
+    _unread = None
 
 
 class _HostRuntime(AsyncioRuntime):
@@ -137,7 +126,7 @@ class _HostRuntime(AsyncioRuntime):
         self, coroutine: Coroutine[Any, Any, Any], name: str, context: Context
     ) -> asyncio.Task[Any]:
         """Create a task with a reproducible hash."""
-        return ProgramTask(coroutine, loop=self.loop, name=name, context=context)
+        return _RuntimeTask(coroutine, loop=self.loop, name=name, context=context)
 
     def call(self, function: Callable[..., T], *args: Any) -> T:
         """Call a plain function with the clocks, the loop and the other globals of the process."""
@@ -173,6 +162,7 @@ class _ActorGlobals(ProcessGlobals):
         }
         modules = ModuleGlobals(environ, script=False)
         super().__init__(environ, list(sys.argv), ProgramPolicy(), modules)
+        self.variables.append((sys, "unraisablehook", unraisable_hook()))
         self.runtime: AsyncioRuntime
         self.depth = 0
 
@@ -267,8 +257,6 @@ class _ActorProcess(Process):
             self._killed = True
             self._until_killed.callback(self._forget)
             with self._until_killed:
-                leave()  # or a program's logging configuration would take the records
-                self.loop.report_unretrieved_errors()
                 super().kill()
 
     def close_loops(self) -> None:

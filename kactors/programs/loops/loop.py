@@ -24,10 +24,24 @@ if TYPE_CHECKING:
 
 
 _Unix: Final[Any] = _UnixSelectorEventLoop
+_Task: Final[Any] = asyncio.Task
+_run_handle: Final = asyncio.Handle._run
 _NO_DESCRIPTOR: Final = 2**30
 _TURNS: Final = 10
 _TURN_SECONDS: Final = 0.000_001
 """The time that a turn of the loop takes: a program that turns until a time comes gets there."""
+
+
+class Handle(asyncio.Handle):
+    """A callback that notices if it is the step in which a task fails, however that was made."""
+
+    __slots__ = ()
+
+    def _run(self: Any) -> None:
+        task: Any = getattr(self._callback, "__self__", None)
+        _run_handle(self)
+        if isinstance(task, _Task) and task._log_traceback:
+            self._loop.process.errors.watch(task, task._exception)
 
 
 class ProgramLoop(NetworkLoop):
@@ -105,15 +119,11 @@ class ProgramLoop(NetworkLoop):
         """Return the hash for a new task or future."""
         return _next_hash()
 
-    def create_future(self) -> asyncio.Future[Any]:
-        """Create a future whose hash, and so its order in sets, is reproducible."""
-        return ProgramFuture(loop=self)
-
     def create_task(self, coro: Any, **options: Any) -> Any:
         """Create a task whose hash, and so its order in sets, is reproducible."""
         if (factory := self.get_task_factory()) is not None:
             if factory is not getattr(asyncio, "eager_task_factory", None):
-                return super().create_task(coro, **options)
+                return self._started(super().create_task(coro, **options))
             options.setdefault("eager_start", True)
         self._check_closed()  # type: ignore[attr-defined]
         if options.get("name") is None:  # asyncio's own counter goes on from run to run
@@ -121,28 +131,39 @@ class ProgramLoop(NetworkLoop):
             options["name"] = f"Task-{names['task']}"
         task = ProgramTask(coro, loop=self, **options)
         hash(task)  # numbers it now, which asyncio itself does only before Python 3.14
-        if self.process.observer is not None:
-            task.add_done_callback(self._note_failure)
+        return self._started(task)
+
+    # -- errors --------------------------------------------------------------------------
+
+    def _started(self, task: Any) -> Any:
+        """Return a new task, which may have failed already if it is eager."""
+        if getattr(task, "_log_traceback", False):
+            self.process.errors.watch(task, task._exception)
         return task
 
-    def _note_failure(self, task: Any) -> None:
-        """Tell the observer of an exception that no other task awaits."""
-
-        def tell() -> None:
-            if task._log_traceback:
-                self.process.failed(task._exception)
-
-        # asyncio logs it only when the task is collected, and a member often keeps its tasks.
-        if task._log_traceback:
-            self.call_later(_TURNS * _TURNS * _TURN_SECONDS, tell)
+    def _call_soon(self, callback: Any, args: Any, context: Any) -> Any:
+        handle: Any = Handle(callback, args, self, context)
+        if handle._source_traceback:
+            del handle._source_traceback[-1]
+        self._ready.append(handle)  # type: ignore[attr-defined]  # private, so not in the stubs
+        return handle
 
     def call_exception_handler(self, context: dict[str, Any]) -> None:
-        """Log an error, and tell the observer of one in a callback."""
-        if isinstance(context.get("exception"), GreenletExit):
-            return  # the task was in a blocking call when its process was killed
-        if "exception" in context and "future" not in context:
-            self.process.failed(context["exception"])
-        super().call_exception_handler(context)
+        """Report an error, and pass it to the handler."""
+        if self.process.dead:
+            return  # such as for a failed task that has outlived its process
+        self.process.errors.add_from_loop(context, hooked=self.get_exception_handler() is not None)
+        if not getattr(getattr(context.get("future"), "_unread", None), "is_dropped", False):
+            super().call_exception_handler(context)
+
+    def default_exception_handler(self, context: dict[str, Any]) -> None:
+        """Log an error, and report it if the program's handler has raised it or passed it on."""
+        errors, error = self.process.errors, context.get("exception")
+        if self.get_exception_handler() is not None and isinstance(error, BaseException):
+            is_reported = "context" not in context and errors.counts(error, hooked=True)
+            if not is_reported:
+                errors.add_from_loop(context, hooked=False)
+        super().default_exception_handler(context)
 
     # -- signals -------------------------------------------------------------------------
 
@@ -191,24 +212,8 @@ def _next_hash() -> int:
     return next(_outside) if thread is None else thread.process.next_hash()
 
 
-class _Numbered:
-    """Base of objects with a reproducible hash."""
-
-    _hash: int | None = None
-    get_loop: Any
-
-    def __hash__(self) -> int:
-        if self._hash is None:
-            self._hash = self.get_loop().next_hash()
-        return self._hash
-
-
-class ProgramFuture(_Numbered, asyncio.Future[Any]):
-    """A future with a reproducible hash."""
-
-
-class ProgramTask(_Numbered, asyncio.Task[Any]):
-    """A task with a reproducible hash."""
+class ProgramTask(asyncio.Task[Any]):
+    """A task that can be ended without its loop."""
 
     def close_coroutine(self) -> None:
         """Close the coroutine of a killed program."""

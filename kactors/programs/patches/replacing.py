@@ -102,6 +102,7 @@ def install() -> None:
     from kactors.programs.patches import (
         chance,
         exits,
+        failures,
         handshakes,
         identity,
         locks,
@@ -111,7 +112,7 @@ def install() -> None:
         threads,
     )
 
-    for part in (exits, handshakes, identity, locks, ordering, signals, sockets, threads):
+    for part in (exits, failures, handshakes, identity, locks, ordering, signals, sockets, threads):
         _installed.extend(part.replacements())
     replace(_installed, in_place=False)
     # Local variables of real threads are one for all threads of a program.

@@ -32,6 +32,7 @@ _INITIALIZER: Final = (
 _Thread: Final[Any] = threading.Thread
 _Pool: Final[Any] = ThreadPoolExecutor
 _join, _is_alive = _Thread.join, _Thread.is_alive
+_print_error: Final = threading.__excepthook__
 _submit, _shut_down = _Pool.submit, _Pool.shutdown
 
 
@@ -58,7 +59,8 @@ def _start_thread(thread: "ProgramThread", new: Any) -> None:
             if error is Interrupter.pending:
                 raise
             if not isinstance(error, SystemExit):
-                process.failed(error)
+                hooked = threading.excepthook is not _print_error and not _is_hook_of_test()
+                process.errors.add(error, hooked=hooked)
             elif _is_hook_of_test():
                 return
             new._invoke_excepthook(new)

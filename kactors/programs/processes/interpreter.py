@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from greenlet import GreenletExit
 
+from kactors.programs.processes.background_errors import note_failure, unraisable_hook
 from kactors.runtime.frames import calling
 from kactors.runtime.sim.watchdog import Interrupter
 
@@ -109,7 +110,8 @@ class Interpreter:
             finalizer = self.finalizers.pop()
             try:
                 finalizer() if finalizer.atexit else finalizer.detach()
-            except Exception:  # noqa: BLE001 - reported as Python does
+            except Exception as error:  # noqa: BLE001 - reported as Python does
+                note_failure(error)
                 sys.excepthook(*sys.exc_info())
         self.has_run_finalizers = True
 
@@ -150,7 +152,7 @@ def own_variables() -> list[tuple[Any, str, Any]]:
     handlers: list[Any] = []
     return [
         (sys, "excepthook", sys.__excepthook__),
-        (sys, "unraisablehook", sys.unraisablehook),
+        (sys, "unraisablehook", unraisable_hook()),
         (threading, "excepthook", threading.excepthook),
         (logging, "_handlerList", handlers),
         (logging.shutdown, "__defaults__", (handlers,)),
@@ -176,6 +178,7 @@ def _errors_ignored(where: str) -> Iterator[None]:
     except BaseException as error:
         if error is Interrupter.pending:
             raise
+        note_failure(error)
         sys.stderr.write(f"Exception ignored {where}:\n{report_of(error)}")
 
 

@@ -20,6 +20,7 @@ from kactors.programs.files.open_files import OpenFiles
 from kactors.programs.imports.module_space import ModuleSpace, leave
 from kactors.programs.imports.modules import ModuleGlobals
 from kactors.programs.network.sockets import Sockets
+from kactors.programs.processes.background_errors import BackgroundErrors
 from kactors.programs.processes.interpreter import Interpreter
 from kactors.programs.processes.signals import Signals
 from kactors.programs.processes.thread import ProgramThread
@@ -137,6 +138,7 @@ class Process:
         sockets: the sockets that its code has opened.
         interpreter: the threads that its code has started, and its exit functions.
         observer: the harness that watches it, if there is one.
+        errors: takes the errors that its code does not handle.
     """
 
     def __init__(
@@ -163,6 +165,7 @@ class Process:
         self._numbers = 0
         self._hashes = 0
         self.observer: ProcessObserver | None = None
+        self.errors = BackgroundErrors(self)
 
     def __repr__(self) -> str:
         return f"<program {self.name!r} on {self.host.name}, life {self.life}>"
@@ -180,11 +183,6 @@ class Process:
         """Return a reproducible hash for an object that would otherwise use its address."""
         self._hashes += 1
         return self._hashes
-
-    def failed(self, error: BaseException) -> None:
-        """Tell the observer of an exception that the program does not handle."""
-        if self.observer is not None and not self.dead:
-            self.observer.failed(error)
 
     # -- threads -------------------------------------------------------------------------
 
@@ -262,6 +260,7 @@ class Process:
 
     def close(self) -> None:
         """Close all resources, as the operating system does at the end of a process."""
+        self.errors.end()
         self.dead = True
         self.signals.set_timer(0.0)
         self.interpreter.abandon()

@@ -43,6 +43,7 @@ class Simulation:
 
     def __init__(self, seed: int = 0, **limits: Any) -> None:
         self.kernel = Kernel(seed, **limits)
+        self.unhandled = self.kernel.unhandled
         self.hosts: dict[str, SimHost] = {}
         self._finalizer = weakref.finalize(self, _close_world, self.kernel, self.hosts)
 
@@ -64,8 +65,9 @@ class Simulation:
 
     @property
     def limits_met(self) -> list[str]:
-        """The limits of the simulation that any host has met; see `SimHost.report_limit`."""
-        return list({text: None for host in self.hosts.values() for text in host.limits_met})
+        """The limits that any host has met (see `SimHost.report_limit`), and unhandled errors."""
+        limits = {text: None for host in self.hosts.values() for text in host.limits_met}
+        return [*limits, *map(str, self.unhandled.so_far())]
 
     def add_host(
         self,

@@ -24,6 +24,7 @@ from kactors.cluster.topology import Topology
 from kactors.cluster.traffic import Call, CallOutcome, Traffic, TrafficTarget
 from kactors.runtime.live import LiveHost
 from kactors.runtime.probes import Probes
+from kactors.runtime.sim.unhandled import UnhandledErrors
 from kactors.scenario.live.observer import LiveObserver, LiveTruth
 
 ResultT = TypeVar("ResultT")
@@ -91,7 +92,7 @@ class _World:
         # Modelled load and simulated connections exist only in simulated clusters.
         self.hardware: dict[str, Any] = {}
         self.network = SimpleNamespace(digest=SimpleNamespace(hexdigest=str, events=0), tcp=None)
-        self.simulation = SimpleNamespace(kernel=self, limits_met=())
+        self.simulation = SimpleNamespace(kernel=self, limits_met=(), unhandled=UnhandledErrors())
         self._cluster = cluster
 
     @property

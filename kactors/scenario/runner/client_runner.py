@@ -57,7 +57,7 @@ class ClientRunner:
                 histories.append(History(name, self._phase, partial(getattr, kernel, "now_ns")))
                 self._running[name] = None
                 main = self._main(clients, histories[-1])
-                world.add_host(name).run_program(main, name=name, may_fail=True)
+                world.add_host(name).run_program(main, name=name, may_exit=True)
 
     def _main(self, clients: Clients, history: History) -> Any:
         """Return the main function of a client's program."""

@@ -318,6 +318,10 @@ class Course:
                     self._converge()
             if environment.is_up and not environment.ends:
                 self.goal_checker.finish(self.clock.now_s)
+        for failed in environment.world.simulation.unhandled.assertions():
+            signature = f"program: {failed.origin.program} has not handled {failed.kind}"
+            at_s = self.clock.seconds(failed.origin.at_ns)
+            environment.object_to(Violation("program", signature, str(failed), at_s))
         return self._build_outcome(self.environment.wall_s + perf_counter() - began)
 
     # -- the phases ------------------------------------------------------------------------

@@ -203,6 +203,7 @@ class RunEnvironment:
             digest=digest,
             probes=Probes(beginning, buggify=False),
         )
+        cluster.world.simulation.unhandled.silence()
         with ExitStack() as on_error:  # such as a refused program: nobody else would close it
             on_error.push(cluster)
             environment = cls(scenario, seed, cluster, GroundTruth(cluster), oracles, **options)
@@ -286,7 +287,7 @@ class RunEnvironment:
     @property
     def limits_met(self) -> tuple[str, ...]:
         """The limits of the simulation and of the oracles that the run has met."""
-        return (*self.world.simulation.limits_met, *self.scene.limits_met)
+        return (*map(self.redactor.mask, self.world.simulation.limits_met), *self.scene.limits_met)
 
     def has_outdated_clients(self) -> bool:
         """Return whether an oracle waits for a client of the API, such as a proxy, to catch up."""

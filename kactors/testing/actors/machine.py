@@ -169,6 +169,8 @@ class WorldMachine(RuleBasedStateMachine):
                 self.world.run_for(self.settle_seconds)
                 self.no_supervisor_gives_up()
                 self.check_healed()
+            else:
+                self.world.simulation.unhandled.report(sys.exception())
 
     def _may_crash(self) -> bool:
         return bool(self.up()) and (self.max_down is None or len(self.down()) < self.max_down)

@@ -128,7 +128,7 @@ class Clients:
         self._start_program("reader-0", partial(self._check_recovery, damaged=damaged))
 
     def _start_program(self, name: str, main: Callable[[str], None]) -> None:
-        self._world.add_host(name).run_program(partial(main, name), name="client", may_fail=True)
+        self._world.add_host(name).run_program(partial(main, name), name="client", may_exit=True)
 
     # -- random requests -----------------------------------------------------------------
 

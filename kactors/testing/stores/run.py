@@ -120,6 +120,7 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
             if step.operation not in store.operations or {step.member, step.ask} - {*store.members}:
                 raise StoreError(f"the store lacks the operation or a member of the step {step}")
         with redirect_stderr(io.StringIO()), World(schedule.seed, timing=schedule.timing) as world:
+            world.simulation.unhandled.silence()
             programs = dict(self._start_members(world, schedule.processors))
             world.run_for(store.start)
             # Programs may end at first, for instance while the others are not there yet.
@@ -145,8 +146,10 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
             ]
             logs = {name: _last_lines(_output(program)) for name, program in programs.items()}
             faults, limits = injector.counts(), tuple(world.simulation.limits_met)
+            assertions = world.simulation.unhandled.assertions()
         history = tuple(clients.history)
         violations, own_limits = self._judge(clients, exits)
+        violations += [("assertion", error.kind, str(error)) for error in assertions]
         kind, symptom, violation = violations[0] if violations else ("", "", None)
         further = {refined(other, detail): text for other, detail, text in violations}
         further.pop(refined(kind, symptom), None)
@@ -183,7 +186,7 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
                         name=name,
                         restart_after=1.0,
                         environment=environment,
-                        may_fail=True,
+                        may_exit=True,
                     )
                 except KactorsError as problem:
                     raise StoreError(f"{member}: {problem}") from problem

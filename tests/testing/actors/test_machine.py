@@ -1,5 +1,6 @@
 """The base state machine passes a correct system, and finds bugs that need its faults."""
 
+import asyncio
 from typing import Any
 
 import pytest
@@ -135,3 +136,28 @@ def test_a_supervisor_that_gives_up_fails_the_test() -> None:
 
     with pytest.raises(AssertionError, match="a/hopeless ended more than 5 times"):
         run_state_machine_as_test(Machine, settings=settings(SEARCH, phases=[Phase.generate]))
+
+
+class Audited(WorldMachine):
+    """A callback objects to the second request."""
+
+    def set_up(self, world: World) -> None:
+        self.requests = 0
+        world.add_host("a")
+
+    def audit(self) -> None:
+        self.requests += 1
+        assert self.requests < 2
+
+    @rule()
+    def ask(self) -> None:
+        async def main(_system: object) -> None:
+            asyncio.get_running_loop().call_soon(self.audit)
+            await asyncio.sleep(0.1)
+
+        self.world.call(self.client, main)
+
+
+@pytest.mark.slow
+def test_an_assertion_in_a_callback_is_shrunk() -> None:
+    assert steps_of_failure(Audited)[1:] == ["state.ask()", "state.ask()", "state.teardown()"]

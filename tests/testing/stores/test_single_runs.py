@@ -83,3 +83,16 @@ def test_options_replace_the_faults_of_a_store(store):
     assert named_subject("store.py", ("drift",)).store.faults == ("clock-drift",)
     assert unknown.exit_code == 2
     assert "Client has no method 'transfer'" in unknown.output
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("error", "status"), [("AssertionError", 1), ("LookupError", 3)])
+def test_an_unread_error_of_a_client_is_a_violation_or_a_warning(store, monkeypatch, error, status):
+    job = f"ThreadPoolExecutor().submit(exec, 'raise {error}')\n        values['last client'] ="
+    text = STORE.replace('values["last client"] =', job)
+    monkeypatch.setitem(globals(), "STORE", f"from concurrent.futures import *{text}")
+
+    result = store("--no-faults", "--strict")
+
+    assert result.exit_code == status, result.output
+    assert f"nobody has handled {error}" in result.output

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.current import current
 from kactors.programs.errors import NotSimulated
+from kactors.programs.processes.background_errors import NETWORK_ERRORS
 from kactors.programs.program import make_program
 from kactors.runtime.frames import calling, place
 from kactors.search.user_code import located, location_of
@@ -51,8 +52,6 @@ _UNCLEAR_READS: Final = (
     "some results of read() had no value, so they were not checked: return None for a key without "
     "a value, and raise an exception if the member cannot answer"
 )
-#: Exceptions with which a server's handlers end whenever the network fails.
-_ORDINARY: Final = (ConnectionError, TimeoutError, EOFError, asyncio.CancelledError)
 
 
 class ProcessExit(Exception):
@@ -304,7 +303,7 @@ class Life:
             world.refused(error)
         elif isinstance(error, BadGlue):
             world.unsupported = world.unsupported or error
-        elif not isinstance(error, _ORDINARY):
+        elif not isinstance(error, NETWORK_ERRORS):
             text = f"{type(error).__name__}: {located(error)}"
             world.note(self._member.member, "answer", f"does not handle {text}")
             world.errors.setdefault(f"{type(error).__name__} in {location_of(error)}", text)

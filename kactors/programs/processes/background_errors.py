@@ -1,0 +1,204 @@
+"""Finds the errors that a process does not handle, in its tasks, futures, callbacks and threads.
+
+Theory of operation
+===================
+
+An error of a callback or a thread is lost at once. That of a future is lost when nobody can read it
+any more: when the future is freed, or when its process or the world ends. Whichever comes first
+reports it with the time of the failure, so the result does not depend on the garbage collector.
+Nothing here keeps a future alive, or adds a callback to it, which would change the program's turns.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+import weakref
+from collections.abc import Callable
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
+
+from greenlet import GreenletExit
+
+from kactors.programs.current import current
+from kactors.runtime.sim.unhandled import Origin, assertion_in
+
+if TYPE_CHECKING:
+    from kactors.programs.processes.process import Process
+
+NETWORK_ERRORS: Final = (ConnectionError, TimeoutError, EOFError)
+"""Exceptions with which code ends whenever the network fails."""
+
+_ENDINGS: Final = (
+    asyncio.CancelledError,
+    GeneratorExit,
+    GreenletExit,
+    KeyboardInterrupt,
+    SystemExit,
+)
+_OBSERVER_SECONDS: Final = 0.000_1
+"""The time in which a task's error must be read, or else the observer is told."""
+
+
+class BackgroundErrors:
+    """Passes the unhandled errors of a process to its observer, or else to its simulation.
+
+    Attributes:
+        expected: whether the test expects errors, so that none is reported.
+    """
+
+    def __init__(self, process: Process) -> None:
+        self.process = process
+        self.expected = False
+        self._all = process.host.kernel.unhandled
+
+    def origin(self) -> Origin:
+        """Return the origin of an error that happens now."""
+        host = self.process.host
+        return Origin(self.process.name, host.name, host.kernel.now_ns, host.kernel.seed)
+
+    def counts(self, error: BaseException, *, hooked: bool = False) -> bool:
+        """Return whether an error is worth a report.
+
+        Args:
+            hooked: whether it goes to a hook of the program, which excuses all but assertions.
+        """
+        if self.expected or self.process.dead or isinstance(error, _ENDINGS):
+            return False
+        return not hooked or self.process.observer is not None or assertion_in(error) is not None
+
+    def add(
+        self, error: BaseException, origin: Origin | None = None, *, hooked: bool = False
+    ) -> None:
+        """Report an error that nobody can handle any more."""
+        if not self.counts(error, hooked=hooked):
+            return
+        if self.process.observer is not None:
+            self.process.observer.failed(error)
+            return
+        thread, current.thread = current.thread, None  # the traceback's lines are in real files
+        try:
+            self._all.add(origin or self.origin(), error)
+        finally:
+            current.thread = thread
+
+    def watch(self, future: Any, error: BaseException) -> None:
+        """Begin to watch a future or a task that has just failed."""
+        if hasattr(future, "_unread"):
+            return
+        future._unread = None
+        if self.process.observer is not None:
+            if isinstance(future, asyncio.Task):  # a member often keeps its tasks, and never ends
+                future.get_loop().call_later(_OBSERVER_SECONDS, self._tell_observer, future)
+        elif self.counts(error):
+            future._unread = UnreadError(self, future, error)
+            self._all.add_unread(future._unread)
+            if asyncio.isfuture(future):
+                _keep_gather_from_reading(future)
+
+    def _tell_observer(self, task: Any) -> None:
+        if task._log_traceback:
+            self.add(task._exception)
+
+    def add_from_loop(self, context: dict[str, Any], *, hooked: bool) -> None:
+        """Report the error with which the exception handler of a loop is called."""
+        if hasattr(future := context.get("future"), "_unread"):
+            if future._unread is not None:
+                future._unread.report(hooked=hooked)
+        elif isinstance(error := context.get("exception"), BaseException):
+            self.add(error, hooked=hooked)
+
+    def end(self) -> None:
+        """Report the errors that are unread at the end of the process."""
+        for unread in list(self._all.unread.values()):
+            if unread.errors is self:
+                if unread.is_lost():
+                    unread.report()
+                unread.error = None
+
+
+class UnreadError:
+    """The error of a future, which only that future refers to.
+
+    Attributes:
+        error: None once it is reported, or read from the future of an executor.
+        is_dropped: whether `asyncio.gather` has ignored it, so that asyncio would not log it.
+    """
+
+    def __init__(self, errors: BackgroundErrors, future: Any, error: BaseException) -> None:
+        self.errors = errors
+        self.error: BaseException | None = error
+        self.origin = errors.origin()
+        self.is_dropped = False
+        self._future = weakref.ref(future)
+        self._loop = future.get_loop() if asyncio.isfuture(future) else None
+
+    def __del__(self) -> None:
+        if self._loop is None:  # asyncio's futures call their loop's exception handler instead
+            self.report()
+
+    def report(self, *, hooked: bool = False) -> None:
+        """Report the error, at most once."""
+        if self.error is not None and self.errors.counts(self.error, hooked=hooked):
+            error, self.error = self.error, None
+            self.errors.add(error, self.origin)
+
+    def is_lost(self) -> bool:
+        """Return whether the error is unhandled if the process ends now."""
+        future = self._future()
+        if self.error is None or not getattr(future, "_log_traceback", True):
+            return False
+        hooked = self._loop is not None and self._loop.get_exception_handler() is not None
+        return self.errors.counts(self.error, hooked=hooked or self._is_on_its_way(future))
+
+    def _is_on_its_way(self, future: Any) -> bool:
+        """Return whether asyncio is about to hand the error to a task that waits for it."""
+        loops: list[Any] = self.errors.process.loops
+        return any(
+            isinstance(getattr(handle._callback, "__self__", None), asyncio.Task)
+            or str(getattr(handle._callback, "__module__", "")).startswith("asyncio.")
+            for loop in loops
+            for handle in loop._ready
+            if any(argument is future for argument in handle._args or ())
+        )
+
+
+def _keep_gather_from_reading(future: Any) -> None:
+    """Wrap the callback of `asyncio.gather`, which marks all errors after the first as read."""
+    for handle in reversed(future.get_loop()._ready):  # the future's callbacks are the last ones
+        if not handle._args or handle._args[0] is not future:
+            break
+        if getattr(handle._callback, "__qualname__", "") == "gather.<locals>._done_callback":
+            handle._callback = partial(_pass_to_gather, handle._callback)
+            handle._callback.__module__ = "asyncio.tasks"
+
+
+def _pass_to_gather(callback: Any, future: Any) -> None:
+    outer = callback.__closure__[callback.__code__.co_freevars.index("outer")].cell_contents
+    # Whoever has handled the first error would have handled another one of its class.
+    usual = (*NETWORK_ERRORS, type(getattr(outer, "_exception", None)))
+    is_usual = isinstance(future._exception, usual) and assertion_in(future._exception) is None
+    if outer is None or not outer.done() or is_usual:
+        callback(future)
+    else:
+        future._unread.is_dropped = True
+
+
+def note_failure(error: BaseException) -> None:
+    """Report an error of the running thread, which Python merely prints."""
+    if current.thread is not None:
+        current.thread.process.errors.add(error)
+
+
+def unraisable_hook() -> Callable[[Any], None]:
+    """Return a process's `sys.unraisablehook`, which gets the errors of ``__del__``."""
+    outer = sys.unraisablehook
+
+    def note_and_print(unraisable: Any) -> None:
+        if current.thread is None or not current.thread.process.dead:
+            # A warning is an exception only by the filters of the test.
+            if not isinstance(unraisable.exc_value, Warning | None):
+                note_failure(unraisable.exc_value)
+            outer(unraisable)
+
+    return note_and_print

@@ -1,0 +1,391 @@
+"""An error that nobody handles in a task, a callback or a thread is never a silent pass."""
+
+import asyncio
+import atexit
+import gc
+import socket
+import socketserver
+import threading
+import time
+import warnings
+import weakref
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+
+import pytest
+
+from kactors.actors import World
+from kactors.errors import UntestedWarning
+from kactors.evidence.verdict import Coverage
+
+# pytest itself warns of the errors of threads and of `__del__`.
+pytestmark = pytest.mark.filterwarnings(
+    "ignore::pytest.PytestUnhandledThreadExceptionWarning",
+    "ignore::pytest.PytestUnraisableExceptionWarning",
+)
+
+
+def fail(error):
+    raise error
+
+
+async def fail_after(seconds, error):
+    await asyncio.sleep(seconds)
+    fail(error)
+
+
+def in_world(main, *, as_program=False, **options):
+    """Run a coroutine function, keep its result alive, and go on for a while."""
+    kept = []
+
+    async def run(_system=None):
+        kept.append(await main())
+        await asyncio.sleep(2)
+
+    with World(7) as world:
+        host = world.add_host("a")
+        if as_program:
+            host.run_program(run, name="shop", **options)
+            world.run_for(10)
+        else:
+            world.call("a", run)
+    assert kept
+
+
+def warning_of(main, **options):
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always", UntestedWarning)
+        in_world(main, **options)
+    return "".join(str(item.message) for item in caught if item.category is UntestedWarning)
+
+
+async def forgotten_task(error):
+    asyncio.create_task(fail_after(1, error))  # noqa: RUF006 - the mistake under test
+
+
+async def kept_task(error):
+    return asyncio.create_task(fail_after(1, error))
+
+
+async def direct_task(error):
+    return asyncio.Task(fail_after(1, error))
+
+
+async def task_of_factory(error):
+    loop = asyncio.get_running_loop()
+    loop.set_task_factory(lambda loop, coro, **options: asyncio.Task(coro, loop=loop, **options))
+    return loop.create_task(fail_after(1, error))
+
+
+async def eager_task(error):
+    async def at_once():
+        fail(error)
+
+    asyncio.get_running_loop().set_task_factory(getattr(asyncio, "eager_task_factory", None))
+    return asyncio.create_task(at_once())
+
+
+async def task_group(error):
+    async def run_group():
+        async with asyncio.TaskGroup() as group:
+            group.create_task(fail_after(1, error))
+
+    return asyncio.create_task(run_group())
+
+
+async def second_of_gather(error):
+    with suppress(OSError):
+        await asyncio.gather(fail_after(0, OSError()), fail_after(1, error))
+
+
+async def unread_future(error):
+    future = asyncio.Future()
+    try:
+        fail(error)
+    except BaseException as caught:  # noqa: BLE001 - also that of `pytest.fail`
+        future.set_exception(caught)
+    return future
+
+
+async def callback(error):
+    asyncio.get_running_loop().call_soon(fail, error)
+
+
+async def timer(error):
+    asyncio.get_running_loop().call_later(1, fail, error)
+
+
+async def say_hello(server):
+    _, writer = await asyncio.open_connection("a", 7000)
+    writer.write(b"hello")
+    await asyncio.sleep(1)
+    writer.close()
+    server.close()
+
+
+async def connection_handler(error):
+    await say_hello(await asyncio.start_server(lambda *_: fail_after(0, error), port=7000))
+
+
+async def protocol(error):
+    class Failing(asyncio.Protocol):
+        def data_received(self, _data):
+            fail(error)
+
+    await say_hello(await asyncio.get_running_loop().create_server(Failing, port=7000))
+
+
+async def thread(error):
+    threading.Timer(1, fail, (error,)).start()
+
+
+async def forgotten_job(error):
+    with ThreadPoolExecutor() as pool:
+        pool.submit(fail, error)
+
+
+async def kept_job(error):
+    with ThreadPoolExecutor() as pool:
+        return pool.submit(fail, error)
+
+
+async def job_of_loop(error):
+    return asyncio.get_running_loop().run_in_executor(None, fail, error)
+
+
+async def handler_of_socketserver(error):
+    with socketserver.TCPServer(("", 7000), lambda *_: fail(error)) as server:
+        socket.create_connection(("a", 7000)).close()
+        await asyncio.to_thread(server.handle_request)
+
+
+async def finalizer(error):
+    type("Failing", (), {"__del__": lambda _: fail(error)})()
+
+
+PLACES = [
+    forgotten_task, kept_task, direct_task, task_of_factory, eager_task, task_group,
+    second_of_gather, unread_future, callback, timer, connection_handler, protocol, thread,
+    forgotten_job, kept_job, job_of_loop, handler_of_socketserver, finalizer,
+]  # fmt: skip
+both_ways = pytest.mark.parametrize("as_program", [False, True], ids=["call", "program"])
+
+
+@both_ways
+@pytest.mark.parametrize("place", PLACES)
+def test_an_assertion_fails_the_test_and_another_error_is_one_warning(place, as_program):
+    with pytest.raises(AssertionError, match=r"(?s)nobody has handled AssertionError.*planted"):
+        in_world(lambda: place(AssertionError("planted")), as_program=as_program)
+
+    text = warning_of(lambda: place(LookupError("planted")), as_program=as_program)
+
+    assert text.count("nobody has handled") == 1
+    assert "times" not in text
+    assert "LookupError: planted" in text
+    assert "raise error" in text
+
+
+@pytest.mark.parametrize("place", [kept_task, task_group, callback, thread, kept_job])
+def test_pytest_fail_is_an_assertion(place):
+    with pytest.raises(AssertionError, match="nobody has handled Failed"):
+        in_world(lambda: place(pytest.fail.Exception("planted")))
+
+
+def test_the_error_of_an_exit_function_is_reported():
+    async def main():
+        atexit.register(fail, LookupError())
+
+    assert "handled LookupError" in warning_of(main, as_program=True)
+
+
+def test_a_repeated_error_is_reported_once_with_its_count_and_its_first_time():
+    async def main():
+        kept = asyncio.create_task(fail_after(0.5, LookupError("first")))
+        for _ in range(99):
+            await forgotten_task(LookupError("later"))
+        return kept
+
+    heading, details, *_, last = warning_of(main, as_program=True).splitlines()
+
+    assert heading.startswith("nobody has handled LookupError at test_background_errors.py:")
+    assert heading.endswith(" in fail (shop on a)")
+    assert details.startswith("    100 times, first at 0.50")
+    assert details.endswith(" s with seed 7:")
+    assert last == "    LookupError: first"
+
+
+def test_the_report_does_not_depend_on_the_garbage_collector():
+    async def main(*, collect):
+        cycle = [await kept_task(LookupError())]
+        cycle.append(cycle)
+        del cycle
+        await asyncio.sleep(1.5)
+        if collect:
+            gc.collect()
+
+    assert warning_of(lambda: main(collect=True)) == warning_of(lambda: main(collect=False)) != ""
+
+
+def test_a_failed_task_is_not_kept_alive():
+    async def main():
+        task = weakref.ref(await kept_task(LookupError()))
+        await asyncio.sleep(1.5)
+        gc.collect()
+        assert task() is None
+
+    assert warning_of(main)
+
+
+@pytest.mark.parametrize("place", [kept_task, kept_job])
+def test_a_crash_does_not_hide_an_earlier_error(place):
+    async def main():
+        _kept = await place(AssertionError())
+        await asyncio.sleep(100)
+
+    world = World()
+    world.add_host("a").run_program(main)
+    world.run_for(2)
+    world.crash("a")
+
+    with pytest.raises(AssertionError, match="main on a"):
+        world.close()
+
+
+def test_a_failure_of_the_test_gets_the_errors_as_a_note():
+    async def main():
+        await callback(AssertionError("the cause"))
+        await asyncio.sleep(1)
+        raise LookupError
+
+    with pytest.raises(LookupError) as failure:
+        in_world(main)
+
+    assert "the cause" in failure.value.__notes__[-1]
+
+
+async def read_later():
+    tasks = [await place(AssertionError()) for place in (kept_task, job_of_loop, unread_future)]
+    job = await kept_job(AssertionError())
+    await asyncio.sleep(100)
+    await asyncio.gather(*tasks, return_exceptions=True)
+    with suppress(AssertionError):
+        job.result()
+    return tasks, job
+
+
+async def read_after_gather():
+    tasks = [asyncio.create_task(fail_after(0, OSError())), await kept_task(AssertionError())]
+    with suppress(OSError):
+        await asyncio.gather(*tasks)
+    await asyncio.sleep(2)
+    await asyncio.gather(*tasks, return_exceptions=True)
+
+
+async def same_errors_in_gather():
+    with suppress(LookupError):
+        await asyncio.gather(fail_after(0, LookupError()), fail_after(1, LookupError()))
+
+
+async def cancelled():
+    task = await kept_task(AssertionError())
+    task.cancel()
+    return task
+
+
+async def abandoned_job():
+    with suppress(TimeoutError):
+        job = asyncio.to_thread(lambda: time.sleep(1) or fail(ConnectionResetError()))
+        await asyncio.wait_for(job, 0.1)
+
+
+async def reset_connection():
+    server = await asyncio.start_server(lambda _, writer: writer.close(), port=7000)
+    streams = await asyncio.open_connection("a", 7000)
+    for _ in range(3):
+        await asyncio.sleep(0.1)
+        streams[1].write(b"hello")
+    assert isinstance(streams[0].exception(), ConnectionError)
+    server.close()
+    return streams
+
+
+async def own_hooks():
+    asyncio.get_running_loop().set_exception_handler(lambda *_: None)
+    hook, threading.excepthook = threading.excepthook, lambda _: None
+    kept = [await place(LookupError()) for place in (forgotten_task, kept_task, timer, thread)]
+    await asyncio.sleep(1.5)
+    threading.excepthook = hook
+    return kept
+
+
+@pytest.mark.parametrize(
+    "main",
+    [
+        read_later, read_after_gather, same_errors_in_gather, cancelled, abandoned_job,
+        reset_connection, own_hooks,
+    ],
+)  # fmt: skip
+def test_a_handled_or_ordinary_error_is_not_reported(main):
+    assert not warning_of(main)
+
+
+def test_the_cleanup_of_a_killed_program_is_not_reported():
+    async def wait():
+        try:
+            await asyncio.sleep(100)
+        finally:
+            fail(AssertionError())
+
+    async def main():
+        await asyncio.gather(wait(), wait(), asyncio.to_thread(time.sleep, 100))
+
+    with World() as world:
+        world.add_host("a").run_program(main)
+        world.run_for(1)
+        world.crash("a")
+        assert world.simulation.limits_met == []
+
+
+def test_an_error_that_is_about_to_reach_its_task_is_not_lost():
+    async def crash_and_fail():
+        asyncio.get_running_loop().call_soon(world.crash, "a")
+        fail(LookupError())
+
+    async def main():
+        with suppress(LookupError):
+            await asyncio.create_task(crash_and_fail())
+
+    with World() as world:
+        host = world.add_host("a")
+        host.run_program(main)
+        world.run_for(1)
+        assert (host.machine.up, world.simulation.limits_met) == (False, [])
+
+
+@pytest.mark.parametrize("place", [forgotten_task, kept_task, callback])
+def test_an_exception_handler_does_not_excuse_an_assertion(place):
+    async def main():
+        asyncio.get_running_loop().set_exception_handler(lambda *_: None)
+        return await place(AssertionError())
+
+    with pytest.raises(AssertionError, match="nobody has handled"):
+        in_world(main)
+
+
+def test_an_error_that_a_handler_passes_on_is_reported():
+    async def main():
+        loop = asyncio.get_running_loop()
+        loop.set_exception_handler(type(loop).default_exception_handler)
+        await callback(LookupError())
+
+    assert "handled LookupError" in warning_of(main)
+
+
+def test_may_fail_expects_all_errors_of_a_program():
+    assert not warning_of(lambda: kept_task(AssertionError()), as_program=True, may_fail=True)
+
+
+def test_the_runs_of_a_search_share_one_warning():
+    first, second = Coverage(limits=("error\n  seed 1",)), Coverage(limits=("error\n  seed 2",))
+
+    assert first.combined(second).warnings == first.limits
