@@ -8,6 +8,7 @@ import select
 import socket
 import struct
 
+from kactors.programs.current import current
 from tests.differential.harness import draw, failure, on_host, split
 
 HERE = "127.0.0.1"
@@ -130,9 +131,14 @@ class Recorder(asyncio.Protocol):
         self.note("connection_lost", error and failure(error))
 
 
+def pause():
+    """Return the seconds that a packet takes at most; a seed may delay it by some milliseconds."""
+    return 0.001 if current.thread is None else 0.02
+
+
 async def settle(rounds=4):
     for _ in range(rounds):  # turns of the loop count, so a busy machine does no harm
-        await asyncio.sleep(0.001)
+        await asyncio.sleep(pause())
 
 
 async def connect(kind, heard, *, tls=({}, {}), protocol=Recorder):
@@ -170,7 +176,7 @@ async def connect(kind, heard, *, tls=({}, {}), protocol=Recorder):
         server, port = socket.socket(), unused_port()
         server.bind(("127.89.0.9", port))  # keeps other programs from the port
     for end in s.values():
-        end.settimeout(0.002)
+        end.settimeout(2 * pause())
     await settle()
     return {"r": r, "w": w, "t": t, "s": s, "server": server, "at": at, "port": port}
 

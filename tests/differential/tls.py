@@ -11,12 +11,13 @@ from tests.differential import net
 TEMPLATES = {
     "streams": net.TEMPLATES["streams"],
     "protocols": net.TEMPLATES["protocols"],
-    "sockets": """s[$I].send($DATA); s[$I].sendall($DATA); s[$I].recv($N); s[$I].recv($N)
+    # Only lengths count, because a socket reads ciphertext after `unwrap`.
+    "sockets": """s[$I].send($DATA); s[$I].sendall($DATA); len(s[$I].recv($N)); s[$I].version()
         s[$I].recv_into(bytearray($N)); s[$I].pending(); s[$I].unwrap() and 0; s[$I].close()
-        s[$I].shutdown($HOW); s[$I].setsockopt(*RESET); s[$I].setblocking(False); events(s[$I])
-        s[$I].makefile('rb').readline(); s[$I].getpeername()[0]; s[$I].version()
+        socket.socket.shutdown(s[$I], $HOW); s[$I].setsockopt(*RESET); s[$I].setblocking(False)
+        len(s[$I].makefile('rb').read($N) or b''); s[$I].getpeername()[0]; events(s[$I])
         setattr(s[$I], 'suppress_ragged_eofs', False); s[$I].sendall(bytes(16000))
-        s[$I].getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)""",
+        s[$I].getsockopt(socket.SOL_SOCKET, socket.SO_ERROR); len(s[$I].recv($N))""",
 }
 generate = net.programs_of(TEMPLATES, net.WORDS)
 
@@ -45,7 +46,7 @@ async def connect(kind, heard):
             with suppress(ssl.SSLWantReadError):
                 ends[side].do_handshake()
             await net.settle(2)
-            ends[side].settimeout(0.002)
+            ends[side].settimeout(2 * net.pause())
     await net.settle(2)
     return names
 

@@ -61,8 +61,9 @@ class Connection:
         endpoint = self.endpoint
         if endpoint.error is None:
             return 0
+        is_half_closed = endpoint.ended and not self.ending  # Linux's state CLOSE_WAIT
         return _NUMBERS.get(
-            type(endpoint.error), errno.EPIPE if endpoint.ended else errno.ECONNRESET
+            type(endpoint.error), errno.EPIPE if is_half_closed else errno.ECONNRESET
         )
 
     def send(self, data: bytes) -> None:

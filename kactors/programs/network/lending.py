@@ -10,11 +10,13 @@ from __future__ import annotations
 import _socket
 import errno
 import os
+import signal
 import socket
 from collections.abc import Callable
 from contextlib import closing, suppress
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
+from kactors.programs.current import outside_of_programs
 from kactors.programs.network.socket_rules import system_error
 
 if TYPE_CHECKING:
@@ -100,13 +102,28 @@ class _Loan:
                 with suppress(BlockingIOError):
                     while True:
                         self._filler += outer.send(bytes(_BYTES))
+        self._mask: Any = None
+        if room < 0:
+            outside_of_programs(self._hold_sigpipe)
         self._own = _REAL["dup"](descriptor)
         _REAL["dup2"](outer.fileno(), descriptor, inheritable=False)
+
+    def _hold_sigpipe(self) -> None:
+        """Keep the signal pending: it is the only trace of a failed write that OpenSSL hides."""
+        self._mask = signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGPIPE])
+
+    def _take_sigpipe(self) -> None:
+        if signal.SIGPIPE in signal.sigpending():
+            signal.sigwait([signal.SIGPIPE])
+            self._simulated.take_error()
+        signal.pthread_sigmask(signal.SIG_SETMASK, self._mask)
 
     def close(self) -> None:
         """Give the descriptor its own socket again, and book what has happened."""
         _REAL["dup2"](self._own, self._descriptor, inheritable=False)
         _REAL["close"](self._own)
+        if self._mask is not None:
+            outside_of_programs(self._take_sigpipe)
         with closing(self._outer), closing(self._inner):
             if self._resets and not self._outer.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
                 self._simulated.take_error()
