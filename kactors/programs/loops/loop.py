@@ -87,7 +87,7 @@ class ProgramLoop(NetworkLoop):
             elif self._late_turns.has_company():
                 thread.sleep(0.0)
             elif self.process.observer is not None:
-                self.process.observer.stepped()
+                thread.show()
         if (delay := self._late_turns.next_delay()) and delay < self._longest_delay():
             thread.sleep(delay)
         return []

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.current import current
 from kactors.programs.patches.replacing import Replacement
+from kactors.programs.processes import real_locks
 
 if TYPE_CHECKING:
     from kactors.programs.processes.thread import ProgramThread
@@ -17,29 +18,44 @@ _allocate: Final[Any] = threading._allocate_lock  # type: ignore[attr-defined]
 class ProgramLock:
     """A lock that lets virtual time pass while it is held by another thread."""
 
-    __slots__ = ("__weakref__", "_lock", "_waiting")
+    __slots__ = ("__weakref__", "_lock", "_owner", "_waiting")
 
     def __init__(self) -> None:
         self._lock = _allocate()
+        self._owner = 0  # a number, which keeps no process alive
         self._waiting: list[ProgramThread] = []
 
     def acquire(self, blocking: bool = True, timeout: float = -1) -> bool:
         """Acquire the lock; return whether that succeeded."""
         thread = current.thread
-        if thread is None or not blocking:
+        if thread is None:
             taken: bool = self._lock.acquire(blocking, timeout)
             return taken
         if timeout != -1:
-            _allocate().acquire(True, timeout)  # raises what Python does for a wrong timeout
-        if self._lock.acquire(False):
+            _allocate().acquire(blocking, timeout)  # raises what Python does for a wrong timeout
+        if self._lock.acquire(False) or (blocking and self._wait(thread, timeout)):
+            self._owner = thread.number
             return True
+        return False
+
+    def _wait(self, thread: "ProgramThread", timeout: float) -> bool:
         self._waiting.append(thread)
+        before, thread.wanted = thread.wanted, self  # a signal's handler may wait within a wait
         try:
             return thread.wait_until(lambda: self._lock.acquire(False), timeout)
         finally:
+            thread.wanted = before
             self._waiting.remove(thread)
             if self._waiting and not self.locked():  # a signal's handler has ended this wait
                 self._waiting[0].wake()
+
+    def promise_to(self, thread: "ProgramThread") -> "ProgramThread | None":
+        """Make a waiting thread the next to get the lock; return the thread that has taken it."""
+        self._waiting.sort(key=lambda other: other is not thread)
+        if not self.locked():
+            thread.wake()
+            return thread
+        return next((one for one in thread.process.threads if one.number == self._owner), None)
 
     def release(self) -> None:
         """Release the lock."""
@@ -93,14 +109,19 @@ class _Lock(metaclass=_Either):
 
     def __new__(cls) -> Any:
         """Return a simulated lock for programs and their modules; otherwise a real one."""
-        return _allocate() if _is_outside() else ProgramLock()
+        return real_locks.note(_allocate()) if _is_outside() else ProgramLock()
+
+
+def _new_inner_lock() -> Any:
+    """Return a lock like `_Lock`, but untracked: real threads keep these while they wait."""
+    return _allocate() if _is_outside() else ProgramLock()
 
 
 _original_rlock: Final[Any] = threading.RLock
 
 
 def _new_rlock() -> Any:
-    return _original_rlock() if _is_outside() else _ProgramRLock()
+    return real_locks.note(_original_rlock()) if _is_outside() else _ProgramRLock()
 
 
 # If this module is imported again, `queue.SimpleQueue` is already its earlier replacement.
@@ -126,8 +147,8 @@ def is_real_queue(candidate: object) -> bool:
 
 def replacements() -> Iterator[Replacement]:
     """Yield replacements for locks, on which conditions and queues are based."""
-    # Before Python 3.13 the two are one object, and replacing either would be enough.
-    yield threading, "_allocate_lock", _Lock
+    real_locks.find_existing()
+    yield threading, "_allocate_lock", _new_inner_lock
     yield threading, "Lock", _Lock
     yield threading, "RLock", _new_rlock
     yield queue, "SimpleQueue", _SimpleQueue

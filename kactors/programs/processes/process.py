@@ -22,6 +22,7 @@ from kactors.programs.imports.modules import ModuleGlobals
 from kactors.programs.network.sockets import Sockets
 from kactors.programs.processes.background_errors import BackgroundErrors
 from kactors.programs.processes.interpreter import Interpreter
+from kactors.programs.processes.preemption import Preemption
 from kactors.programs.processes.signals import Signals
 from kactors.programs.processes.thread import ProgramThread
 from kactors.runtime import sleep
@@ -137,6 +138,7 @@ class Process:
         files: the files that its code has opened.
         sockets: the sockets that its code has opened.
         interpreter: the threads that its code has started, and its exit functions.
+        preemption: switches between its threads where they do not wait.
         observer: the harness that watches it, if there is one.
         errors: takes the errors that its code does not handle.
     """
@@ -159,6 +161,7 @@ class Process:
         self.files = OpenFiles()
         self.sockets = Sockets(self)
         self.interpreter = Interpreter()
+        self.preemption = Preemption(self)
         host.kernel.on_return = leave
         self._threads: dict[ProgramThread, None] = {}
         self._kill_is_due = False
@@ -214,6 +217,7 @@ class Process:
         thread = ProgramThread(self, function, python)
         self._threads[thread] = None
         self.host.spawn(self._run_later, thread, name=f"thread of {self.name}")
+        self.preemption.started()
         return thread
 
     def next_thread(self) -> int:

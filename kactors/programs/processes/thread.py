@@ -6,7 +6,8 @@ Theory of operation
 The code runs in a greenlet, which a task of the host controls. When it has to wait (in the selector
 of its loop, in `time.sleep`, for a lock), it switches to the task, which waits in virtual time and
 switches back. So asyncio's own loop, `asyncio.run` and blocking functions work unchanged, and
-whatever affects a task of the host affects them, too: a crash, a pause, a clock that drifts.
+whatever affects a task of the host affects them, too: a crash, a pause, a clock that drifts. For
+switches at other places, see `kactors.programs.processes.preemption`.
 
 Global state of Python that belongs to a process or a thread is replaced at each switch.
 """
@@ -25,10 +26,12 @@ from greenlet import GreenletExit, getcurrent, greenlet
 from kactors.programs.current import current
 from kactors.programs.processes.blocked import watch
 from kactors.runtime import Waiter, sleep, waiter
+from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.frames import awaiting, calling, is_from_below_python, raising_module
 from kactors.runtime.sim.watchdog import Interrupter
 
 if TYPE_CHECKING:
+    from kactors.programs.patches.locks import ProgramLock
     from kactors.programs.processes.process import Process
 
 _NO_HOOKS: Any = (None, None)
@@ -80,6 +83,7 @@ class ProgramThread:
         blocked: the signals that it blocks.
         awaited: the signals for which it waits in `signal.sigwait`.
         handled: the number of signals with a handler that were delivered to it.
+        wanted: the lock for which it waits.
         nap: the present `sleep`, an object of its own; nothing while it does not sleep.
         until: when that is over, by the host's monotonic time.
     """
@@ -100,20 +104,28 @@ class ProgramThread:
         self._ending = False
         self.until = 0.0
         self.nap: object = None
+        self.wanted: ProgramLock | None = None
         self._running: Running = (None, None)
         self._hooks = _NO_HOOKS
+        self._timing = process.host.kernel.timing
+        self._seconds: float | None = 0.0  # the limit of its latest wait
+        self._since_ns = 0
+        self._is_ahead = False  # another task has run it up to that wait
 
     def _run_function(self) -> None:
         try:
+            if self._timing.intensity and self.process.preemption.has_threads:
+                self.process.preemption.consider()
             self.result = self._function()
-            if self.process.observer is not None and not self.process.dead:
-                self.process.observer.stepped()
+            if not self.process.dead:
+                self.show()
         except GreenletExit:
             pass
         except BaseException as error:  # noqa: BLE001 - whoever waits for the result decides
             self.error = error
         finally:
             self._ending = True
+            self.process.preemption.stop()
             for thread in self._joining:
                 thread.wake()
 
@@ -127,6 +139,24 @@ class ProgramThread:
         """True if the code has ended."""
         return self._ending
 
+    @property
+    def is_woken(self) -> bool:
+        """True if `wake` has ended its wait."""
+        return self._woken and not self._deaf and not self._ending
+
+    @property
+    def can_run(self) -> bool:
+        """True if it has no reason to wait any longer."""
+        if self._ending or self._seconds is None:
+            return self.is_woken
+        waited_ns = self.process.host.clock.monotonic_ns() - self._since_ns
+        is_due = not self._seconds or 0 < waited_ns > self._seconds * NANOSECONDS - 0.5
+        return is_due or self.is_woken
+
+    def is_running_in(self, process: Process) -> bool:
+        """Return whether the caller is the code of this thread, and it belongs to a process."""
+        return self.process is process and self._greenlet is getcurrent() and not self._ending
+
     def join(self, thread: ProgramThread, timeout: float) -> None:
         """Wait in another thread until this one ends; forever if ``timeout`` is negative."""
         self._joining.append(thread)
@@ -139,13 +169,14 @@ class ProgramThread:
 
     async def run(self) -> None:
         """Run the code until it returns; kill it if this coroutine is cancelled or closed."""
+        preemption = self.process.preemption
         try:
             while not self._has_ended():
-                if self.process.signals.stopped:
+                if self.process.signals.stopped or (preemption.has_ended and not self.process.dead):
                     self._waiter = waiter()
                     await self._waiter.wait()
                     continue
-                seconds = self._switch()
+                seconds = self._next_wait()
                 if Interrupter.pending is not None:  # a thread or a future may have kept it
                     raise Interrupter.pending
                 if self._has_ended() or self.process.dead:
@@ -166,6 +197,22 @@ class ProgramThread:
         if self.error is not None and self.ends_the_run(self.error):
             raise self.error
 
+    def _next_wait(self) -> float | None:
+        """Run the code until it waits; return for how many seconds, or ``None`` for no limit."""
+        if not self._is_ahead:
+            self._switch()
+            if self._timing.intensity and self.process.preemption.has_threads:
+                self.process.preemption.finish_round(self)
+        self._is_ahead = False
+        return self._seconds
+
+    def run_ahead(self) -> None:
+        """Run the code from any task until it waits, and leave that wait to its own task."""
+        self._switch()
+        self._is_ahead = True
+        if self._waiter is not None:
+            self._waiter.wake(None)
+
     def ends_the_run(self, error: BaseException) -> bool:
         """Return whether an exception is meant for the simulation, and not for the program."""
         return error is Interrupter.pending or (
@@ -182,8 +229,8 @@ class ProgramThread:
             self._switch(GreenletExit())
         self.interrupt()
 
-    def _switch(self, error: BaseException | None = None) -> float | None:
-        """Run the code until it waits; return for how many seconds, or ``None`` for no limit."""
+    def _switch(self, error: BaseException | None = None) -> None:
+        """Run the code until it waits."""
         process = self.process
         outside = current.thread
         if outside is None:
@@ -197,10 +244,9 @@ class ProgramThread:
         self._greenlet.parent = getcurrent()
         try:
             if error is None:
-                seconds: float | None = self._greenlet.switch()
+                self._greenlet.switch()
             else:
-                seconds = self._greenlet.throw(error)
-            return seconds
+                self._greenlet.throw(error)
         finally:
             self._running = swap_running(*running)
             self._hooks = sys.get_asyncgen_hooks()
@@ -259,27 +305,45 @@ class ProgramThread:
     def halt(self) -> None:
         """Wait to be unwound with the other threads, after this one has ended the process."""
         if (parent := self._greenlet.parent) is not None and self._greenlet is getcurrent():
-            parent.switch(None)
+            self.process.preemption.stop()
+            parent.switch()
+
+    def show(self) -> None:
+        """Let the observer look at the process, unless it would see a thread's work half done."""
+        if self.process.observer is not None and not self.process.preemption.is_unsettled():
+            self.process.observer.stepped()
+
+    def give_way(self) -> None:
+        """Let other threads run, for no time; a call of `wake` is kept for the next wait."""
+        self._suspend(0.0, deaf=True)
 
     def _switch_to_scheduler(self, seconds: float | None, *, deaf: bool) -> None:
         process = self.process
         if process.dead:
             raise GreenletExit
         if process.observer is not None:
-            process.observer.stepped()
+            self.show()
             if seconds is not None:
                 seconds = max(seconds, process.observer.timer_slack)
+        if self._timing.intensity and process.preemption.has_threads:
+            process.preemption.waits(self)
+        self._suspend(seconds, deaf=deaf)
+
+    def _suspend(self, seconds: float | None, *, deaf: bool) -> None:
+        process = self.process
         parent = self._greenlet.parent
         assert parent is not None, "a greenlet that runs was switched to from another one"
-        self._deaf = deaf
-        before_ns = process.host.clock.monotonic_ns()
-        parent.switch(seconds)
+        self._seconds, self._deaf = seconds, deaf
+        self._since_ns = before_ns = process.host.clock.monotonic_ns()
+        parent.switch()
         if process.dead:
             raise GreenletExit
         # Threads that hand work to each other until a deadline wait often, but for no time at all.
         if process.host.clock.monotonic_ns() != before_ns:
             self._asked = self._busy_rounds = 0
         process.signals.handle(self)
+        if self._timing.intensity and process.preemption.has_threads:
+            process.preemption.consider()
 
     def ask_time(self) -> None:
         """Count a clock reading; after many at one instant, advance the time a little."""
@@ -305,3 +369,5 @@ class ProgramThread:
         self._woken = True
         if self._waiter is not None and not self._deaf:
             self._waiter.wake(None)
+        if self._timing.intensity and self.process.preemption.has_threads:
+            self.process.preemption.woken(self)
