@@ -13,7 +13,7 @@ TEMPLATES = {
     "protocols": net.TEMPLATES["protocols"],
     # Only lengths count, because a socket reads ciphertext after `unwrap`.
     "sockets": """s[$I].send($DATA); s[$I].sendall($DATA); len(s[$I].recv($N)); s[$I].version()
-        s[$I].recv_into(bytearray($N)); s[$I].pending(); s[$I].unwrap() and 0; s[$I].close()
+        s[$I].recv_into(bytearray($N)); s[$I].pending(); unwrap(s[$I]); s[$I].close()
         socket.socket.shutdown(s[$I], $HOW); s[$I].setsockopt(*RESET); s[$I].setblocking(False)
         len(s[$I].makefile('rb').read($N) or b''); s[$I].getpeername()[0]; events(s[$I])
         setattr(s[$I], 'suppress_ragged_eofs', False); s[$I].sendall(bytes(16000))
@@ -34,6 +34,17 @@ def contexts():
     return server, client
 
 
+def unwrap(sock):
+    """End TLS; after a failed write, OpenSSL reports whichever error number was left over."""
+    try:
+        sock.unwrap()
+    except (TimeoutError, ssl.SSLWantReadError):
+        raise
+    except OSError:
+        return "fails"
+    return "ends"
+
+
 async def connect(kind, heard):
     server, client = contexts()
     names = await net.connect(kind, heard, tls=({"ssl": server}, {"ssl": client}))
@@ -51,4 +62,4 @@ async def connect(kind, heard):
     return names
 
 
-RUNNERS = net.runners(connect, {}, rounds=5)
+RUNNERS = net.runners(connect, {"unwrap": unwrap}, rounds=5)
