@@ -42,6 +42,7 @@ def mark_reports(
 
 def _with_unhandled_errors() -> Generator[None, object, object]:
     """Run a phase of a test, and then report the unhandled errors of the worlds that are open."""
+    __tracebackhide__ = True
     failure = None
     try:
         return (yield)

@@ -381,6 +381,22 @@ def test_an_error_that_a_handler_passes_on_is_reported():
     assert "handled LookupError" in warning_of(main)
 
 
+def test_an_error_in_a_server_of_a_command_is_reported(tmp_path):
+    script = tmp_path / "shop.py"
+    script.write_text(
+        "import socket, socketserver\n"
+        "with socketserver.TCPServer(('', 80), lambda *_: 1 / 0) as server:\n"
+        "    socket.create_connection(('a', 80)).close()\n"
+        "    server.handle_request()\n"
+    )
+    world = World()
+    world.add_host("a").run_program(f"python {script}")
+    world.run_for(2)
+
+    with pytest.warns(UntestedWarning, match=r"ZeroDivisionError at shop.py:2 .* \(shop on a\)"):
+        world.close()
+
+
 def test_may_fail_expects_all_errors_of_a_program():
     assert not warning_of(lambda: kept_task(AssertionError()), as_program=True, may_fail=True)
 

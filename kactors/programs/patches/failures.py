@@ -5,9 +5,9 @@ import sys
 from collections.abc import Callable, Iterator
 from concurrent import futures
 from functools import wraps
+from socketserver import BaseServer
 from typing import TYPE_CHECKING, Any, Final
 
-from kactors.programs.patches.importing import when_imported
 from kactors.programs.patches.in_place import allow_changes
 from kactors.programs.patches.replacing import Replacement, replacements_in
 from kactors.programs.processes.background_errors import NETWORK_ERRORS, note_failure
@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
 _fail_future: Final = asyncio.Future.set_exception
 _fail_job: Final = futures.Future.set_exception
+_print_error: Final = BaseServer.handle_error
 
 
 def _set_error_of_future(thread: "ProgramThread", future: Any, error: Any, /) -> None:
@@ -51,21 +52,15 @@ def _reading(read: Callable[..., Any]) -> Callable[..., Any]:
     return read_and_mark
 
 
-def _watch_servers(socketserver: Any) -> None:
-    print_error = socketserver.BaseServer.handle_error
-
-    @wraps(print_error)
-    def handle_error(self: Any, request: Any, client_address: Any) -> None:
-        if (error := sys.exception()) is not None:
-            note_failure(error)
-        print_error(self, request, client_address)
-
-    socketserver.BaseServer.handle_error = handle_error
+def _handle_error(_: "ProgramThread", server: Any, request: Any, client_address: Any) -> None:
+    if (error := sys.exception()) is not None:
+        note_failure(error)
+    _print_error(server, request, client_address)
 
 
 def replacements() -> Iterator[Replacement]:
-    """Yield replacements for the methods that set and read the errors of futures."""
-    when_imported("socketserver", _watch_servers)
+    """Yield replacements for the methods that set, read or print errors."""
+    yield from replacements_in(BaseServer, {"handle_error": _handle_error})
     allow_changes(asyncio.Future)
     yield from replacements_in(asyncio.Future, {"set_exception": _set_error_of_future})
     yield from replacements_in(futures.Future, {"set_exception": _set_error_of_job})

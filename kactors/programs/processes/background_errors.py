@@ -102,7 +102,8 @@ class BackgroundErrors:
 
     def add_from_loop(self, context: dict[str, Any], *, hooked: bool) -> None:
         """Report the error with which the exception handler of a loop is called."""
-        if hasattr(future := context.get("future"), "_unread"):
+        future: Any = context.get("future")
+        if hasattr(future, "_unread"):
             if future._unread is not None:
                 future._unread.report(hooked=hooked)
         elif isinstance(error := context.get("exception"), BaseException):
@@ -177,7 +178,7 @@ def _pass_to_gather(callback: Any, future: Any) -> None:
     outer = callback.__closure__[callback.__code__.co_freevars.index("outer")].cell_contents
     # Whoever has handled the first error would have handled another one of its class.
     usual = (*NETWORK_ERRORS, type(getattr(outer, "_exception", None)))
-    is_usual = isinstance(future._exception, usual) and assertion_in(future._exception) is None
+    is_usual = assertion_in(future._exception) is None and isinstance(future._exception, usual)
     if outer is None or not outer.done() or is_usual:
         callback(future)
     else:
