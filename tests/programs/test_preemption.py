@@ -1,6 +1,7 @@
 """The seed switches threads where CPython can, so races show and correct programs stay correct."""
 
 import asyncio
+import atexit
 import gc
 import io
 import logging
@@ -276,6 +277,23 @@ def test_a_thread_ends_the_process_while_others_are_interrupted(
             time.sleep(5)
 
     assert result(main, seed) == status
+
+
+@for_seeds(SEEDS)
+def test_an_interrupted_daemon_does_not_outlive_its_process(seed: int) -> None:
+    steps = []
+
+    def work() -> None:
+        steps.extend(map(plus_one, range(50)))
+
+    def main() -> None:
+        atexit.register(steps.append, "end")
+        threading.Thread(target=work, daemon=True).start()
+        for _ in range(5):
+            plus_one(0)
+
+    result(main, seed)
+    assert steps[-1] == "end"
 
 
 @message("test.preemption.move")

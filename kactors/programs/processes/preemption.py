@@ -233,11 +233,11 @@ class Preemption:
                     self._holder = None
                 self._turns += 1
                 (latest := thread).run_ahead()
-                if process.dead:
-                    process.kill()  # the thread's own task may not have begun
-                elif thread.is_main and thread.ended:
+                if thread.is_main and thread.ended:
                     self.has_ended = True
                     break
+            if self._turns and process.dead:
+                process.kill()  # the task of the thread that has ended it may not have begun
         finally:
             self._parked.clear()
             self._deferred.clear()

@@ -10,7 +10,7 @@ from typing import Any, Final, TypeVar
 
 T = TypeVar("T")
 
-_REENTRANT: Final = _thread.RLock
+_REENTRANT: Final[Any] = _thread.RLock
 _KINDS: Final = (_thread.LockType, _REENTRANT)
 _known: Final[set[weakref.ref[Any]]] = set()
 
