@@ -105,7 +105,7 @@ class Token:
                 f"{FAST} and {_LEAN}"
             )
         detail = FAST if FAST in marks else EXACT
-        timing = next((timing for timing in TIMINGS if timing in marks), "ideal")
+        timing: TimingName = next((one for one in TIMINGS if one in marks), "ideal")
         return cls(build, name, seed, plan, tuple(pairs), detail, _LEAN in marks, faults, timing)
 
 

@@ -33,7 +33,6 @@ from kactors.operators.scripted.text_timeline import TextTimeline
 from kactors.programs.endings import ends_at_every_start
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.random import stream
-from kactors.runtime.sim.timing import TimingName
 from kactors.scenario.assertions.goals import Goal
 from kactors.scenario.runner.coverage import coverage_of
 from kactors.scenario.runner.goal_checker import GoalChecker
@@ -121,8 +120,8 @@ class Cluster:
         self._chance = stream(chance, "test's actions")
         self.faults = RunFaults(environment, options, replay, aim, followed=followed)
         # Without stalls, because a test may compare exact times.
-        timing: TimingName = "ideal" if replay.is_ideal else "varied"
-        environment.part(attrs.evolve(environment.scenario, timing=timing), chance)
+        environment.world.simulation.kernel.timing.name = "ideal" if replay.is_ideal else "varied"
+        environment.part(environment.scenario, chance)
         self.timeline = TextTimeline(environment)
         self.failed_calls = FailedCalls(environment, self._writers.keys)
         self._stored: dict[str, list[Object]] = {}

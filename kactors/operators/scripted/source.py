@@ -122,8 +122,9 @@ class PytestSource(SubjectSource):
             raise PytestFails(f"there is no file {path!r}: name the test with --subject FILE::TEST")
         test = f"./{file}" if str(file).startswith("-") else str(file)
         replay = Replay.parse(saved.fields["replay"])
-        is_ideal = saved.fields.get("timing", "ideal") == "ideal"
-        replay = attrs.evolve(replay, kept=replay.kept or (), is_ideal=is_ideal)
+        if (timing := saved.fields.get("timing", "ideal")) not in {"ideal", "varied"}:
+            raise PytestFails(f"a test cannot have the timing {timing!r}: use ideal or varied")
+        replay = attrs.evolve(replay, kept=replay.kept or (), is_ideal=timing == "ideal")
         return cls(test + colons + name, scratch), replay
 
     def explain(self, schedule: Replay, outcome: PytestOutcome) -> Explanation:

@@ -5,7 +5,7 @@ turns take time, so that messages, timers and cancellations meet in one turn. `T
 the seed has decided about that; the kernel, the links and the event loops act on it. See ADR 46.
 """
 
-from typing import Final, Literal, get_args
+from typing import Final, Literal, cast, get_args
 
 from kactors.runtime.random import stream
 
@@ -25,6 +25,17 @@ _STALL_CHANCE: Final = 0.002
 _MASK: Final = (1 << 64) - 1
 
 
+def timing_named(name: object) -> TimingName:
+    """Return the name of a timing, after checking it.
+
+    Raises:
+        ValueError: the name is unknown.
+    """
+    if name not in TIMINGS:
+        raise ValueError(f"the timing {name!r} is unknown: use one of {', '.join(TIMINGS)}")
+    return cast("TimingName", name)
+
+
 class Timing:
     """The timing that a seed has drawn.
 
@@ -39,9 +50,7 @@ class Timing:
     """
 
     def __init__(self, seed: int, name: TimingName = "ideal") -> None:
-        if name not in TIMINGS:
-            raise ValueError(f"the timing {name!r} is unknown: use one of {', '.join(TIMINGS)}")
-        self.name = name
+        self.name = timing_named(name)
         self.reseed(seed)
 
     def reseed(self, seed: int) -> None:

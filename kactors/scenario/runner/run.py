@@ -456,7 +456,7 @@ class Course:
         digest = world.network.digest
         assert world.probes is not None, "a stage has probes"
         return Outcome(
-            scenario=self.scenario,
+            scenario=self.scenario.as_saved(environment.seed),
             seed=environment.seed,
             violations=tuple(self.violations),
             goals=self.goal_checker.outcomes(),

@@ -390,7 +390,6 @@ class RunEnvironment:
         """Switch to a run's own seed, after the shared start of the cluster."""
         self.scenario, self.seed = scenario, seed
         self.scene.core = core_of(scenario, seed)
-        self.world.simulation.kernel.timing.name = scenario.timing or "ideal"
         self.world.reseed(seed)
 
     # -- each second -----------------------------------------------------------------------

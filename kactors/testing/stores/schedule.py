@@ -12,7 +12,7 @@ from kactors.faults.fault import Fault
 from kactors.faults.names import present_name
 from kactors.faults.vocabulary import VOCABULARY, draw_named_fault
 from kactors.runtime import Random, stream
-from kactors.runtime.sim.timing import TIMINGS, TimingName
+from kactors.runtime.sim.timing import TimingName, timing_named
 from kactors.testing.stores.store import FAMILIES, MEMBERSHIP, OPERATIONS, Store, StoreError
 
 #: The start and the duration of each fault, in seconds.
@@ -111,7 +111,7 @@ class Schedule:
             idle_from = None if body.get("idle_from") is None else float(body["idle_from"])
             late_reads = max(0, int(body.get("late_reads", 0)))
             processors = max(1, int(body.get("processors", 1)))
-            timing = TIMINGS[TIMINGS.index(body.get("timing", "ideal"))]
+            timing = timing_named(body.get("timing", "ideal"))
         except (ValueError, KeyError, TypeError, OverflowError, KactorsError) as problem:
             raise StoreError(f"this is not a replay file of a store: {problem!r}") from problem
         numbers = type(seed) is int and type(clients) is int
