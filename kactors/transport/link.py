@@ -247,6 +247,7 @@ class Link:
         rules: the active rules in the order in which they were set; usually empty.
         horizon_ns: the arrival of the latest message that was not overtaken; no later
             message arrives before it unless it is reordered.
+        shortcut_ns: the arrival of the latest message that took a shortcut.
         lost: messages lost, by reason: ``cut``, ``loss``, ``backlog``, and what the network adds.
         ahead: latencies of the next messages in nanoseconds, the last one first; by kind of
             message, filled by `draw`.
@@ -262,6 +263,7 @@ class Link:
         "horizon_ns",
         "lost",
         "rules",
+        "shortcut_ns",
         "source",
         "target",
         "timing",
@@ -271,7 +273,7 @@ class Link:
         self.source = source
         self.target = target
         self.rules: tuple[AppliedRule, ...] = ()
-        self.horizon_ns = -1
+        self.horizon_ns = self.shortcut_ns = -1
         self.lost: dict[str, int] = {}
         self.timing: Timing | None = None
         self._judged = 0
@@ -366,7 +368,7 @@ class Link:
         return (delay_ns, *(delay_ns + echo_ns for echo_ns in fate.echoes))
 
     def until_tick(self, now_ns: int, latency_ns: int) -> int:
-        """Round a latency up or down to a tick of the receiver, so that its mean remains."""
+        """Round an arrival up or down to a tick, the nearer one more often; return its latency."""
         if self.timing is None:
             return latency_ns
         self._judged += 1

@@ -28,7 +28,7 @@ from kactors.runtime.interface import Nursery
 from kactors.runtime.sim.timing import Timing
 from kactors.transport.envelope import Deliver, Envelope, Kind, LifeOver
 from kactors.transport.hooks import MessageHooks, Verdict
-from kactors.transport.link import HELD, Delays, LatencyOf, Link, LinkRules
+from kactors.transport.link import HELD, LatencyOf, Link, LinkRules
 from kactors.transport.losses import BURST_BYTES_MAX, BURST_MAX
 from kactors.transport.streams.sim.network import SimStreamNetwork
 from kactors.transport.streams.sim.tcp_stack import TcpNetwork
@@ -183,31 +183,23 @@ class Route:
             return
         if not delays:
             self._trace_loss("lost", envelope, flow)
+        arrive: Deliver = self.arrive
         if self.link.timing is not None and self.port is self._source:
-            self._send_to_itself(envelope, flow, delays)
-            return
-        traced = self._network.recorder is not None
-        for delay_ns in delays:
-            if traced:
-                arrival = partial(self._arrive_with_hooks, flow=flow)
-                self._scheduler.call_at(now_ns + delay_ns, arrival, envelope)
-            else:
-                self._scheduler.call_at(now_ns + delay_ns, self.arrive, envelope)
-
-    def _send_to_itself(self, envelope: Envelope, flow: int, delays: Delays) -> None:
-        """Deliver an answer at once unless a message is before it, as a live host does."""
-        if envelope.kind in _ANSWERS and not (self._under_way or self.link.rules):
-            self._arrive_with_hooks(envelope, flow)
-            return
-
-        def arrive(envelope: Envelope, flow: int = flow) -> None:
-            if not self._absent(envelope, flow, arrive):
-                self._under_way -= 1
+            is_first = not (self._under_way or self.link.rules) and self.link.shortcut_ns < now_ns
+            if is_first and envelope.kind in _ANSWERS:  # a live host hands it over at once, too
                 self._arrive_with_hooks(envelope, flow)
-
+                return
+            self._under_way += len(delays)
+            arrive = partial(self._arrive_within_host, flow=flow)
+        elif self._network.recorder is not None:
+            arrive = partial(self._arrive_with_hooks, flow=flow)
         for delay_ns in delays:
-            self._under_way += 1
-            self._scheduler.call_at(self._scheduler.now_ns + delay_ns, arrive, envelope)
+            self._scheduler.call_at(now_ns + delay_ns, arrive, envelope)
+
+    def _arrive_within_host(self, envelope: Envelope, flow: int) -> None:
+        if not self._absent(envelope, flow, self._arrive_within_host):
+            self._under_way -= 1
+            self._arrive_with_hooks(envelope, flow)
 
     def arrive(self, envelope: Envelope) -> None:
         """Hand a message to its receiver, if that listens."""

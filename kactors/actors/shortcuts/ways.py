@@ -99,7 +99,7 @@ class Way:
         arrival_ns = kernel.now_ns + latency_ns
         if arrival_ns <= link.horizon_ns:
             arrival_ns = link.horizon_ns + 1
-        link.horizon_ns = arrival_ns
+        link.horizon_ns = link.shortcut_ns = arrival_ns
         kernel.call_at(arrival_ns, arrive, argument)
         if self._network.recorder is None:
             return 0

@@ -1,4 +1,4 @@
-"""What may come between two turns of an asyncio loop: other events, and a delay."""
+"""The delays and the other events that may come between two turns of an asyncio loop."""
 
 from __future__ import annotations
 

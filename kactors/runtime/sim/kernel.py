@@ -240,7 +240,9 @@ class Kernel(EventQueue):
             if callback is clean_up:
                 clean_up(argument)
 
-    def _loop(self, until_ns: int, stop: Callable[[], bool] | None) -> bool:
+    def _loop(  # noqa: PLR0912 - a helper would cost a call for each event
+        self, until_ns: int, stop: Callable[[], bool] | None
+    ) -> bool:
         """Run events until ``until_ns``, or until ``stop`` returns True."""
         heap = self._heap
         now_ns = self.now_ns

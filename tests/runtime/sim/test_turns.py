@@ -75,7 +75,7 @@ class Subject(Actor):
         self.seen.append("slept")
 
 
-def orders(*messages, uses_asyncio, seeds=20, **settings):
+def orders(*messages, uses_asyncio, base=Subject, seeds=20, **settings):
     """Return what the actor has seen, with each seed, after another host has sent the messages."""
 
     async def send(system):
@@ -85,7 +85,7 @@ def orders(*messages, uses_asyncio, seeds=20, **settings):
 
     found = set()
     for seed in range(seeds):
-        actor = type("Configured", (Subject,), {"seen": [], "uses_asyncio": uses_asyncio})
+        actor = type("Configured", (base,), {"seen": [], "uses_asyncio": uses_asyncio})
         with World(seed, **settings) as world:
             world.add_host("a").deploy(actor, "x")
             world.add_host("client")
@@ -125,3 +125,24 @@ def test_a_sleep_of_no_time_takes_one_turn_unless_the_timing_is_ideal():
     begin = Begin("sleep_beside_counting")
     assert {order.index("slept") for order in orders(begin, uses_asyncio=False)} == {1, 3}
     assert orders(begin, uses_asyncio=False, timing="ideal") == {(0, 1, 2, "slept")}
+
+
+@message("turns.hint")
+class Hint(Request):
+    """A request that takes a shortcut."""
+
+
+def test_an_answer_within_a_host_stays_behind_a_request_on_a_shortcut():
+    class Hinted(Subject):
+        @serves
+        async def ask(self, _: Ask):
+            self.start_soon(self.request, self.address, Hint())
+            await runtime.sleep(1e-9)
+            return "answer"
+
+        @serves
+        def hint(self, _: Hint):
+            self.seen.append("hint")
+
+    found = orders(Begin("ask_itself"), base=Hinted, uses_asyncio=False, shortcuts=(Hint,))
+    assert found == {("hint", "answer")}
