@@ -7,6 +7,7 @@ random numbers of its host, and refuse what would need more.
 from __future__ import annotations
 
 import sys
+from importlib import _bootstrap
 from types import FrameType
 from typing import TYPE_CHECKING, Any, Final
 
@@ -68,7 +69,7 @@ def plain_code(host: SimHost, caller: FrameType | None) -> Any:
     for frame in calling(caller):
         if str(frame.f_globals.get("__name__")).startswith(_DEBUGGERS):
             return None
-    if _is_importing():
+    if running_imports():
         return None
     code = host.plain_code
     if not isinstance(code, PlainCode) or code.key != (host.incarnation, host.seed):
@@ -82,9 +83,12 @@ def _is_passing_on(frame: FrameType) -> bool:
     return module.partition(".")[0] in sys.stdlib_module_names or module.startswith(_PATCHES)
 
 
-def _is_importing() -> bool:
-    """Return whether the caller runs because code in the simulation imports a module."""
-    return any(
-        frame.f_code.co_name == "_load_unlocked" and "importlib" in frame.f_code.co_filename
-        for frame in calling(sys._getframe(1))
-    )
+def running_imports() -> list[str]:
+    """Return the modules whose import by code in the simulation has led to the caller."""
+    if not vars(_bootstrap).get("_module_locks", True):  # saves a look at each frame
+        return []
+    return [
+        frame.f_locals["spec"].name
+        for frame in reversed(calling(sys._getframe(1)))
+        if frame.f_code.co_name == "_load_unlocked" and "importlib" in frame.f_code.co_filename
+    ]

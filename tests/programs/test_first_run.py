@@ -1,7 +1,9 @@
 """A run does not depend on the runs before it in the process, nor on addresses in memory."""
 
 import asyncio
+import functools
 import importlib
+import logging
 import random
 import sys
 import threading
@@ -12,6 +14,7 @@ from concurrent import futures
 from itertools import count
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pytest
 
@@ -24,6 +27,7 @@ _CACHES = {
     "variable": "_kept = None\ndef get():\n global _kept\n _kept = _kept or {}\n return _kept",
     "function": "@functools.cache\ndef get(): return {}",
     "table": "_kept = dict()\ndef get():\n if not _kept: _kept[0] = {}\n return _kept[0]",
+    "default": "_kept = dict()\ndef get(): return _kept.get(0) or _kept.setdefault(0, {})",
     "class": (
         "class Kept:\n value = None\n @classmethod\n def get(cls):\n"
         "  cls.value = cls.value or {}\n  return cls.value\nget = Kept.get"
@@ -93,6 +97,59 @@ def test_a_library_keeps_no_value_of_an_earlier_world(
     assert other[0] != first[0] == first[1]
 
 
+STAMPS = """
+last, plugins = None, {}
+def one():
+    global last
+    copy = {}
+    last = copy[len(plugins)] = time.time()
+def other():
+    global last
+    last = time.time()
+"""
+
+
+def test_only_what_a_library_has_stored_is_reset(install: Install) -> None:
+    library = importlib.import_module(install(STAMPS))
+    result_of(lambda: (library.one(), library.other(), library.plugins.update(late=1)))
+    assert (library.last, library.plugins) == (None, {"late": 1})
+
+
+def test_a_mock_in_a_library_does_not_come_back(install: Install) -> None:
+    library = importlib.import_module(install(STAMPS))
+    with World(1) as world, mock.patch.object(library, "last"):
+        world.add_host("a").run_program(library.one)
+        world.run_for(1.0)
+    assert library.last is None
+
+
+def test_what_a_late_import_has_set_stays(install: Install) -> None:
+    name = install(f"started = time.time(){STAMPS}one()")
+    stamp = result_of(lambda: importlib.import_module(name).last)
+    assert sys.modules[name].last == stamp
+
+
+@functools.cache
+def own_identifier() -> uuid.UUID:
+    return uuid.uuid4()
+
+
+@functools.cache
+def own_metric(make: Callable[[], object]) -> list[object]:
+    logging.makeLogRecord({})
+    return [make()]
+
+
+def test_a_cache_of_the_user_is_reset_only_if_it_asks_for_the_value_itself(
+    install: Install,
+) -> None:
+    make = importlib.import_module(install("def make(): return time.time()")).make
+    first, other = (result_of(lambda: (own_identifier(), own_metric(make)), seed=s) for s in (1, 2))
+
+    assert first[0] != other[0]
+    assert first[1] is other[1]
+
+
 @pytest.mark.parametrize("kind", ["plain", "loop", "program"])
 def test_a_value_that_a_library_hides_shifts_no_other_numbers(install: Install, kind: str) -> None:
     source = "def get(kept=[]): kept or kept.append(random.random())"
@@ -129,6 +186,22 @@ def test_a_late_import_that_waits_or_starts_something_gives_a_warning(
 def test_the_hardware_address_is_that_of_the_host() -> None:
     first, other, again = (result_of(uuid.getnode, seed=seed) for seed in (1, 2, 1))
     assert first == again != other
+
+
+def test_a_thread_keeps_the_hash_that_it_had_before_its_initialization() -> None:
+    workers = set()
+
+    class Worker(threading.Thread):
+        def __init__(self) -> None:
+            workers.add(self)
+            super().__init__()
+
+    assert result_of(lambda: Worker() in workers)
+
+
+def test_a_future_of_a_mocked_loop_has_a_hash() -> None:
+    result_of(int)
+    assert len({asyncio.Future(loop=mock.Mock()) for _ in range(2)}) == 2
 
 
 def finished_futures() -> list[int]:

@@ -269,6 +269,7 @@ class ModuleSpace:
         leave()
         if self._shared:
             return
+        shared_state.note_generators(by_programs=False)
         table.outside, table.path = _pop_private_modules(table.outside), list(sys.path)
         sys.modules.update(self._modules)
         sys.path[:] = self._path
@@ -331,6 +332,7 @@ def leave() -> None:
     table = _TABLE
     if table.owner is not None:
         table.owner.put_away()
+        shared_state.note_generators(by_programs=True)
         table.owner = None
         sys.modules.update(table.outside)
         table.seen = _import_state()

@@ -5,7 +5,7 @@ A copy is kept of each container that a package's modules lead to. A comparison 
 - code of a program, such as a listener or a replaced function, and a counter or a setting of a
   module or a class. These are put back when the last program has ended. Until then the programs
   meet each other's changes, which gives a warning;
-- a list that has grown, a flag, the attribute of an object, and a random generator in C. Other
+- a list that has grown, a flag, the attribute of an object, and a random generator. Other
   state of the package may depend on these, so they stay, and give a warning;
 - anything else, which is taken for a cache.
 """
@@ -19,10 +19,14 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import count
 from operator import is_
+from random import Random
 from types import CellType, FunctionType, MethodType, ModuleType
 from typing import Any, Final, NamedTuple
 
+from kactors.runtime.frames import is_users_module
+
 _ABSENT: Final = object()
+_NO_ATTRIBUTES: Final[dict[str, Any]] = {}
 _COLLECTIONS: Final = (list, deque, set)
 _PLAIN: Final = (bool, int, float, str, bytes)
 _WRAPPERS: Final = (tuple, partial, MethodType, CellType, staticmethod, classmethod, property)
@@ -52,6 +56,7 @@ class _Package:
         self._copies: list[tuple[str, Any, Any, list[Any], list[Any]]] = []
         self._opaque: dict[int, tuple[str, Any, object]] = {}
         self._seen: dict[int, object] = {}
+        self._unpatched: dict[tuple[int, str], object] = {}
 
     def watch(self, roots: Iterable[tuple[str, Any]]) -> None:
         """Copy the containers that some objects lead to, without leaving the package."""
@@ -83,8 +88,7 @@ class _Package:
             elif (state := self._state_in_c(value)) is not None:
                 self._opaque[id(value)] = (place, value, state)
             elif kind is tuple or self._owns(kind) or kind.__module__ in _HOLDERS:
-                with suppress(AttributeError, TypeError):
-                    todo.append((place, object.__getattribute__(value, "__dict__")))
+                todo.append((place, _attributes_of(value)))
                 todo += [(place, item) for item in gc.get_referents(value)]
 
     def _owns(self, kind: type) -> bool:
@@ -95,6 +99,8 @@ class _Package:
         kind = type(value)
         if kind is count:
             return repr(value)
+        if kind is Random:
+            return pickle.dumps(value.getstate())
         if self._owns(kind) and "get_state" in vars(kind):
             with suppress(Exception):
                 return pickle.dumps(value.get_state())
@@ -125,15 +131,31 @@ class _Package:
                 ]
                 keys[:] = now
             values[:] = view
+        return found
+
+    def compare_generators(self) -> list[_Change]:
+        """Return the counters and random generators that were used since the last comparison."""
+        found = []
         for number, (place, value, old) in self._opaque.items():
             if (state := self._state_in_c(value)) != old:
                 self._opaque[number] = (place, value, state)
                 found.append(_Change(place, None, None, old, state))
         return found
 
-    def accept(self) -> None:
+    def collect(self) -> None:
+        """Add the changes of programs; a return to the value before a patch is the test's own."""
+        self.changes += [
+            change
+            for change in self.compare()
+            if self._unpatched.get((id(change.container), change.key), self) is not change.new
+        ]
+
+    def accept(self, *, as_patches: bool = False) -> None:
         """Take the present state for the one that programs begin with."""
-        self.watch((change.place, change.new) for change in self.compare())
+        changes = self.compare()
+        for change in filter(_is_global, changes if as_patches else ()):
+            self._unpatched.setdefault((id(change.container), change.key), change.old)
+        self.watch((change.place, change.new) for change in changes)
 
 
 _packages: Final[dict[str, _Package]] = {}
@@ -143,6 +165,14 @@ caches: Final[set[tuple[int, str]]] = set()
 
 def _is_special(key: object) -> bool:
     return type(key) is str and key.startswith("__") and key.endswith("__")
+
+
+def _attributes_of(value: object) -> Any:
+    """Return the same as `vars`, but without running code of a proxy or a lazy module."""
+    try:
+        return object.__getattribute__(value, "__dict__")
+    except (AttributeError, TypeError):
+        return _NO_ATTRIBUTES
 
 
 def _package_of(module: str) -> _Package:
@@ -155,16 +185,23 @@ def _roots(names: Iterable[str]) -> Iterator[tuple[str, Any]]:
         module = sys.modules.get(name)
         is_module = issubclass(type(module), ModuleType)  # a stub may be any object
         if is_module and not any(part in name for part in _STATELESS):
-            yield name, object.__getattribute__(module, "__dict__")
+            yield name, _attributes_of(module)
 
 
 def begin(modules: Iterable[str]) -> None:
     """Take note of the state of shared modules, which the test may have patched deliberately."""
     for package in _packages.values():
-        package.accept()
+        package.accept(as_patches=True)
     for name, namespace in _roots(modules):
         if id(namespace) not in (package := _package_of(name))._seen:
             package.watch([(name, namespace)])
+
+
+def note_generators(*, by_programs: bool) -> None:
+    """Take note of who has used generators since the last call; test plugins often seed them."""
+    for package in _packages.values():
+        if package._opaque and (changes := package.compare_generators()) and by_programs:
+            package.changes += changes
 
 
 @contextmanager
@@ -174,13 +211,15 @@ def importing(module: str) -> Iterator[None]:
     if package.is_importing:
         yield
         return
-    package.changes += package.compare()
+    package.collect()
+    package.changes += package.compare_generators()
     package.is_importing, before = True, set(sys.modules)
     try:
         yield
     finally:
         package.is_importing = False
         package.accept()
+        package.compare_generators()
         new = (name for name in tuple(sys.modules) if name not in before or name == module)
         package.watch(_roots(name for name in new if name.partition(".")[0] == package.name))
 
@@ -195,7 +234,7 @@ def review(own: Collection[str], *, is_alone: bool, undo: bool) -> list[str]:
     """
     warnings = []
     for package in _packages.values():
-        package.changes += package.compare()
+        package.collect()
         places = [change.place for change in package.changes if _lasts(change, own, is_alone)]
         if places:
             warnings.append(
@@ -228,14 +267,26 @@ def _is_plain(change: _Change) -> bool:
     return type(change.old) in _PLAIN and type(change.new) in _PLAIN and change.old != change.new
 
 
-def _is_setting(change: _Change) -> bool:
+def _is_global(change: _Change) -> bool:
     owner = change.container
-    is_global = isinstance(owner, type) or (isinstance(owner, dict) and "__spec__" in owner)
-    return is_global and _is_plain(change) and type(change.old) is not bool
+    return isinstance(owner, type) or (isinstance(owner, dict) and "__spec__" in owner)
+
+
+def _is_setting(change: _Change) -> bool:
+    return _is_global(change) and _is_plain(change) and type(change.old) is not bool
 
 
 def _is_code(change: _Change, own: Collection[str]) -> bool:
-    return callable(change.old) or _leads_to(own, change.new) or _leads_to(own, change.key)
+    is_patch = _is_global(change) and callable(change.old) and not is_stand_in(change.old)
+    return is_patch or _leads_to(own, change.new) or _leads_to(own, change.key)
+
+
+def is_stand_in(value: Any) -> bool:
+    """Return whether a value in a library is a test's mock or function, which the test removes."""
+    kind = type(value)
+    if kind is FunctionType:
+        return is_users_module(value.__globals__)
+    return kind.__module__ == "unittest.mock"
 
 
 def _leads_to(own: Collection[str], value: Any, depth: int = _DEPTH) -> bool:
@@ -249,6 +300,10 @@ def _leads_to(own: Collection[str], value: Any, depth: int = _DEPTH) -> bool:
         return True
     elif kind in _WRAPPERS or kind in _COLLECTIONS or kind is dict:
         parts = gc.get_referents(value)
+    elif str(kind.__module__).partition(".")[0] in _packages:
+        # Such as a listener; not all attributes, which would lead everywhere.
+        attributes = _attributes_of(value).values()
+        parts = [part for part in attributes if type(part) in {FunctionType, MethodType, partial}]
     else:
         return False
     return depth > 0 and any(_leads_to(own, part, depth - 1) for part in parts)

@@ -2,18 +2,25 @@
 
 The first run would fill such a cache, and later runs would find it filled. So the functions that
 give these values look at their callers, and what those may store is reset when the world ends.
+
+Only callers in the package that asks for the value count, and of the user's code only the first.
+Others keep an object that merely has a timestamp in it, such as a metric, and making that again may
+fail.
 """
 
 import dis
 import sys
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
-from itertools import pairwise
+from itertools import filterfalse, pairwise
 from types import CodeType, FrameType
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from weakref import WeakKeyDictionary
 
 from kactors.programs.imports import shared_state
 from kactors.programs.imports.module_space import is_imported_afresh
+from kactors.programs.plain_code import running_imports
 from kactors.runtime.frames import is_users
 from kactors.runtime.sim import kernel
 
@@ -25,55 +32,97 @@ _KNOWN_MAX: Final = 10_000
 _CALLERS: Final = 5
 _KERNEL: Final = vars(kernel)
 """Beyond its frames is the test."""
+_PASSING_ON: Final = ("kactors", "os", "platform", "random", "secrets", "tempfile", "uuid")
+"""The modules that return such values to their callers, unlike `logging` or `queue`."""
 
 
-class Stores(NamedTuple):
+class _Stores(NamedTuple):
     """Where a function may keep a value beyond its call.
 
     Attributes:
+        results: its wrapper of `functools.cache`.
         variables: the global variables that it assigns.
         attributes: the attributes that it assigns, with the name of a global or ``cls``.
-        tables: the global dictionaries that it may add to.
-        results: its wrapper of `functools.cache`.
+        tables: the global dictionaries that it adds to.
     """
 
+    results: Any = None
     variables: tuple[str, ...] = ()
     attributes: tuple[tuple[str, str], ...] = ()
     tables: tuple[str, ...] = ()
-    results: Any = None
 
 
-_known: Final[dict[int, tuple[CodeType, Stores | None]]] = {}
+class _Caller(NamedTuple):
+    """A function; ``package`` is empty if it passes values on, and ``name`` if it keeps none."""
+
+    code: CodeType
+    package: str
+    name: str
+    is_users: bool
+    stores: _Stores | None
+
+
+_known: Final[dict[int, _Caller]] = {}
 """By the address of the code, because its hash is computed anew for each use."""
-_noted: Final[dict[CodeType, None]] = {}
+_resets: Final[WeakKeyDictionary[object, dict[CodeType, list[Callable[[], None]]]]] = (
+    WeakKeyDictionary()
+)
+"""What to do for each function at the end of a world, by the world's kernel."""
 
 
-def stores_of(frame: FrameType) -> Stores | None:
-    """Return where a running function may keep values; None if nowhere, or only for one life."""
-    if (known := _known.get(id(frame.f_code))) is None:
-        if len(_known) > _KNOWN_MAX:
-            _known.clear()
-        known = _known[id(frame.f_code)] = frame.f_code, _read_stores(frame)
-    return known[1]
+def note_callers(host: "SimHost") -> str:
+    """Arrange for the stores of the calling functions to be reset when the host's world ends.
+
+    Returns:
+        The name of the function that asks; empty for one of the user that keeps nothing.
+    """
+    frame: FrameType | None = sys._getframe(3)  # the nearer ones are those of patches
+    first, left = None, _CALLERS
+    while left and frame is not None and frame.f_globals is not _KERNEL:
+        caller = _known.get(id(frame.f_code)) or _describe(frame)
+        if caller.package:
+            first = first or caller
+            if caller.package != first.package:
+                break
+            if caller.stores is not None:
+                _reset_later(host, frame, caller.stores)
+            left = 0 if caller.is_users else left - 1
+        frame = frame.f_back
+    return "" if first is None else first.name
 
 
-def _read_stores(frame: FrameType) -> Stores | None:
-    code, namespace = frame.f_code, frame.f_globals
-    top = (module := str(namespace.get("__name__"))).partition(".")[0]
-    if top == "kactors" or top in sys.stdlib_module_names or is_imported_afresh(module):
-        return None
-    steps = list(dis.get_instructions(code))
-    first, *rest = code.co_qualname.split(".")
-    function = namespace.get(first)
+def shared_import() -> str | None:
+    """Return the module that is being imported, if that happens only once in the process."""
+    return next(filterfalse(is_imported_afresh, running_imports()), None)
+
+
+def _describe(frame: FrameType) -> _Caller:
+    code, module = frame.f_code, str(frame.f_globals.get("__name__"))
+    top, of_user = module.partition(".")[0], is_users(frame)
+    is_ignored = top == "kactors" or top in sys.stdlib_module_names or is_imported_afresh(module)
+    stores = None if is_ignored else _read_stores(frame)
+    name = "" if of_user and stores is None else f"{module}.{code.co_qualname}"
+    if len(_known) > _KNOWN_MAX:
+        _known.clear()
+    _known[id(code)] = _Caller(code, "" if top in _PASSING_ON else top, name, of_user, stores)
+    return _known[id(code)]
+
+
+def _read_stores(frame: FrameType) -> _Stores | None:
+    first, *rest = frame.f_code.co_qualname.split(".")
+    function = frame.f_globals.get(first)
     for name in rest:
         function = vars(function).get(name) if isinstance(function, type) else None
     function = function.__func__ if isinstance(function, classmethod | staticmethod) else function
-    stores = Stores(
-        variables=tuple(step.argval for step in steps if step.opname == "STORE_GLOBAL"),
+    steps = list(dis.get_instructions(frame.f_code))
+    stores = _Stores(
         results=function if hasattr(type(function), "cache_clear") else None,
+        variables=tuple(step.argval for step in steps if step.opname == "STORE_GLOBAL"),
     )
     if not is_users(frame):
-        adds = "setdefault" in code.co_names or any(s.opname == "STORE_SUBSCR" for s in steps)
+        # A step that fills a table begins at the same place in the source as the table's name.
+        filling = {_start(s) for s in steps if s.opname == "STORE_SUBSCR"}
+        filling |= {_start(load) for load, s in pairwise(steps) if s.argval == "setdefault"}
         stores = stores._replace(
             attributes=tuple(
                 (load.argval, store.argval)
@@ -81,41 +130,48 @@ def _read_stores(frame: FrameType) -> Stores | None:
                 if store.opname == "STORE_ATTR"
                 and (load.opname == "LOAD_GLOBAL" or load.argval == "cls")
             ),
-            tables=tuple(n for n in code.co_names if adds and type(namespace.get(n)) is dict),
+            tables=tuple(
+                s.argval for s in steps if s.opname == "LOAD_GLOBAL" and _start(s) in filling
+            ),
         )
-    return None if stores == Stores() else stores
+    return None if stores == _Stores() else stores
 
 
-def note_callers(host: "SimHost", callers: int = _CALLERS) -> None:
-    """Arrange for the stores of the calling functions to be reset when the host's world ends."""
-    frame: FrameType | None = sys._getframe(2)
-    while frame is not None and callers and frame.f_globals is not _KERNEL:
-        known = _known.get(id(frame.f_code))  # saves a call for each reading of the clock
-        if (stores := known[1] if known else stores_of(frame)) and frame.f_code not in _noted:
-            _reset_later(host, frame, stores)
-        frame, callers = frame.f_back, callers - 1
+def _start(step: dis.Instruction) -> object:
+    return step.positions and (step.positions.lineno, step.positions.col_offset)
 
 
-def _reset_later(host: "SimHost", frame: FrameType, stores: Stores) -> None:
+def _reset_later(host: "SimHost", frame: FrameType, stores: _Stores) -> None:
+    resets = _resets.setdefault(host.kernel, {})
+    # Nothing would set again what an import has set.
+    if frame.f_code not in resets and shared_import() is None:
+        resets[frame.f_code] = list(_resets_of(frame, stores))
+        host.on_close.append(partial(_reset, resets))
+
+
+def _resets_of(frame: FrameType, stores: _Stores) -> Iterator[Callable[[], None]]:
+    if stores.results is not None:
+        yield stores.results.cache_clear
+    if is_users(frame):  # a test looks at its own variables after the world
+        return
     namespace = frame.f_globals
-    steps = [] if stores.results is None else [stores.results.cache_clear]
-    if not is_users(frame):  # a test looks at its own variables after the world
-        for name in stores.variables:
-            shared_state.caches.add((id(namespace), name))
-            steps.append(partial(_reset_entry, namespace, name, namespace.get(name, _ABSENT)))
-        tables = [namespace[name] for name in stores.tables]
-        steps += [partial(_reset_table, table, dict(table)) for table in tables]
-        for owner_name, name in stores.attributes:
-            owner = frame.f_locals.get("cls") if owner_name == "cls" else namespace.get(owner_name)
-            shared_state.caches.add((id(owner), name))
-            old = getattr(owner, "__dict__", {}).get(name, _ABSENT)
-            steps.append(partial(_reset_attribute, owner, name, old))
-    _noted[code := frame.f_code] = None
-    host.on_close.extend([*steps, partial(_noted.pop, code)])
+    for name in stores.tables:
+        if type(table := namespace.get(name)) is dict:
+            yield partial(_reset_table, table, dict(table))
+    places: list[tuple[Any, str]] = [(namespace, name) for name in stores.variables]
+    for owner, name in stores.attributes:
+        places.append(((frame.f_locals if owner == "cls" else namespace).get(owner), name))
+    for owner, name in places:
+        entries = namespace if owner is namespace else getattr(owner, "__dict__", {})
+        shared_state.caches.add((id(owner), name))
+        if not shared_state.is_stand_in(old := entries.get(name, _ABSENT)):
+            yield partial(_reset_place, owner, name, old)
 
 
-def _reset_entry(namespace: dict[str, Any], name: str, old: object) -> None:
-    namespace.pop(name, None) if old is _ABSENT else namespace.update({name: old})
+def _reset(resets: dict[CodeType, list[Callable[[], None]]]) -> None:
+    while resets:  # the last function first, because it has seen what earlier ones have stored
+        for step in resets.popitem()[1]:
+            step()
 
 
 def _reset_table(table: dict[Any, Any], old: dict[Any, Any]) -> None:
@@ -123,7 +179,9 @@ def _reset_table(table: dict[Any, Any], old: dict[Any, Any]) -> None:
     table.update(old)
 
 
-def _reset_attribute(owner: object, name: str, old: object) -> None:
-    if name in getattr(owner, "__dict__", ()):
+def _reset_place(owner: object, name: str, old: object) -> None:
+    if type(owner) is dict:
+        owner.pop(name, None) if old is _ABSENT else owner.update({name: old})
+    elif name in getattr(owner, "__dict__", ()):
         with suppress(AttributeError):
             delattr(owner, name) if old is _ABSENT else setattr(owner, name, old)

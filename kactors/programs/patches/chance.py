@@ -2,7 +2,6 @@
 
 import os
 import random
-import sys
 import uuid
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -12,11 +11,9 @@ from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakKeyDictionary, WeakSet
 
 from kactors.programs.current import current
-from kactors.programs.imports.module_space import is_imported_afresh
-from kactors.programs.patches.caches import note_callers, stores_of
+from kactors.programs.patches.caches import note_callers, shared_import
 from kactors.programs.patches.importing import when_imported
 from kactors.programs.patches.replacing import Replacement, for_all_code, replacements_in
-from kactors.runtime.frames import calling, is_users
 from kactors.runtime.random import stream
 
 if TYPE_CHECKING:
@@ -24,8 +21,6 @@ if TYPE_CHECKING:
 
 
 _random_module: Any = random
-_PASSING_ON: Final = sys.stdlib_module_names | {"kactors"}
-_CALLERS: Final = 12
 
 _of_modules: Final[dict[str, random.Random]] = {}
 """The streams of modules that are imported once, in whichever run comes first."""
@@ -40,18 +35,10 @@ def _chance_of(thread: "ProgramThread", *, may_be_seeded: bool = False) -> rando
     Each function of a library has its own, and so has one that may keep its result. Whether that
     draws a number may depend on earlier runs, and must not shift the numbers of other code.
     """
-    process, caller = thread.process, None
-    note_callers(process.host, _CALLERS)
-    for frame in reversed(calling(sys._getframe(1))):
-        if frame.f_code.co_name == "_load_unlocked" and "importlib" in frame.f_code.co_filename:
-            if not is_imported_afresh(name := frame.f_locals["spec"].name):
-                return _of_modules.get(name) or _of_modules.setdefault(name, stream(0, name))
-        elif caller is None:
-            module = str(frame.f_globals.get("__name__"))
-            if module.partition(".")[0] in _PASSING_ON:
-                continue
-            is_apart = not is_users(frame) or stores_of(frame) is not None
-            caller = f"{module}.{frame.f_code.co_qualname}" if is_apart else ""
+    if name := shared_import():
+        return _of_modules.get(name) or _of_modules.setdefault(name, stream(0, name))
+    process = thread.process
+    caller = note_callers(process.host)
     if not caller or (may_be_seeded and process in _seeded):
         return process.random
     streams = _of_callers.setdefault(process, {})

@@ -78,12 +78,14 @@ def _numbering(initialize: Callable[..., None]) -> Callable[..., None]:
 
 
 def _hash_by_number(self: Any) -> int:
-    return getattr(self, "_hash_in_program", None) or _address(self)
+    # A subclass may put itself into a set before it calls ``__init__``.
+    number: int = vars(self).setdefault("_hash_in_program", _address(self))
+    return number
 
 
 def _hash_by_loop(future: Any) -> int:
     """Return the hash of a future or a task that was not created through its loop."""
-    if not hasattr(future._loop, "next_hash"):
+    if not hasattr(type(future._loop), "next_hash"):  # a mock has all attributes
         return _address(future)
     if not hasattr(future, "_hash"):
         future._hash = future._loop.next_hash()
