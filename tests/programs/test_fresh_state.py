@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from importlib.machinery import EXTENSION_SUFFIXES
 from itertools import count
 from pathlib import Path
+from unittest import mock
 
 import pytest
 from markupsafe import _speedups
@@ -18,8 +19,11 @@ from kactors.errors import UntestedWarning
 pytestmark = pytest.mark.slow
 
 LIBRARY = """
-import itertools
+import itertools, random
 listeners, names, routes, level, ids, cache = [], [], {}, 1, itertools.count(), {}
+chance = random.Random(0)
+class Handler:
+    def __init__(self, call): self.call = call
 class Session:
     retries = 3
     def commit(self): return "committed"
@@ -109,6 +113,7 @@ CHANGES = """
 print(lib.listeners, lib.routes, lib.level, lib.Session.retries, lib.Session().commit())
 lib.listeners.append(lambda: None)
 lib.routes["/"] = [lambda: None]
+lib.routes["/other"] = lib.Handler(lambda: None)
 lib.level += 1
 lib.Session.retries = 0
 lib.Session.commit = lambda self: "patched"
@@ -118,6 +123,26 @@ lib.Session.commit = lambda self: "patched"
 def test_code_and_settings_in_a_shared_package_end_with_the_program(package: Path) -> None:
     tie_to_c(package)
     assert lives_with(package, CHANGES) == (["[] {} 1 3 committed"] * 4, [])
+
+
+@pytest.mark.parametrize(
+    ("name", "patch", "worlds_before"),
+    [("Handler", mock.Mock(), 0), ("Handler", lambda: None, 0), ("level", 5, 1)],
+)
+def test_a_patch_that_the_test_ends_before_its_world_does_not_come_back(
+    package: Path, name: str, patch: object, worlds_before: int
+) -> None:
+    tie_to_c(package)
+    library = importlib.import_module(package.name)
+    original = getattr(library, name)
+    (script := package.parent.parent / "run.py").write_text("import time\ntime.sleep(100)")
+
+    for value in [original] * worlds_before + [patch]:
+        with World(1) as world, mock.patch.object(library, name, value):
+            world.add_host("a").run_program(f"python {script}")
+            world.run_for(1.0)
+
+    assert getattr(library, name) is original
 
 
 def test_what_a_shared_module_registers_at_its_import_stays(package: Path) -> None:
@@ -140,6 +165,7 @@ def test_a_cache_in_a_shared_package_gives_no_warning(package: Path) -> None:
     [
         ("lib.names.append('x')", "a", "names"),
         ("next(lib.ids)", "a", "ids"),
+        ("lib.chance.random()", "a", "chance"),
         ("lib.listeners.append(lambda: None)", "ab", "listeners"),
         ("lib.level += 1", "ab", "level"),
     ],
@@ -153,6 +179,19 @@ def test_state_that_cannot_be_reset_gives_a_warning_with_its_package(
     assert first == second
     assert first.startswith(f"{package.name} cannot be imported afresh")
     assert f"change of {package.name}.{place}," in first
+
+
+def test_a_draw_of_the_test_from_a_shared_generator_gives_no_warning(package: Path) -> None:
+    tie_to_c(package)
+    library = importlib.import_module(package.name)
+    (script := package.parent.parent / "run.py").write_text("import time\nwhile 1: time.sleep(1)")
+
+    with warnings.catch_warnings(action="error", category=UntestedWarning), World(1) as world:
+        program = world.add_host("a").run_program(f"python {script}")
+        for _ in range(2):
+            world.run_for(2.0)
+            library.chance.random()
+        assert program.limits() == []
 
 
 def test_the_global_generator_of_numpy_gives_a_warning(tmp_path: Path) -> None:
