@@ -9,7 +9,7 @@ A generator is a module of this package that defines:
   returns a list of ``(line, result)``; `failure` is the result for an exception. A runner returns
   None for a program that it cannot judge.
 - Optionally ``has_races(lines)``. Such a program passes if one of `SCHEDULES` seeds gives the
-  original's result, and `SHARE` of them must pass.
+  original's result, and `SHARE` of them must pass. Its lines before the first race must pass.
 
 Nothing else is needed for the tests and ``python -m tests.differential`` to find it. The original
 must give the same results on a busy machine, and a seed should cost less than 0.1 CPU seconds.
@@ -158,7 +158,11 @@ class Comparison:
     def _judge(self, lines, seed):
         original, *others = self.generator.RUNNERS
         expected = original(lines, seed)
-        has_races = getattr(self.generator, "has_races", lambda _: False)(lines)
+        calm = list(lines)
+        while calm and getattr(self.generator, "has_races", lambda _: False)(calm):
+            calm.pop()
+        if (has_races := calm != lines) and calm:
+            self._judge(calm, seed)
         for runner in others:
             found = _compare(runner, lines, seed, expected)
             if has_races and found is not None:

@@ -57,3 +57,13 @@ def test_a_program_with_races_needs_one_seed_with_the_result_of_the_original():
     comparison = compare(lambda _, seed: seed - SCHEDULES, has_races=lambda _: True)
     assert not comparison.passed
     assert "for 1 of 2 programs with races (50.0%)" in str(comparison)
+
+
+def test_a_race_excuses_no_difference_in_the_lines_before_it():
+    def passes(odd_line):
+        return compare(
+            lambda line, seed: int(line == odd_line and seed < 2),
+            has_races=lambda lines: "b()" in lines,
+        ).passed
+
+    assert (passes("a()"), passes("c()")) == (False, True)
