@@ -5,7 +5,7 @@ turns take time, so that messages, timers and cancellations meet in one turn. `T
 the seed has decided about that; the kernel, the links and the event loops act on it. See ADR 46.
 """
 
-from typing import Final, Literal, cast, get_args
+from typing import Final, Literal, get_args
 
 from kactors.runtime.random import stream
 
@@ -33,7 +33,7 @@ def timing_named(name: object) -> TimingName:
     """
     if name not in TIMINGS:
         raise ValueError(f"the timing {name!r} is unknown: use one of {', '.join(TIMINGS)}")
-    return cast("TimingName", name)
+    return name
 
 
 class Timing:
