@@ -64,6 +64,7 @@ class Lives(ABC):
         name: the name of the actor that runs it.
         unnoticed: its last exit, unless a signal of the test has caused that, or the test has
             looked at `exits` or `running` since.
+        assertions: the failed ones that have ended it since then; each of them fails the test.
         ended_at_start: whether its last exit came right after its start.
         on_exit: called after each exit.
         may_fail: whether the errors that it does not handle are expected.
@@ -77,6 +78,7 @@ class Lives(ABC):
         self.ended_at_start = self.may_fail = False
         self.on_exit: list[Callable[[], None]] = []
         self._exits: list[Exit] = []
+        self.assertions: list[object] = []
         self._restart_after = restart_after
         self._signalled = False
         self._lives = 0
@@ -91,13 +93,15 @@ class Lives(ABC):
     @property
     def exits(self) -> list[Exit]:
         """The exits of its processes, except those that a crash or a fault has ended."""
-        self.unnoticed = None
+        self.unnoticed, self.assertions = None, []
         return self._exits
 
     @property
     def running(self) -> bool:
         """True if the program is running."""
         self.unnoticed = None
+        if not self.restarts and not self._is_running():
+            self.assertions = []
         return self._is_running()
 
     @property

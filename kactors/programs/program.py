@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs import patches
-from kactors.programs.command import is_python, parse, split_env
+from kactors.programs.command import apply_variables, is_python, parse, split_env
 from kactors.programs.current import current
 from kactors.programs.errors import ProgramError
 from kactors.programs.files.host_files import HostFiles
@@ -20,13 +20,16 @@ from kactors.programs.imports.modules import ModuleGlobals
 from kactors.programs.lives import Exit, Lives, ProgramHost
 from kactors.programs.loops.loop import ProgramPolicy
 from kactors.programs.patches import files as file_patches
+from kactors.programs.patches.locks import deadlocked
 from kactors.programs.processes.garbage import own_garbage
-from kactors.programs.processes.interpreter import own_variables, report_of
+from kactors.programs.processes.interpreter import own_variables
 from kactors.programs.processes.output import Output
 from kactors.programs.processes.process import Process, ProcessGlobals
 from kactors.runtime.clock import NANOSECONDS
+from kactors.runtime.frames import calling, place
 from kactors.runtime.interface import name_of as name_of_function
 from kactors.runtime.sim import SimHost
+from kactors.runtime.sim.unhandled import report_of
 
 if TYPE_CHECKING:
     from kactors.programs.native import NativeProgram
@@ -100,6 +103,11 @@ class Program(Lives):
                 f"{self.name} has the variable TZ, but the local time of a simulated host is UTC: "
                 "use `zoneinfo`, or run it as an executable, as in `env python3 service.py`."
             )
+        if stuck := deadlocked(self.process.threads if self.process else []):
+            places = "".join(f"\n    {place(calling(thread.frame))}" for thread in stuck)
+            limits.append(
+                f"threads of {self.name} on {self.host.name} wait for each other's locks:{places}"
+            )
         return limits + [
             f"{library} is written in C, so it uses the machine's real files instead of its "
             "host's: run the program as an executable, as in `env python3 service.py`."
@@ -138,7 +146,7 @@ class Program(Lives):
         process.files.host.refresh()
         with own_garbage():
             try:
-                thread = await process.run(lambda: _run(process, self._main))
+                thread = await process.run(lambda: self._run(process))
             finally:
                 process.kill()
         status, error = _ending(process, thread.error)
@@ -146,6 +154,34 @@ class Program(Lives):
         now = machine.clock.monotonic_ns() / NANOSECONDS
         unprompted = status - 128 not in process.received
         return Exit(status, error, now, message if isinstance(message, str) else "", unprompted)
+
+    def _run(self, process: Process) -> None:
+        """Run the program in its main thread, and end it as Python does unless it is killed."""
+        thread = current.thread
+        assert thread is not None, "this is the function of a thread"
+        failure = None
+        for ignored in apply_variables(self._environment, is_command=self._script):
+            files_of(self.host).report(
+                f"{self.name} has the variable {ignored}: run it as an executable, as in "
+                "`env python3 service.py`."
+            )
+        try:
+            if inspect.iscoroutine(result := self._main()):
+                asyncio.run(result)
+        except BaseException as error:
+            if process.dead or thread.ends_the_run(error):
+                raise
+            failure = error
+        if failure is not None:
+            if self._is_stopped():  # its exit is not recorded
+                process.errors.add(failure)
+            else:
+                self.assertions += process.errors.add_of_exit(failure)
+            failure = _report(failure)
+        if not process.dead:
+            process.interpreter.finish(thread)
+        if failure is not None:
+            raise failure
 
 
 def run_program(
@@ -253,28 +289,8 @@ def name_of(program: str | Main) -> str:
     return name_of_function(program).rpartition(".")[2].strip("<>")
 
 
-def _run(process: Process, main: Main) -> None:
-    """Run a program in its main thread, and end it as Python does unless it is killed."""
-    thread = current.thread
-    assert thread is not None, "this is the function of a thread"
-    failure = None
-    try:
-        if inspect.iscoroutine(result := main()):
-            asyncio.run(result)
-    except BaseException as error:
-        if process.dead or thread.ends_the_run(error):
-            raise
-        failure = error
-    if failure is not None:
-        _report(failure)
-    if not process.dead:
-        process.interpreter.finish(thread)
-    if failure is not None:
-        raise failure
-
-
-def _report(error: BaseException) -> None:
-    """Print what Python does about the exception that ends a program."""
+def _report(error: BaseException) -> BaseException:
+    """Print the exception that ends a program; return it, or the exit of the program's hook."""
     if isinstance(error, SystemExit):
         if not isinstance(error.code, int | None):
             sys.stderr.write(f"{error.code}\n")
@@ -283,9 +299,12 @@ def _report(error: BaseException) -> None:
     else:
         try:
             sys.excepthook(type(error), error, error.__traceback__)
+        except SystemExit as other:
+            return _report(other)
         except Exception as other:  # noqa: BLE001 - reported as Python does
             sys.stderr.write(f"Error in sys.excepthook:\n{report_of(other)}\n")
             sys.stderr.write(f"Original exception was:\n{report_of(error)}")
+    return error
 
 
 def _ending(process: Process, error: BaseException | None) -> tuple[int, BaseException | None]:

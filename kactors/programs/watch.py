@@ -64,7 +64,9 @@ class ProgramWatch:
         if error is not None and not isinstance(error, Exception):
             return
         failed = [program for program in self._programs if _has_failed(program)]
-        unexplained = [program for program in failed if program.ended_at_start or not has_faults]
+        unexplained = [
+            one for one in failed if one.ended_at_start or not has_faults or one.assertions
+        ]
         self._raise_for(unexplained, error)
         if error is not None:
             for program in self._programs:

@@ -3,6 +3,7 @@
 import asyncio
 import atexit
 import gc
+import signal
 import socket
 import socketserver
 import threading
@@ -17,6 +18,8 @@ import pytest
 from kactors.actors import World
 from kactors.errors import UntestedWarning
 from kactors.evidence.verdict import Coverage
+from kactors.faults import At, For, Reboot
+from kactors.programs import ProgramError
 
 # pytest itself warns of the errors of threads and of `__del__`.
 pytestmark = pytest.mark.filterwarnings(
@@ -65,6 +68,12 @@ async def forgotten_task(error):
 
 async def kept_task(error):
     return asyncio.create_task(fail_after(1, error))
+
+
+async def cancelled_too_late(error):
+    task = await kept_task(error)
+    await asyncio.sleep(1.5)
+    task.cancel()
 
 
 async def direct_task(error):
@@ -149,6 +158,11 @@ async def kept_job(error):
         return pool.submit(fail, error)
 
 
+async def callback_of_job(error):
+    with ThreadPoolExecutor() as pool:
+        pool.submit(int).add_done_callback(lambda _: fail(error))
+
+
 async def job_of_loop(error):
     return asyncio.get_running_loop().run_in_executor(None, fail, error)
 
@@ -166,7 +180,8 @@ async def finalizer(error):
 PLACES = [
     forgotten_task, kept_task, direct_task, task_of_factory, eager_task, task_group,
     second_of_gather, unread_future, callback, timer, connection_handler, protocol, thread,
-    forgotten_job, kept_job, job_of_loop, handler_of_socketserver, finalizer,
+    forgotten_job, kept_job, job_of_loop, handler_of_socketserver, finalizer, cancelled_too_late,
+    callback_of_job,
 ]  # fmt: skip
 both_ways = pytest.mark.parametrize("as_program", [False, True], ids=["call", "program"])
 
@@ -189,6 +204,25 @@ def test_an_assertion_fails_the_test_and_another_error_is_one_warning(place, as_
 def test_pytest_fail_is_an_assertion(place):
     with pytest.raises(AssertionError, match="nobody has handled Failed"):
         in_world(lambda: place(pytest.fail.Exception("planted")))
+
+
+def test_a_wait_for_other_workers_does_not_excuse_a_bug():
+    async def main():
+        workers = fail_after(1, KeyError()), asyncio.sleep(100)
+        return asyncio.gather(*workers, return_exceptions=True)
+
+    assert "handled KeyError" in warning_of(main)
+
+
+def test_cancelling_and_gathering_at_the_end_does_not_hide_an_assertion():
+    async def main():
+        task = await kept_task(AssertionError())
+        await asyncio.sleep(2)
+        task.cancel()
+        await asyncio.gather(task, return_exceptions=True)
+
+    with pytest.raises(AssertionError, match="nobody has handled"):
+        in_world(main)
 
 
 def test_the_error_of_an_exit_function_is_reported():
@@ -298,6 +332,35 @@ async def abandoned_job():
         await asyncio.wait_for(job, 0.1)
 
 
+async def unfinished_waits():
+    async def await_in_turn(tasks):
+        for task in tasks:
+            with suppress(OSError):
+                await task
+
+    def start():
+        calls = asyncio.sleep(100), fail_after(0, ConnectionError())
+        return [asyncio.create_task(call) for call in calls]
+
+    pool = ThreadPoolExecutor()
+    jobs = [pool.submit(time.sleep, 100), pool.submit(fail, ConnectionError())]
+    waits = (
+        asyncio.gather(*start(), return_exceptions=True),
+        asyncio.wait(start()),
+        await_in_turn(start()),
+        asyncio.to_thread(lambda: [job.exception() for job in jobs]),
+    )
+    return [asyncio.ensure_future(wait) for wait in waits]
+
+
+async def cancelled_requests():
+    task = await kept_task(ConnectionError())
+    await asyncio.sleep(1.5)
+    task.cancel()
+    with ThreadPoolExecutor() as pool, suppress(ConnectionError):
+        list(pool.map(lambda delay: time.sleep(delay) or fail(ConnectionError()), [1, 0, 2]))
+
+
 async def reset_connection():
     server = await asyncio.start_server(lambda _, writer: writer.close(), port=7000)
     streams = await asyncio.open_connection("a", 7000)
@@ -322,7 +385,7 @@ async def own_hooks():
     "main",
     [
         read_later, read_after_gather, same_errors_in_gather, cancelled, abandoned_job,
-        reset_connection, own_hooks,
+        reset_connection, own_hooks, unfinished_waits, cancelled_requests,
     ],
 )  # fmt: skip
 def test_a_handled_or_ordinary_error_is_not_reported(main):
@@ -394,6 +457,39 @@ def test_an_error_in_a_server_of_a_command_is_reported(tmp_path):
     world.run_for(2)
 
     with pytest.warns(UntestedWarning, match=r"ZeroDivisionError at shop.py:2 .* \(shop on a\)"):
+        world.close()
+
+
+@pytest.mark.parametrize("restart_after", [None, 1])
+@pytest.mark.parametrize("is_read", [False, True])
+def test_an_assertion_that_ends_a_program_fails_a_test_that_ignores_it(restart_after, is_read):
+    world = World()
+    world.add_host("b")
+    program = world.add_host("a").run_program(
+        lambda: fail_after(2, AssertionError()), restart_after=restart_after
+    )
+    world.crash("b")  # which would excuse another failure
+    world.run_for(4)
+
+    if is_read:
+        assert program.exits
+        world.close()
+    else:
+        with pytest.raises((AssertionError, ProgramError), match="AssertionError"):
+            world.close()
+
+
+def test_an_exception_of_the_code_that_a_reboot_runs_is_reported():
+    def main():
+        signal.signal(signal.SIGTERM, lambda *_: fail(LookupError()))
+        time.sleep(100)
+
+    world = World()
+    world.add_host("a").run_program(main)
+    world.inject(Reboot("a", start=At(1), end=For(1)))
+    world.run_for(3)
+
+    with pytest.warns(UntestedWarning, match="nobody has handled LookupError"):
         world.close()
 
 

@@ -40,6 +40,18 @@ def test_a_failure_is_printed_before_the_wait_for_threads(world):
     assert program.output.endswith("LookupError: planted\n")
 
 
+def test_a_hook_that_exits_sets_the_status_and_skips_no_exit_function(world):
+    def main():
+        sys.excepthook = lambda *_: sys.exit(8)
+        atexit.register(print, "last")
+        raise LookupError
+
+    program = world.hosts["a"].run_program(main)
+    world.run_for(1)
+
+    assert ([end.status for end in program.exits], program.output) == ([8], "last\n")
+
+
 def test_a_handler_that_exits_ends_the_wait_for_threads(world):
     def main():
         signal.signal(signal.SIGTERM, lambda *_: sys.exit(3))
@@ -72,6 +84,19 @@ def test_the_main_module_outlives_its_code(world, tmp_path, monkeypatch, command
     assert (bytes.fromhex(saved)[-1:], last) == (pickle.STOP, "deleted")
 
 
+def test_finalizers_find_the_other_variables_of_the_main_module(world, tmp_path):
+    (tmp_path / "ends.py").write_text(
+        "log = open('/dev/null')\n"
+        "class State:\n"
+        "    def __del__(self): print(NAME, log.closed)\n"
+        "state, states, NAME = State(), [State()], 'deleted'\n"
+    )
+    program = world.hosts["a"].run_program(f"python {tmp_path}/ends.py")
+    world.run_for(1)
+
+    assert program.output == "deleted False\n" * 2
+
+
 @pytest.mark.parametrize("is_killed", [False, True])
 def test_only_the_finalizers_and_log_handlers_of_the_process_end_with_it(world, is_killed):
     calls, kept = [], []
@@ -94,6 +119,13 @@ def test_only_the_finalizers_and_log_handlers_of_the_process_end_with_it(world, 
     assert calls == ([] if is_killed else ["own", "closed"])
     assert (kept[1].atexit, kept[3].atexit) == (True, False)
     assert hooks == (sys.excepthook, threading.excepthook)
+
+
+def test_a_program_cannot_close_the_output_of_the_test(world):
+    world.hosts["a"].run_program(lambda: sys.stdout.close())  # noqa: PLW0108 - the program's own
+    world.run_for(1)
+
+    assert not sys.stdout.closed
 
 
 def test_a_killed_process_prints_nothing_more(world, capsys):

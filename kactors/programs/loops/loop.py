@@ -16,6 +16,7 @@ from kactors.programs.current import current
 from kactors.programs.errors import ProgramError
 from kactors.programs.loops.late_turns import LateTurns
 from kactors.programs.network.network_loop import NetworkLoop
+from kactors.programs.processes.background_errors import NETWORK_ERRORS
 from kactors.programs.processes.signals import LoopDescriptor
 
 if TYPE_CHECKING:
@@ -108,8 +109,8 @@ class ProgramLoop(NetworkLoop):
         tasks = [task for task in asyncio.all_tasks(self) if isinstance(task, ProgramTask)]
         for task in sorted(tasks, key=hash):
             task.close_coroutine()
-        self._ready.clear()  # type: ignore[attr-defined]
-        self._scheduled.clear()  # type: ignore[attr-defined]
+        self._ready.clear()  # type: ignore[attr-defined]  # private
+        self._scheduled.clear()  # type: ignore[attr-defined]  # private
         if not self.is_closed() and not self.is_running():
             self.close()
 
@@ -125,7 +126,7 @@ class ProgramLoop(NetworkLoop):
             if factory is not getattr(asyncio, "eager_task_factory", None):
                 return self._started(super().create_task(coro, **options))
             options.setdefault("eager_start", True)
-        self._check_closed()  # type: ignore[attr-defined]
+        self._check_closed()  # type: ignore[attr-defined]  # private
         if options.get("name") is None:  # asyncio's own counter goes on from run to run
             (names := self.process.interpreter.names)["task"] += 1
             options["name"] = f"Task-{names['task']}"
@@ -214,6 +215,15 @@ def _next_hash() -> int:
 
 class ProgramTask(asyncio.Task[Any]):
     """A task that can be ended without its loop."""
+
+    def cancel(self, msg: Any = None) -> bool:
+        """Cancel the task; if it has failed, keep its error, which asyncio would mark as read."""
+        unread = getattr(self, "_unread", None)
+        if unread is None or isinstance(unread.error, NETWORK_ERRORS):
+            return super().cancel(msg)
+        unread.is_dropped = True
+        unread.report(hooked=True)  # an assertion, before `gather(return_exceptions=True)` reads it
+        return False
 
     def close_coroutine(self) -> None:
         """Close the coroutine of a killed program."""

@@ -1,4 +1,4 @@
-"""Tells a process of the errors in its futures, and in the handlers of `socketserver`."""
+"""Tells a process of the errors in its futures, and of those that the standard library logs."""
 
 import asyncio
 import sys
@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.patches.in_place import allow_changes
 from kactors.programs.patches.replacing import Replacement, replacements_in
-from kactors.programs.processes.background_errors import NETWORK_ERRORS, note_failure
+from kactors.programs.processes.background_errors import NETWORK_ERRORS
 from kactors.runtime.frames import calling
 
 if TYPE_CHECKING:
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 _fail_future: Final = asyncio.Future.set_exception
 _fail_job: Final = futures.Future.set_exception
-_print_error: Final = BaseServer.handle_error
+_cancel_job: Final = futures.Future.cancel
 
 
 def _set_error_of_future(thread: "ProgramThread", future: Any, error: Any, /) -> None:
@@ -31,10 +31,19 @@ def _set_error_of_future(thread: "ProgramThread", future: Any, error: Any, /) ->
 
 def _set_error_of_job(thread: "ProgramThread", future: Any, exception: Any) -> None:
     # With a callback it is passed on to a task, unless that has given up waiting.
-    is_excused = future._done_callbacks and isinstance(exception, NETWORK_ERRORS)
+    is_given_up = future._done_callbacks or hasattr(future, "_is_given_up")
+    is_excused = is_given_up and isinstance(exception, NETWORK_ERRORS)
     if isinstance(exception, BaseException) and not (future.done() or is_excused):
         thread.process.errors.watch(future, exception)
     _fail_job(future, exception)
+
+
+def _give_up_job(_: "ProgramThread", future: Any) -> bool:
+    """Cancel a job, as `Executor.map` does with the others after the first error."""
+    future._is_given_up = True
+    if (unread := getattr(future, "_unread", None)) and isinstance(unread.error, NETWORK_ERRORS):
+        unread.error = None
+    return _cancel_job(future)
 
 
 def _reading(read: Callable[..., Any]) -> Callable[..., Any]:
@@ -52,18 +61,28 @@ def _reading(read: Callable[..., Any]) -> Callable[..., Any]:
     return read_and_mark
 
 
-def _handle_error(_: "ProgramThread", server: Any, request: Any, client_address: Any) -> None:
-    if (error := sys.exception()) is not None:
-        note_failure(error)
-    _print_error(server, request, client_address)
+def _noting(log: Callable[..., None]) -> Callable[..., None]:
+    """Let a function that logs the present exception report it, too."""
+
+    def note_and_log(thread: "ProgramThread", *arguments: Any, **options: Any) -> None:
+        if (error := sys.exception()) is not None:
+            thread.process.errors.add(error)
+        log(*arguments, **options)
+
+    return note_and_log
 
 
 def replacements() -> Iterator[Replacement]:
     """Yield replacements for the methods that set, read or print errors."""
-    yield from replacements_in(BaseServer, {"handle_error": _handle_error})
+    yield from replacements_in(BaseServer, {"handle_error": _noting(BaseServer.handle_error)})
+    logger = futures._base.LOGGER  # it gets the errors of a pool's callbacks and initializer
+    logs = {name: _noting(getattr(logger, name)) for name in ("exception", "critical")}
+    yield from replacements_in(logger, logs)
     allow_changes(asyncio.Future)
     yield from replacements_in(asyncio.Future, {"set_exception": _set_error_of_future})
-    yield from replacements_in(futures.Future, {"set_exception": _set_error_of_job})
+    yield from replacements_in(
+        futures.Future, {"set_exception": _set_error_of_job, "cancel": _give_up_job}
+    )
     for name in ("result", "exception", "_get_snapshot"):
         if hasattr(futures.Future, name):
             yield futures.Future, name, _reading(getattr(futures.Future, name))

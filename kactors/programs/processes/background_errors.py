@@ -12,16 +12,18 @@ Nothing here keeps a future alive, or adds a callback to it, which would change 
 from __future__ import annotations
 
 import asyncio
+import gc
 import sys
 import weakref
 from collections.abc import Callable
+from concurrent import futures
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from greenlet import GreenletExit
 
 from kactors.programs.current import current
-from kactors.runtime.sim.unhandled import Origin, assertion_in
+from kactors.runtime.sim.unhandled import Origin, Unread, assertion_in
 
 if TYPE_CHECKING:
     from kactors.programs.processes.process import Process
@@ -82,6 +84,16 @@ class BackgroundErrors:
         finally:
             current.thread = thread
 
+    def add_of_exit(self, error: BaseException) -> list[Unread]:
+        """Report an assertion that ends the main thread, for as long as the result is kept."""
+        if self.process.observer is not None or not self.counts(error, hooked=True):
+            return []
+        if self._all.is_silent:  # a harness reads all exits, and mostly accepts them
+            self.add(error)
+            return []
+        self._all.add_unread(unread := Unread(self.origin(), error))
+        return [unread]
+
     def watch(self, future: Any, error: BaseException) -> None:
         """Begin to watch a future or a task that has just failed."""
         if hasattr(future, "_unread"):
@@ -108,28 +120,30 @@ class BackgroundErrors:
                 future._unread.report(hooked=hooked)
         elif isinstance(error := context.get("exception"), BaseException):
             self.add(error, hooked=hooked)
+        elif (task := context.get("task")) is not None and self.process.observer is None:
+            name = getattr(task.get_coro(), "__qualname__", "a coroutine")
+            lost = f"the task of {name} was destroyed while it was pending: keep a reference to it"
+            self.add(RuntimeError(lost), hooked=hooked)
 
     def end(self) -> None:
         """Report the errors that are unread at the end of the process."""
         for unread in list(self._all.unread.values()):
-            if unread.errors is self:
+            if isinstance(unread, UnreadError) and unread.errors is self:
                 if unread.is_lost():
                     unread.report()
                 unread.error = None
 
 
-class UnreadError:
+class UnreadError(Unread):
     """The error of a future, which only that future refers to.
 
     Attributes:
-        error: None once it is reported, or read from the future of an executor.
-        is_dropped: whether `asyncio.gather` has ignored it, so that asyncio would not log it.
+        is_dropped: whether asyncio would not log it, because of `asyncio.gather` or `cancel`.
     """
 
     def __init__(self, errors: BackgroundErrors, future: Any, error: BaseException) -> None:
+        super().__init__(errors.origin(), error)
         self.errors = errors
-        self.error: BaseException | None = error
-        self.origin = errors.origin()
         self.is_dropped = False
         self._future = weakref.ref(future)
         self._loop = future.get_loop() if asyncio.isfuture(future) else None
@@ -150,7 +164,10 @@ class UnreadError:
         if self.error is None or not getattr(future, "_log_traceback", True):
             return False
         hooked = self._loop is not None and self._loop.get_exception_handler() is not None
-        return self.errors.counts(self.error, hooked=hooked or self._is_on_its_way(future))
+        # Python's other exceptions are mostly bugs, and the wait for the others may never end.
+        is_bug = type(self.error).__module__ == "builtins" and not isinstance(self.error, OSError)
+        is_expected = self._is_on_its_way(future) or (not is_bug and _is_in_awaited_group(future))
+        return self.errors.counts(self.error, hooked=hooked or is_expected)
 
     def _is_on_its_way(self, future: Any) -> bool:
         """Return whether asyncio is about to hand the error to a task that waits for it."""
@@ -162,6 +179,23 @@ class UnreadError:
             for handle in loop._ready
             if any(argument is future for argument in handle._args or ())
         )
+
+
+def _is_in_awaited_group(future: Any) -> bool:
+    """Return whether the program waits for another future of the same collection.
+
+    It will then read this one later, as after `asyncio.wait` or in a loop over its tasks.
+    """
+    holders = [] if future is None else gc.get_referrers(future)
+    groups = (group for group in holders if type(group) in {dict, list, set, tuple})
+    return any(_is_awaited(other) for group in groups for other in group)
+
+
+def _is_awaited(future: Any) -> bool:
+    if issubclass(type(future), futures.Future):
+        is_pending = future._state in {"PENDING", "RUNNING"}  # `done` would take its lock
+        return is_pending and bool(future._waiters or future._condition._waiters)
+    return issubclass(type(future), asyncio.Future) and bool(future._callbacks)
 
 
 def _keep_gather_from_reading(future: Any) -> None:

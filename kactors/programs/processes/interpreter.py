@@ -1,26 +1,27 @@
-"""What Python keeps for the end of a process, and the steps of that end (``Py_FinalizeEx``)."""
+"""The interpreter of a process: its threads, its exit functions and its ``Py_FinalizeEx``."""
 
 from __future__ import annotations
 
 import logging
 import sys
 import threading
-import traceback
 import weakref
 from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import thread as executors
 from contextlib import contextmanager, suppress
 from enum import IntEnum
-from pathlib import Path
+from inspect import isfunction
 from queue import Empty
+from types import ModuleType, NoneType
 from typing import TYPE_CHECKING, Any, Final
 
 from greenlet import GreenletExit
 
+from kactors.programs.current import current
 from kactors.programs.processes.background_errors import note_failure, unraisable_hook
 from kactors.runtime.frames import calling
-from kactors.runtime.sim.watchdog import Interrupter
+from kactors.runtime.sim.unhandled import report_of
 
 if TYPE_CHECKING:
     from kactors.programs.processes.thread import ProgramThread
@@ -28,7 +29,7 @@ if TYPE_CHECKING:
 ExitFunction = tuple[Callable[..., Any], tuple[Any, ...], dict[str, Any]]
 """A function with its arguments."""
 
-_OURS: Final = (str(Path(__file__).parent.parent), "<frozen runpy>")
+_PLAIN: Final = frozenset({bool, bytes, float, int, str, ModuleType, NoneType})
 _QUEUES: Final[Any] = executors._threads_queues
 _UNREGISTERS_WHILE_EXITING: Final[bool] = sys.version_info < (3, 14)
 _WAITS_AFTER_EXIT_FUNCTIONS: Final[bool] = sys.version_info >= (3, 15)
@@ -161,11 +162,13 @@ def own_variables() -> list[tuple[Any, str, Any]]:
 
 def _delete_variables(variables: dict[str, Any]) -> None:
     """Finalize the objects of a module, while what they may need is still there."""
-    for name in [name for name, value in variables.items() if hasattr(type(value), "__del__")]:
+    kinds = {name: type(value) for name, value in variables.items() if not name.startswith("__")}
+    names = [name for name in kinds if isfunction(getattr(kinds[name], "__del__", None))]
+    others = [name for name in reversed(kinds) if not callable(variables[name])]
+    names += [name for name in others if kinds[name].__module__ == "__main__"]
+    names += [name for name in others if kinds[name] in {dict, list, set, tuple}]
+    for name in names + [name for name in others if kinds[name] not in _PLAIN]:
         variables.pop(name, None)
-    for name in list(variables)[::-1]:
-        if not name.startswith("__") and not callable(variables.get(name)):
-            variables.pop(name, None)
 
 
 @contextmanager
@@ -176,14 +179,7 @@ def _errors_ignored(where: str) -> Iterator[None]:
     except GreenletExit:
         raise
     except BaseException as error:
-        if error is Interrupter.pending:
+        if current.thread is None or current.thread.ends_the_run(error):
             raise
         note_failure(error)
         sys.stderr.write(f"Exception ignored {where}:\n{report_of(error)}")
-
-
-def report_of(error: BaseException) -> str:
-    """Return the traceback of an exception, without frames that the real program would not have."""
-    report = traceback.TracebackException.from_exception(error)
-    report.stack[:] = [frame for frame in report.stack if not frame.filename.startswith(_OURS)]
-    return "".join(report.format())

@@ -68,5 +68,8 @@ class _Copier:
     def writelines(self, lines: Iterable[str]) -> None:
         self.write("".join(lines))
 
+    def close(self) -> None:
+        self.target.flush()  # it belongs to the test
+
     def __getattr__(self, name: str) -> Any:
         return getattr(self.target, name)

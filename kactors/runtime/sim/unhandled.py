@@ -10,14 +10,14 @@ import warnings
 from itertools import count
 from pathlib import Path
 from textwrap import indent
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 from weakref import WeakValueDictionary
 
 from kactors.errors import UntestedWarning
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.frames import is_users
 
-_OURS: Final = str(Path(__file__).parents[2] / "programs")
+_OURS: Final = (str(Path(__file__).parents[2] / "programs"), "<frozen runpy>")
 
 _unreported: Final[dict[UnhandledErrors, None]] = {}
 
@@ -31,6 +31,13 @@ def assertion_in(error: BaseException) -> BaseException | None:
     # By name, because a program may have its own copy of pytest.
     is_of_pytest = {"Failed", "OutcomeException"} <= {base.__name__ for base in type(error).__mro__}
     return error if is_of_pytest or isinstance(error, AssertionError) else None
+
+
+def report_of(error: BaseException) -> str:
+    """Return the traceback of an exception, without frames that the real program would not have."""
+    report = traceback.TracebackException.from_exception(error)
+    report.stack[:] = [frame for frame in report.stack if not frame.filename.startswith(_OURS)]
+    return "".join(report.format())
 
 
 class Origin(NamedTuple):
@@ -63,6 +70,22 @@ class Unhandled(NamedTuple):
         return f"nobody has handled {self.kind} ({program} on {host})\n{indent(details, '    ')}"
 
 
+class Unread:
+    """An error that somebody may yet read; it is forgotten together with this object.
+
+    Attributes:
+        error: None once it is reported or read.
+    """
+
+    def __init__(self, origin: Origin, error: BaseException) -> None:
+        self.origin = origin
+        self.error: BaseException | None = error
+
+    def is_lost(self) -> bool:
+        """Return whether the error is unhandled if the simulation ends now."""
+        return True
+
+
 _Found = dict[tuple[str, str, str], Unhandled]
 
 
@@ -78,9 +101,7 @@ def _count(found: _Found, origin: Origin, error: BaseException) -> None:
     known = found.get(key)
     times = 1 if known is None else known.times + 1
     if known is None or origin.at_ns < known.origin.at_ns:
-        report = traceback.TracebackException.from_exception(error)
-        report.stack[:] = [frame for frame in report.stack if not frame.filename.startswith(_OURS)]
-        known = Unhandled(kind, origin, "".join(report.format()).rstrip(), assertion is not None)
+        known = Unhandled(kind, origin, report_of(error).rstrip(), assertion is not None)
     found[key] = known._replace(times=times)
 
 
@@ -88,36 +109,37 @@ class UnhandledErrors:
     """The unhandled errors of all hosts of a simulation.
 
     Attributes:
-        unread: the errors of futures that still exist, so that the program may yet read them.
+        unread: the errors of futures that still exist, and of exits that the test may yet read.
+        is_silent: whether a harness puts the errors into its own verdict.
     """
 
     def __init__(self) -> None:
-        self.unread: WeakValueDictionary[int, Any] = WeakValueDictionary()
+        self.unread: WeakValueDictionary[int, Unread] = WeakValueDictionary()
         self._numbers = count()
         self._found: _Found = {}
-        self._is_silent = False
+        self.is_silent = False
 
     def add(self, origin: Origin, error: BaseException) -> None:
         """Record an error that can no longer be handled."""
         _count(self._found, origin, error)
         self._await_report()
 
-    def add_unread(self, unread: Any) -> None:
-        """Record the `UnreadError` of a future, for as long as that exists."""
+    def add_unread(self, unread: Unread) -> None:
+        """Record an error for as long as the caller keeps it."""
         self.unread[next(self._numbers)] = unread
         self._await_report()
 
     def _await_report(self) -> None:
-        if not self._is_silent:
+        if not self.is_silent:
             _unreported[self] = None
 
     def so_far(self) -> list[Unhandled]:
         """Return the errors that are unhandled if the simulation ends now, the earliest first."""
         found = dict(self._found)
         for unread in list(self.unread.values()):
-            if unread.is_lost():
+            if unread.error is not None and unread.is_lost():
                 _count(found, unread.origin, unread.error)
-        return sorted(found.values(), key=lambda error: (error.origin, error.kind))
+        return sorted(found.values(), key=lambda error: (error.origin.at_ns, error))
 
     def assertions(self) -> list[Unhandled]:
         """Return the failed assertions among them."""
@@ -125,7 +147,7 @@ class UnhandledErrors:
 
     def silence(self) -> None:
         """Let `report` do nothing; for a harness, which puts the errors into its own verdict."""
-        self._is_silent = True
+        self.is_silent = True
         _unreported.pop(self, None)
 
     def report(self, failure: BaseException | None = None) -> None:
