@@ -29,11 +29,18 @@ def _of_keepers():
     return {keeper._socket.fileno() for keeper in module._keepers.values()} if module else set()
 
 
+def _of_programs():
+    """Return the sockets of running programs: the copy for a seed ends with its world open."""
+    module = sys.modules.get("kactors.programs.network.sockets")
+    known = module._DESCRIPTORS if module else {}
+    return {number for number, one in known.items() if not one.socket.table.process.dead}
+
+
 def _descriptors():
     """Return the number, inode and type of each; a number alone could have been used again."""
     found = set()
     numbers = set(map(int, os.listdir("/dev/fd")))  # noqa: PTH208 - runs twice for each test
-    for number in numbers - _of_keepers():
+    for number in numbers - _of_keepers() - _of_programs():
         with suppress(OSError):
             status = os.fstat(number)
             found.add((number, status.st_ino, stat.S_IFMT(status.st_mode)))
