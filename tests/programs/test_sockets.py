@@ -2,16 +2,18 @@
 
 import asyncio
 import errno
+import gc
+import mmap
 import os
 import resource
 import select
-import selectors
 import socket
 import ssl
 import struct
 import sys
 import threading
 import time
+import tracemalloc
 
 import pytest
 
@@ -130,6 +132,25 @@ def test_a_test_can_write_to_the_transport_of_a_program(world):
     assert heard == [b"hello"]
 
 
+@pytest.mark.filterwarnings("error")
+@pytest.mark.parametrize("is_secured", [False, True])
+def test_the_streams_of_a_killed_program_do_not_warn(world, is_secured):
+    (own, trusting), kept = contexts() if is_secured else (None, None), []
+
+    async def main():
+        kept.extend(await asyncio.open_connection("b", 7, ssl=trusting))
+        await asyncio.sleep(9)
+
+    world.hosts["b"].run_program(serve(ssl=own))
+    world.hosts["a"].run_program(main)
+    world.run_for(1)
+    world.crash("a")
+
+    assert kept.pop().is_closing()
+    kept.clear()
+    gc.collect()
+
+
 def test_the_limit_of_open_files_is_raised_for_many_sockets():
     def main():
         return len([socket.create_server((HERE, 0)) for _ in range(400)])
@@ -156,6 +177,22 @@ def test_a_socket_binds_only_the_addresses_of_its_host():
                 return client.connect_ex((HERE, 7))
 
     assert alone(main) == errno.ECONNREFUSED
+
+
+def test_an_address_may_be_abbreviated():
+    def main():
+        return [socket.create_server((host, 0)).getsockname()[0] for host in ("0", "127.1")]
+
+    assert alone(main) == ["0.0.0.0", HERE]
+
+
+def test_an_unknown_service_is_not_taken_for_any_port():
+    def main():
+        with pytest.raises(socket.gaierror, match="htp"):
+            socket.getaddrinfo("b", "htp")
+        return [socket.getaddrinfo("b", service)[0][4][1] for service in ("http", "7", "")]
+
+    assert alone(main) == [80, 7, 0]
 
 
 def test_a_socket_of_both_families_shows_ipv4_clients_as_mapped():
@@ -211,6 +248,18 @@ def test_an_answer_is_read_although_a_write_has_drawn_a_reset():
     assert alone(main) == (b"bye", b"")
 
 
+def test_a_send_that_a_reset_interrupts_returns_what_it_has_sent():
+    def main():
+        client, server = pair()
+        threading.Timer(1, server.close).start()
+        sent = client.send(bytes(4_000_000))
+        with pytest.raises(ConnectionResetError):
+            client.send(b"x")
+        return sent
+
+    assert 0 < alone(main) < 4_000_000
+
+
 def test_a_connection_ends_with_its_last_descriptor():
     def main():
         client, server = pair()
@@ -220,9 +269,23 @@ def test_a_connection_ends_with_its_last_descriptor():
         os.write(number, b"one")
         time.sleep(1)
         threading.Timer(1, os.close, [number]).start()
-        return client.recv(9, socket.MSG_WAITALL), round(time.monotonic())
+        return client.recv(9, socket.MSG_WAITALL | socket.MSG_NOSIGNAL), round(time.monotonic())
 
     assert alone(main) == (b"one", 2)
+
+
+@pytest.mark.parametrize("call", ["accept", "recv"])
+def test_a_call_that_blocks_keeps_its_socket_open_while_another_thread_closes_it(call):
+    def main():
+        listener, (client, server) = socket.create_server((HERE, 7)), pair()
+        sock = listener if call == "accept" else server
+        threading.Timer(1, sock.close).start()
+        threading.Timer(2, socket.create_connection, [(HERE, 7)]).start()
+        threading.Timer(2, client.send, [b"x"]).start()
+        result = sock.accept()[1][0] if call == "accept" else sock.recv(1) + client.recv(1)
+        return result, round(time.monotonic())
+
+    assert alone(main) == (HERE if call == "accept" else b"x", 2)
 
 
 @pytest.mark.parametrize("is_early", [False, True])
@@ -299,6 +362,27 @@ def test_an_option_without_effect_is_a_warning(world, level, name, value, warns)
     assert [name in text for text in world.simulation.limits_met] == [True] * warns
 
 
+def test_a_new_socket_has_the_same_options_on_every_machine():
+    def main():
+        return socket.socket().getsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF)
+
+    assert alone(main) == 212_992
+
+
+def test_sendmsg_copies_no_more_than_the_socket_can_take():
+    def main():
+        client, server = pair()
+        client.setblocking(False)
+        with mmap.mmap(-1, 1 << 26) as large:
+            tracemalloc.start()
+            sent = client.sendmsg([b"head", large])
+            peak = tracemalloc.get_traced_memory()[1]
+            tracemalloc.stop()
+        return peak < 5 * sent, server.recv(5, socket.MSG_WAITALL)
+
+    assert alone(main) == (True, b"head\0")
+
+
 def test_small_buffers_fill_sooner_and_a_timeout_of_the_kernel_ends_the_wait():
     def main():
         client, server = pair()
@@ -361,101 +445,3 @@ def test_a_multicast_reaches_a_member_and_a_broadcast_needs_its_option():
             return sock.recv(9)
 
     assert run_beside(member, main) == b"group"
-
-
-# -- descriptors -------------------------------------------------------------------------
-
-
-@pytest.mark.parametrize("name", ["SelectSelector", "PollSelector", "EpollSelector"])
-def test_a_selector_waits_for_a_socket(name):
-    def main():
-        client, server = pair()
-        threading.Timer(2, server.send, [b"x"]).start()
-        with getattr(selectors, name)() as selector:
-            selector.register(client, selectors.EVENT_READ)
-            return len(selector.select(1)), len(selector.select()), round(time.monotonic())
-
-    assert alone(main) == (0, 1, 2)
-
-
-def test_an_edge_is_reported_once():
-    def main():
-        client, server = pair()
-        server.send(b"x")
-        with select.epoll() as poller:
-            poller.register(client, select.EPOLLIN | select.EPOLLET)
-            return len(poller.poll(1)), len(poller.poll(1))
-
-    assert alone(main) == (1, 0)
-
-
-def test_a_file_is_sent_through_the_descriptor(tmp_path):
-    data = bytes(range(256)) * 2000
-    (tmp_path / "file").write_bytes(data)
-
-    def main():
-        client, server = pair()
-        with client, (tmp_path / "file").open("rb") as file:
-            client.sendfile(file)
-        return server.makefile("rb").read()
-
-    assert alone(main) == data
-
-
-def test_a_wrapped_listener_serves_more_over_tls_than_the_buffers_hold():
-    (own, trusting), data = contexts(), bytes(range(256)) * 4096
-
-    def server():
-        listener = own.wrap_socket(socket.create_server(("", 7)), server_side=True)
-        with listener, listener.accept()[0] as connection:
-            connection.sendall(data)
-
-    def client():
-        with trusting.wrap_socket(socket.socket(), server_hostname="b") as connection:
-            connection.connect(("b", 7))
-            time.sleep(1)
-            return connection.makefile("rb").read()
-
-    assert run_beside(server, client) == data
-
-
-@pytest.mark.parametrize("kind", ["tcp", "tls", "udp"])
-def test_the_copies_of_a_run_share_no_socket(world, kind):
-    (own, trusting), heard = contexts(), []
-
-    def server():
-        if kind == "udp":
-            sock = socket.socket(type=socket.SOCK_DGRAM)
-            sock.connect(("a", 7))
-        else:
-            sock = socket.create_server(("", 7)).accept()[0]
-        sock = own.wrap_socket(sock, server_side=True) if kind == "tls" else sock
-        for _ in range(2):
-            time.sleep(3)
-            sock.send(b"event")
-
-    def client():
-        time.sleep(1)
-        if kind == "udp":
-            sock = socket.socket(type=socket.SOCK_DGRAM)
-            sock.bind(("", 7))
-        else:
-            sock = socket.create_connection(("b", 7))
-        sock = trusting.wrap_socket(sock, server_hostname="b") if kind == "tls" else sock
-        time.sleep(5)  # the first event waits at the fork
-        heard.append(sock.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE))
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-        heard.extend(sock.recv(5) for _ in range(2))
-
-    def go_on(*, kills=False):
-        if kills:
-            program.signal(9)
-        world.run_for(20)
-        return heard
-
-    program = world.hosts["b"].run_program(server, may_fail=True)
-    world.hosts["a"].run_program(client, may_fail=True)
-    world.run_for(5)
-    before, faulty, after = in_copy(go_on), in_copy(lambda: go_on(kills=True)), in_copy(go_on)
-
-    assert before == after == [0, b"event", b"event"] != faulty

@@ -45,11 +45,14 @@ def call_lending(
         again: the exceptions by which the function says that it would block.
     """
     blocked: list[Exception] = []
+    known = simulated.table.descriptors[descriptor]
 
     def call() -> T:
         while True:
+            if simulated.table.descriptors.get(descriptor) is not known:  # closed during a wait
+                raise system_error(errno.EBADF)
             if simulated.connection is None:
-                raise system_error(errno.ENOTCONN if simulated.descriptors else errno.EBADF)
+                raise system_error(errno.ENOTCONN)
             with closing(_Loan(simulated, descriptor)) as loan:
                 try:
                     return function()
@@ -57,11 +60,11 @@ def call_lending(
                     blocked[:] = [error]
                 except (BrokenPipeError, ConnectionResetError):
                     raise system_error(simulated.take_error() or errno.EPIPE) from None
-            if not loan.has_moved_data:
+            if not loan.was_too_small:
                 raise BlockingIOError
 
     try:
-        return simulated.table.attempt(call, timeout)
+        return simulated.table.attempt(call, timeout, simulated)
     except BlockingIOError:
         raise blocked.pop() from None
     finally:
@@ -72,12 +75,12 @@ class _Loan:
     """A pair of sockets in the state of a simulated connection.
 
     Attributes:
-        has_moved_data: whether something was read or written; known once it is closed.
+        was_too_small: whether another call might get further at once; known once it is closed.
     """
 
     def __init__(self, simulated: TcpSocket, descriptor: int) -> None:
         assert simulated.connection is not None, "the caller has checked that"
-        self.has_moved_data = False
+        self.was_too_small = False
         self._simulated, self._descriptor = simulated, descriptor
         self._endpoint = endpoint = simulated.connection.endpoint
         # Not `socket.socketpair`, whose sockets have the methods that programs get.
@@ -133,7 +136,7 @@ class _Loan:
             self._endpoint.pull(taken)
         if written:
             self._simulated.write(written)
-        self.has_moved_data = bool(taken or written)
+        self.was_too_small = bool(written or (taken and self._endpoint.unread))
 
 
 def _drain(end: _socket.socket) -> bytes:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import select
 import selectors
-from asyncio import base_events, selector_events
+from asyncio import base_events, selector_events, unix_events
 from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakValueDictionary
 
@@ -139,6 +139,8 @@ class NetworkLoop(selector_events.BaseSelectorEventLoop):
         for transport in tuple(self._transports.values()):
             transport._sock, transport._closing = None, True
             transport._conn_lost += 1
+            if secured := getattr(transport.get_protocol(), "_app_transport", None):  # of TLS
+                secured._closed = True
 
 
 def _unsupported_method(name: str, instead: str) -> Any:
@@ -163,3 +165,8 @@ for _name, _instead in {
     "subprocess_shell": _NO_PROCESSES,
 }.items():
     setattr(NetworkLoop, _name, _unsupported_method(_name, _instead))
+
+# As on Linux: asyncio's fallback for `sendfile` resumes protocols that it has never paused.
+for _name, _method in vars(unix_events._UnixSelectorEventLoop).items():
+    if _name.startswith("_sock_"):
+        setattr(NetworkLoop, _name, _method)

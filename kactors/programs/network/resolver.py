@@ -5,6 +5,7 @@ from __future__ import annotations
 import ipaddress
 import operator
 import socket
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.transport.streams.base import HostNotFound
@@ -14,7 +15,7 @@ if TYPE_CHECKING:
     from kactors.programs.processes.process import Process
 
 _MAPPED: Final = "::ffff:"
-_SERVICES: Final = {"http": 80, "https": 443}
+_SERVICES: Final = {"": 0, "http": 80, "https": 443}
 #: All addresses of a host, and its loopback address, by whether they are of IPv6.
 _OWN: Final = (("0.0.0.0", "127.0.0.1"), ("::", "::1"))  # noqa: S104 - simulated
 
@@ -27,6 +28,9 @@ def addresses_of(process: Process, host: str) -> list[str]:
     """
     if is_address(host):
         return [host]
+    if host.replace(".", "").isdecimal():
+        with suppress(OSError):
+            return [socket.inet_ntoa(socket.inet_aton(host))]  # such as "0" or "127.1"
     if host in LOOPBACK:
         return ["127.0.0.1"]
     try:
@@ -39,6 +43,13 @@ def addresses_of(process: Process, host: str) -> list[str]:
 def _addresses_in_family(process: Process, host: str, family: int) -> list[str]:
     is_v6 = host == "localhost" and family == socket.AF_INET6
     return ["::1"] if is_v6 else addresses_of(process, host)
+
+
+def _port_of(service: str) -> int:
+    try:
+        return _SERVICES[service] if service in _SERVICES else socket.getservbyname(service)
+    except OSError:
+        raise socket.gaierror(socket.EAI_SERVICE, f"there is no service {service!r}") from None
 
 
 def resolve(
@@ -65,7 +76,7 @@ def resolve(
         host = host.decode()
     if isinstance(port, str | bytes):
         text = port if isinstance(port, str) else port.decode()
-        port = int(text) if text.isdecimal() else _SERVICES.get(text, 0)
+        port = int(text) if text.isdecimal() else _port_of(text)
     if host:
         addresses = _addresses_in_family(process, host, family)
     elif flags & socket.AI_PASSIVE:

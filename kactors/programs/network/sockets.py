@@ -114,9 +114,7 @@ class Descriptor:
         self._holder = None
         if _DESCRIPTORS.get(self.number) is self:
             del _DESCRIPTORS[self.number], self.socket.table.descriptors[self.number]
-            self.socket.descriptors -= 1
-            if not self.socket.descriptors:
-                self.socket.close()
+            self.socket.release()
 
 
 class Sockets:
@@ -130,7 +128,7 @@ class Sockets:
         self.process = process
         self.rules = SocketRules(process.host, process.stack, self._report_limit)
         self.descriptors: dict[int, Descriptor] = {}
-        self._waiting: dict[ProgramThread, None] = {}
+        self._waiting: dict[ProgramThread, Socket | None] = {}
 
     def _report_limit(self, predicate: str) -> None:
         host = self.process.host
@@ -143,13 +141,19 @@ class Sockets:
         backlogs = (binding.receiver for binding in bindings if binding is not None)
         return sorted({one.port for one in backlogs if isinstance(one, Backlog) and one.local})
 
-    def changed(self) -> None:
-        """Wake the threads that wait for a socket."""
-        for thread in self._waiting:
-            thread.wake()
+    def changed(self, simulated: Socket | None = None) -> None:
+        """Wake the threads that wait for a socket, and those that wait for any change."""
+        for thread, awaited in self._waiting.items():
+            if awaited is None or awaited is simulated:
+                thread.wake()
 
-    def attempt(self, action: Callable[[], T], timeout: float | None) -> T:
+    def attempt(
+        self, action: Callable[[], T], timeout: float | None, awaited: Socket | None = None
+    ) -> T:
         """Call a function, and again after each change as long as it raises `BlockingIOError`.
+
+        Args:
+            awaited: the only socket whose changes matter, if there is one.
 
         Raises:
             TimeoutError: the timeout has expired.
@@ -168,13 +172,13 @@ class Sockets:
                 deadline = now + timeout if deadline is None else deadline
                 if (left := deadline - now) <= 0:
                     raise TimeoutError("timed out")
-            self._wait(left)
+            self._wait(left, awaited)
 
-    def _wait(self, seconds: float | None) -> None:
+    def _wait(self, seconds: float | None, awaited: Socket | None) -> None:
         thread = current.thread
         if thread is None:
             raise ProgramError(f"only {self.process!r} can wait for its socket: let it do that")
-        self._waiting[thread] = None
+        self._waiting[thread] = awaited
         try:
             thread.wait(seconds)
         finally:
@@ -198,7 +202,7 @@ class Socket:
     Methods with the names of `socket.socket` take the socket object, for its timeout.
 
     Attributes:
-        descriptors: the number of descriptors that stand for it.
+        descriptors: the number of descriptors that stand for it, and of calls that block on it.
         binding: its claim to a port.
         own: its address, with the port 0 until it has one.
         peer: the address to which it is connected.
@@ -228,7 +232,7 @@ class Socket:
         self.changes += 1
         for watcher in self.watchers:
             watcher(self)
-        self.table.changed()
+        self.table.changed(self)
 
     def events(self) -> int:
         """Return the events that `poll` would report."""
@@ -237,6 +241,12 @@ class Socket:
     def take_error(self) -> int:
         """Return the error that no call has reported yet, and forget it; 0 if there is none."""
         raise NotImplementedError
+
+    def release(self) -> None:
+        """Close the socket, unless a descriptor or a call is left."""
+        self.descriptors -= 1
+        if not self.descriptors:
+            self.close()
 
     def close(self) -> None:
         """Release the port."""
@@ -267,22 +277,24 @@ class Socket:
         if timeout == 0 or (timeout is None and flags & DONT_WAIT):
             return action()
 
-        def while_open() -> T:
+        def poll_first() -> T:  # as Python does
             if not self.descriptors:
                 raise system_error(errno.EBADF)
-            if timeout and not self.events() & (WRITABLE | select.POLLHUP if sends else READABLE):
-                raise BlockingIOError  # Python polls first
+            if not self.events() & (WRITABLE | select.POLLHUP if sends else READABLE):
+                raise BlockingIOError
             return action()
 
         if timeout is not None:
-            return self.table.attempt(while_open, timeout)
+            return self.table.attempt(poll_first, timeout, self)
+        timeout = self.options.seconds("SO_SNDTIMEO" if sends else "SO_RCVTIMEO")
+        self.descriptors += 1  # as on Linux, another thread's `close` does not end the call
         try:
-            return self.table.attempt(
-                while_open, self.options.seconds("SO_SNDTIMEO" if sends else "SO_RCVTIMEO")
-            )
+            return self.table.attempt(action, timeout, self)
         except TimeoutError as error:
             if error.errno:
                 raise
+        finally:
+            self.release()
         raise system_error(errno.EAGAIN)
 
     # -- addresses -----------------------------------------------------------------------
@@ -405,7 +417,10 @@ class Socket:
         """Send several buffers, as transports do from Python 3.12 on."""
         if ancillary:
             self._refuse_feature("ancillary data: use `sendto`")
-        return self.sendto(sock, b"".join(buffers), flags, address)
+        return self.sendto(sock, self._joined(sock, buffers), flags, address)
+
+    def _joined(self, _: Any, buffers: Any) -> bytes:
+        return b"".join(buffers)
 
     def recvmsg_into(self, *_: Any) -> NoReturn:
         """Refuse, as `recvmsg` does."""

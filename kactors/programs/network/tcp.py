@@ -71,7 +71,8 @@ class TcpSocket(Socket):
     def setsockopt(self, sock: Any, level: int, option: int, value: Any, *size: int) -> None:
         """Set an option, also for the present connection."""
         super().setsockopt(sock, level, option, value, *size)
-        self._apply_options()
+        if (level, option) != (socket.IPPROTO_TCP, socket.TCP_NODELAY):  # which every client sets
+            self._apply_options()
 
     @property
     def has_error(self) -> bool:
@@ -142,10 +143,16 @@ class TcpSocket(Socket):
 
     def accept(self, sock: Any) -> tuple[socket.socket, Any]:
         """Return the next connection, and the address of its other side."""
-        self._blocking(sock, self._check_backlog)
+        return self._blocking(sock, lambda: self._accept(sock.proto))
+
+    def _accept(self, protocol: int) -> tuple[socket.socket, Any]:
+        if self.backlog is None:
+            raise system_error(errno.EINVAL)
+        if not self.backlog.waiting:
+            raise system_error(errno.EAGAIN)
         # Before the connection is taken, because there may be no descriptor left.
-        accepted = socket.socket(self.family, socket.SOCK_STREAM, sock.proto)
-        endpoint = self.backlog.next() if self.backlog else None
+        accepted = socket.socket(self.family, socket.SOCK_STREAM, protocol)
+        endpoint = self.backlog.next()
         assert endpoint is not None, "one was waiting"
         simulated = TcpSocket(self.table, self.family, socket.SOCK_STREAM)
         simulated.options.values.update(self.options.values)
@@ -153,12 +160,6 @@ class TcpSocket(Socket):
         simulated._adopt(endpoint)
         Descriptor(accepted.fileno(), simulated, accepted)
         return accepted, socket_address(*simulated.peer, self.family)
-
-    def _check_backlog(self) -> None:
-        if self.backlog is None:
-            raise system_error(errno.EINVAL)
-        if not self.backlog.waiting:
-            raise system_error(errno.EAGAIN)
 
     def connect(self, sock: Any, address: Any) -> None:
         """Connect; a program that does not block calls this again to learn the result."""
@@ -181,7 +182,7 @@ class TcpSocket(Socket):
 
         if sock.gettimeout() and waiting == errno.EINPROGRESS:
             # With a timeout Python polls and reads SO_ERROR, so the next call has a result, too.
-            self.table.attempt(check_opened, sock.gettimeout())
+            self.table.attempt(check_opened, sock.gettimeout(), self)
             self._raise_error()
             return
         if sock.gettimeout() is None:
@@ -240,13 +241,16 @@ class TcpSocket(Socket):
         if endpoint.ended and endpoint.peer.closed and endpoint.peer.stack is endpoint.stack:
             endpoint.on_reset()  # on one host, that arrives before the call returns
 
-    def _send(self, sock: Any, data: Any, flags: int, *, whole: bool) -> int:
+    def _send(self, sock: Any, data: Any, flags: int, *, is_all: bool = False) -> int:
         """Send data; the timeout of the socket is for all of them."""
-        sent = 0
+        is_patient = sock.gettimeout() is None and not self.options.seconds("SO_SNDTIMEO")
+        whole, sent = is_all or (is_patient and not flags & DONT_WAIT), 0
 
         def send_more() -> None:
             nonlocal sent
             if (room := self.room) < 0:
+                if sent and not is_all:
+                    return  # the next call gets the error
                 raise system_error(self.take_error() or errno.EPIPE)
             if piece := bytes(view[sent : sent + room]):
                 sent += len(piece)
@@ -263,16 +267,26 @@ class TcpSocket(Socket):
         if type(data) is bytes and not flags and 0 < len(data) <= self.room:  # the usual case
             self.write(data)
             return len(data)
-        is_patient = sock.gettimeout() is None and not self.options.seconds("SO_SNDTIMEO")
-        return self._send(sock, data, flags, whole=is_patient and not flags & DONT_WAIT)
+        return self._send(sock, data, flags)
 
     def sendto(self, sock: Any, data: Any, *flags_and_address: Any) -> int:
         """Send data; a connection ignores the address."""
         return self.send(sock, data, *flags_and_address[:-1])
 
+    def _joined(self, sock: Any, buffers: Any) -> bytes:
+        """Leave out what cannot be sent, because a transport offers all its data each time."""
+        if sock.gettimeout() != 0:
+            return b"".join(buffers)
+        parts, left = [], max(self.room, 1)
+        for buffer in buffers:
+            parts.append(memoryview(buffer).cast("B")[:left])
+            if not (left := left - len(parts[-1])):
+                break
+        return b"".join(parts)
+
     def sendall(self, sock: Any, data: Any, flags: int = 0) -> None:
         """Send all data."""
-        self._send(sock, data, flags, whole=True)
+        self._send(sock, data, flags, is_all=True)
 
     def read(self, size: int, flags: int = 0) -> bytes:
         """Return what has arrived, without waiting; nothing at the end."""
@@ -296,7 +310,7 @@ class TcpSocket(Socket):
         if not size:
             return b"", None
         data = self._blocking(sock, lambda: self.read(size, flags), flags)
-        if flags == _WAIT_ALL and sock.gettimeout() is None:
+        if flags & (_WAIT_ALL | PEEK | DONT_WAIT) == _WAIT_ALL and sock.gettimeout() is None:
             while 0 < len(data) < size and (more := self._read_on(sock, size - len(data))):
                 data += more
         return data, None

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final, Self
 from greenlet import GreenletExit
 
 from kactors.programs.current import current
+from kactors.programs.network.channels import POLLERS
 from kactors.programs.network.sockets import READABLE, WRITABLE, Descriptor, Socket
 from kactors.programs.patches.replacing import Replacement, replacements_in
 
@@ -169,7 +170,8 @@ def _is_closed(file: Any) -> bool:
 
 def _program_epoll(_: "ProgramThread", *args: Any, **options: Any) -> Any:
     assert _epoll is not None, "else it is not replaced"
-    return _ProgramEpoll(_epoll(*args, **options))
+    POLLERS.add(poller := _ProgramEpoll(_epoll(*args, **options)))
+    return poller
 
 
 def replacements() -> Iterator[Replacement]:

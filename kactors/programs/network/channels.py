@@ -1,0 +1,118 @@
+"""The pipes, socket pairs and epoll objects of programs, which a fork of the run must not share.
+
+They are the kernel's own, because code in C may use them. So they are emptied before a fork, and
+afterwards each side gets new ones, with the same descriptors and the same content.
+"""
+
+from __future__ import annotations
+
+import _socket
+import fcntl
+import os
+import re
+import select
+from collections import defaultdict
+from collections.abc import Callable, Sequence
+from contextlib import closing, suppress
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+from weakref import WeakKeyDictionary, WeakSet
+
+from kactors.programs.current import outside_of_programs
+
+if TYPE_CHECKING:
+    from kactors.programs.processes.process import Process
+
+Opener = Callable[[], Sequence[int]]
+"""Returns the descriptors of the two ends of a new pipe or pair."""
+_End = tuple[int, int, int]
+"""A device, an inode and a mode of access; on Linux both ends of a pipe have the same inode."""
+_Table = dict[tuple[_End, ...], Opener]
+
+POLLERS: Final[WeakSet[Any]] = WeakSet()
+"""The epoll objects of programs."""
+_BYTES: Final = 1 << 20
+_INTEREST: Final = re.compile(r"tfd: +(\d+) events: +(\w+)")
+_channels: Final[WeakKeyDictionary[Process, _Table]] = WeakKeyDictionary()
+_renewals: Final[list[Callable[[], None]]] = []
+
+
+def note_channel(process: Process, numbers: Sequence[int], opener: Opener) -> None:
+    """Take note of a new pipe or pair."""
+    _channels.setdefault(process, {})[tuple(map(_end_of, numbers))] = opener
+
+
+def _end_of(number: int) -> _End:
+    status = os.fstat(number)
+    return status.st_dev, status.st_ino, fcntl.fcntl(number, fcntl.F_GETFL) & os.O_ACCMODE
+
+
+def _empty_all() -> None:
+    tables = [table for process, table in _channels.items() if table and not process.dead]
+    numbers: defaultdict[_End, list[int]] = defaultdict(list)
+    for path in tuple(Path("/dev/fd").iterdir()) if tables else ():
+        with suppress(OSError):  # that of the listing itself
+            numbers[_end_of(int(path.name))].append(int(path.name))
+    for table in tables:
+        for ends, opener in table.items():
+            if any(descriptors := [numbers[end] for end in ends]):
+                contents = [_empty(some[0]) if some else [] for some in descriptors]
+                _renewals.append(partial(_renew_channel, table, opener, descriptors, contents))
+        table.clear()
+    for number in [poller.fileno() for poller in POLLERS if not poller.closed]:
+        interests = _INTEREST.findall(Path(f"/proc/self/fdinfo/{number}").read_text("ascii"))
+        _renewals.append(partial(_renew_poller, number, interests))
+
+
+def _empty(number: int) -> list[bytes]:
+    """Return the messages that wait at an end; the last one is empty if no more can come."""
+    messages: list[bytes] = []
+    blocks = os.get_blocking(number)
+    os.set_blocking(number, False)
+    with suppress(OSError):  # nothing is left, or this end only writes
+        while not messages or messages[-1]:
+            messages.append(os.read(number, _BYTES))
+    os.set_blocking(number, blocks)
+    return messages
+
+
+def _renew_channel(
+    table: _Table, opener: Opener, descriptors: list[list[int]], contents: list[list[bytes]]
+) -> None:
+    new = opener()
+    for sender, messages in zip(reversed(new), contents, strict=True):
+        os.set_blocking(sender, False)
+        for message in filter(None, messages):
+            if os.write(sender, message) < len(message):
+                raise BufferError("a fork has lost data of a program's enlarged pipe or pair")
+        if b"" in messages and all(descriptors):
+            with closing(_socket.socket(fileno=os.dup(sender))) as sock:
+                sock.shutdown(_socket.SHUT_WR)
+    table[tuple(map(_end_of, new))] = opener
+    for number, old in zip(new, descriptors, strict=True):
+        for target in old:
+            os.set_blocking(number, os.get_blocking(target))
+            os.dup2(number, target, os.get_inheritable(target))
+        os.close(number)
+
+
+def _renew_poller(number: int, interests: list[tuple[str, str]]) -> None:
+    with select.epoll() as poller:
+        for watched, mask in interests:
+            with suppress(OSError):  # only a duplicate of it is open
+                poller.register(int(watched), int(mask, 16))
+        os.dup2(poller.fileno(), number, inheritable=False)
+
+
+def _renew_all() -> None:
+    renewals, _renewals[:] = tuple(_renewals), ()
+    for renew in renewals:
+        renew()
+
+
+os.register_at_fork(
+    before=partial(outside_of_programs, _empty_all),
+    after_in_parent=partial(outside_of_programs, _renew_all),
+    after_in_child=partial(outside_of_programs, _renew_all),
+)
