@@ -180,7 +180,8 @@ class WorldHost:
     def run_program(self, program: str | Callable[[], Any], **options: Any) -> Any:
         """Run an asyncio program, or a command line, on this simulated host.
 
-        For the arguments and the result see `kactors.programs.run_program`.
+        The options are ``name``, ``environment``, ``restart_after``, ``files`` and ``may_fail``.
+        For them and for the `Program` that it returns, see `kactors.programs.run_program`.
         """
         return run_program(self, program, **options)
 

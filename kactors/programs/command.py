@@ -1,11 +1,14 @@
 """Command lines: finds the Python code that a shell command runs."""
 
 import builtins
+import os
+import pkgutil
+import re
 import runpy
 import shlex
 import shutil
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cache
 from importlib.metadata import entry_points
 from itertools import dropwhile
@@ -18,6 +21,12 @@ from kactors.programs.errors import ProgramError
 
 _WITHOUT_EFFECT: Final = ("-u", "-B")
 """The options of Python that make no difference in a simulation."""
+_HARMLESS_VARIABLES: Final = (
+    "PYTHONASYNCIODEBUG",
+    "PYTHONDONTWRITEBYTECODE",
+    "PYTHONFAULTHANDLER",
+    "PYTHONUNBUFFERED",
+)
 
 
 @attrs.frozen
@@ -99,6 +108,19 @@ def parse(line: str) -> Command:
         )
     command = next(iter(entry_points))
     return Command(tuple(words), lambda: sys.exit(command.load()()))
+
+
+def apply_variables(environment: Mapping[str, str], *, is_command: bool) -> Iterator[str]:
+    """Extend the search path by ``PYTHONPATH``; yield Python's variables that are ignored."""
+    for name, value in environment.items():
+        if name == "PYTHONPATH" and is_command:
+            sys.path[:0] = folders = [str(Path(path).resolve()) for path in value.split(os.pathsep)]
+            for module in pkgutil.iter_modules(folders):
+                loaded = getattr(sys.modules.get(module.name), "__file__", None)
+                if loaded and not loaded.startswith(tuple(folders)):
+                    yield f"{name}, but shares the {module.name} that was imported before"
+        elif value and re.fullmatch("PYTHON[A-Z0-9]+", name) and name not in _HARMLESS_VARIABLES:
+            yield f"{name}, which only a new interpreter reads"
 
 
 def _run_script(name: str) -> None:

@@ -55,6 +55,10 @@ class ProgramLock:
         if not self.locked():
             thread.wake()
             return thread
+        return self.holder_for(thread)
+
+    def holder_for(self, thread: "ProgramThread") -> "ProgramThread | None":
+        """Return the thread of the same process that has last taken the lock."""
         return next((one for one in thread.process.threads if one.number == self._owner), None)
 
     def release(self) -> None:
@@ -85,6 +89,22 @@ class _ProgramRLock(threading._RLock):  # type: ignore[misc]  # final only in th
         if timeout != -1:
             _allocate().acquire(blocking, timeout)
         return bool(super().acquire(blocking, timeout))
+
+
+def deadlocked(threads: "list[ProgramThread]") -> "list[ProgramThread]":
+    """Return the threads that wait in a cycle for each other's locks."""
+    holders = {
+        thread: holder
+        for thread in threads
+        # A condition's waiter waits for a lock that it has taken itself.
+        if thread.wanted is not None
+        and thread.wanted.locked()
+        and (holder := thread.wanted.holder_for(thread)) is not thread
+    }
+    while outside := [thread for thread, holder in holders.items() if holder not in holders]:
+        for thread in outside:
+            del holders[thread]
+    return list(holders)
 
 
 def _is_outside() -> bool:

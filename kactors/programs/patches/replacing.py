@@ -100,6 +100,7 @@ def install() -> None:
     if _installed:
         return
     from kactors.programs.patches import (
+        c_locks,
         chance,
         exits,
         failures,
@@ -119,6 +120,7 @@ def install() -> None:
     namespace: Any = threading
     namespace.local = _threading_local.local
     chance.replace_defaults()
+    c_locks.replace_c_locks()
 
 
 def replace(replacements: list[Replacement], *, in_place: bool) -> None:

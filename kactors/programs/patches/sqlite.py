@@ -1,4 +1,4 @@
-"""SQLite's wait for a locked database, in virtual time.
+"""SQLite's wait for a locked database, in virtual time, and its check of the calling thread.
 
 SQLite waits in C and in real time, during which the holder of the lock could not run. So simulated
 connections do not wait there; they sleep here, and try again.
@@ -28,6 +28,7 @@ _CANNOT_WAIT: Final = (
 
 def _patiently(connection: Any, call: Callable[[], Any], *, repeatable: bool = True) -> Any:
     """Repeat a call while the database is locked, up to the connection's timeout."""
+    connection.check_thread()
     waited, pause = 0.0, 0.001
     while True:
         try:
@@ -86,8 +87,27 @@ def _patient_cursor(base: Any) -> Any:
 def _patient_connection(base: Any, plain_cursor: Any) -> Any:
     class Connection(base):  # type: ignore[misc]  # the base is Any
         busy_seconds = 0.0
+        own_thread: int | None = None
+
+        def check_thread(self) -> None:
+            """Raise as sqlite3 does, to which all simulated threads are the same."""
+            if current.thread is not None and self.own_thread not in {None, current.thread.number}:
+                raise self.ProgrammingError(
+                    "SQLite objects created in a thread can only be used in that same thread. The "
+                    f"object was created in thread id {self.own_thread} and this is thread id "
+                    f"{current.thread.number}."
+                )
+
+        def close(self) -> None:
+            self.check_thread()
+            super().close()
+
+        def rollback(self) -> None:
+            self.check_thread()
+            super().rollback()
 
         def cursor(self, factory: Any = plain_cursor) -> Any:
+            self.check_thread()
             return super().cursor(_beneath(factory, _patient_cursor(plain_cursor)))
 
         def execute(self, *arguments: Any) -> Any:
@@ -130,6 +150,8 @@ def _change_connect(module: ModuleType) -> None:
         patient = _beneath(options.get("factory", module.Connection), patient)
         connection = original(**options | {"timeout": 0, "factory": patient})
         connection.busy_seconds = options.get("timeout", 5.0)
+        if current.thread is not None and options.get("check_same_thread", True):
+            connection.own_thread = current.thread.number
         return connection
 
     replace([(module, "connect", for_all_code(original, connect))], in_place=True)

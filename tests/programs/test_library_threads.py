@@ -1,0 +1,111 @@
+"""Code in C tells simulated threads apart, and stuck or misconfigured programs are reported."""
+
+import sys
+import warnings
+from textwrap import dedent
+
+import pytest
+
+from kactors.actors import World
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def run(tmp_path):
+    def output_and_warnings(source, **environment):
+        (tmp_path / "main.py").write_text(f"import threading, time\n{dedent(source)}")
+        with warnings.catch_warnings(record=True, action="always") as warned, World() as world:
+            host = world.add_host("a")
+            program = host.run_program(f"python {tmp_path / 'main.py'}", environment=environment)
+            world.run_for(60)
+        return program.output.strip(), "\n".join(str(warning.message) for warning in warned)
+
+    return output_and_warnings
+
+
+@pytest.mark.parametrize("mode", ["rb", "r", "rwb"])
+def test_closing_the_file_of_a_socket_waits_for_its_reader(run, mode):
+    source = f"""
+        import socket
+        server = socket.create_server(("127.0.0.1", 0))
+        client = socket.create_connection(server.getsockname())
+        peer, _ = server.accept()
+        file = client.makefile({mode!r})
+        threading.Thread(target=file.readline).start()
+        threading.Timer(2, peer.sendall, [b"line\\n"]).start()
+        time.sleep(1)
+        begin = time.monotonic()
+        file.close()
+        print(round(time.monotonic() - begin))
+    """
+    assert run(source) == ("1", "")
+
+
+def test_a_cached_property_has_the_lock_of_its_python(run):
+    source = """
+        import functools
+        class Slow:
+            @functools.cached_property
+            def value(self):
+                print("computed")
+                time.sleep(1)
+        slow = Slow()
+        threading.Thread(target=lambda: slow.value).start()
+        slow.value
+    """
+    assert run(source)[0].count("computed") == (1 if sys.version_info < (3, 12) else 2)
+
+
+@pytest.mark.parametrize("call", ["db.execute('select 1')", "cursor.execute('')", "db.close()"])
+@pytest.mark.parametrize(("checks", "result"), [(True, "ProgrammingError"), (False, "NoneType")])
+def test_sqlite_refuses_another_thread(run, call, checks, result):
+    source = f"""
+        import concurrent.futures, sqlite3
+        db = sqlite3.connect(":memory:", check_same_thread={checks})
+        cursor = db.cursor()
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            print(type(pool.submit(lambda: {call}).exception()).__name__)
+        db.close()
+    """
+    assert run(source) == (result, "")
+
+
+@pytest.mark.parametrize(("order", "is_stuck"), [("b, a", True), ("a, b", False)])
+def test_threads_that_wait_for_each_others_locks_give_a_warning(run, order, is_stuck):
+    source = f"""
+        a, b = threading.Lock(), threading.RLock()
+        def take(first, second):
+            with first:
+                time.sleep(1)
+                with second:
+                    threading.Event().wait()
+        threading.Thread(target=take, args=({order})).start()
+        take(a, b)
+    """
+    warning = run(source)[1]
+    assert ("wait for each other's locks" in warning) == is_stuck
+    assert warning.count("main.py:7") == 2 * is_stuck
+
+
+def test_a_task_that_is_collected_while_it_waits_gives_a_warning(run):
+    source = """
+        import asyncio, gc
+        async def forgotten():
+            await asyncio.Event().wait()
+        async def main():
+            asyncio.create_task(forgotten())
+            await asyncio.sleep(1)
+            gc.collect()
+        asyncio.run(main())
+    """
+    assert "the task of forgotten was destroyed" in run(source)[1]
+
+
+def test_a_command_imports_from_its_pythonpath_or_says_why_not(run, tmp_path):
+    (folder := tmp_path / "old").mkdir()
+    (folder / "httpx.py").write_text("print('the old one')")
+    assert run("import httpx", PYTHONPATH=str(folder), PYTHONUNBUFFERED="1") == ("the old one", "")
+    (folder / "attrs.py").write_text("")
+    assert "shares the attrs that was imported" in run("", PYTHONPATH=str(folder))[1]
+    assert "PYTHONOPTIMIZE, which only a new interpreter" in run("", PYTHONOPTIMIZE="1")[1]
