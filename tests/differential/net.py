@@ -1,14 +1,21 @@
 """Streams, protocols, plain sockets and UDP on loopback. The network settles after each line."""
 
+import ast
 import asyncio
 import contextlib
 import inspect
+import io
 import os
 import select
+import shlex
 import socket
 import struct
+import sys
+from pathlib import Path
 
+from kactors.actors import World
 from kactors.programs.current import current
+from kactors.programs.native import NativeUnavailable, check_available
 from tests.differential.harness import draw, failure, on_host, split
 
 HERE = "127.0.0.1"
@@ -230,4 +237,23 @@ def runners(connect, names, rounds=4):
     return [real, simulated]
 
 
-RUNNERS = runners(connect, {"os": os})
+def executable(lines, seed):
+    """Run the original under the tracer; only for some seeds, because its imports take long."""
+    if seed % 20:
+        return None
+    try:
+        check_available()
+    except NativeUnavailable:
+        return None
+    code = f"""import logging, sys; logging.disable(); sys.path.insert(0, sys.argv[1])
+from tests.differential.net import RUNNERS; print(RUNNERS[0]({lines!r}, 0))"""
+    root = str(Path(__file__).parents[2])
+    command = shlex.join(["env", sys.executable, "-Wignore", "-c", code, root])
+    with World(seed) as world, contextlib.redirect_stderr(io.StringIO()):
+        program = world.add_host("h").run_program(command, restart_after=None)
+        world.run_until(lambda: bool(program.exits), timeout=60)
+        assert [one.status for one in program.exits] == [0], program.output[-250:]
+        return ast.literal_eval(program.output)
+
+
+RUNNERS = [*runners(connect, {"os": os}), executable]

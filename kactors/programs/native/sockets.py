@@ -14,6 +14,7 @@ from kactors.programs.native.addresses import ADDRESS_SIZE, pack_address, unpack
 from kactors.programs.native.connections import TracedConnection
 from kactors.programs.native.supervisor import FromTracer, Message, ToTracer
 from kactors.programs.network.datagrams import Datagram, DatagramSocket
+from kactors.programs.network.options import HARMLESS, name_of
 from kactors.programs.network.socket_rules import Address, Claim, SocketRules
 from kactors.transport.streams.sim.endpoint import Backlog
 from kactors.transport.streams.sim.ports import ANY_V4, ANY_V6, EVERY, Binding, is_loopback
@@ -61,7 +62,7 @@ class Sockets:
 
     Attributes:
         handlers: the functions for the tracer's messages about traffic, by their kinds. They take
-            the number of a socket, a detail and data.
+            the number of a socket (or the level of an option), a detail and data.
     """
 
     def __init__(
@@ -93,6 +94,7 @@ class Sockets:
             FromTracer.CLOSED: self._on_close,
             FromTracer.SEND_TO: self._send_datagram,
             FromTracer.GROUPS: self._set_multicast_groups,
+            FromTracer.IGNORED_OPTION: self._report_option,
         }
         self._groups: dict[int, frozenset[str]] = {}  # of sockets that are not bound yet
 
@@ -117,6 +119,13 @@ class Sockets:
             self._rules.close(connection, reset=not connection.taken)
         self._connections.clear()
 
+    def _report_option(self, level: int, option: int, _: bytes) -> None:
+        if (name := name_of(level, option)) not in HARMLESS:
+            self._rules.report_limit(
+                f"set the socket option {name}, which has no effect here; what it changes on "
+                "Linux was not tested."
+            )
+
     # -- ports ---------------------------------------------------------------------------
 
     def answer(self, message: Message) -> None:
@@ -136,7 +145,7 @@ class Sockets:
     def _answer_question(self, question: int, number: int, details: _Details) -> int:
         match question:
             case Question.BIND:
-                return self._bind(number, details.claim)
+                return self._port_in_use(number, details.claim) or self._bind(number, details.claim)
             case Question.LISTEN:
                 return self._handle_listen(number, details)
             case Question.CONNECT:
@@ -150,10 +159,16 @@ class Sockets:
             case _:
                 return self._describe_other(number, datagrams=details.claim.datagrams)
 
+    def _port_in_use(self, number: int, claim: Claim) -> int:
+        """Return the port of a socket that is connecting and asks for it; else 0."""
+        # A connection that has failed is still here, until the end of the program's turn.
+        connection = self._connections.get(number)
+        if connection is None or connection.endpoint.error is not None or claim.own[1]:
+            return 0
+        return connection.endpoint.port
+
     def _bind(self, number: int, claim: Claim) -> int:
         """Reserve a port, and return it."""
-        if number in self._connections:  # it is connecting, and asks for its port
-            return self._connections[number].endpoint.port
         binding = self._bindings[number] = self._rules.bind(claim)
         if claim.datagrams:
             binding.receiver = DatagramSocket(

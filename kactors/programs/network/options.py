@@ -13,6 +13,7 @@ from contextlib import closing
 from functools import lru_cache
 from typing import Any, Final
 
+from kactors.platforms import IS_LINUX
 from kactors.programs.network.connection import CONNECT_RETRIES, Timeouts
 
 _LEVELS: Final = {
@@ -42,11 +43,16 @@ _WITH_EFFECT: Final = {
     "IPV6_MULTICAST_HOPS": 1,
     "IPV6_MULTICAST_LOOP": 1,
     "IPV6_V6ONLY": 0,
-    # The simulated network never delays data or their confirmation.
-    "TCP_NODELAY": 0,
-    "TCP_QUICKACK": 1,
 }
 """The defaults of Linux, because those of the machine may differ."""
+HARMLESS: Final = {
+    # The simulated network never delays data or their confirmation, and has no routers or queues.
+    *("TCP_NODELAY", "TCP_QUICKACK", "TCP_FASTOPEN", "TCP_CONGESTION"),
+    *("IP_TOS", "IPV6_TCLASS", "SO_PRIORITY"),
+    *("IP_RECVERR", "IPV6_RECVERR"),  # glibc's resolver, whose connected sockets get errors anyway
+    "IP_BIND_ADDRESS_NO_PORT",  # curl and nginx, to save ports
+}
+"""The options that give no warning where they have no effect, here and for executables."""
 _NAMES: Final = {
     (_LEVELS[prefix], value): name
     for name, value in sorted(vars(socket).items(), key=lambda item: item[0] in _WITH_EFFECT)
@@ -55,6 +61,9 @@ _NAMES: Final = {
         ("SO_VM_", "SO_J1939", "IP_DEFAULT", "IP_MAX", "IP_PMTU", "IPV6_RTHDR_")
     )
 }
+if IS_LINUX:  # older Pythons lack these names
+    _NAMES[socket.IPPROTO_IP, 11] = "IP_RECVERR"
+    _NAMES[socket.IPPROTO_IPV6, 25] = "IPV6_RECVERR"
 if hasattr(socket, "TCP_KEEPALIVE"):  # macOS
     _NAMES[socket.IPPROTO_TCP, socket.TCP_KEEPALIVE] = "TCP_KEEPIDLE"
 _NUMBER: Final = struct.Struct("i")
@@ -110,7 +119,7 @@ class Options:
         self.values[name] = kept
         if name == "SO_LINGER":  # `close` never waits
             return not all(_LINGER.unpack(kept))
-        return name in _WITH_EFFECT or (value is not None and not any(kept))
+        return name in _WITH_EFFECT or name in HARMLESS or (value is not None and not any(kept))
 
     def get(self, level: int, option: int, size: int = 0) -> int | bytes:
         """Return an option as `socket.getsockopt` does."""

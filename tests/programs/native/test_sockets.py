@@ -1,8 +1,10 @@
 """Sockets of executables behave as on Linux, on one host and between hosts."""
 
+import re
 import shlex
 import textwrap
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -157,6 +159,57 @@ def test_urgent_data_and_resets_cross_the_network(world: World) -> None:
     serving, asking = start(world, "b", server), start(world, "a", client)
 
     assert (serving.output, asking.output) == ("b'!' b'a'\n", "ECONNRESET 0\n")
+
+
+@pytest.mark.slow
+def test_a_socket_that_another_host_has_refused_can_take_a_port(world: World) -> None:
+    client = """
+        first, second = socket(), socket()
+        first.connect_ex(('b', 9)); first.bind(('', 5000)); print(first.getsockname()[1])
+        second.connect_ex(('b', 9)); attempt(second.listen)
+    """
+
+    assert start(world, "a", client).output == "5000\nNone 0\n"
+
+
+@pytest.mark.slow
+def test_much_data_arrive_from_another_host_after_shutdown_of_reading(world: World) -> None:
+    start(world, "b", "create_server(('', 80)).accept()[0].sendall(bytes(2_000_000))")
+    client = """
+        made, size = create_connection(('b', 80)), 0
+        made.shutdown(SHUT_RD)
+        for _ in range(20): time.sleep(0.1); size += len(made.recv(2_000_000, MSG_WAITALL))
+        print(size)
+    """
+    program = start(world, "a", client)
+    world.run_for(2.0)
+
+    assert program.output == "2000000\n"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("command", ["env python3 -S", "python3"])
+def test_both_kinds_of_programs_are_warned_of_the_same_options(
+    world: World, tmp_path: Path, command: str
+) -> None:
+    code = """
+        made = socket()
+        made.setsockopt(IPPROTO_TCP, TCP_NODELAY, 1)
+        made.setsockopt(IPPROTO_IP, 11, 1)  # IP_RECVERR
+        made.setsockopt(IPPROTO_IP, IP_TOS, 16)
+        made.setsockopt(SOL_SOCKET, SO_KEEPALIVE, 1)
+        made.setsockopt(IPPROTO_TCP, TCP_DEFER_ACCEPT, 0)
+        made.setsockopt(IPPROTO_TCP, TCP_CORK, 1)
+        made.setsockopt(SOL_SOCKET, SO_LINGER, struct.pack('ii', 1, 5))
+        made.setsockopt(SOL_SOCKET, SO_BINDTODEVICE, b'lo')
+        made.close()
+    """
+    (tmp_path / "options.py").write_text(PRELUDE + textwrap.dedent(code))
+    world.hosts["a"].run_program(f"{command} {tmp_path / 'options.py'}", restart_after=None)
+    world.run_for(1.0)
+
+    warned = re.findall(r"socket option (\w+)", " ".join(world.simulation.limits_met))
+    assert warned == ["TCP_CORK", "SO_LINGER", "SO_BINDTODEVICE"]
 
 
 def test_a_writer_waits_for_a_reader_on_another_host(world: World) -> None:

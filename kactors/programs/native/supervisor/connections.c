@@ -139,14 +139,17 @@ static void stop_listening(struct sock *listener) {
 
 /* -- connecting --------------------------------------------------------------------------- */
 
+/* Returns whether both sides have ended a connection, after which Linux no longer has it. */
+bool is_finished(const struct sock *s) { return s->got_end && s->shut_write; }
+
 /* Leaves the other side of a connection, with a reset or after all data. */
-static void disconnect(struct sock *s, bool resets) {
+void disconnect(struct sock *s, bool resets) {
   struct sock *partner = s->partner;
   if (s->remote) {
     tell_news(s);
     tell(CLOSED, s->id, resets, NULL, 0);
   }
-  if (partner && resets) break_connection(partner, ECONNRESET);
+  if (partner && resets && !is_finished(s)) break_connection(partner, ECONNRESET);
   else if (partner) send_end(s);
   if (partner) partner->partner = NULL;
   s->partner = NULL;
@@ -239,7 +242,7 @@ void on_opened(struct sock *s, int error) {
 /* Ends a connection with an error. The program can still read what has arrived before. */
 void break_connection(struct sock *s, int error) {
   if (s->stage != OPEN && s->stage != CONNECTING) return;
-  s->error = error == ECONNRESET && s->got_end ? EPIPE : error;
+  s->error = error == ECONNRESET && s->got_end && !s->shut_write ? EPIPE : error;
   s->stage = BROKEN;
   if (s->partner) s->partner->partner = NULL;
   s->partner = NULL;
@@ -251,7 +254,7 @@ void break_connection(struct sock *s, int error) {
 
 void on_shutdown(struct thread *t, struct sock *s) {
   int how = (int)t->regs.rsi;
-  bool connected = s->stage == OPEN && !(s->got_end && s->shut_write);
+  bool connected = s->stage == OPEN && !is_finished(s);
   if (how < SHUT_RD || how > SHUT_RDWR) { answer(t, -EINVAL); return; }
   answer(t, connected || s->stage == LISTENING || s->stage == CONNECTING ? 0 : -ENOTCONN);
   if (s->stage == CONNECTING) {

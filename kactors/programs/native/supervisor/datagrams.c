@@ -103,8 +103,8 @@ void send_corked(struct sock *s) {
   }
   struct sock *receiver = result > 0 ? sock_with(result) : NULL;
   if (receiver) queue_datagram(receiver, &header, s->out.data + sizeof header, s->out.size - sizeof header);
-  else if (result < 0) refuse_datagram(s);
-  else tell(SEND_TO, s->id, 0, s->out.data, s->out.size);
+  else if (result >= 0) tell(SEND_TO, s->id, 0, s->out.data, s->out.size);
+  else if (header.to.port == s->peer.port && IN6_ARE_ADDR_EQUAL(&header.to.ip, &s->peer.ip)) refuse_datagram(s);
   consume(&s->out, s->out.size);
 }
 

@@ -51,7 +51,7 @@ static const struct known { int level, name, initial, least, most; } known[OPTIO
   [TELLS_PORT6] = {IPPROTO_IPV6, IPV6_RECVORIGDSTADDR, 0, FLAG},
   [MULTICAST_DEVICE6] = {IPPROTO_IPV6, IPV6_MULTICAST_IF, 0, 0, ETHERNET_DEVICE},
   /* without effect */
-  {SOL_SOCKET, SO_DEBUG, 0, FLAG}, {SOL_SOCKET, SO_DONTROUTE, 0, FLAG}, {SOL_SOCKET, SO_NO_CHECK, 0, FLAG},
+  [FIRST_IGNORED] = {SOL_SOCKET, SO_DEBUG, 0, FLAG}, {SOL_SOCKET, SO_DONTROUTE, 0, FLAG}, {SOL_SOCKET, SO_NO_CHECK, 0, FLAG},
   {SOL_SOCKET, SO_PASSCRED, 0, FLAG}, {SOL_SOCKET, SO_RXQ_OVFL, 0, FLAG}, {SOL_SOCKET, SO_PRIORITY, 0, ANY},
   {SOL_SOCKET, SO_MARK, 0, ANY}, {SOL_SOCKET, SO_BUSY_POLL, 0, ANY}, {SOL_SOCKET, SO_INCOMING_CPU, -1, ANY},
   {SOL_SOCKET, SO_MAX_PACING_RATE, -1, ANY}, {SOL_SOCKET, SO_TIMESTAMPING, 0, ANY},
@@ -109,6 +109,13 @@ union value {
 
 /* -- setting ------------------------------------------------------------------------------ */
 
+/* Tells the world once of an option without effect; it knows which of them deserve a warning. */
+static void report_ignored(int level, int name) {
+  static bool reported[IPPROTO_IPV6 + 1][UINT8_MAX + 1];
+  if (!reported[level][name]) tell(IGNORED_OPTION, level, name, NULL, 0);
+  reported[level][name] = true;
+}
+
 static int set_number(struct sock *s, int option, int value) {
   const struct known *about = &known[option];
   if (about->most < about->least) value = !!value;
@@ -136,6 +143,7 @@ static int set_number(struct sock *s, int option, int value) {
       if (s->remote) { s->new_settings = true; note_news(s); }
       break;
   }
+  if (option >= FIRST_IGNORED && value && value != about->initial) report_ignored(about->level, about->name);
   s->settings.values[option] = value;
   return 0;
 }
@@ -192,19 +200,24 @@ static int set_option(struct sock *s, int level, int name, union value *value, s
     case KEY(SOL_SOCKET, SO_LINGER):
       if (size < sizeof value->linger) return -EINVAL;
       settings->linger = (struct linger){!!value->linger.l_onoff, value->linger.l_linger};
+      if (settings->linger.l_onoff && settings->linger.l_linger) report_ignored(level, name);
       return 0;
     case KEY(SOL_SOCKET, SO_BINDTODEVICE):
       value->text[IFNAMSIZ - 1] = 0;
       if (value->text[0] && !device_named(value->text)) return -ENODEV;
       settings->device = device_named(value->text);
+      if (settings->device) report_ignored(level, name);
       return 0;
     case KEY(IPPROTO_TCP, TCP_CONGESTION):
       value->text[sizeof value->text - 1] = 0;
       if (strcmp(value->text, "cubic") && strcmp(value->text, "reno") && strcmp(value->text, "bbr")) return -ENOENT;
       strcpy(settings->congestion, value->text);
+      report_ignored(level, name);
       return 0;
     case KEY(IPPROTO_TCP, TCP_ULP): return -ENOENT; /* so libraries encrypt by themselves */
-    case KEY(IPPROTO_IP, IP_OPTIONS): return 0;
+    case KEY(IPPROTO_IP, IP_OPTIONS):
+      if (size) report_ignored(level, name);
+      return 0;
     case KEY(IPPROTO_IP, IP_MULTICAST_IF): return set_multicast_source(s, value, size);
     case KEY(IPPROTO_IP, IP_ADD_MEMBERSHIP): case KEY(IPPROTO_IP, IP_DROP_MEMBERSHIP):
       return size < sizeof(struct ip_mreq) ? -EINVAL : set_membership(s, from_ipv4(value->group.imr_multiaddr), name == IP_ADD_MEMBERSHIP);

@@ -51,7 +51,8 @@ static int poll_copies(struct process *p, struct pollfd *asked, int count) {
     for (int i = 0; i < size; i++) copies[i] = (struct pollfd){asked[i].fd < 0 ? -1 : borrow(p, asked[i].fd), asked[i].events, 0};
     poll_once(copies, size);
     for (int i = 0; i < size; i++) {
-      asked[i].revents = asked[i].fd >= 0 && copies[i].fd < 0 ? POLLNVAL : copies[i].revents;
+      if (copies[i].fd < 0) asked[i].revents = asked[i].fd < 0 ? 0 : POLLNVAL;
+      else asked[i].revents = readiness(copies[i].fd, copies[i].events, copies[i].revents);
       ready += asked[i].revents != 0;
       add_to_watch(&copies[i]);
       if (copies[i].fd >= 0) close(copies[i].fd);
@@ -204,11 +205,17 @@ static bool has_readable_mask(struct thread *t) {
   return !at || read_memory(p, at, &mask, sizeof mask);
 }
 
+/* Returns whether a call is poll or select, in a form that leaves the mask of signals as it is. */
+static bool is_plain_poll(const struct user_regs_struct *r) {
+  return r->orig_rax == SYS_poll || r->orig_rax == SYS_select || (r->orig_rax == SYS_ppoll && !r->r10) || (r->orig_rax == SYS_pselect6 && !r->r9);
+}
+
 void on_poll(struct thread *t) {
   struct process *p = &processes[t->process];
   int64_t ns = timeout_of(p, &t->regs);
   if (!ns) ns = polling_timeout(t);
-  if (ns <= 0) return; /* it does not wait, or the kernel refuses it */
+  if (ns < 0) return; /* the kernel refuses it */
+  if (!ns && !(is_plain_poll(&t->regs) && is_readiness_hidden())) return; /* the kernel answers faster */
   if (!has_readable_mask(t)) { answer(t, -EFAULT); return; }
   /* Go leaves out the part of a millisecond that is left until its next timer, and then waits for one more
    * (https://github.com/golang/go/issues/53824). Rounding up here saves a third of the turns of an idle etcd. */
@@ -216,7 +223,7 @@ void on_poll(struct thread *t) {
   t->fd = -1;
   t->polls_many = false;
   park(t, FOR_FILES, from_now(ns));
-  look(t, false);
+  look(t, !ns);
 }
 
 /* The time of a wait for descriptors is over. */

@@ -113,7 +113,7 @@ bool on_socket_ioctl(struct thread *t) {
 
 static void on_name(struct thread *t, struct sock *s) {
   bool own = t->regs.orig_rax == SYS_getsockname;
-  if (!own && s->stage != OPEN && s->family != AF_NETLINK) { answer(t, -ENOTCONN); return; }
+  if (!own && (s->stage != OPEN || is_finished(s)) && s->family != AF_NETLINK) { answer(t, -ENOTCONN); return; }
   if (own && s->stage == CONNECTING && !s->own.port) bind_any_port(s);
   answer(t, write_address(&processes[t->process], s, own ? &s->own : &s->peer, t->regs.rsi, t->regs.rdx) ? 0 : -EFAULT);
 }

@@ -24,7 +24,7 @@ enum option {
   TIMESTAMP, TIMESTAMP_NS, KEEP_IDLE, KEEP_INTERVAL, KEEP_COUNT, USER_TIMEOUT, CONNECT_RETRIES, CORK,
   FREE_BIND, FREE_BIND6, ONLY_V6, TTL, HOPS, MULTICAST_TTL, MULTICAST_HOPS, MULTICAST_LOOP, MULTICAST_LOOP6, TOS, TRAFFIC_CLASS,
   TELLS_TARGET, TELLS_TARGET6, TELLS_TTL, TELLS_HOPS, TELLS_TOS, TELLS_TRAFFIC_CLASS,
-  TELLS_PORT, TELLS_PORT6, MULTICAST_DEVICE6, OPTIONS = 96
+  TELLS_PORT, TELLS_PORT6, MULTICAST_DEVICE6, FIRST_IGNORED, OPTIONS = 96
 };
 
 /* The settings of a socket, which accepted connections inherit. */
@@ -147,6 +147,8 @@ void continue_connect(struct thread *t, struct sock *s);
 void on_shutdown(struct thread *t, struct sock *s);
 void on_opened(struct sock *s, int error);
 void on_incoming(struct sock *listener, int64_t id, const struct address *own, const struct address *peer);
+bool is_finished(const struct sock *s);
+void disconnect(struct sock *s, bool resets);
 void break_connection(struct sock *s, int error);
 void close_socket(struct sock *s, bool unread);
 

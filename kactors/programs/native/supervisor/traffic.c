@@ -29,7 +29,7 @@ static size_t room_of(const struct sock *s) {
 void allow_shortcuts(struct sock *s) {
   struct process *p = &processes[s->process];
   if (!p->go || !p->up || s->stage != OPEN || s->fd < 0 || s->fd >= KNOWN_FILES || p->socks[s->fd] != s->id || may_wait(p, s->fd)) return;
-  mark(p, s->fd, false, true);
+  mark(p, s->fd, false, !s->shut_read);
   /* A shortcut always succeeds, so it is only for writes that certainly do. */
   mark(p, s->fd, true, !s->shut_write && !s->filler && !s->settings.send_buffer_set && (s->remote || s->partner));
 }
@@ -62,8 +62,8 @@ void tell_news(struct sock *s) {
 }
 
 static void receive_bytes(struct sock *s, const void *data, size_t size, bool urgent) {
-  if (s->shut_read && s->shut_write && s->partner) { /* nobody will read it */
-    break_connection(s->partner, ECONNRESET);
+  if (s->shut_read && s->shut_write) { /* nobody will read it */
+    disconnect(s, true);
     break_connection(s, ECONNRESET);
     return;
   }
@@ -170,6 +170,13 @@ void send_stream(struct thread *t, struct sock *s) {
 
 /* -- receiving ---------------------------------------------------------------------------- */
 
+/* Lets the sender go on after bytes have left `in`. */
+static void offer_room(struct sock *s) {
+  changes++;
+  if (s->partner && s->partner->filler) update_room(s->partner);
+  if (!s->in.size && s->full) { s->full = false; tell(DRAINED, s->id, 0, NULL, 0); }
+}
+
 /* Writes received bytes to the kernel, as far as they fit; returns whether any did. */
 static bool top_up(struct sock *s) {
   size_t before = s->in.size;
@@ -177,15 +184,12 @@ static bool top_up(struct sock *s) {
     size_t size = s->urgent > 1 ? s->urgent - 1 : s->urgent ? 1 : s->in.size;
     ssize_t sent = send(s->inner, s->in.data, size, MSG_DONTWAIT | MSG_NOSIGNAL | (s->urgent == 1 ? MSG_OOB : 0));
     if (sent < 0 && errno == EOPNOTSUPP && s->urgent) { s->urgent = 0; continue; } /* before Linux 5.15 */
-    if (sent < 0 && (errno != EPIPE || !s->shut_read)) break; /* if it is closed, the rest counts as unread */
-    if (sent < 0) sent = (ssize_t)size;
+    if (sent < 0) break; /* if it is closed, the rest counts as unread */
     consume(&s->in, (size_t)sent);
     if (s->urgent) s->urgent -= (size_t)sent;
   }
   if (s->in.size == before) return false;
-  changes++;
-  if (s->partner && s->partner->filler) update_room(s->partner);
-  if (!s->in.size && s->full) { s->full = false; tell(DRAINED, s->id, 0, NULL, 0); }
+  offer_room(s);
   return true;
 }
 
@@ -212,6 +216,16 @@ ssize_t take_bytes(struct sock *s, void *to, size_t size, int flags) {
   ssize_t received = recv(outer, to, size, flags | MSG_DONTWAIT);
   bool empty = received < 0 && errno == EAGAIN;
   close(outer);
+  if (s->shut_read && s->in.size && received >= 0) { /* TCP still receives after SHUT_RD, but the pair does not */
+    size_t more = least(size - (size_t)received, s->in.size);
+    memcpy((char *)to + received, s->in.data, more);
+    received += (ssize_t)more;
+    if (flags & MSG_PEEK) return received;
+    consume(&s->in, more);
+    s->urgent -= least(more, s->urgent);
+    offer_room(s);
+    deliver(s);
+  }
   return received >= 0 ? received : empty && s->stage != BROKEN ? -1 : 0;
 }
 

@@ -182,6 +182,31 @@ def fact_each_direction_ends_by_itself():
     assert client.getsockname()[0] == HOME
 
 
+def fact_data_still_arrive_after_shutdown_of_reading():
+    client, server = pair()
+    client.sendall(b"before ")
+    server.shutdown(socket.SHUT_RD)
+    client.sendall(b"after")
+    assert server.recv(99, socket.MSG_PEEK) == server.recv(99) == b"before after"
+    assert server.recv(99) == b""
+
+
+def fact_a_connection_that_both_sides_have_ended_is_gone():
+    client, server = pair()
+    client.sendall(b"not read")
+    for end in (client, server):
+        end.shutdown(socket.SHUT_WR)
+    assert error_of(client.getpeername) == errno.ENOTCONN
+    server.close()
+    assert not client.getsockopt(SOL_SOCKET, socket.SO_ERROR)
+
+
+def fact_an_unconnected_socket_is_hung_up():
+    made = socket.socket()
+    assert events_of(made) == select.POLLOUT | select.POLLHUP
+    assert select.select([made], [], [], 0)[0] == select.select([made], [], [], 1)[0] == [made]
+
+
 def fact_a_refused_socket_can_connect_again():
     server, client = bound(), socket.socket()
     assert client.connect_ex(server.getsockname()) == errno.ECONNREFUSED
@@ -306,6 +331,18 @@ def fact_a_connected_datagram_socket_hears_only_its_peer_and_refusals():
     ours.send(b"x")
     assert error_of(ours.recv, 9) == errno.ECONNREFUSED
     assert error_of(ours.recv, 9, socket.MSG_DONTWAIT) == errno.EAGAIN
+
+
+def fact_only_a_refusal_by_the_peer_is_an_error_of_a_datagram_socket():
+    made, peer, other = (bound(kind=SOCK_DGRAM) for _ in range(3))
+    addresses = peer.getsockname(), other.getsockname()
+    made.connect(addresses[0])
+    peer.close()
+    other.close()
+    made.sendto(b"x", addresses[1])
+    assert events_of(made) == select.POLLOUT
+    made.send(b"x")
+    assert events_of(made) == select.POLLOUT | select.POLLERR
 
 
 def fact_a_connected_datagram_socket_has_an_address():
