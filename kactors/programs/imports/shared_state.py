@@ -1,4 +1,4 @@
-"""What programs leave in the packages that they share.
+"""The state that programs leave in the packages that they share.
 
 A copy is kept of each container that a package's modules lead to. A comparison then finds:
 

@@ -121,10 +121,7 @@ class Sockets:
 
     def _report_option(self, level: int, option: int, _: bytes) -> None:
         if (name := name_of(level, option)) not in HARMLESS:
-            self._rules.report_limit(
-                f"set the socket option {name}, which has no effect here; what it changes on "
-                "Linux was not tested."
-            )
+            self._rules.report_ignored_option(name)
 
     # -- ports ---------------------------------------------------------------------------
 

@@ -60,6 +60,13 @@ class SocketRules:
         self.report_limit = report_limit
         self._host = host
 
+    def report_ignored_option(self, name: str) -> None:
+        """Warn of a socket option that has no effect."""
+        self.report_limit(
+            f"set the socket option {name}, which has no effect here; what it changes on Linux was "
+            "not tested."
+        )
+
     # -- ports ---------------------------------------------------------------------------
 
     def bind(self, claim: Claim) -> Binding[Any]:

@@ -382,10 +382,7 @@ class Socket:
     def setsockopt(self, _: Any, level: int, option: int, value: Any, *size: int) -> None:
         """Set an option, with a warning if it has no effect."""
         if not self.options.set(level, option, value, *size):
-            self.rules.report_limit(
-                f"set the socket option {name_of(level, option)}, which has no effect here; what "
-                "it changes on Linux was not tested."
-            )
+            self.rules.report_ignored_option(name_of(level, option))
 
     def getsockopt(self, _: Any, level: int, option: int, size: int = 0) -> int | bytes:
         """Return an option."""
