@@ -32,7 +32,7 @@ from kactors.transport.latency import (
     Sampler,
 )
 from kactors.transport.link_rule import AppliedRule, Fate, Felt, OwnedRule
-from kactors.transport.link_rule import LinkRule as LinkRule
+from kactors.transport.link_rule import LinkRule as LinkRule  # noqa: PLC0414 - exported
 from kactors.transport.losses import log_first_loss
 
 Delays = tuple[int, ...]

@@ -112,7 +112,7 @@ class Fate:
 
     def __init__(self, delay_ns: int) -> None:
         self.delay_ns = delay_ns
-        self.echoes: Delays = ()
+        self.echoes: tuple[int, ...] = ()
         self.lost = ""
         self.overtaken = False
 

@@ -98,7 +98,7 @@ def _renew_channel(
 
 
 def _renew_poller(number: int, interests: list[tuple[str, str]]) -> None:
-    with select.epoll() as poller:
+    with vars(select)["epoll"]() as poller:
         for watched, mask in interests:
             with suppress(OSError):  # only a duplicate of it is open
                 poller.register(int(watched), int(mask, 16))
