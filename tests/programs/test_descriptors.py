@@ -7,6 +7,7 @@ import selectors
 import socket
 import threading
 import time
+from contextlib import suppress
 
 import pytest
 from OpenSSL import SSL
@@ -201,3 +202,25 @@ def test_a_pair_stays_half_closed_and_keeps_its_timeout_in_a_copy(world):
     world.run_for(1)
 
     assert in_copy(lambda: (world.run_for(5), heard)[1]) == [b"last", b"", 1, b"x", False]
+
+
+@pytest.mark.parametrize(("kind", "size"), [(socket.SOCK_STREAM, 32_768), (socket.SOCK_DGRAM, 0)])
+def test_a_full_pair_keeps_its_messages_at_a_fork(world, kind, size):
+    sent, heard = [], []
+
+    def main():
+        one, other = socket.socketpair(type=kind | socket.SOCK_NONBLOCK)
+        with one, other:
+            with suppress(BlockingIOError):
+                while True:
+                    sent.append(one.send(bytes(size)))
+            time.sleep(2)
+            heard.extend(len(other.recv(32_768)) for _ in sent)
+            one.send(b"still open")
+
+    world.hosts["a"].run_program(main)
+    world.run_for(1)
+    in_copy(list)
+    world.run_for(5)
+
+    assert heard == sent != []

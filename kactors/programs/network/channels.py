@@ -11,14 +11,16 @@ import fcntl
 import os
 import re
 import select
+import stat
 from collections import defaultdict
 from collections.abc import Callable, Sequence
-from contextlib import closing, suppress
+from contextlib import ExitStack, closing, suppress
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakKeyDictionary, WeakSet
 
+from kactors.platforms import IS_LINUX
 from kactors.programs.current import outside_of_programs
 
 if TYPE_CHECKING:
@@ -29,6 +31,8 @@ Opener = Callable[[], Sequence[int]]
 _End = tuple[int, int, int]
 """A device, an inode and a mode of access; on Linux both ends of a pipe have the same inode."""
 _Table = dict[tuple[_End, ...], Opener]
+_Content = list[bytes | None]
+"""The messages at an end, and then None if no more can come."""
 
 POLLERS: Final[WeakSet[Any]] = WeakSet()
 """The epoll objects of programs."""
@@ -65,30 +69,49 @@ def _empty_all() -> None:
         _renewals.append(partial(_renew_poller, number, interests))
 
 
-def _empty(number: int) -> list[bytes]:
-    """Return the messages that wait at an end; the last one is empty if no more can come."""
-    messages: list[bytes] = []
-    blocks = os.get_blocking(number)
+def _socket_at(number: int) -> closing[_socket.socket]:
+    return closing(_socket.socket(fileno=os.dup(number)))
+
+
+def _empty(number: int) -> _Content:
+    """Take the messages that wait at an end."""
+    messages: _Content = []
+    blocks, has_datagrams = os.get_blocking(number), False
+    if stat.S_ISSOCK(os.fstat(number).st_mode):
+        with _socket_at(number) as sock:
+            has_datagrams = sock.type == _socket.SOCK_DGRAM
     os.set_blocking(number, False)
     with suppress(OSError):  # nothing is left, or this end only writes
-        while not messages or messages[-1]:
-            messages.append(os.read(number, _BYTES))
+        while (message := os.read(number, _BYTES)) or has_datagrams:
+            messages.append(message)
+        messages.append(None)
     os.set_blocking(number, blocks)
     return messages
 
 
+def _fill(sender: int, messages: _Content, *, is_open: bool) -> None:
+    with ExitStack() as stack:
+        if messages and stat.S_ISSOCK(os.fstat(sender).st_mode):
+            sock = stack.enter_context(_socket_at(sender))
+            if is_open and None in messages:
+                stack.callback(sock.shutdown, _socket.SHUT_WR)
+            if IS_LINUX:  # what a pair takes depends on the sizes of the writes
+                option = _socket.SOL_SOCKET, _socket.SO_SNDBUF
+                size = sock.getsockopt(*option) // 2
+                stack.callback(lambda: sock.setsockopt(*option, size))
+                sock.setsockopt(*option, _BYTES)
+        os.set_blocking(sender, False)
+        for message in messages:
+            if message is not None and os.write(sender, message) < len(message):
+                raise BufferError("a fork has lost data of a program's enlarged pipe or pair")
+
+
 def _renew_channel(
-    table: _Table, opener: Opener, descriptors: list[list[int]], contents: list[list[bytes]]
+    table: _Table, opener: Opener, descriptors: list[list[int]], contents: list[_Content]
 ) -> None:
     new = opener()
     for sender, messages in zip(reversed(new), contents, strict=True):
-        os.set_blocking(sender, False)
-        for message in filter(None, messages):
-            if os.write(sender, message) < len(message):
-                raise BufferError("a fork has lost data of a program's enlarged pipe or pair")
-        if b"" in messages and all(descriptors):
-            with closing(_socket.socket(fileno=os.dup(sender))) as sock:
-                sock.shutdown(_socket.SHUT_WR)
+        _fill(sender, messages, is_open=all(descriptors))
     table[tuple(map(_end_of, new))] = opener
     for number, old in zip(new, descriptors, strict=True):
         for target in old:
@@ -106,9 +129,9 @@ def _renew_poller(number: int, interests: list[tuple[str, str]]) -> None:
 
 
 def _renew_all() -> None:
-    renewals, _renewals[:] = tuple(_renewals), ()
-    for renew in renewals:
-        renew()
+    with ExitStack() as stack:  # so that one failure does not leave the others empty
+        while _renewals:
+            stack.callback(_renewals.pop())
 
 
 os.register_at_fork(
