@@ -113,7 +113,7 @@ def parse(line: str) -> Command:
 def apply_variables(environment: Mapping[str, str], *, is_command: bool) -> Iterator[str]:
     """Extend the search path by ``PYTHONPATH``; yield Python's variables that are ignored."""
     for name, value in environment.items():
-        if name == "PYTHONPATH" and is_command:
+        if name == "PYTHONPATH" and is_command and value:
             sys.path[:0] = folders = [str(Path(path).resolve()) for path in value.split(os.pathsep)]
             for module in pkgutil.iter_modules(folders):
                 loaded = getattr(sys.modules.get(module.name), "__file__", None)

@@ -225,6 +225,16 @@ def test_cancelling_and_gathering_at_the_end_does_not_hide_an_assertion():
         in_world(main)
 
 
+def test_cancelling_a_task_does_not_report_an_assertion_that_was_read():
+    async def main():
+        task = await kept_task(AssertionError())
+        with suppress(AssertionError):
+            await task
+        task.cancel()
+
+    assert not warning_of(main)
+
+
 def test_the_error_of_an_exit_function_is_reported():
     async def main():
         atexit.register(fail, LookupError())

@@ -1,5 +1,6 @@
 """Code in C tells simulated threads apart, and stuck or misconfigured programs are reported."""
 
+import socket
 import sys
 import warnings
 from textwrap import dedent
@@ -40,6 +41,21 @@ def test_closing_the_file_of_a_socket_waits_for_its_reader(run, mode):
         print(round(time.monotonic() - begin))
     """
     assert run(source) == ("1", "")
+
+
+def test_the_test_cannot_wait_for_the_reader_of_a_file(world):
+    files = []
+
+    def main():
+        with socket.create_server(("", 7)), socket.create_connection(("a", 7)) as client:
+            files.append(client.makefile("rb"))
+            files[0].readline()
+
+    world.hosts["a"].run_program(main)
+    world.run_for(1)
+
+    with pytest.raises(RuntimeError, match="reentrant"):
+        files[0].readline()
 
 
 def test_a_cached_property_has_the_lock_of_its_python(run):
@@ -88,6 +104,19 @@ def test_threads_that_wait_for_each_others_locks_give_a_warning(run, order, is_s
     assert warning.count("main.py:7") == 2 * is_stuck
 
 
+def test_a_wait_with_a_timeout_is_no_deadlock(run):
+    source = """
+        a, b = threading.Lock(), threading.Lock()
+        def take(first, second, timeout):
+            with first:
+                time.sleep(1)
+                second.acquire(timeout=timeout)
+        threading.Thread(target=take, args=(b, a, 100)).start()
+        take(a, b, -1)
+    """
+    assert run(source) == ("", "")
+
+
 def test_a_task_that_is_collected_while_it_waits_gives_a_warning(run):
     source = """
         import asyncio, gc
@@ -106,6 +135,8 @@ def test_a_command_imports_from_its_pythonpath_or_says_why_not(run, tmp_path):
     (folder := tmp_path / "old").mkdir()
     (folder / "httpx.py").write_text("print('the old one')")
     assert run("import httpx", PYTHONPATH=str(folder), PYTHONUNBUFFERED="1") == ("the old one", "")
+    source = "import sys; print(len(sys.path))"
+    assert run(source, PYTHONPATH="") == run(source)
     (folder / "attrs.py").write_text("")
     assert "shares the attrs that was imported" in run("", PYTHONPATH=str(folder))[1]
     assert "PYTHONOPTIMIZE, which only a new interpreter" in run("", PYTHONOPTIMIZE="1")[1]

@@ -219,7 +219,7 @@ class ProgramTask(asyncio.Task[Any]):
     def cancel(self, msg: Any = None) -> bool:
         """Cancel the task; if it has failed, keep its error, which asyncio would mark as read."""
         unread = getattr(self, "_unread", None)
-        if unread is None or isinstance(unread.error, NETWORK_ERRORS):
+        if unread is None or not self._log_traceback or isinstance(unread.error, NETWORK_ERRORS):
             return super().cancel(msg)
         unread.is_dropped = True
         unread.report(hooked=True)  # an assertion, before `gather(return_exceptions=True)` reads it

@@ -12,6 +12,7 @@ import threading
 from types import SimpleNamespace
 from typing import Any, Final
 
+from kactors.programs.current import current
 from kactors.programs.patches.replacing import for_programs
 
 _LOCKS: Final = {
@@ -27,6 +28,8 @@ def _locking(method: Any, lock_names: tuple[str, ...]) -> Any:
     first, last = lock_names[0], lock_names[-1]
 
     def call_with_locks(file: Any, *arguments: Any) -> Any:
+        if current.thread is None:  # the test would wait in real time, while no program runs
+            return method(file, *arguments)
         with getattr(file, first), getattr(file, last):
             return method(file, *arguments)
 

@@ -40,11 +40,12 @@ class ProgramLock:
 
     def _wait(self, thread: "ProgramThread", timeout: float) -> bool:
         self._waiting.append(thread)
-        before, thread.wanted = thread.wanted, self  # a signal's handler may wait within a wait
+        before = thread.wanted, thread.gives_up  # a signal's handler may wait within a wait
+        thread.wanted, thread.gives_up = self, timeout >= 0
         try:
             return thread.wait_until(lambda: self._lock.acquire(False), timeout)
         finally:
-            thread.wanted = before
+            thread.wanted, thread.gives_up = before
             self._waiting.remove(thread)
             if self._waiting and not self.locked():  # a signal's handler has ended this wait
                 self._waiting[0].wake()
@@ -92,12 +93,13 @@ class _ProgramRLock(threading._RLock):  # type: ignore[misc]  # final only in th
 
 
 def deadlocked(threads: "list[ProgramThread]") -> "list[ProgramThread]":
-    """Return the threads that wait in a cycle for each other's locks."""
+    """Return the threads that wait in a cycle for each other's locks, without a timeout."""
     holders = {
         thread: holder
         for thread in threads
         # A condition's waiter waits for a lock that it has taken itself.
         if thread.wanted is not None
+        and not thread.gives_up
         and thread.wanted.locked()
         and (holder := thread.wanted.holder_for(thread)) is not thread
     }

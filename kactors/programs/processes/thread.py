@@ -84,6 +84,7 @@ class ProgramThread:
         awaited: the signals for which it waits in `signal.sigwait`.
         handled: the number of signals with a handler that were delivered to it.
         wanted: the lock for which it waits.
+        gives_up: whether that wait has a timeout.
         nap: the present `sleep`, an object of its own; nothing while it does not sleep.
         until: when that is over, by the host's monotonic time.
     """
@@ -105,6 +106,7 @@ class ProgramThread:
         self.until = 0.0
         self.nap: object = None
         self.wanted: ProgramLock | None = None
+        self.gives_up = False
         self._running: Running = (None, None)
         self._hooks = _NO_HOOKS
         self._timing = process.host.kernel.timing
