@@ -74,3 +74,9 @@ def test_the_order_of_runs_does_not_change_the_verdict(runs):
 def test_printable_text_has_no_control_character(text):
     assert not any(ord(c) < 32 or 127 <= ord(c) < 160 for c in printable(text) if c not in "\n\t")
     printable(text).encode()
+
+
+def test_the_runs_of_a_search_share_one_warning():
+    first, second = Coverage(limits=("error\n  seed 1",)), Coverage(limits=("error\n  seed 2",))
+
+    assert first.combined(second).warnings == first.limits

@@ -17,7 +17,6 @@ import pytest
 
 from kactors.actors import World
 from kactors.errors import UntestedWarning
-from kactors.evidence.verdict import Coverage
 from kactors.faults import At, For, Reboot
 from kactors.programs import ProgramError
 
@@ -225,16 +224,6 @@ def test_cancelling_and_gathering_at_the_end_does_not_hide_an_assertion():
         in_world(main)
 
 
-def test_cancelling_a_task_does_not_report_an_assertion_that_was_read():
-    async def main():
-        task = await kept_task(AssertionError())
-        with suppress(AssertionError):
-            await task
-        task.cancel()
-
-    assert not warning_of(main)
-
-
 def test_the_error_of_an_exit_function_is_reported():
     async def main():
         atexit.register(fail, LookupError())
@@ -333,6 +322,10 @@ async def same_errors_in_gather():
 async def cancelled():
     task = await kept_task(AssertionError())
     task.cancel()
+    read = await kept_task(AssertionError())
+    with suppress(AssertionError):
+        await read
+    read.cancel()
     return task
 
 
@@ -505,9 +498,3 @@ def test_an_exception_of_the_code_that_a_reboot_runs_is_reported():
 
 def test_may_fail_expects_all_errors_of_a_program():
     assert not warning_of(lambda: kept_task(AssertionError()), as_program=True, may_fail=True)
-
-
-def test_the_runs_of_a_search_share_one_warning():
-    first, second = Coverage(limits=("error\n  seed 1",)), Coverage(limits=("error\n  seed 2",))
-
-    assert first.combined(second).warnings == first.limits
