@@ -191,6 +191,13 @@ def memory_map() -> str:
     return (_PROC / "self/maps").read_text(errors="replace")
 
 
+def epoll_interests(descriptor: int) -> list[tuple[int, int]]:
+    """Return the descriptors that an epoll object watches, with their masks (Linux)."""
+    text = (_PROC / f"self/fdinfo/{descriptor}").read_text("ascii")
+    found = re.findall(r"tfd: +(\d+) events: +(\w+)", text)
+    return [(int(watched), int(mask, 16)) for watched, mask in found]
+
+
 def back_with_huge_pages(addresses: range) -> None:
     """Ask Linux to back addresses with huge pages; if it cannot, the pages stay as they are."""
     from ctypes import c_size_t, c_void_p

@@ -133,8 +133,9 @@ def test_a_task_that_is_collected_while_it_waits_gives_a_warning(run):
 
 def test_a_command_imports_from_its_pythonpath_or_says_why_not(run, tmp_path):
     (folder := tmp_path / "old").mkdir()
-    (folder / "httpx.py").write_text("print('the old one')")
-    assert run("import httpx", PYTHONPATH=str(folder), PYTHONUNBUFFERED="1") == ("the old one", "")
+    (folder / "old_library.py").write_text("print('the old one')")
+    variables = {"PYTHONPATH": str(folder), "PYTHONUNBUFFERED": "1"}
+    assert run("import old_library", **variables) == ("the old one", "")
     source = "import sys; print(len(sys.path))"
     assert run(source, PYTHONPATH="") == run(source)
     (folder / "attrs.py").write_text("")

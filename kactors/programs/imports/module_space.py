@@ -56,6 +56,7 @@ _SIMULATOR_PACKAGES: Final = frozenset(
         "wsproto",
         "h11",
         "jwt",
+        "psutil",
         "pytest",
         "_pytest",
         "pluggy",

@@ -9,7 +9,6 @@ from __future__ import annotations
 import _socket
 import fcntl
 import os
-import re
 import select
 import stat
 from collections import defaultdict
@@ -20,7 +19,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakKeyDictionary, WeakSet
 
-from kactors.platforms import IS_LINUX
+from kactors.platforms import IS_LINUX, epoll_interests
 from kactors.programs.current import outside_of_programs
 
 if TYPE_CHECKING:
@@ -37,7 +36,6 @@ _Content = list[bytes | None]
 POLLERS: Final[WeakSet[Any]] = WeakSet()
 """The epoll objects of programs."""
 _BYTES: Final = 1 << 20
-_INTEREST: Final = re.compile(r"tfd: +(\d+) events: +(\w+)")
 _channels: Final[WeakKeyDictionary[Process, _Table]] = WeakKeyDictionary()
 _renewals: Final[list[Callable[[], None]]] = []
 
@@ -65,8 +63,7 @@ def _empty_all() -> None:
                 _renewals.append(partial(_renew_channel, table, opener, descriptors, contents))
         table.clear()
     for number in [poller.fileno() for poller in POLLERS if not poller.closed]:
-        interests = _INTEREST.findall(Path(f"/proc/self/fdinfo/{number}").read_text("ascii"))
-        _renewals.append(partial(_renew_poller, number, interests))
+        _renewals.append(partial(_renew_poller, number, epoll_interests(number)))
 
 
 def _socket_at(number: int) -> closing[_socket.socket]:
@@ -120,11 +117,11 @@ def _renew_channel(
         os.close(number)
 
 
-def _renew_poller(number: int, interests: list[tuple[str, str]]) -> None:
+def _renew_poller(number: int, interests: list[tuple[int, int]]) -> None:
     with vars(select)["epoll"]() as poller:
         for watched, mask in interests:
             with suppress(OSError):  # only a duplicate of it is open
-                poller.register(int(watched), int(mask, 16))
+                poller.register(watched, mask)
         os.dup2(poller.fileno(), number, inheritable=False)
 
 

@@ -64,8 +64,8 @@ _NAMES: Final = {
 if IS_LINUX:  # older Pythons lack these names
     _NAMES[socket.IPPROTO_IP, 11] = "IP_RECVERR"
     _NAMES[socket.IPPROTO_IPV6, 25] = "IPV6_RECVERR"
-if hasattr(socket, "TCP_KEEPALIVE"):  # macOS
-    _NAMES[socket.IPPROTO_TCP, socket.TCP_KEEPALIVE] = "TCP_KEEPIDLE"
+elif keepalive := getattr(socket, "TCP_KEEPALIVE", 0):  # macOS
+    _NAMES[socket.IPPROTO_TCP, keepalive] = "TCP_KEEPIDLE"
 _NUMBER: Final = struct.Struct("i")
 _LINGER: Final = struct.Struct("ii")
 _TIME: Final = struct.Struct("li")
