@@ -58,7 +58,10 @@ def call_lending(
                     return function()
                 except again as error:
                     blocked[:] = [error]
-                except (BrokenPipeError, ConnectionResetError):
+                except BrokenPipeError:
+                    loan.book_reset()  # newer OpenSSL reads it, and then fails to send an alert
+                    raise system_error(simulated.take_error() or errno.EPIPE) from None
+                except ConnectionResetError:
                     raise system_error(simulated.take_error() or errno.EPIPE) from None
             if not loan.was_too_small:
                 raise BlockingIOError
@@ -121,6 +124,11 @@ class _Loan:
             self._simulated.take_error()
         signal.pthread_sigmask(signal.SIG_SETMASK, self._mask)
 
+    def book_reset(self) -> None:
+        """Clear the error of the connection if the borrower has read that of the pair."""
+        if self._resets and not self._outer.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
+            self._simulated.take_error()
+
     def close(self) -> None:
         """Give the descriptor its own socket again, and book what has happened."""
         _REAL["dup2"](self._own, self._descriptor, inheritable=False)
@@ -128,8 +136,7 @@ class _Loan:
         if self._mask is not None:
             outside_of_programs(self._take_sigpipe)
         with closing(self._outer), closing(self._inner):
-            if self._resets and not self._outer.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
-                self._simulated.take_error()
+            self.book_reset()
             taken = self._lent and self._lent - len(_drain(self._outer))
             written = b"" if self._resets else _drain(self._inner)[self._filler :]
         if taken:
