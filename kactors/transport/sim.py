@@ -429,13 +429,15 @@ class SimTransport:
                 return
         link = route.link
         network = self._network
-        if link.rules or link.timing or network.on_send or network.recorder is not None:
+        is_within_host = link.timing and route.port is self._port
+        if link.rules or is_within_host or network.on_send or network.recorder is not None:
             route.send(envelope)
             return
         # The quick way: `Link.judge` without rules, written out.
         # This must draw exactly as `Link.judge` does, or a trace or a hook would change the run.
-        ahead = link.ahead.get(kind)
-        arrival_ns = self._scheduler.now_ns + (ahead.pop() if ahead else link.draw(kind))
+        ahead, now_ns = link.ahead.get(kind), self._scheduler.now_ns
+        latency_ns = ahead.pop() if ahead else link.draw(kind)
+        arrival_ns = now_ns + (link.until_tick(now_ns, latency_ns) if link.timing else latency_ns)
         if arrival_ns <= link.horizon_ns:
             arrival_ns = link.horizon_ns + 1
         link.horizon_ns = arrival_ns

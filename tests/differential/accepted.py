@@ -5,7 +5,7 @@ ACCEPTED = [
     ("tasks", r"child\(\).*got !NotSimulated", "child processes are not simulated"),
     (
         "tls",
-        r"(recv|recv_into|read)\(.*expected !BrokenPipeError32, got !ConnectionResetError104",
-        "OpenSSL's failed writes of an alert within one read count as one",
+        r"s\[.*expected !(BrokenPipe|ConnectionReset)\w+, got !(BrokenPipe|ConnectionReset)",
+        "only the last error of OpenSSL's calls on a broken connection is known",
     ),
 ]

@@ -252,6 +252,8 @@ class Kernel(EventQueue):
         while True:
             if stop is not None and stop():
                 return True
+            # Ideally, ready tasks come before events, also of this instant: a chain of wake-ups is
+            # complete before the next message is delivered.
             if not self.ready:
                 known = self.sequence
             elif timing.intensity and self._next_falls_into_turn(known, repeated, until_ns):
