@@ -194,8 +194,8 @@ def memory_map() -> str:
 def epoll_interests(descriptor: int) -> list[tuple[int, int]]:
     """Return the descriptors that an epoll object watches, with their masks (Linux)."""
     text = (_PROC / f"self/fdinfo/{descriptor}").read_text("ascii")
-    found = re.findall(r"tfd: +(\d+) events: +(\w+)", text)
-    return [(int(watched), int(mask, 16)) for watched, mask in found]
+    entries = re.findall(r"tfd: +(\d+) events: +(\w+)", text)
+    return [(int(watched), int(mask, 16)) for watched, mask in entries]
 
 
 def back_with_huge_pages(addresses: range) -> None:

@@ -164,48 +164,50 @@ class Comparison:
         if (has_races := calm != lines) and calm:
             self._judge(calm, seed)
         for runner in others:
-            found = _compare(runner, lines, seed, expected)
-            if has_races and found is not None:
-                self._search(runner, lines, seed, expected, found)
-            elif found and (reason := self._reason_to_accept(found)):
+            difference = _compare(runner, lines, seed, expected)
+            if has_races and difference is not None:
+                self._search(runner, lines, seed, expected, difference)
+            elif difference and (reason := self._reason_to_accept(difference)):
                 self.accepted[reason] += 1
-            elif found:
-                self._report(runner, lines, seed, found)
+            elif difference:
+                self._report(runner, lines, seed, difference)
 
-    def _search(self, runner, lines, seed, expected, found):
+    def _search(self, runner, lines, seed, expected, difference):
         for other_seed in range(seed + 1, seed + SCHEDULES):
-            if not found or found.line == "the run":
+            if not difference or difference.line == "the run":
                 break
-            found = _compare(runner, lines, other_seed, expected)
+            difference = _compare(runner, lines, other_seed, expected)
         self.raced[runner.__name__] += 1
-        if not found:
+        if not difference:
             self.reproduced[runner.__name__] += 1
-        elif found.line == "the run":
-            self.kinds[found.kind] += 1
-        if found:
-            self._show(f"seed {seed}, with no matching schedule", lines, found)
+        elif difference.line == "the run":
+            self.kinds[difference.kind] += 1
+        if difference:
+            self._show(f"seed {seed}, with no matching schedule", lines, difference)
 
-    def _reason_to_accept(self, found):
+    def _reason_to_accept(self, difference):
         for name, pattern, reason in ACCEPTED:
-            if self.generator.__name__.endswith(f".{name}") and re.search(pattern, str(found)):
+            if self.generator.__name__.endswith(f".{name}") and re.search(pattern, str(difference)):
                 return reason
         return None
 
-    def _report(self, runner, lines, seed, found):
+    def _report(self, runner, lines, seed, difference):
         def again(lines):
             other = _compare(runner, lines, seed, self.generator.RUNNERS[0](lines, seed))
-            return other if other and other.kind == found.kind else None
+            return other if other and other.kind == difference.kind else None
 
         repeats = again(lines)
-        kind = found.kind if repeats else f"{found.kind} | does not repeat"
+        kind = difference.kind if repeats else f"{difference.kind} | does not repeat"
         self.kinds[kind] += 1
         if self.kinds[kind] > 1:
             return
         if repeats and self.shrinks:
             for index in range(len(lines) - 1, 0, -1):
                 if other := again(fewer := lines[:index] + lines[index + 1 :]):
-                    lines, found = fewer, other
-        self._show(f"seed {seed}", lines, found)
+                    lines, difference = fewer, other
+        self._show(f"seed {seed}", lines, difference)
 
-    def _show(self, title, lines, found):
-        self.examples.append(f"{title}: {' ;; '.join(lines)}\n    {found.runner} at {found}")
+    def _show(self, title, lines, difference):
+        self.examples.append(
+            f"{title}: {' ;; '.join(lines)}\n    {difference.runner} at {difference}"
+        )

@@ -86,7 +86,7 @@ generate = programs_of(TEMPLATES, WORDS)
 def events(sock, mask=select.POLLIN | select.POLLOUT):
     poller = select.poll()
     poller.register(sock, mask)
-    return [found for _, found in poller.poll(0)]
+    return [events for _, events in poller.poll(0)]
 
 
 def listen(sock, address):

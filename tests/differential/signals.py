@@ -26,14 +26,14 @@ def kill(number):
     os.kill(os.getpid(), number)
 
 def elsewhere(function):
-    found = []
+    results = []
     def work():
-        found.append(attempt(function))
+        results.append(attempt(function))
         pthread_sigmask(SIG_BLOCK, valid_signals())  # or it could take a later signal
     thread = threading.Thread(target=work)
     thread.start()
     thread.join()
-    return found
+    return results
 
 def noted_elsewhere(send):
     before = signal.signal(SIGUSR2, note)

@@ -57,7 +57,7 @@ async def within(context, body):
 
 
 class OrderedSet(dict):
-    """What a task group needs of a set."""
+    """The part of a set that a task group needs."""
 
     add = dict.setdefault
     discard = dict.pop

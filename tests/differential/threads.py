@@ -33,11 +33,11 @@ def finish(key):
     threads[key].join()
 
 def elsewhere(function):
-    found = []
-    thread = threading.Thread(target=lambda: found.append(attempt(function)))
+    results = []
+    thread = threading.Thread(target=lambda: results.append(attempt(function)))
     thread.start()
     thread.join()
-    return found
+    return results
 
 def chain(count):
     say("tick", count, me())
@@ -55,13 +55,13 @@ def outlive(ticks):
 def handed_over(acquire, release):
     if not acquire(False):
         return "busy"
-    found, thread = [], threading.Thread(target=lambda: found.append((acquire(), release())))
+    results, thread = [], threading.Thread(target=lambda: results.append((acquire(), release())))
     thread.start()
     thread.join(0.001)
-    before = list(found)
+    before = list(results)
     release()
     thread.join()
-    return before, found
+    return before, results
 
 def plain_thread():
     done = threading.Event()

@@ -53,24 +53,24 @@ def install(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Install
 
 def result_of(function: Callable[[], Any], kind: str = "program", seed: int = 1) -> Any:
     """Return what a function returns in a new world, in one of the kinds of simulated code."""
-    found = []
+    results = []
 
     async def plain(_: object) -> None:
-        found.append(function())
+        results.append(function())
 
     async def on_loop(_: object) -> None:
         await asyncio.sleep(0)
-        found.append(function())
+        results.append(function())
 
     with World(seed, timing="ideal") as world:
         host = world.add_host(f"host{seed}")
         world.run_for(seed)
         if kind == "program":
-            host.run_program(lambda: found.append(function()))
+            host.run_program(lambda: results.append(function()))
             world.run_for(100.0)
         else:
             world.call(host.name, plain if kind == "plain" else on_loop)
-    return found[0]
+    return results[0]
 
 
 @pytest.mark.parametrize("cache", _CACHES)

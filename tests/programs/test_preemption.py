@@ -34,14 +34,14 @@ REAL_LOCK, REAL_REENTRANT_LOCK = threading.Lock(), threading.RLock()
 
 def result(main: Callable[[], Any], seed: int, **options: Any) -> Any:
     """Return what a function returns as a program, or else its exit status."""
-    found = []
+    results = []
     with World(seed, **options) as world:
-        program = world.add_host("a").run_program(lambda: found.append(main()), may_fail=True)
+        program = world.add_host("a").run_program(lambda: results.append(main()), may_fail=True)
         world.run_until(lambda: bool(program.exits), timeout=10)
         (end,) = program.exits
     if isinstance(end.error, Exception):
         raise end.error
-    return found[0] if found else end.status
+    return results[0] if results else end.status
 
 
 def together(*functions: Callable[[], Any]) -> None:

@@ -120,12 +120,12 @@ def test_clients_in_c_are_refused_and_another_one_is_named(
     monkeypatch.syspath_prepend(tmp_path)
 
     async def main() -> list[str]:
-        found = []
+        refusals = []
         for module, name in (("psycopg2", "connect"), ("confluent_kafka", "Producer")):
             with pytest.raises(NotImplementedError) as caught:
                 getattr(importlib.import_module(module), name)("database")
-            found.append(str(caught.value).rpartition(" calls ")[2].partition(", or run")[0])
-        return found
+            refusals.append(str(caught.value).rpartition(" calls ")[2].partition(", or run")[0])
+        return refusals
 
     why = "which is written in C and would reach real addresses: use"
     assert run(world, main) == [

@@ -42,9 +42,9 @@ def test_a_scenario_has_stalls_from_seed_10_on_unless_it_names_a_timing(loaded):
 
 @pytest.mark.parametrize(("found_with", "replayed"), [("stalls", "stalls"), (None, "ideal")])
 def test_the_file_and_the_token_of_a_run_keep_its_timing(loaded, found_with, replayed):
-    found = attrs.evolve(loaded.scenario, timing=found_with)
-    from_file = load(loaded.path, text=replay_source(loaded, found, 17)).scenario
-    token = Token.parse(str(token_for(found, 17)))
+    failing = attrs.evolve(loaded.scenario, timing=found_with)
+    from_file = load(loaded.path, text=replay_source(loaded, failing, 17)).scenario
+    token = Token.parse(str(token_for(failing, 17)))
 
     for scenario in (from_file, token.applied_to(loaded.scenario)):
         assert scenario.drawn(17).timing == replayed

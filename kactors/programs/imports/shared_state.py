@@ -60,10 +60,10 @@ class _Package:
 
     def watch(self, roots: Iterable[tuple[str, Any]]) -> None:
         """Copy the containers that some objects lead to, without leaving the package."""
-        todo, seen = list(roots), self._seen
+        pending, seen = list(roots), self._seen
         of_python = set(map(id, vars(sys).values()))
-        while todo:
-            place, value = todo.pop()
+        while pending:
+            place, value = pending.pop()
             kind = type(value)
             if (
                 kind is FunctionType
@@ -77,19 +77,19 @@ class _Package:
                 entries = vars(value) if issubclass(kind, type) else dict.copy(value)
                 view = dict.values(value) if issubclass(kind, dict) else entries.values()
                 self._copies.append((place, value, view, list(entries), list(view)))
-                todo += [
+                pending += [
                     (f"{place}.{key}" if type(key) is str else place, item)
                     for key, item in entries.items()
                     if not _is_special(key)
                 ]
             elif kind in _COLLECTIONS:
                 self._copies.append((place, value, value, [], list(value)))
-                todo += [(place, item) for item in value]
+                pending += [(place, item) for item in value]
             elif (state := self._state_in_c(value)) is not None:
                 self._opaque[id(value)] = (place, value, state)
             elif kind is tuple or self._owns(kind) or kind.__module__ in _HOLDERS:
-                todo.append((place, _attributes_of(value)))
-                todo += [(place, item) for item in gc.get_referents(value)]
+                pending.append((place, _attributes_of(value)))
+                pending += [(place, item) for item in gc.get_referents(value)]
 
     def _owns(self, kind: type) -> bool:
         return str(getattr(kind, "__module__", "")).partition(".")[0] == self.name
@@ -108,7 +108,7 @@ class _Package:
 
     def compare(self) -> list[_Change]:
         """Return the changes since the last comparison."""
-        found: list[_Change] = []
+        changes: list[_Change] = []
         for place, container, view, keys, values in self._copies:
             if len(view) == len(values) and all(map(is_, view, values)):
                 continue
@@ -117,13 +117,13 @@ class _Package:
                 added = len(view) - len(values)
                 known = set(map(id, values))
                 new = [item for item in view if id(item) not in known] or list(view)[len(values) :]
-                found += [
+                changes += [
                     _Change(place, container, None, _ABSENT, item) for item in new if added > 0
                 ]
             else:
                 now = dict(vars(container)) if isinstance(container, type) else dict.copy(container)
                 before = dict(zip(keys, values, strict=True))
-                found += [
+                changes += [
                     _Change(f"{place}.{key}" if type(key) is str else place, container, key, *pair)
                     for key in before | now
                     if not is_(*(pair := (before.get(key, _ABSENT), now.get(key, _ABSENT))))
@@ -131,16 +131,16 @@ class _Package:
                 ]
                 keys[:] = now
             values[:] = view
-        return found
+        return changes
 
     def compare_generators(self) -> list[_Change]:
         """Return the counters and random generators that were used since the last comparison."""
-        found = []
+        changes = []
         for number, (place, value, old) in self._opaque.items():
             if (state := self._state_in_c(value)) != old:
                 self._opaque[number] = (place, value, state)
-                found.append(_Change(place, None, None, old, state))
-        return found
+                changes.append(_Change(place, None, None, old, state))
+        return changes
 
     def collect(self) -> None:
         """Add the changes of programs; a return to the value before a patch is the test's own."""

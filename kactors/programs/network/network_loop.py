@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import select
 import selectors
+from abc import ABC, abstractmethod
 from asyncio import base_events, selector_events, unix_events
 from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakValueDictionary
@@ -87,7 +88,7 @@ class _AddressInfo(tuple[Any, ...]):
         return 0
 
 
-class NetworkLoop(selector_events.BaseSelectorEventLoop):
+class NetworkLoop(selector_events.BaseSelectorEventLoop, ABC):
     """An event loop with the names and the sockets of a simulated host.
 
     Its servers and transports are asyncio's own.
@@ -99,13 +100,13 @@ class NetworkLoop(selector_events.BaseSelectorEventLoop):
         self._selector = _Selector(self)
         self._transports: WeakValueDictionary[int, Any] = WeakValueDictionary()
 
+    @abstractmethod
     def select(self, timeout: float | None) -> list[Any]:
         """Wait for a timer or an external event."""
-        raise NotImplementedError
 
+    @abstractmethod
     def _write_to_self(self) -> None:
         """End the wait of `select`."""
-        raise NotImplementedError
 
     # -- names ---------------------------------------------------------------------------
 

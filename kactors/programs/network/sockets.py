@@ -197,7 +197,7 @@ class Sockets:
 
 
 class Socket:
-    """What TCP and UDP have in common.
+    """The base class of TCP and UDP sockets.
 
     Methods with the names of `socket.socket` take the socket object, for its timeout.
 

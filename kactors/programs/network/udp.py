@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 _BYTES_MAX: Final = 65_507
 _BYTES_MAX_V6: Final = 65_527
 _OVERHEAD: Final = 832
-"""What Linux counts for a datagram in the receive buffer, at least."""
+"""The least number of bytes that Linux counts for a datagram in the receive buffer."""
 _MEMBERSHIPS: Final = {
     (socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP): (socket.AF_INET, 4, True),
     (socket.IPPROTO_IP, socket.IP_DROP_MEMBERSHIP): (socket.AF_INET, 4, False),

@@ -37,7 +37,7 @@ _PASSING_ON: Final = ("kactors", "os", "platform", "random", "secrets", "tempfil
 
 
 class _Stores(NamedTuple):
-    """Where a function may keep a value beyond its call.
+    """The places in which a function may keep a value beyond its call.
 
     Attributes:
         results: its wrapper of `functools.cache`.
@@ -67,7 +67,7 @@ _known: Final[dict[int, _Caller]] = {}
 _resets: Final[WeakKeyDictionary[object, dict[CodeType, list[Callable[[], None]]]]] = (
     WeakKeyDictionary()
 )
-"""What to do for each function at the end of a world, by the world's kernel."""
+"""The action for each function at the end of a world, by the world's kernel."""
 
 
 def note_callers(host: "SimHost") -> str:

@@ -36,7 +36,7 @@ _WAITS_AFTER_EXIT_FUNCTIONS: Final[bool] = sys.version_info >= (3, 15)
 
 
 class Phase(IntEnum):
-    """How far a process has come with its end."""
+    """The stage that a process has reached on the way to its exit."""
 
     RUNNING = 0
     ENDING_THREADS = 1

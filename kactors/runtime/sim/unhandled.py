@@ -41,7 +41,7 @@ def report_of(error: BaseException) -> str:
 
 
 class Origin(NamedTuple):
-    """Where and when an error has happened."""
+    """The place and time of an error."""
 
     program: str
     host: str
@@ -86,10 +86,10 @@ class Unread:
         return True
 
 
-_Found = dict[tuple[str, str, str], Unhandled]
+_ErrorsByPlace = dict[tuple[str, str, str], Unhandled]
 
 
-def _count(found: _Found, origin: Origin, error: BaseException) -> None:
+def _count(errors: _ErrorsByPlace, origin: Origin, error: BaseException) -> None:
     """Add an error as text: the exception itself would keep the objects of its program alive."""
     assertion = assertion_in(error)
     cause = error if assertion is None else assertion
@@ -98,11 +98,11 @@ def _count(found: _Found, origin: Origin, error: BaseException) -> None:
     for frame, line in ([step for step in steps if is_users(step[0])] or steps)[-1:]:
         kind += f" at {Path(frame.f_code.co_filename).name}:{line} in {frame.f_code.co_name}"
     key = (origin.host, origin.program, kind)
-    known = found.get(key)
+    known = errors.get(key)
     times = 1 if known is None else known.times + 1
     if known is None or origin.at_ns < known.origin.at_ns:
         known = Unhandled(kind, origin, report_of(error).rstrip(), assertion is not None)
-    found[key] = known._replace(times=times)
+    errors[key] = known._replace(times=times)
 
 
 class UnhandledErrors:
@@ -116,12 +116,12 @@ class UnhandledErrors:
     def __init__(self) -> None:
         self.unread: WeakValueDictionary[int, Unread] = WeakValueDictionary()
         self._numbers = count()
-        self._found: _Found = {}
+        self._errors: _ErrorsByPlace = {}
         self.is_silent = False
 
     def add(self, origin: Origin, error: BaseException) -> None:
         """Record an error that can no longer be handled."""
-        _count(self._found, origin, error)
+        _count(self._errors, origin, error)
         self._await_report()
 
     def add_unread(self, unread: Unread) -> None:
@@ -135,11 +135,11 @@ class UnhandledErrors:
 
     def so_far(self) -> list[Unhandled]:
         """Return the errors that are unhandled if the simulation ends now, the earliest first."""
-        found = dict(self._found)
+        errors = dict(self._errors)
         for unread in list(self.unread.values()):
             if unread.error is not None and unread.is_lost():
-                _count(found, unread.origin, unread.error)
-        return sorted(found.values(), key=lambda error: (error.origin.at_ns, error))
+                _count(errors, unread.origin, unread.error)
+        return sorted(errors.values(), key=lambda error: (error.origin.at_ns, error))
 
     def assertions(self) -> list[Unhandled]:
         """Return the failed assertions among them."""
@@ -161,7 +161,7 @@ class UnhandledErrors:
             return
         del _unreported[self]
         errors = self.so_far()
-        self._found.clear()
+        self._errors.clear()
         for unread in list(self.unread.values()):
             unread.error = None
         text = "\n".join(map(str, sorted(errors, key=lambda error: not error.is_assertion)))

@@ -62,7 +62,7 @@ class Office(Actor):
 
 def results(client, *, server=None, seeds=20, **settings):
     """Return the different results of a client; another host has an office and the server."""
-    found = set()
+    results = set()
     for seed in range(seeds):
         with World(seed, **settings) as world:
             world.add_host("server").deploy(Office, "office")
@@ -70,8 +70,8 @@ def results(client, *, server=None, seeds=20, **settings):
             if server:
                 world.call("server", server)
             world.run_for(1)
-            found.add(world.call("client", client))
-    return found
+            results.add(world.call("client", client))
+    return results
 
 
 async def deposit_and_count(system):

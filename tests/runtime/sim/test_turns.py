@@ -83,7 +83,7 @@ def orders(*messages, uses_asyncio, base=Subject, seeds=20, **settings):
         for one in messages:
             system.ref("a/x").send(one)
 
-    found = set()
+    seen_orders = set()
     for seed in range(seeds):
         actor = type("Configured", (base,), {"seen": [], "uses_asyncio": uses_asyncio})
         with World(seed, **settings) as world:
@@ -91,8 +91,8 @@ def orders(*messages, uses_asyncio, base=Subject, seeds=20, **settings):
             world.add_host("client")
             world.call("client", send)
             world.run_for(1)
-        found.add(tuple(actor.seen))
-    return found
+        seen_orders.add(tuple(actor.seen))
+    return seen_orders
 
 
 on_both = pytest.mark.parametrize("uses_asyncio", [False, True])
@@ -100,14 +100,14 @@ on_both = pytest.mark.parametrize("uses_asyncio", [False, True])
 
 @on_both
 def test_a_message_can_come_between_any_two_turns_of_a_task(uses_asyncio):
-    found = orders(Begin("count"), Note("note"), uses_asyncio=uses_asyncio, seeds=100)
-    assert {order.index("note") for order in found} == {0, 1, 2, 3}
+    seen_orders = orders(Begin("count"), Note("note"), uses_asyncio=uses_asyncio, seeds=100)
+    assert {order.index("note") for order in seen_orders} == {0, 1, 2, 3}
 
 
 @on_both
 def test_a_message_never_overtakes_the_next_turn_of_its_sender(uses_asyncio):
-    found = orders(Begin("send_in_some_turns"), uses_asyncio=uses_asyncio)
-    assert found == {("next turn", "message") * 15}
+    seen_orders = orders(Begin("send_in_some_turns"), uses_asyncio=uses_asyncio)
+    assert seen_orders == {("next turn", "message") * 15}
 
 
 @on_both
@@ -117,8 +117,8 @@ def test_an_answer_within_a_host_can_arrive_before_its_actor_has_stopped(uses_as
 
 @on_both
 def test_an_answer_within_a_host_stays_behind_an_earlier_message(uses_asyncio):
-    found = orders(Begin("ask_for_a_note"), uses_asyncio=uses_asyncio)
-    assert found == {("wants a note", "note", "answer")}
+    seen_orders = orders(Begin("ask_for_a_note"), uses_asyncio=uses_asyncio)
+    assert seen_orders == {("wants a note", "note", "answer")}
 
 
 def test_a_sleep_of_no_time_takes_one_turn_unless_the_timing_is_ideal():
@@ -144,5 +144,5 @@ def test_an_answer_within_a_host_stays_behind_a_request_on_a_shortcut():
         def hint(self, _: Hint):
             self.seen.append("hint")
 
-    found = orders(Begin("ask_itself"), base=Hinted, uses_asyncio=False, shortcuts=(Hint,))
-    assert found == {("hint", "answer")}
+    seen_orders = orders(Begin("ask_itself"), base=Hinted, uses_asyncio=False, shortcuts=(Hint,))
+    assert seen_orders == {("hint", "answer")}
