@@ -19,6 +19,7 @@ itself.
 from array import array
 from collections.abc import Callable, Collection
 from functools import partial
+from math import floor
 from typing import Final
 
 from kactors.runtime.random import BlockStream, stream
@@ -54,17 +55,15 @@ class Link:
             message arrives before it unless it is reordered.
         shortcut_ns: the arrival of the latest message that took a shortcut.
         lost: messages lost, by reason: ``cut``, ``loss``, ``backlog``, and what the network adds.
-        ahead: latencies of the next messages in nanoseconds, the last one first; by kind of
-            message, filled by `draw`.
         timing: its ticks make messages arrive together; None if latencies are exactly as drawn.
     """
 
     __slots__ = (
+        "_ahead",
         "_judged",
         "_latency",
         "_seed",
         "_sources",
-        "ahead",
         "horizon_ns",
         "lost",
         "rules",
@@ -85,7 +84,8 @@ class Link:
         self._seed = seed
         self._latency = latency
         self._sources: dict[int, BlockStream | Sampler] = {}
-        self.ahead: dict[int, array[int]] = {}
+        # The next latencies in nanoseconds, the last one first, by the kind of message.
+        self._ahead: dict[int, array[int]] = {}
 
     @property
     def clogged(self) -> bool:
@@ -94,7 +94,7 @@ class Link:
 
     def draw(self, kind: int) -> int:
         """Draw the latency of the next message of a kind, in nanoseconds."""
-        ahead = self.ahead.get(kind)
+        ahead = self._ahead.get(kind)
         if ahead:
             return ahead.pop()
         latency, source = self._latency, self._sources.get(kind)
@@ -108,7 +108,7 @@ class Link:
         if not isinstance(source, BlockStream):
             return source()
         assert isinstance(latency, Distribution), "only these are drawn in blocks"
-        ahead = self.ahead[kind] = array("q", latency.at(source.block()))
+        ahead = self._ahead[kind] = array("q", latency.at(source.block()))
         # Reversed, because taking from the end of an array moves nothing.
         ahead.reverse()
         return ahead.pop()
@@ -121,7 +121,7 @@ class Link:
         """Draw latencies from another seed's streams from now on."""
         self._seed = seed
         self._sources.clear()
-        self.ahead.clear()
+        self._ahead.clear()
 
     @property
     def silent(self) -> bool:
@@ -157,43 +157,50 @@ class Link:
                 # Nothing is drawn: the message is judged again when it is let go.
                 applied.setting.felt.messages += 1
                 return HELD
-        fate = Fate(self.until_tick(now_ns, self.draw(kind)))
+        fate = Fate()
         for applied in self.rules:
             applied.meet(fate, now_ns, kind, size)
+        # A reordered message does not move the horizon; otherwise later ones would queue behind it
+        # instead of overtaking it. A lost one draws its latency, too, so that others keep theirs.
+        ordered = ordered and not (fate.overtaken or fate.lost)
+        delay_ns = self.arrival_ns(now_ns, kind, fate.delay_ns, ordered) - now_ns
         if fate.lost:
             self.lose(fate.lost)
             return ()
-        delay_ns = fate.delay_ns
-        # A reordered message does not move the horizon; otherwise later ones would queue behind it
-        # instead of overtaking it.
-        if ordered and not fate.overtaken:
-            delay_ns = self.in_order(now_ns + delay_ns) - now_ns
         if not fate.echoes:
             return (delay_ns,)
         return (delay_ns, *(delay_ns + echo_ns for echo_ns in fate.echoes))
 
-    def until_tick(self, now_ns: int, latency_ns: int) -> int:
-        """Round an arrival up or down to a tick, the nearer one more often; return its latency."""
-        if self.timing is None:
-            return latency_ns
-        self._judged += 1
-        tick_ns = self.timing.tick_ns
-        dither_ns = int(self.timing.number(now_ns + latency_ns, self._judged) * tick_ns)
-        return max(0, (now_ns + latency_ns + dither_ns) // tick_ns * tick_ns - now_ns)
+    def arrival_ns(self, now_ns: int, kind: int, added_ns: int = 0, ordered: bool = True) -> int:
+        """Draw the time at which a message arrives; without rules, this can replace `judge`.
+
+        Args:
+            added_ns: the delay that rules add to the link's latency.
+            ordered: whether it arrives after all earlier messages, and before all later ones.
+        """
+        ahead = self._ahead.get(kind)  # as `draw` begins, which saves a call for each message
+        arrival_ns = now_ns + (ahead.pop() if ahead else self.draw(kind))
+        if (timing := self.timing) is not None:  # up or down to a tick, the nearer one more often
+            self._judged += 1
+            tick_ns = timing.tick_ns
+            arrival_ns += floor(timing.number(arrival_ns, self._judged) * tick_ns)
+            arrival_ns -= arrival_ns % tick_ns
+            if arrival_ns < now_ns:  # `max` would take several times as long
+                arrival_ns = now_ns
+        if added_ns:
+            arrival_ns += added_ns
+        if ordered:
+            # Equal times would not do: what happens at one instant happens in any order.
+            if arrival_ns <= self.horizon_ns:
+                arrival_ns = self.horizon_ns + 1
+            self.horizon_ns = arrival_ns
+        return arrival_ns
 
     def lose(self, reason: str) -> None:
         """Count a lost message, and log the first for each reason."""
         if reason not in self.lost:
             log_first_loss(self.source, self.target, reason)
         self.lost[reason] = self.lost.get(reason, 0) + 1
-
-    def in_order(self, arrival_ns: int) -> int:
-        """Return the arrival time, after that of every earlier message, and remember it."""
-        # Equal times would not do: what happens at one instant happens in any order.
-        if arrival_ns <= self.horizon_ns:
-            arrival_ns = self.horizon_ns + 1
-        self.horizon_ns = arrival_ns
-        return arrival_ns
 
 
 ANY: Final = "*"

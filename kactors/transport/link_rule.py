@@ -17,8 +17,14 @@ from kactors.transport.latency import (
 OVERHEAD_BYTES: Final = 64
 """The size of a message on a link besides its payload."""
 
+_NS: Final = 1_000_000_000
 
-_NS = 1_000_000_000
+
+def _check_latency(_: "LinkRule", field: Any, value: object) -> None:
+    if value is not None and not hasattr(value, "sampler"):
+        raise InvalidRuleError(
+            f"LinkRule.{field.name} is {value!r}: give a distribution, such as Constant(0.1)"
+        )
 
 
 def _check_throughput(_: "LinkRule", field: Any, value: float | None) -> None:
@@ -47,7 +53,7 @@ class LinkRule:
 
     cut: bool = False
     clog: bool = False
-    latency: Latency | None = None
+    latency: Latency | None = attrs.field(default=None, validator=_check_latency)
     loss: float = attrs.field(default=0.0, validator=check_probability)
     duplicate: float = attrs.field(default=0.0, validator=check_probability)
     reorder: float = attrs.field(default=0.0, validator=check_probability)
@@ -110,8 +116,8 @@ class Fate:
 
     __slots__ = ("delay_ns", "echoes", "lost", "overtaken")
 
-    def __init__(self, delay_ns: int) -> None:
-        self.delay_ns = delay_ns
+    def __init__(self) -> None:
+        self.delay_ns = 0
         self.echoes: tuple[int, ...] = ()
         self.lost = ""
         self.overtaken = False

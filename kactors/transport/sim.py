@@ -433,15 +433,7 @@ class SimTransport:
         if link.rules or is_within_host or network.on_send or network.recorder is not None:
             route.send(envelope)
             return
-        # The quick way: `Link.judge` without rules, written out.
-        # This must draw exactly as `Link.judge` does, or a trace or a hook would change the run.
-        ahead, now_ns = link.ahead.get(kind), self._scheduler.now_ns
-        latency_ns = ahead.pop() if ahead else link.draw(kind)
-        arrival_ns = now_ns + (link.until_tick(now_ns, latency_ns) if link.timing else latency_ns)
-        if arrival_ns <= link.horizon_ns:
-            arrival_ns = link.horizon_ns + 1
-        link.horizon_ns = arrival_ns
-        self._call_at(arrival_ns, route.arrive, envelope)
+        self._call_at(link.arrival_ns(self._scheduler.now_ns, kind), route.arrive, envelope)
 
     def watch_lives(self, tell: LifeOver) -> None:
         """Do nothing: simulated hosts go down like those that lose power, without notice."""

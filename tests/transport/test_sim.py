@@ -7,6 +7,7 @@ from hypothesis import strategies as st
 
 from kactors.evidence.digest import Digest
 from kactors.evidence.trace import Recorder
+from kactors.runtime.sim.timing import Timing
 from kactors.transport.envelope import Envelope, Kind
 from kactors.transport.hooks import Verdict
 from kactors.transport.latency import Uniform
@@ -297,11 +298,12 @@ actions = st.lists(
 
 
 def play(
-    seed: int, script: list[tuple[str, str, int]], *, long_way: bool
+    seed: int, script: list[tuple[str, str, int]], *, long_way: bool, has_ticks: bool = False
 ) -> tuple[str, list[object]]:
     """Send the messages of a script; return the digest and what arrived."""
+    latency_of = None if has_ticks else same_everywhere(Uniform(0.0, 0.01))
     world = FakeWorld(
-        "a", "b", "c", seed=seed, latency_of=same_everywhere(Uniform(0.0, 0.01)), digest=Digest()
+        *"abc", seed=seed, latency_of=latency_of, digest=Digest(), timing=Timing(seed, "varied")
     )
     if long_way:
         world.network.on_send.append(lambda _: Verdict.PASS)
@@ -313,12 +315,13 @@ def play(
     return world.network.digest.hexdigest(), list(world.arrived)
 
 
-@given(st.integers(0, 2**32), actions)
+@given(st.integers(0, 2**32), actions, st.booleans())
 def test_the_quick_way_and_the_long_way_lead_to_the_same_run(
-    seed: int, script: list[tuple[str, str, int]]
+    seed: int, script: list[tuple[str, str, int]], has_ticks: bool
 ) -> None:
     """Hooks that let everything pass change nothing."""
-    assert play(seed, script, long_way=False) == play(seed, script, long_way=True)
+    quick, long = (play(seed, script, has_ticks=has_ticks, long_way=way) for way in (False, True))
+    assert quick == long
 
 
 def test_another_seed_is_another_run() -> None:

@@ -90,16 +90,8 @@ class Way:
         Args:
             header: the envelope of the message, without a payload.
         """
-        link, kernel, kind = self.link, self._kernel, header.kind
-        # This must draw exactly as `SimTransport.send` does, so that both take the same time.
-        ahead = link.ahead.get(kind)
-        latency_ns = ahead.pop() if ahead else link.draw(kind)
-        if link.timing:
-            latency_ns = link.until_tick(kernel.now_ns, latency_ns)
-        arrival_ns = kernel.now_ns + latency_ns
-        if arrival_ns <= link.horizon_ns:
-            arrival_ns = link.horizon_ns + 1
-        link.horizon_ns = link.shortcut_ns = arrival_ns
+        link, kernel = self.link, self._kernel
+        link.shortcut_ns = arrival_ns = link.arrival_ns(kernel.now_ns, header.kind)
         kernel.call_at(arrival_ns, arrive, argument)
         if self._network.recorder is None:
             return 0
