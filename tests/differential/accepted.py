@@ -1,11 +1,15 @@
 """The differences that cannot sensibly be fixed. docs/races.md lists them for users."""
 
-#: The generator, a pattern to search for in ``LINE: expected RESULT, got RESULT``, and the reason.
+#: The generator, a pattern, and the reason. The pattern is searched for in a text with a line
+#: ``LINE: RESULT`` for each earlier result, and then ``LINE: expected RESULT, got RESULT``.
 ACCEPTED = [
     ("tasks", r"child\(\).*got !NotSimulated", "child processes are not simulated"),
     (
         "tls",
-        r"s\[.*expected !(BrokenPipe|ConnectionReset)\w+, got !(BrokenPipe|ConnectionReset)",
-        "only the last error of OpenSSL's calls on a broken connection is known",
+        (
+            r"(s\[\d\]).*: !(BrokenPipe|ConnectionReset|SSLError|SSLEOF).*\n(.*\n)*"
+            r".*\1.*expected !(BrokenPipe|ConnectionReset)\w+, got !(BrokenPipe|ConnectionReset)"
+        ),
+        "after a TLS socket has failed, the alerts that OpenSSL tries to send cannot be counted",
     ),
 ]

@@ -89,6 +89,7 @@ class Difference(NamedTuple):
     line: str
     expected: object
     got: object
+    earlier: str = ""
 
     def __str__(self):
         return f"{self.line}: expected {self.expected!s:.300}, got {self.got!s:.300}"
@@ -109,9 +110,11 @@ def _compare(runner, lines, seed, expected):
         return Difference(runner.__name__, "the run", "an end", f"{failure(error)} {error}")
     if results is None:
         return None
+    earlier = ""
     for want, got in itertools.zip_longest(expected, results, fillvalue=("", "!missing")):
         if want != got:
-            return Difference(runner.__name__, want[0] or got[0], want[1], got[1])
+            return Difference(runner.__name__, want[0] or got[0], want[1], got[1], earlier)
+        earlier += f"{want[0]}: {want[1]!s:.300}\n"
     return False
 
 
@@ -186,8 +189,9 @@ class Comparison:
             self._show(f"seed {seed}, with no matching schedule", lines, difference)
 
     def _reason_to_accept(self, difference):
+        text = f"{difference.earlier}{difference}"
         for name, pattern, reason in ACCEPTED:
-            if self.generator.__name__.endswith(f".{name}") and re.search(pattern, str(difference)):
+            if self.generator.__name__.endswith(f".{name}") and re.search(pattern, text):
                 return reason
         return None
 

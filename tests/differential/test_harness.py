@@ -4,11 +4,11 @@ from types import SimpleNamespace
 from tests.differential.harness import SCHEDULES, Comparison
 
 
-def compare(result_of, *, name="fake", lines=("setup", "a()", "b()", "c()"), **more):
-    """Compare an original whose results are all 0 with ``result_of(line, seed)``."""
+def compare(result_of, *, name="fake", lines=("setup", "a()", "b()", "c()"), real=None, **more):
+    """Compare an original whose results are 0, or in ``real``, with ``result_of(line, seed)``."""
 
     def original(lines, seed):
-        return [(line, 0) for line in lines]
+        return [(line, (real or {}).get(line, 0)) for line in lines]
 
     def imitation(lines, seed):
         return [(line, result_of(line, seed)) for line in lines]
@@ -50,6 +50,17 @@ def test_an_accepted_difference_is_counted_only_for_its_generator():
     assert comparison.passed
     assert "2 accepted: child processes" in str(comparison)
     assert not compare(lambda *_: "!NotSimulated", lines=["child()"]).passed
+
+
+def test_another_error_of_tls_is_accepted_only_after_that_socket_has_failed():
+    def passes(first_line, first_result):
+        real = {first_line: first_result, "s[0].send()": "!BrokenPipeError32"}
+        simulated = real | {"s[0].send()": "!ConnectionResetError104"}
+        return compare(lambda line, _: simulated[line], name="tls", lines=real, real=real).passed
+
+    assert passes("s[0].recv()", "!SSLError5")
+    assert not passes("s[1].recv()", "!SSLError5")
+    assert not passes("s[0].recv()", "!TimeoutError")
 
 
 def test_a_program_with_races_needs_one_seed_with_the_result_of_the_original():
