@@ -1,10 +1,13 @@
 """Descriptors of the sockets of Python programs: polling, code in C, and forks."""
 
 import asyncio
+import ctypes
+import errno
 import os
 import select
 import selectors
 import socket
+import struct
 import threading
 import time
 from contextlib import suppress
@@ -14,6 +17,8 @@ from OpenSSL import SSL
 
 from kactors import platforms
 from kactors.forks.forked_process import in_copy
+from kactors.programs.network.lending import call_lending
+from kactors.programs.network.sockets import Descriptor
 from tests.programs.test_datagrams import run_beside
 from tests.programs.test_sockets import alone, contexts, pair
 
@@ -114,6 +119,30 @@ def test_pyopenssl_sends_and_receives_more_than_the_buffers_hold():
     assert run_beside(server, client) == data
 
 
+@pytest.mark.parametrize(("reads_first", "error"), [(True, errno.EPIPE), (False, errno.ECONNRESET)])
+def test_code_in_c_gets_a_reset_only_once(reads_first, error):
+    """Newer OpenSSL reads a reset and then writes an alert, within one call."""
+    libc = ctypes.CDLL(None, use_errno=True)
+
+    def write(number):
+        if reads_first:
+            libc.read(number, ctypes.create_string_buffer(1), 1)
+        libc.write(number, b"x", 1)
+        raise OSError(ctypes.get_errno(), "the write has failed")
+
+    def main():
+        client, server = pair()
+        server.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        server.close()
+        time.sleep(1)
+        number = client.fileno()
+        with pytest.raises(ConnectionError) as caught:
+            call_lending(Descriptor.socket_of(client), number, lambda: write(number), None, ())
+        return caught.value.errno, client.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
+
+    assert alone(main) == (error, 0)
+
+
 @pytest.mark.parametrize("kind", ["tcp", "tls", "udp"])
 def test_the_copies_of_a_run_share_no_socket(world, kind):
     (own, trusting), heard = contexts(), []
@@ -204,7 +233,10 @@ def test_a_pair_stays_half_closed_and_keeps_its_timeout_in_a_copy(world):
     assert in_copy(lambda: (world.run_for(5), heard)[1]) == [b"last", b"", 1, b"x", False]
 
 
-@pytest.mark.parametrize(("kind", "size"), [(socket.SOCK_STREAM, 32_768), (socket.SOCK_DGRAM, 0)])
+@pytest.mark.parametrize(
+    ("kind", "size"),
+    [(socket.SOCK_STREAM, 32_768), (socket.SOCK_DGRAM, 0), (socket.SOCK_SEQPACKET, 0)],
+)
 def test_a_full_pair_keeps_its_messages_at_a_fork(world, kind, size):
     sent, heard = [], []
 

@@ -77,6 +77,9 @@ def _empty(number: int) -> _Content:
     if stat.S_ISSOCK(os.fstat(number).st_mode):
         with _socket_at(number) as sock:
             has_datagrams = sock.type == _socket.SOCK_DGRAM
+            if sock.type == _socket.SOCK_SEQPACKET:  # its end looks like an empty message
+                (poller := select.poll()).register(number, vars(select)["POLLRDHUP"])
+                has_datagrams = not poller.poll(0)
     os.set_blocking(number, False)
     with suppress(OSError):  # nothing is left, or this end only writes
         while (message := os.read(number, _BYTES)) or has_datagrams:
