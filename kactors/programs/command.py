@@ -117,7 +117,8 @@ def apply_variables(environment: Mapping[str, str], *, is_command: bool) -> Iter
             sys.path[:0] = folders = [str(Path(path).resolve()) for path in value.split(os.pathsep)]
             for module in pkgutil.iter_modules(folders):
                 loaded = getattr(sys.modules.get(module.name), "__file__", None)
-                if loaded and not loaded.startswith(tuple(folders)):
+                places = tuple(f"{folder}/{module.name}" for folder in folders)
+                if loaded and not loaded.startswith(places):
                     yield f"{name}, but shares the {module.name} that was imported before"
         elif value and re.fullmatch("PYTHON[A-Z0-9]+", name) and name not in _HARMLESS_VARIABLES:
             yield f"{name}, which only a new interpreter reads"

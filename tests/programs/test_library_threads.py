@@ -131,6 +131,14 @@ def test_a_task_that_is_collected_while_it_waits_gives_a_warning(run):
     assert "the task of forgotten was destroyed" in run(source)[1]
 
 
+def test_a_shared_module_that_is_installed_below_the_pythonpath_is_a_warning(
+    run, tmp_path, monkeypatch
+):
+    (tmp_path / "attrs.py").write_text("")
+    monkeypatch.setattr("attrs.__file__", str(tmp_path / ".venv/attrs/__init__.py"))
+    assert "shares the attrs that was imported" in run("", PYTHONPATH=str(tmp_path))[1]
+
+
 def test_a_command_imports_from_its_pythonpath_or_says_why_not(run, tmp_path):
     (folder := tmp_path / "old").mkdir()
     (folder / "old_library.py").write_text("print('the old one')")
