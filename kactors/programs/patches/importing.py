@@ -1,19 +1,25 @@
 """Takes part in imports: changes modules when they are loaded, and notes what imports do."""
 
+import os
 import sys
 import warnings
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 from functools import cache
-from importlib.machinery import ModuleSpec
-from types import ModuleType
+from importlib.machinery import ModuleSpec, SourceFileLoader
+from importlib.util import spec_from_file_location
+from types import CodeType, ModuleType
 from typing import Any, Final
 
 from kactors.errors import UntestedWarning
 from kactors.programs.current import current
-from kactors.programs.imports import compiled, extensions, module_space, shared_state
+from kactors.programs.files.open_files import on_machine
+from kactors.programs.imports import extensions, module_space, shared_state
+from kactors.runtime.frames import is_users_module
 
 _changes: Final[dict[str, Callable[[ModuleType], None]]] = {}
+_kept: Final[dict[tuple[str, ...], tuple[str, object, CodeType | None]]] = {}
+"""The file, its version and its code, by the module's name and its package's folders."""
 
 
 def when_imported(name: str, change: Callable[[ModuleType], None]) -> None:
@@ -38,7 +44,7 @@ class _Finder:
         """Return the specification of a module; None to leave it to the others."""
         is_library = name.partition(".")[0] not in sys.stdlib_module_names
         if path is not None and name not in _changes and module_space.is_imported_afresh(name):
-            return compiled.kept(name, path) or self._find_afresh(name, path, target)
+            return _spec_if_kept(name, path) or self._find_afresh(name, path, target)
         is_followed = name in _changes or (is_library and current.thread is not None)
         may_be_repeated = path is not None and module_space.is_private(name)
         spec = self._ask_others(name, path, target) if is_followed or may_be_repeated else None
@@ -51,7 +57,7 @@ class _Finder:
     def _find_afresh(self, name: str, path: Any, target: Any) -> ModuleSpec | None:
         spec = self._ask_others(name, path, target)
         spec = spec and extensions.repeatable(spec, prefer_source=True)
-        return spec and compiled.keeping(spec, path)
+        return spec and _keeping_code(spec, path)
 
     def _ask_others(self, name: str, path: Any, target: Any) -> ModuleSpec | None:
         # Not the earlier ones, which may ask all finders as this one does.
@@ -59,6 +65,49 @@ class _Finder:
             if hasattr(finder, "find_spec") and (spec := finder.find_spec(name, path, target)):
                 return spec
         return None
+
+
+class _KeepingLoader(SourceFileLoader):
+    """A loader that keeps a module's code, because each life of a program imports it again."""
+
+    key: tuple[str, ...]
+
+    def get_code(self, fullname: str) -> CodeType | None:
+        if self.key not in _kept:
+            _kept[self.key] = self.path, _version_of(self.path), super().get_code(fullname)
+        return _kept[self.key][2]
+
+
+@on_machine()
+def _version_of(file: str) -> object:
+    try:
+        status = os.stat(file)  # noqa: PTH116 - a third of the time of `Path.stat`
+    except OSError:
+        return None
+    return status.st_mtime_ns, status.st_size
+
+
+def _keeping_spec(name: str, folders: Sequence[str], file: str) -> ModuleSpec | None:
+    loader = _KeepingLoader(name, file)
+    loader.key = (name, *folders)
+    return spec_from_file_location(name, file, loader=loader)
+
+
+def _spec_if_kept(name: str, folders: Sequence[str]) -> ModuleSpec | None:
+    """Return the specification of a module in a package, if its code is kept and up to date."""
+    file, version, _ = _kept.get((name, *folders), ("", None, None))
+    if version is not None and version == _version_of(file):
+        return _keeping_spec(name, folders, file)
+    _kept.pop((name, *folders), None)
+    return None
+
+
+def _keeping_code(spec: ModuleSpec, folders: Sequence[str]) -> ModuleSpec | None:
+    """Return a specification that keeps the module's code, if that is an installed source file."""
+    is_installed = not is_users_module({"__file__": spec.origin})
+    if is_installed and type(spec.loader) is SourceFileLoader:
+        return _keeping_spec(spec.name, folders, spec.loader.path)
+    return spec
 
 
 def _follow(name: str, loader: Any) -> None:
