@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from greenlet import GreenletExit
 
-from kactors.programs.current import current
+from kactors.programs.current import current, outside_of_programs
 from kactors.runtime.sim.unhandled import Origin, Unread, assertion_in
 
 if TYPE_CHECKING:
@@ -78,11 +78,8 @@ class BackgroundErrors:
         if self.process.observer is not None:
             self.process.observer.failed(error)
             return
-        thread, current.thread = current.thread, None  # the traceback's lines are in real files
-        try:
-            self._all.add(origin or self.origin(), error)
-        finally:
-            current.thread = thread
+        # The lines of the traceback are in real files.
+        outside_of_programs(partial(self._all.add, origin or self.origin(), error))
 
     def add_of_exit(self, error: BaseException) -> list[Unread]:
         """Report an assertion that ends the main thread, for as long as the result is kept."""
