@@ -1,4 +1,4 @@
-"""The identity of programs: host names, addresses, process numbers and trusted CAs."""
+"""The identity of programs: host names, addresses and process numbers."""
 
 import os
 import platform
@@ -83,29 +83,8 @@ def _let_psutil_read_simulator(psutil: ModuleType) -> None:
     owner.__init__ = for_programs(make, init_with_real_pid)
 
 
-def _load_authorities(_: "ProgramThread", context: ssl.SSLContext) -> None:
-    """Load the CAs that the program's environment names, instead of the machine's.
-
-    No server of the simulated world has a certificate of a public authority, and loading all of
-    them takes a tenth of a second.
-    """
-    file, directory = os.environ.get("SSL_CERT_FILE"), os.environ.get("SSL_CERT_DIR")
-    if file or directory:
-        context.load_verify_locations(file, directory)
-
-
-_load_locations: Final[Any] = ssl.SSLContext.load_verify_locations
-
-
-def _load_file(
-    thread: "ProgramThread", context: ssl.SSLContext, cafile: Any = None, *rest: Any, **options: Any
-) -> None:
-    """Load CAs from a file, whose path may be mapped for the program."""
-    _load_locations(context, thread.process.files.real(cafile), *rest, **options)
-
-
 def replacements() -> Iterator[Replacement]:
-    """Yield replacements for names, addresses, process numbers and trusted authorities."""
+    """Yield replacements for names, addresses and process numbers."""
     when_imported("psutil", _let_psutil_read_simulator)
     yield from replacements_in(platform, {"uname": _platform_uname})
     yield from replacements_in(
@@ -133,8 +112,3 @@ def replacements() -> Iterator[Replacement]:
         },
     )
     yield from replacements_in(ssl, {"RAND_bytes": lambda _, size: os.urandom(size)})
-    authorities: dict[str, Any] = {
-        "set_default_verify_paths": _load_authorities,
-        "load_verify_locations": _load_file,
-    }
-    yield from replacements_in(ssl.SSLContext, authorities)

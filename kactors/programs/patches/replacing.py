@@ -100,6 +100,7 @@ def install() -> None:
     if _installed:
         return
     from kactors.programs.patches import (
+        authorities,
         c_locks,
         chance,
         exits,
@@ -115,6 +116,7 @@ def install() -> None:
 
     for part in (exits, failures, handshakes, identity, locks, ordering, signals, sockets, threads):
         _installed.extend(part.replacements())
+    _installed.extend(authorities.replacements())
     replace(_installed, in_place=False)
     # Local variables of real threads are one for all threads of a program.
     namespace: Any = threading
