@@ -5,10 +5,15 @@ users' code runs, whose clocks, files and search path an import must not meet; a
 counts. See ADR 16.
 """
 
+import re
 import sys
+from collections.abc import Iterable
+from contextlib import suppress
 from importlib import import_module
 from typing import Final
 
+#: Not only this environment's: a `.pth` file may add others.
+_INSTALLED: Final = re.compile(r"[/\\](site|dist)-packages[/\\]")
 #: For a module, those that it and its parts import on demand.
 _ON_DEMAND: Final = {
     "scenario": """
@@ -55,4 +60,27 @@ def preload() -> None:
     """Import all that the loaded parts of kactors may need later."""
     while missing := [name for name in modules_on_demand() if name not in sys.modules]:
         for name in missing:
+            import_module(name)
+
+
+def installed_modules(before: Iterable[str]) -> tuple[str, ...]:
+    """Return the modules of installed packages that were imported since."""
+    known = dict.fromkeys(before)
+    return tuple(
+        name
+        for name, module in list(sys.modules.items())
+        if name not in known
+        and (
+            name.startswith("kactors.")
+            or name.partition(".")[0] in sys.stdlib_module_names
+            or _INSTALLED.search(getattr(module, "__file__", None) or "") is not None
+        )
+        and getattr(module, "__spec__", None) is not None
+    )
+
+
+def import_all(names: Iterable[str]) -> None:
+    """Import modules that a run has needed, but not the user's own, to save later runs time."""
+    for name in names:
+        with suppress(Exception):
             import_module(name)

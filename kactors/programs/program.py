@@ -15,7 +15,7 @@ from kactors.programs.command import apply_variables, is_python, parse, split_en
 from kactors.programs.current import current
 from kactors.programs.errors import ProgramError
 from kactors.programs.files.host_files import HostFiles
-from kactors.programs.imports.module_space import ModuleSpace
+from kactors.programs.imports.module_space import ModuleSpace, Spare
 from kactors.programs.imports.modules import ModuleGlobals
 from kactors.programs.lives import Exit, Lives, ProgramHost
 from kactors.programs.loops.loop import ProgramPolicy
@@ -44,6 +44,9 @@ ENVIRONMENT: Final = {
     "PATH": "/usr/bin:/bin",
 }
 """The environment of each program, besides what it is given."""
+
+SPARES: Final[dict[object, list[Spare]]] = {}
+"""Modules that were imported in advance for the lives of commands, by `Program.key`."""
 
 _WRITING_IN_C: Final = ("apsw", "duckdb", "h5py", "lmdb", "plyvel", "rocksdb", "rocksdict")
 _UTC: Final = (b"", b"UTC", b"UTC0", b"Etc/UTC", b"GMT")
@@ -76,6 +79,11 @@ class Program(Lives):
         self._files = dict(files or {})
         self._script = script
         self._output = Output.new_store()
+
+    @property
+    def key(self) -> tuple[object, ...]:
+        """A value that is equal for the same command on the same host in another world."""
+        return self.host.name, self.name, *self._arguments, *self._environment.items()
 
     def _is_running(self) -> bool:
         return self.process is not None and not self.process.dead
@@ -135,12 +143,15 @@ class Program(Lives):
         self._lives += 1
         environment = {**ENVIRONMENT, "HOSTNAME": machine.name, **self._environment}
         modules = ModuleGlobals(environment, script=self._script)
-        space = ModuleSpace(shared=not self._script, report=HostFiles.of(machine).report)
+        spare = spares.pop() if (spares := SPARES.get(self.key)) else None
+        report = HostFiles.of(machine).report
+        space = ModuleSpace(shared=not self._script, report=report, spare=spare)
         own = ProcessGlobals(environment, list(self._arguments), ProgramPolicy(), modules, space)
         own.output, own.variables = Output(self._output), own_variables()
         stack = machine.network.stack
         process = self.process = Process(machine, stack, self.name, self._lives, own)
         process.is_command, process.errors.expected = self._script, self.may_fail
+        process.interpreter.at_exit += spare.at_exit if spare else ()
         process.files.elsewhere = self._files
         process.files.host = HostFiles.of(machine)
         process.files.host.refresh()
@@ -173,7 +184,7 @@ class Program(Lives):
                 raise
             failure = error
         if failure is not None:
-            if self._is_stopped():  # its exit is not recorded
+            if self.is_stopping:  # its exit is not recorded
                 process.errors.add(failure)
             else:
                 self.assertions += process.errors.add_of_exit(failure)

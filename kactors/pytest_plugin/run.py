@@ -15,10 +15,10 @@ from _pytest.runner import runtestprotocol
 from kactors.operators.scripted.cluster import Cluster, ProgramFails
 from kactors.operators.scripted.injected_faults import FaultWithoutEffect
 from kactors.operators.scripted.options import Options, options_of
-from kactors.operators.scripted.prepared import installed_modules
 from kactors.operators.scripted.records import Facts, Run
 from kactors.operators.scripted.report import html
 from kactors.operators.scripted.schedule import Aim, Replay, aim_at
+from kactors.preloading import installed_modules
 from kactors.pytest_plugin.examples import fork_examples, has_examples
 from kactors.scenario.runner.run_environment import RunEnvironment
 

@@ -1,12 +1,7 @@
 """Clusters that are up and running, copied for each run of a test."""
 
 import gc
-import re
-import sys
-from collections.abc import Iterable
-from contextlib import suppress
-from importlib import import_module
-from typing import Any, Final
+from typing import Any
 
 import attrs
 
@@ -15,9 +10,6 @@ from kactors.errors import KactorsError
 from kactors.operators.scripted.options import Options
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import Scenario
-
-#: Not only this environment's: a `.pth` file may add others.
-_INSTALLED: Final = re.compile(r"[/\\](site|dist)-packages[/\\]")
 
 
 @attrs.define
@@ -66,26 +58,3 @@ def close() -> None:
         threshold = gc.get_threshold()
         environment.__exit__(None, None, None)
         gc.set_threshold(*threshold)
-
-
-def installed_modules(before: Iterable[str]) -> tuple[str, ...]:
-    """Return the modules of installed packages that were imported since."""
-    known = dict.fromkeys(before)
-    return tuple(
-        name
-        for name, module in list(sys.modules.items())
-        if name not in known
-        and (
-            name.startswith("kactors.")
-            or name.partition(".")[0] in sys.stdlib_module_names
-            or _INSTALLED.search(getattr(module, "__file__", None) or "") is not None
-        )
-        and getattr(module, "__spec__", None) is not None
-    )
-
-
-def preload(names: Iterable[str]) -> None:
-    """Import modules that a run has needed, but not the user's own, to save later runs time."""
-    for name in names:
-        with suppress(Exception):
-            import_module(name)

@@ -17,9 +17,9 @@ import attrs
 from kactors.errors import KactorsError
 from kactors.evidence.verdict import Coverage
 from kactors.forks.forked_process import Copy, Death, in_copy
-from kactors.operators.scripted import prepared
 from kactors.operators.scripted.records import Run
 from kactors.operators.scripted.schedule import Aim, Replay
+from kactors.preloading import import_all
 from kactors.search import Subject, items_of, shrink_schedule
 from kactors.search.runner import Job, Runner
 
@@ -103,7 +103,7 @@ class SeedSearch:
         Raises:
             KactorsError: a copy has died.
         """
-        prepared.preload(faultless.modules)
+        import_all(faultless.modules)
         incoming, outgoing = Pipe(duplex=False)
         copy = Copy(partial(self._search, seeds, faultless, outgoing))
         outgoing.close()

@@ -423,6 +423,7 @@ class HostFiles:
     def _close(self) -> None:
         if self._root and not self._outdated:
             self.adopt_changes()  # so that the test can still read the files
+        shutil.rmtree(self._root, ignore_errors=True)  # in a fork, `_remove` does nothing
         self._remove()
         self._outdated = True
 

@@ -44,6 +44,7 @@ class OpenFiles:
         descriptors: the paths and statuses of what it has opened with `os.open`.
         databases: its connections to SQLite.
         databases_opened: the number of those that it has ever made.
+        has_locked: whether it has ever called `fcntl.flock`.
         lost: True once the process has ended.
         elsewhere: real paths of files that the process finds at other paths, by those paths.
     """
@@ -54,7 +55,7 @@ class OpenFiles:
         self.descriptors: dict[int, tuple[str, os.stat_result]] = {}
         self.databases: WeakSet[Any] = WeakSet()
         self.databases_opened = 0
-        self.lost = False
+        self.has_locked = self.lost = False
         self.elsewhere: Mapping[str, str] = {}
         self._files: WeakSet[Any] = WeakSet()
 
@@ -96,7 +97,8 @@ class OpenFiles:
         if files:
             nowhere = os.open(os.devnull, os.O_RDWR)
             for file in files:
-                with suppress(OSError, ValueError):
+                # The RuntimeError is that of a buffer whose thread has died within a write.
+                with suppress(OSError, ValueError, RuntimeError):
                     os.dup2(nowhere, file.fileno(), inheritable=False)
                     file.close()
             os.close(nowhere)
@@ -106,6 +108,14 @@ class OpenFiles:
             with suppress(OSError):
                 if os.path.samestat(about, os.fstat(number)):  # or code in C has closed it
                     os.close(number)
+
+    def forkable(self) -> Iterator[int]:
+        """Yield the descriptors of which a fork of the simulator gets an exact copy of its own."""
+        if self.host is not None and not self.has_locked:
+            for number in (*self.descriptors, *(f.fileno() for f in self._open_by_descriptor())):
+                with suppress(OSError):  # code in C has closed it
+                    if self.host.content_of(os.fstat(number)) is not None:
+                        yield number
 
     def _open_by_descriptor(self) -> list[Any]:
         numbered = []

@@ -14,7 +14,7 @@ For the extensions of private packages see `extensions`, and for what processes 
 packages, `shared_state`.
 
 Importing a framework takes long, so processes that fork many runs keep unused copies of private
-modules in reserve: see `stock`.
+modules in reserve: see `stock`, and for those of one particular program, `Spare`.
 """
 
 import logging
@@ -28,12 +28,13 @@ from functools import cache
 from importlib import import_module
 from importlib.util import find_spec
 from types import FunctionType, ModuleType
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from kactors.programs.current import current
 from kactors.programs.imports import shared_state
 from kactors.programs.imports.extensions import is_tied_to_c
 from kactors.programs.imports.modules import HIDDEN, stand_ins
+from kactors.runtime.frames import is_users_module
 
 _LARGE: Final = frozenset({"kubernetes", "kubernetes_asyncio", "botocore", "googleapiclient"})
 """Generated packages; their only state is exchanged by `kactors.programs.imports.modules`."""
@@ -84,6 +85,15 @@ _WARNINGS: Final = tuple(
 """The filters of warnings in a new Python process."""
 
 Names = dict[str, ModuleType]
+
+
+class Spare(NamedTuple):
+    """The modules of a process, with the logging, filters and exit functions of their import."""
+
+    modules: Names
+    loggers: Any
+    warnings: list[Any]
+    at_exit: list[Any]
 
 
 class _Table:
@@ -237,10 +247,15 @@ class ModuleSpace:
         shared: whether the process uses the modules of the test, because its code is a function
             there.
         report: takes the warnings about what the process has left in shared packages.
+        spare: modules to begin with, from `give_away`.
     """
 
     def __init__(
-        self, *, shared: bool = False, report: Callable[[str], None] = lambda _: None
+        self,
+        *,
+        shared: bool = False,
+        report: Callable[[str], None] = lambda _: None,
+        spare: Spare | None = None,
     ) -> None:
         self._shared = shared
         self._report = report
@@ -255,7 +270,10 @@ class ModuleSpace:
         _TABLE.crowded = _TABLE.alive > 1
         if not _TABLE.crowded:
             _remember_shared()
-        self._modules = _TABLE.stocked.pop() if _TABLE.stocked else {}
+        if spare is not None:
+            self._modules, self._loggers, self._warnings, _ = spare
+        elif _TABLE.stocked:
+            self._modules = _TABLE.stocked.pop()
         self._modules[_MAIN] = ModuleType(_MAIN)
         self._modules.update(stand_ins())
 
@@ -304,6 +322,21 @@ class ModuleSpace:
         self._path = list(sys.path)
         self._loggers = _exchange_loggers(self._loggers)
         self._warnings = _exchange_warnings(self._warnings)
+
+    def installed_names(self) -> tuple[str, ...]:
+        """Return the private modules of installed packages, in the order of their imports' ends."""
+        leave()
+        return tuple(
+            name
+            for name, module in self._modules.items()
+            if type(module) is ModuleType and not is_users_module(vars(module))
+        )
+
+    def give_away(self, at_exit: list[Any]) -> Spare:
+        """Take the modules from a process that will not run again, for a later one."""
+        leave()
+        modules, self._modules = self._modules, {}
+        return Spare(modules, self._loggers, self._warnings, at_exit)
 
     def end(self) -> None:
         """Discard the modules of an ended process."""

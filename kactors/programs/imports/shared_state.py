@@ -252,6 +252,13 @@ def review(own: Collection[str], *, is_alone: bool, undo: bool) -> list[str]:
     return warnings
 
 
+def has_code_of(own: Collection[str]) -> bool:
+    """Return whether programs with some modules have left code in a shared package."""
+    for package in _packages.values():
+        package.collect()
+    return any(_is_code(change, own) for one in _packages.values() for change in one.changes)
+
+
 def _lasts(change: _Change, own: Collection[str], is_alone: bool) -> bool:
     if type(change.container) in _COLLECTIONS and id(change.new) not in map(id, change.container):
         return False

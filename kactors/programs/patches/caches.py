@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
 from itertools import filterfalse, pairwise
-from types import CodeType, FrameType
+from types import CodeType, FrameType, NoneType
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from weakref import WeakKeyDictionary
 
@@ -30,6 +30,11 @@ if TYPE_CHECKING:
 _ABSENT: Final = object()
 _KNOWN_MAX: Final = 10_000
 _CALLERS: Final = 5
+_FILLERS: Final = bytes([dis.opmap["CACHE"], dis.EXTENDED_ARG])
+_STORING: Final = (
+    bytes([dis.opmap["STORE_GLOBAL"]]),
+    bytes([dis.opmap["LOAD_GLOBAL"], dis.opmap["STORE_ATTR"]]),
+)
 _KERNEL: Final = vars(kernel)
 """Beyond its frames is the test."""
 _PASSING_ON: Final = ("kactors", "os", "platform", "random", "secrets", "tempfile", "uuid")
@@ -114,7 +119,7 @@ def _read_stores(frame: FrameType) -> _Stores | None:
     for name in rest:
         function = vars(function).get(name) if isinstance(function, type) else None
     function = function.__func__ if isinstance(function, classmethod | staticmethod) else function
-    steps = list(dis.get_instructions(frame.f_code))
+    steps = list(dis.get_instructions(frame.f_code)) if _may_store(frame) else []
     stores = _Stores(
         results=function if hasattr(type(function), "cache_clear") else None,
         variables=tuple(step.argval for step in steps if step.opname == "STORE_GLOBAL"),
@@ -135,6 +140,17 @@ def _read_stores(frame: FrameType) -> _Stores | None:
             ),
         )
     return None if stores == _Stores() else stores
+
+
+def _may_store(frame: FrameType) -> bool:
+    """Return False for most functions that store nothing, far sooner than `dis` could tell."""
+    code, namespace = frame.f_code, frame.f_globals
+    operations = code.co_code[::2].translate(None, _FILLERS)
+    return (
+        any(pattern in operations for pattern in _STORING)
+        or "cls" in (*code.co_varnames, *code.co_freevars)
+        or any(type(namespace.get(name, _ABSENT)) in {dict, NoneType} for name in code.co_names)
+    )
 
 
 def _start(step: dis.Instruction) -> object:

@@ -1,21 +1,85 @@
-"""The beginning that all runs of a sweep share: a world whose services listen."""
+"""The beginning that all runs of a sweep share: a world whose services listen.
+
+Theory of operation
+===================
+
+The setup is first tried in a fork, which tells what its programs import, and whether a fork of its
+world would be a complete copy. If so, the world is built once, and each run continues it in a fork.
+Executables, real threads and files that code in C holds open are not copied by a fork, so such a
+world is built again in each run's fork. Either way, programs find their packages imported: see
+`spare_modules`.
+
+Spare modules depend on that trial alone, so that every `Start` of a setup gives the same runs.
+`warm_up` only loads what all worlds of a process share anyway.
+"""
 
 from __future__ import annotations
 
+import gc
+import os
+import stat
+import sys
+import threading  # noqa: TID251 - it only counts the real threads
+import warnings
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, TypeVar
+from importlib import import_module
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 
+from kactors.errors import KactorsError
 from kactors.forks.forked_process import Death, in_copy
+from kactors.preloading import import_all, installed_modules
+from kactors.programs import patches
+from kactors.programs.program import Program
+from kactors.testing.sweeps.spare_modules import Imports, Spares, imports_of, offering, spares_for
 
 if TYPE_CHECKING:
     from kactors.actors import World
 
 T = TypeVar("T")
 
+_RESTARTS: Final = 2
+"""The restarts of each program in a run that find their modules imported."""
+_AUTHORITIES: Final = ("kactors.programs.patches.authorities", "VALID")
+_CACHES: Final = (_AUTHORITIES, ("kactors.programs.native.prepared_disks", "PREPARED"))
+"""The modules and the names of caches; most worlds never import the second one."""
+
+
+class _Loaded(NamedTuple):
+    """The modules and the caches that a fork has loaded, and that no run can tell from new ones."""
+
+    modules: tuple[str, ...]
+    caches: dict[tuple[str, str], Any]
+
+    @staticmethod
+    def since(modules: tuple[str, ...]) -> _Loaded:
+        """Return them in the fork, which has had some modules from its beginning."""
+        places = [place for place in _CACHES if place[0] in sys.modules]
+        caches = {(module, name): getattr(sys.modules[module], name) for module, name in places}
+        return _Loaded(installed_modules(modules), caches)
+
+    def adopt(self) -> None:
+        """Load the same in this process."""
+        if _AUTHORITIES in self.caches:  # so the fork has patched, and so would each later one
+            patches.install()
+        import_all(self.modules)
+        for (module, name), entries in self.caches.items():
+            getattr(import_module(module), name).update(entries)
+
+
+class _Trial(NamedTuple):
+    """The findings about a setup."""
+
+    is_forkable: bool
+    imports: list[Imports]
+    loaded: _Loaded
+
 
 class Start:
     """Gives each run a world as ``new_world`` has left it, at the least cost.
+
+    The first call of any method raises the exception of ``new_world``, if that has one.
 
     Args:
         new_world: creates a world, runs the user's setup, and runs until the services listen.
@@ -23,17 +87,111 @@ class Start:
 
     def __init__(self, new_world: Callable[[], World]) -> None:
         self._new_world = new_world
+        self._world: World | None = None
+        self._spares: Spares = {}
+        self._is_prepared = self._is_used_up = False
 
     def warm_up(self, function: Callable[[World], object]) -> None:
-        """Learn from a run in a fork which modules later runs will import."""
+        """Make a run in a fork, and load the shared modules and the like that it has needed."""
+
+        def run(world: World) -> _Loaded:
+            before = tuple(sys.modules)
+            _go_unseen()
+            with suppress(BaseException):  # the runs that count will report it
+                function(world)
+            return _Loaded.since(before)
+
+        if not isinstance(loaded := self.in_copy(run), Death):
+            loaded.adopt()
 
     def in_copy(self, function: Callable[[World], T]) -> T | Death:
-        """Call a function in a fork, with a world that it has to end."""
-        return in_copy(partial(self.in_place, function))
+        """Call a function in a fork, with a world that it has to end; return its result."""
+        self._prepare()
+        return in_copy(partial(self._run, function))
 
     def in_place(self, function: Callable[[World], T]) -> T:
-        """Make the same run as `in_copy` in this process."""
-        return function(self._new_world())
+        """Make the same run as `in_copy` in this process, after which no other is possible."""
+        self._prepare()
+        return self._run(lambda world: function(_collected_at_end(world)))
+
+    def _run(self, function: Callable[[World], T]) -> T:
+        world, self._world, self._is_used_up = self._world, None, True
+        with offering(self._spares):
+            world = world or self._new_world()
+            if not gc.isenabled():  # programs are running, and the end of each one collects
+                gc.freeze()
+            return function(world)
 
     def close(self) -> None:
-        """End the prepared world silently."""
+        """End the prepared world, without its warnings and errors."""
+        world, self._world, self._spares, self._is_used_up = self._world, None, {}, True
+        if world is not None:
+            _discard(_collected_at_end(world))
+
+    def _prepare(self) -> None:
+        if self._is_used_up:
+            raise KactorsError("this start was closed, or used up by a run in place: make another")
+        if self._is_prepared:
+            return
+        trial = in_copy(self._try_setup)
+        if isinstance(trial, _Trial):
+            trial.loaded.adopt()
+            self._spares = {one.key: spares_for(one, _RESTARTS) for one in trial.imports}
+            gc.collect()
+            if trial.is_forkable:
+                with offering(self._spares):
+                    self._world = self._new_world()
+        elif trial is None:
+            _discard(self._new_world())  # raises with a traceback that a debugger can enter
+        self._is_prepared = True
+
+    def _try_setup(self) -> _Trial | None:
+        """Build a world in a fork, and look at it; None if that fails."""
+        _go_unseen()
+        modules, files, threads = tuple(sys.modules), _open_files(), threading.active_count()
+        try:
+            world = self._new_world()
+        except BaseException:  # noqa: BLE001 - raised again in the caller's process
+            return None
+        everything = [program for host in world.hosts.values() for program in host.programs]
+        programs = [program for program in everything if isinstance(program, Program)]
+        for program in programs:
+            files.update(program.process.files.forkable() if program.process else ())
+        trial = _Trial(
+            programs == everything
+            and _open_files() <= files
+            and threading.active_count() <= threads + 1,
+            list(imports_of(programs)),
+            _Loaded.since(modules),
+        )
+        _discard(world)
+        return trial
+
+
+def _open_files() -> set[int]:
+    """Return the descriptors of regular files in this process."""
+    numbers = set()
+    for number in map(int, os.listdir("/dev/fd")):  # noqa: PTH208 - only the names
+        with suppress(OSError):
+            if stat.S_ISREG(os.fstat(number).st_mode):
+                numbers.add(number)
+    return numbers
+
+
+def _go_unseen() -> None:
+    """Keep a fork's output from appearing twice, and its breakpoints from stopping it."""
+    sys.settrace(None)
+    sys.breakpointhook = lambda *_, **__: None
+    sys.stdout = sys.stderr = open(os.devnull, "w")  # noqa: PTH123, SIM115 - until the fork ends
+
+
+def _collected_at_end(world: World) -> World:
+    """Let the end of a world's programs finalize their older objects, while that has no effects."""
+    world.on_end.append(lambda _failed: gc.unfreeze())
+    return world
+
+
+def _discard(world: World) -> None:
+    """End a world like one that was interrupted, about which nothing is reported."""
+    with warnings.catch_warnings(action="ignore"):
+        world.__exit__(None, KeyboardInterrupt())
