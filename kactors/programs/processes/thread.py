@@ -9,7 +9,8 @@ switches back. So asyncio's own loop, `asyncio.run` and blocking functions work 
 whatever affects a task of the host affects them, too: a crash, a pause, a clock that drifts. For
 switches at other places, see `kactors.programs.processes.preemption`.
 
-Global state of Python that belongs to a process or a thread is replaced at each switch.
+Global state of Python that belongs to a process or a thread is replaced at each switch. That is
+saved if nothing else in the world happens during a wait: then the thread advances the time itself.
 """
 
 from __future__ import annotations
@@ -210,8 +211,8 @@ class ProgramThread:
 
     def run_ahead(self) -> None:
         """Run the code from any task until it waits, and leave that wait to its own task."""
-        self._switch()
         self._is_ahead = True
+        self._switch()
         if self._waiter is not None:
             self._waiter.wake(None)
 
@@ -337,7 +338,15 @@ class ProgramThread:
         assert parent is not None, "a greenlet that runs was switched to from another one"
         self._seconds, self._deaf = seconds, deaf
         self._since_ns = before_ns = process.host.clock.monotonic_ns()
-        parent.switch()
+        if (
+            seconds
+            and (deaf or not self._woken)
+            and not (self._is_ahead or process.signals.stopped or Interrupter.pending)
+            and process.host.kernel.skip_wait(seconds)
+        ):
+            current.turn += 1
+        else:
+            parent.switch()
         if process.dead:
             raise GreenletExit
         # Threads that hand work to each other until a deadline wait often, but for no time at all.

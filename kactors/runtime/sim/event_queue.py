@@ -168,6 +168,16 @@ class EventQueue:
             entry[TRUE_NS] = now_ns  # it stays the first of the heap
         return bool(entry[TRUE_NS] <= min(now_ns + turn_ns, until_ns))
 
+    def _is_next(self, true_ns: int) -> bool:
+        """Return whether an event at a time would be the next one, alone and in the same heap."""
+        heap = self._heap
+        while heap and heap[0][TRUE_NS] <= true_ns:
+            if heap[0][CALLBACK] is not None or heap[0][TRUE_NS] == true_ns:
+                return False
+            heappop(heap)
+            self.called_off -= 1
+        return true_ns < self.horizon_ns and (len(heap) <= SPLIT_FROM or self.horizon_ns != NEVER)
+
     def _postpone(self, entry: Entry) -> None:
         """Add an event at or after the horizon to its time slot."""
         number = entry[TRUE_NS] >> _SLOT_BITS

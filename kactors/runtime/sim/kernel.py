@@ -87,6 +87,8 @@ class Kernel(EventQueue):
         self.awaited: Task | None = None
         self._last_in_batch: Task | None = None
         self._until_ns = NEVER
+        self._may_skip = False  # no condition has to be checked between events
+        self._skipped = 0  # the number of the event that the running step has last skipped
         self.on_return: Callable[[], None] | None = None
         self._keeps_order = False  # whether the next batch runs first in, first out
         self._round = 0
@@ -180,6 +182,29 @@ class Kernel(EventQueue):
             self._postpone(entry)
         return entry
 
+    def skip_wait(self, seconds: float) -> bool:
+        """Advance the time for the running task if nothing else would happen; return whether so.
+
+        The run goes on exactly as if the task had waited in vain for a waiter, but it need not
+        yield, which is expensive for the thread of a program.
+        """
+        task, last = self.task, self._last_in_batch
+        if self.ready or task is None or not (last is None or last is task):
+            return False
+        if not (self._may_skip and 0.0 < seconds < NEVER_SECONDS):
+            return False
+        true_ns = self.now_ns + (floor(seconds * 1e9 + 0.5) or 1)
+        if self.skewed:
+            clock = task.host.clock
+            true_ns = clock.true_ns_of(clock.local_ns(self.now_ns) + true_ns - self.now_ns)
+        if task.stopped or task.scope.cancelled:
+            return False
+        if not (self.now_ns < true_ns <= self._until_ns and self._is_next(true_ns)):
+            return False
+        self.now_ns = true_ns
+        self._skipped = self.sequence = self.sequence + 1
+        return True
+
     def _late(self, task: Task) -> None:
         """Run a task whose wait has timed out."""
         task.entry = None
@@ -209,7 +234,7 @@ class Kernel(EventQueue):
             NeverAwaitsError: one step of a task took too long.
         """
         assert self.task is None, "a simulation cannot be run from within itself"
-        self._until_ns = until_ns
+        self._until_ns, self._may_skip, self._skipped = until_ns, stop is None, 0
         self._check_pages()
         before = current.use(self)
         hooks = sys.get_asyncgen_hooks()
@@ -250,6 +275,8 @@ class Kernel(EventQueue):
         repeated_max = self._steps_at_one_instant_max
         timing, known = self.timing, 0  # the last event scheduled before the latest turn began
         while True:
+            if self._skipped:
+                now_ns, repeated, known, self._skipped = self.now_ns, 0, self._skipped, 0
             if stop is not None and stop():
                 return True
             # Ideally, ready tasks come before events, also of this instant: a chain of wake-ups is
