@@ -18,6 +18,7 @@ from kactors.faults.host import Bounce as Bounce
 from kactors.faults.host import ClockDrift as ClockDrift
 from kactors.faults.host import ClockJump as ClockJump
 from kactors.faults.host import Crash as Crash
+from kactors.faults.host import Kill as Kill
 from kactors.faults.host import KillActor as KillActor
 from kactors.faults.host import Pause as Pause
 from kactors.faults.host import Reboot as Reboot
@@ -44,6 +45,7 @@ from kactors.faults.when import Delivered as Delivered
 from kactors.faults.when import End as End
 from kactors.faults.when import For as For
 from kactors.faults.when import Messages as Messages
+from kactors.faults.when import Point as Point
 from kactors.faults.when import ProbeHit as ProbeHit
 from kactors.faults.when import Sent as Sent
 from kactors.faults.when import Start as Start
@@ -80,6 +82,7 @@ if TYPE_CHECKING:
     from kactors.faults.network import Loss as Loss
     from kactors.faults.network import Partition as Partition
     from kactors.faults.network import Reorder as Reorder
+    from kactors.faults.network import Reset as Reset
     from kactors.faults.network import Ring as Ring
     from kactors.faults.network import Throttle as Throttle
     from kactors.faults.pod_network import PodCorrupt as PodCorrupt

@@ -24,6 +24,7 @@ from kactors.transport.link import LinkRules
 if TYPE_CHECKING:
     from kactors.actors import LiveWorld, World
     from kactors.faults.injector import Injector
+    from kactors.faults.points import Points
 
 FaultT = TypeVar("FaultT", bound="Fault")
 T = TypeVar("T")
@@ -125,6 +126,14 @@ class FaultTarget(Protocol):
 
     def resume(self, host: str) -> None:
         """Resume a paused host; do nothing if it is not paused."""
+        ...
+
+    def reset(self, one: str, other: str) -> bool:
+        """Reset the TCP connections between two hosts; return whether there were any."""
+        ...
+
+    def points(self) -> "Points":
+        """Return the source of the trigger `Point`."""
         ...
 
     def kill_actor(self, address: Address) -> bool:

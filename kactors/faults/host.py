@@ -165,6 +165,24 @@ class Bounce(HostFault):
     effect = Down
 
 
+class _ProcessesKilled(Down):
+    """Stops a host without a loss of power."""
+
+    loses_power = False
+
+
+@kind_of_fault
+@classes.frozen(repr=False)
+class Kill(HostFault):
+    """All processes of a host get SIGKILL, and start again when the fault ends.
+
+    Their connections are closed, and all that they have written is kept, synced or not. Finds
+    work that is acknowledged too early, and files that are changed in several steps.
+    """
+
+    effect = _ProcessesKilled
+
+
 @kind_of_fault
 @classes.frozen(repr=False)
 class Reboot(HostFault):

@@ -5,6 +5,7 @@ Each consists of rules for links, which `kactors.transport.link` applies.
 
 from abc import abstractmethod
 from enum import Enum
+from typing import ClassVar
 
 import attrs
 
@@ -22,11 +23,12 @@ from kactors.faults.checks import (
     check_probability,
     check_seconds,
     check_size,
+    check_text,
     is_number,
     refuse,
 )
 from kactors.faults.errors import InvalidFaultError
-from kactors.faults.fault import kind_of_fault
+from kactors.faults.fault import Effect, Fault, kind_of_fault
 from kactors.faults.network_fault import DirectedRule, NetworkFault
 from kactors.transport.latency import LATENCIES, Latency
 from kactors.transport.link import ANY, LinkRule
@@ -194,6 +196,34 @@ class Clog(LinkFault):
     def rule(self) -> LinkRule:
         """The link rule of the fault."""
         return LinkRule(clog=True)
+
+
+class _Resetting(Effect["Reset"]):
+    """Resets the connections that are open."""
+
+    def begin(self) -> bool:
+        """Reset them, if there are any."""
+        self._felt = self._target.reset(self._fault.source, self._fault.target)
+        return True
+
+
+@kind_of_fault
+@attrs.frozen(repr=False)
+class Reset(Fault):
+    """The open TCP connections between two hosts are reset, as by a restart of a load balancer.
+
+    Data on their way are lost, and new connections work. Messages of actors are not affected.
+
+    Attributes:
+        source: a host.
+        target: another host, or ``*`` for every other host.
+    """
+
+    lasting: ClassVar[bool] = False
+    effect = _Resetting
+
+    source: str = attrs.field(validator=check_host, metadata=HOST)
+    target: str = attrs.field(validator=check_text, metadata=HOST)
 
 
 # -- partitions ----------------------------------------------------------------------------------

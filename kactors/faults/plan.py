@@ -19,6 +19,7 @@ from kactors.faults.when import (
     Delivered,
     For,
     Messages,
+    Point,
     Sent,
     When,
     matches,
@@ -172,6 +173,9 @@ def _address_patterns(fault: Fault) -> Iterator[str]:
             yield part.target
         elif isinstance(part, (ActorStarted, ActorDied)):
             yield part.address
+        elif isinstance(part, Point):
+            yield part.host
+            yield part.peer
 
 
 def _unknown_host_error(

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from kactors.faults.injector import WithoutEffect
     from kactors.faults.message import Drop
 
-_OF_HOSTS: Final = ("Bounce", "Crash", "LoseDisk", "Pause", "Reboot", "Restart", "Stop")
+_OF_HOSTS: Final = ("Bounce", "Crash", "Kill", "LoseDisk", "Pause", "Reboot", "Restart", "Stop")
 """Faults whose effect is that a host was down or stood still, whatever ran there."""
 
 

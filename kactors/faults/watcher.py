@@ -6,8 +6,10 @@ overhead.
 
 from __future__ import annotations
 
+import operator
 from collections.abc import Callable
-from typing import Any
+from functools import partial
+from typing import TYPE_CHECKING, Any
 
 import msgpack
 
@@ -18,6 +20,7 @@ from kactors.faults.when import (
     ActorStarted,
     Delivered,
     Messages,
+    Point,
     ProbeHit,
     Sent,
     Trigger,
@@ -28,6 +31,9 @@ from kactors.faults.when import (
 )
 from kactors.transport.envelope import Address, Envelope
 from kactors.transport.hooks import Verdict
+
+if TYPE_CHECKING:
+    from kactors.faults.points import Operation, Points
 
 
 class AwaitedTrigger:
@@ -47,7 +53,7 @@ class AwaitedTrigger:
         self.fire = fire
 
 
-class _Point:
+class _Source:
     """One source of events, and the triggers that wait for events from it."""
 
     def __init__(self, hooks: list[Any], handler: Callable[..., Any]) -> None:
@@ -71,14 +77,18 @@ class _Point:
         patterns: list[Any] = [watch.trigger for watch in self.watches]
         return any(may_cross(pattern, source, target) for pattern in patterns)
 
-    def hit(self, matches_trigger: Callable[[Any], bool]) -> None:
+    def hit(
+        self,
+        matches_trigger: Callable[[Any], bool],
+        call: Callable[[Callable[[], None]], None] = operator.call,
+    ) -> None:
         """Count one event for all whose trigger it matches; fire those that have waited enough."""
         for watch in tuple(self.watches):
             if matches_trigger(watch.trigger):
                 watch.left -= 1
                 if not watch.left:
                     self.remove(watch)
-                    watch.fire()
+                    call(watch.fire)
 
 
 class TriggerWatcher:
@@ -87,27 +97,28 @@ class TriggerWatcher:
     def __init__(self, target: FaultTarget) -> None:
         self._target = target
         hooks = target.hooks
-        self._sent = _Point(hooks.on_send, self._on_send)
-        self._before = _Point(hooks.on_deliver, self._on_deliver)
-        self._after = _Point(hooks.on_delivered, self._on_delivered)
+        self._sent = _Source(hooks.on_send, self._on_send)
+        self._before = _Source(hooks.on_deliver, self._on_deliver)
+        self._after = _Source(hooks.on_delivered, self._on_delivered)
         hooks.scopes[self._on_send] = self._sent.concerns
         hooks.scopes[self._on_deliver] = self._before.concerns
         hooks.scopes[self._on_delivered] = self._after.concerns
-        self._probes = _Point([], self._on_probe)
-        self._started = _Point(target.on_actor_started, self._on_started)
-        self._died = _Point(target.on_actor_died, self._on_died)
+        self._probes = _Source([], self._on_probe)
+        self._started = _Source(target.on_actor_started, self._on_started)
+        self._died = _Source(target.on_actor_died, self._on_died)
+        self._operations: _Source | None = None
 
     def watch(self, trigger: Trigger, occurrence: int, fire: Callable[[], None]) -> AwaitedTrigger:
         """Call ``fire`` when ``trigger`` happens for the n-th time from now on."""
         watch = AwaitedTrigger(trigger, occurrence, fire)
-        self._hook_point_for(trigger).add(watch)
+        self._source_of(trigger).add(watch)
         return watch
 
     def forget(self, watch: AwaitedTrigger) -> None:
         """Stop waiting for a trigger; no effect if it has fired."""
-        self._hook_point_for(watch.trigger).remove(watch)
+        self._source_of(watch.trigger).remove(watch)
 
-    def _hook_point_for(self, trigger: Trigger) -> _Point:
+    def _source_of(self, trigger: Trigger) -> _Source:
         match trigger:
             case Sent():
                 return self._sent
@@ -120,13 +131,18 @@ class TriggerWatcher:
             case ActorDied():
                 return self._died
             case ProbeHit():
-                return self._probe_point()
+                return self._probe_source()
+            case Point():
+                points = self._target.points()
+                handler = partial(self._on_operation, points)
+                self._operations = self._operations or _Source(points.listeners, handler)
+                return self._operations
 
-    def _probe_point(self) -> _Point:
+    def _probe_source(self) -> _Source:
         # The probes of a run may be switched on after this watcher was made.
         probes = self._target.probes
         if probes is not None and not self._probes.watches:
-            self._probes = _Point(probes.on_hit, self._on_probe)
+            self._probes = _Source(probes.on_hit, self._on_probe)
         return self._probes
 
     def _on_send(self, envelope: Envelope) -> Verdict:
@@ -139,6 +155,17 @@ class TriggerWatcher:
 
     def _on_delivered(self, envelope: Envelope) -> None:
         self._after.hit(lambda trigger: matches_envelope(trigger, envelope))
+
+    def _on_operation(self, points: Points, operation: Operation) -> None:
+        assert self._operations is not None, "it has added this listener"
+        self._operations.hit(
+            lambda point: (
+                point.operation == operation.kind
+                and matches(point.host, operation.host)
+                and matches(point.peer, operation.peer)
+            ),
+            points.due.append,
+        )
 
     def _on_probe(self, name: str) -> None:
         self._probes.hit(lambda trigger: matches(trigger.name, name))

@@ -125,9 +125,38 @@ class ActorDied:
         return as_call(self)
 
 
-Trigger = Sent | Delivered | ProbeHit | ActorStarted | ActorDied
+OPERATIONS = ("connect", "send", "delivery", "write", "sync", "rename", "delete")
 
-TRIGGERS = (Sent, Delivered, ProbeHit, ActorStarted, ActorDied)
+
+def _check_operation(instance: object, field: Field, value: object) -> None:
+    if value not in OPERATIONS:
+        raise refuse(instance, field, value, f"give one of {', '.join(OPERATIONS)}")
+
+
+@classes.frozen(repr=False)
+class Point:
+    """An actor or a program of a simulated host is about to use the network or the disk.
+
+    A fault that begins immediately comes first, so a crash prevents the operation.
+
+    Attributes:
+        operation: ``connect``, ``send``, ``delivery``, ``write``, ``sync``, ``rename`` or
+            ``delete``.
+        host: the host that makes it, or receives the delivery; with ``*``, ``?`` and ``[...]``.
+        peer: the host at the other end, likewise.
+    """
+
+    operation: str = attrs.field(validator=_check_operation)
+    host: str = attrs.field(validator=check_text)
+    peer: str = attrs.field(default="*", validator=check_text)
+
+    def __repr__(self) -> str:
+        return as_call(self)
+
+
+Trigger = Sent | Delivered | Point | ProbeHit | ActorStarted | ActorDied
+
+TRIGGERS = (Sent, Delivered, Point, ProbeHit, ActorStarted, ActorDied)
 
 
 @lru_cache(maxsize=4096)

@@ -23,6 +23,7 @@ from kactors.transport.link import LinkRules
 
 if TYPE_CHECKING:
     from kactors.actors.live_world import LiveWorld
+    from kactors.faults.points import Points
 
 
 class WorldTarget(ABC):
@@ -104,6 +105,14 @@ class WorldTarget(ABC):
     def resume(self, host: str) -> None:
         """Resume a paused host; do nothing if it is not paused."""
         self._hosts[host].machine.resume()
+
+    def reset(self, one: str, other: str) -> bool:
+        """Reset the TCP connections between two hosts; return whether there were any."""
+        raise UnsupportedFaultError(f"only a simulated world can reset {one} and {other}")
+
+    def points(self) -> Points:
+        """Return the source of the trigger `Point`."""
+        raise UnsupportedFaultError("only a simulated world has the trigger Point: use Sent or At")
 
     def kill_actor(self, address: Address) -> bool:
         """End an actor as if it had failed; return whether it existed."""
@@ -189,6 +198,28 @@ class SimTarget(WorldTarget):
     def crash(self, host: str, *, power: bool) -> None:
         """Crash a host; a power failure also discards what its disk has not synced."""
         self._world.crash(host, power=power)
+
+    def reset(self, one: str, other: str) -> bool:
+        """Reset the TCP connections between two hosts; return whether there were any."""
+        node = self._world.network.tcp.stack(one)
+        endpoints = [
+            endpoint
+            for stack in (node, *node.pods)
+            for endpoint in stack.endpoints
+            if other in {"*", endpoint.peer.stack.host_name}
+            and endpoint.peer.stack.host_name != one
+            and (endpoint.opened or endpoint.peer.opened)
+        ]
+        for endpoint in endpoints:
+            endpoint.on_reset()
+            endpoint.peer.on_reset()
+        return bool(endpoints)
+
+    def points(self) -> Points:
+        """Return the source of the trigger `Point`."""
+        from kactors.faults.points import Points  # most runs have no such trigger
+
+        return Points.of(self._world)
 
     def shut_down(self, host: str, limit_ns: int, is_down: Callable[[], None]) -> bool:
         """Stop a host's programs, and then the host; return False if it has no programs.

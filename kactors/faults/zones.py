@@ -11,7 +11,7 @@ import attrs
 
 from kactors.faults.errors import InvalidFaultError
 from kactors.faults.fault import Fault
-from kactors.faults.when import ActorDied, ActorStarted, Messages, When
+from kactors.faults.when import ActorDied, ActorStarted, Messages, Point, When
 from kactors.transport.link import ANY
 
 #: The hosts of each zone.
@@ -87,10 +87,11 @@ def _with_host_patterns(value: Any, replace: Callable[[str], str]) -> Any:
     changes = {}
     for field in attrs.fields(type(value)):
         member = changed = getattr(value, field.name)
-        if isinstance(member, When | Messages | ActorStarted | ActorDied):
+        if isinstance(member, When | Messages | Point | ActorStarted | ActorDied):
             changed = _with_host_patterns(member, replace)
         elif field.name == "writer" or (
-            field.name in {"source", "target", "address"} and not isinstance(value, Fault)
+            field.name in {"source", "target", "address", "host", "peer"}
+            and not isinstance(value, Fault)
         ):
             host, slash, actor = member.partition("/")
             changed = member if replace(host) == host else f"{replace(host)}{slash}{actor}"

@@ -110,6 +110,11 @@ class Lives(ABC):
         return self._restart_after is not None
 
     @property
+    def is_stopping(self) -> bool:
+        """True from `stop` until the host starts again."""
+        return bool(self._stopped_in == self.host.machine.incarnation)
+
+    @property
     @abstractmethod
     def output(self) -> str:
         """The end of what the program has written to standard output and standard error."""
@@ -136,7 +141,7 @@ class Lives(ABC):
         Args:
             stopped: called when its process has ended, if it has one.
         """
-        is_new, self._stopped_in = not self._is_stopped(), self.host.machine.incarnation
+        is_new, self._stopped_in = not self.is_stopping, self.host.machine.incarnation
         if self.has_process:
             self._on_stopped.append(stopped)
             if is_new:
@@ -144,15 +149,12 @@ class Lives(ABC):
                 self.signal(signal.SIGCONT)
                 self._signalled = False
 
-    def _is_stopped(self) -> bool:
-        return bool(self._stopped_in == self.host.machine.incarnation)
-
     async def live(self) -> None:
         """Run the program, and restart it if that is configured."""
         while True:
             began = self.host.machine.clock.monotonic_ns() / NANOSECONDS
             await sleep(_START_SECONDS)
-            if self._is_stopped():
+            if self.is_stopping:
                 return
             self.has_process = True
             try:
@@ -161,7 +163,7 @@ class Lives(ABC):
                 self.has_process = False
                 while self._on_stopped:
                     self._on_stopped.pop(0)()
-            if self._is_stopped():
+            if self.is_stopping:
                 return
             self._exits.append(end)
             self.ended_at_start = end.at - began < _START_SECONDS_MAX

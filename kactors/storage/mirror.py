@@ -53,6 +53,13 @@ class Mirror:
 
     # -- faults --------------------------------------------------------------------------
 
+    def announce(self, operation: DiskOperation, file: Content | str) -> None:
+        """Tell the disk's observers of an operation, before the real file is changed."""
+        if self._disk.observers:
+            if isinstance(file, Content):
+                file = next((path for path, its in self.entries().items() if its is file), "")
+            self._disk.announce(operation, file)
+
     def check(self, kind: str, path: str = "") -> None:
         """Raise ``EIO`` if the fault ``read_error`` or ``write_error`` strikes."""
         self._disk._maybe_fail(kind, getattr(self._disk.faults, f"{kind}_per_million"), path)
@@ -140,6 +147,8 @@ class Mirror:
 
     def sync(self, content: Content, sleep: Callable[[float], None] | None) -> None:
         """Make a file durable with its name, as ext4 does; raise `OSError` if that fails."""
+        if sleep is not None:
+            self.announce(DiskOperation.SYNC, content)
         number = content.last_number
         if sleep is not None:
             self.wait(content.pending_bytes(), sleep)
@@ -149,6 +158,7 @@ class Mirror:
 
     def sync_directory(self, path: str, sleep: Callable[[float], None]) -> None:
         """Make the names in a directory durable; raise `OSError` if that fails."""
+        self.announce(DiskOperation.SYNC_DIRECTORY, path)
         number = self._disk._names.last_number
         self.wait(0, sleep)
         self.check("sync_error", path)

@@ -46,6 +46,7 @@ class SimDisk:
         faults: the active faults, which can be changed at any time.
         felt: the number of operations that met each kind of fault.
         wipes: the number of times that it was replaced by an empty one.
+        observers: called with every operation; they may crash the host.
         on_power_failure: called before a crash discards unsynced data.
     """
 
@@ -66,7 +67,7 @@ class SimDisk:
         self._host = host
         self._make_chance = chance or self._stream_factory(seed)
         self._chances: dict[str, Chance] = {}
-        self._observer = observer
+        self.observers = [observer] if observer else []
         self._names = Names()
         self._life = 0
         self.wipes = 0
@@ -219,22 +220,25 @@ class SimDisk:
             raise _os_error(errno.ENOSPC, name)
 
     async def _begin(self, operation: DiskOperation, name: str) -> None:
-        """Notify the observer, and hang while the disk is stalled."""
-        self._notify_observer(operation, name)
+        """Notify the observers, and hang while the disk is stalled."""
+        self.announce(operation, name)
         if self.faults.stalled:
             self.felt["stalled"] += 1
             life = self._life
             await self.faults.wait_resumed()
             self._check_life(life, name)
 
-    def _notify_observer(self, operation: DiskOperation, name: str) -> None:
-        if self._observer is not None:
-            self._observer(operation, name)
+    def announce(self, operation: DiskOperation, name: str) -> None:
+        """Tell the observers of an operation; raise `BrokenResourceError` after their crash."""
+        for observer in self.observers:
+            life = self._life
+            observer(operation, name)
+            self._check_life(life, name)
 
     @property
     def _just_writes(self) -> bool:
         """True if writes to files have neither latency nor faults."""
-        return self._buffers_writes and self._observer is None and self.faults.spares_writes
+        return self._buffers_writes and not self.observers and self.faults.spares_writes
 
     @property
     def _takes_no_time(self) -> bool:
@@ -348,7 +352,7 @@ class SimFile:
     async def sync(self) -> None:
         """Wait until everything written so far survives a crash."""
         disk, content = self._disk, self._content
-        if disk._observer is not None or disk.faults.stalled or not self._is_open:
+        if disk.observers or disk.faults.stalled or not self._is_open:
             await self._begin(DiskOperation.SYNC)
         # Noted before the wait: a sync promises nothing for writes that are made during it.
         number = content.last_number
@@ -395,7 +399,7 @@ class SimFile:
     def _note(self, operation: DiskOperation) -> None:
         """Begin an operation of a disk that is not stalled."""
         self._check_open()
-        self._disk._notify_observer(operation, self.name)
+        self._disk.announce(operation, self.name)
 
     @property
     def _is_open(self) -> bool:

@@ -215,7 +215,7 @@ def test_the_next_segment_is_made_ahead() -> None:
         async with open_nursery() as nursery:
             nursery.start_soon(wal.keep_prepared)
             await sleep(1.0)
-            disk._observer = note
+            disk.observers[:] = [note]
             await wal.cut()
             nursery.cancel_scope.cancel()
         return written.count(written[0])

@@ -285,10 +285,10 @@ def test_resuming_can_itself_be_interrupted(stop_at: int) -> None:
         if operations > stop_at:
             raise OSError(errno.EIO, "stopped")
 
-    disk._observer = fail
+    disk.observers[:] = [fail]
     with pytest.raises(OSError, match="stopped"):
         drive(resume(store))
-    disk._observer = None
+    disk.observers.clear()
     disk.crash(power=False)
 
     assert drive(resume(drive(SnapshotStore.open(disk, "s", block_bytes=100)))) == 500

@@ -107,7 +107,7 @@ def test_one_sync_serves_all_who_came_meanwhile() -> None:
             nonlocal writes
             writes += operation is DiskOperation.WRITE
 
-        disk._observer = count
+        disk.observers[:] = [count]
         started = current_time()
         async with open_nursery() as nursery:
             nursery.start_soon(appender, wal, 1)

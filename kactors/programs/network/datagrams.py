@@ -168,6 +168,11 @@ class Datagrams:
     def _send_to(
         self, source: TcpStack, target: TcpStack, sent: Datagram, arriving: Datagram
     ) -> None:
+        was_up = source.node.host is None or source.node.host.up
+        for hook in self._network.on_operation:
+            hook("send", source, target, sent.data, "udp")
+        if was_up and source.node.host is not None and not source.node.host.up:
+            return
         arrival = target, arriving, (source, sent)
         self._send_over_link(source, target, len(sent.data), self._deliver_datagram, arrival)
 
@@ -200,6 +205,8 @@ class Datagrams:
         self, arrival: tuple[TcpStack, Datagram, tuple[TcpStack, Datagram] | None]
     ) -> None:
         target, datagram, origin = arrival
+        for hook in self._network.on_operation if origin is not None else ():
+            hook("delivery", target, origin[0], datagram.data, "udp")
         if not target.answers or target.paused:
             return
         receiver = target.datagram_ports.find(*datagram.target, datagram.sender)

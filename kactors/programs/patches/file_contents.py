@@ -17,6 +17,7 @@ from kactors.programs.current import current
 from kactors.programs.files.host_files import HostFiles, named, os_error
 from kactors.programs.files.open_files import on_machine
 from kactors.programs.patches.file_calls import Call
+from kactors.storage.disk_faults import DiskOperation
 
 if TYPE_CHECKING:
     from kactors.storage.medium import Content
@@ -35,6 +36,8 @@ def open_descriptor(
     follow = not flags & (os.O_NOFOLLOW | os.O_EXCL)
     name = call.to_change(path, dir_fd, follow=follow) if flags & _WRITING else ""
     if name:
+        if flags & (os.O_TRUNC | os.O_EXCL):
+            host.mirror.announce(DiskOperation.CREATE, name)
         with call.changing(path):
             number = _open_for_writing(host, name, flags, mode)
     else:
@@ -138,6 +141,7 @@ def close(call: Call, fd: int) -> None:
 def lock(call: Call, fd: Any, operation: int) -> None:
     """Implement `fcntl.flock`; a lock on the machine's file would be one for all hosts."""
     if not operation & fcntl.LOCK_UN:
+        call.files.has_locked = True
         call.claim_descriptor(fd if isinstance(fd, int) else fd.fileno())
     call.original(fd, operation)
 
@@ -146,13 +150,13 @@ def lock(call: Call, fd: Any, operation: int) -> None:
 
 
 def _write_to(host: HostFiles, number: int, data: Any, offset: int | None = None) -> int:
-    about = os.fstat(number)
-    content = host.content_of(about)
+    content = host.content_of(os.fstat(number))
     if content is None:  # deleted, or closed by a crash
         return os.write(number, data)
+    host.mirror.announce(DiskOperation.WRITE, content)
     flags, data = fcntl.fcntl(number, fcntl.F_GETFL), bytes(data)
     start = os.lseek(number, 0, os.SEEK_CUR) if offset is None else offset
-    start = about.st_size if flags & os.O_APPEND else start
+    start = os.fstat(number).st_size if flags & os.O_APPEND else start
     data = data[: host.mirror.room_for(content, start, len(data))]
     with on_machine():
         count = os.write(number, data) if offset is None else os.pwrite(number, data, offset)
@@ -196,8 +200,9 @@ def _content(call: Call, number: Any) -> Content | None:
 
 
 def _resize(host: HostFiles, number: int, size: int) -> None:
+    if (content := host.content_of(os.fstat(number))) is not None:
+        host.mirror.announce(DiskOperation.TRUNCATE, content)
     with on_machine():
-        content = host.content_of(os.fstat(number))
         if content is not None:
             host.mirror.room_for(content, content.size, size - content.size)
         os.ftruncate(number, size)

@@ -12,6 +12,7 @@ from typing import Any, Final, Self
 
 from kactors.programs.files.host_files import named, os_error
 from kactors.programs.patches.file_calls import OF_LINKS, Call
+from kactors.storage.disk_faults import DiskOperation
 
 
 def look(call: Call, path: Any, *rest: Any, **options: Any) -> Any:
@@ -95,6 +96,7 @@ def remove(call: Call, path: Any, *, dir_fd: int | None = None) -> None:
         call.pass_on(path, dir_fd=dir_fd)
         return
     host = call.host
+    host.mirror.announce(DiskOperation.DELETE, name)
     with call.changing(path):
         os.lstat(host.real(name))  # raises if there is nothing
         is_rmdir = call.original.__name__ == "rmdir"
@@ -119,6 +121,7 @@ def rename(
     if not old and not new:
         call.original(source, target, src_dir_fd=src_dir_fd, dst_dir_fd=dst_dir_fd)
         return
+    host.mirror.announce(DiskOperation.RENAME, old or new)
     with call.changing(src, dst):
         source = host.claim_tree(old) if old else source
         target = host.claim(new) if new else target

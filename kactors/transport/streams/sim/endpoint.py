@@ -129,10 +129,21 @@ class Endpoint:
     def connect(self) -> None:
         """Request the connection from the other side."""
         self.stack.endpoints[self] = None
-        self.flow.send(SegmentKind.CONNECT)
+        if not self.stack.network.on_operation or self.survives("connect"):
+            self.flow.send(SegmentKind.CONNECT)
+
+    def survives(self, operation: str, data: bytes = b"") -> bool:
+        """Call the hooks before an operation; return False if they have ended this side."""
+        before = self.sending, self.closed
+        for hook in self.stack.network.on_operation:
+            hook(operation, self.stack, self.peer.stack, data, "tcp")
+        return before == (self.sending, self.closed)
 
     def push(self, data: bytes | bytearray | memoryview) -> int:
         """Send as much of ``data`` as the window permits; return how much that was."""
+        is_hooked = self.stack.network.on_operation and data and self.room > 0
+        if is_hooked and not self.survives("send", bytes(data[: self.room])):
+            return len(data)
         size = max(0, min(len(data), self.room))
         view = memoryview(data)
         if size and (on_send := self.stack.network.on_send) is not None:
