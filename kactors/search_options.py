@@ -5,10 +5,14 @@ not wait for the engine.
 """
 
 from collections.abc import Callable
+from contextvars import ContextVar
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from kactors.plain_text import DURATION_EXAMPLES, parse_seconds
+
+RUNNING_TEST: Final[ContextVar[Callable[[], Any]]] = ContextVar("RUNNING_TEST")
+"""Returns the `kactors.testing.sweeps.caller.Caller` of the pytest test that is running."""
 
 
 class SearchOption(NamedTuple):

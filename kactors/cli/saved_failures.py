@@ -31,6 +31,7 @@ SOURCES: Final[Mapping[str, str]] = {
     "maelstrom": "kactors.testing.maelstrom.source:MaelstromSource",
     "mutant": "kactors.testing.mutants.source:MutantSource",
     "pytest": "kactors.operators.scripted.source:PytestSource",
+    "test": "kactors.search.pytest_runs:TokenSource",
     "python": "kactors.search.python_source:PythonSource",
 }
 

@@ -134,12 +134,10 @@ def _keep_earlier_meaning(search: Search) -> None:
 def _parse_engine(context: click.Context, parameter: click.Parameter, value: str | None) -> None:
     if value is None:
         return
-    scheme, separator, address = value.partition("://")
-    if scheme != "dask" or not separator or ":" not in address:
-        raise click.BadParameter(
-            f"{value!r} is not a Dask address: write dask://HOST:PORT", context, parameter
-        )
-    context.meta[_ENGINE] = DaskWorkers(address)
+    try:
+        context.meta[_ENGINE] = DaskWorkers.at(value)
+    except EngineError as problem:
+        raise click.BadParameter(str(problem), context, parameter) from None
 
 
 def _workers(context: click.Context, _parameter: click.Parameter, jobs: int) -> Workers:

@@ -6,13 +6,14 @@ test imports the rest.
 """
 
 import os
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from kactors.pytest_plugin.search_settings import SearchSettings, add_search_options
 from kactors.pytest_plugin.verdicts import Verdicts
+from kactors.search_options import RUNNING_TEST
 
 if TYPE_CHECKING:
     from kactors.operators.scripted.cluster import Cluster
@@ -26,7 +27,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption(
         "--kactors-replay",
         metavar="SEED[:FAULTS]",
-        help="repeat a failed run of a marked test: the value that the failure has printed",
+        help="repeat a failed run of a test: the value that the failure has printed",
     )
     group.addoption(
         "--kactors-strict",
@@ -77,6 +78,23 @@ def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> 
 
     run_item(item, nextitem, marker)
     return True
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_call(item: pytest.Item) -> Generator[None, object, object]:
+    """Offer the options of the command line to `sweep` and `simulate`, if the test calls them."""
+    __tracebackhide__ = True
+
+    def caller() -> object:
+        from kactors.pytest_plugin.caller import caller_of
+
+        return caller_of(item)
+
+    before = RUNNING_TEST.set(caller)
+    try:
+        return (yield)
+    finally:
+        RUNNING_TEST.reset(before)
 
 
 def pytest_unconfigure() -> None:

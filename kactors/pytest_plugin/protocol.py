@@ -21,15 +21,17 @@ from kactors.operators.scripted.options import Options, options_of
 from kactors.operators.scripted.records import Run
 from kactors.operators.scripted.schedule import Aim, Replay
 from kactors.operators.scripted.seed_search import SeedSearch
-from kactors.operators.scripted.source import NEVER_STRUCK
+from kactors.operators.scripted.source import PytestSource
+from kactors.pytest_plugin.caller import node_id_of
 from kactors.pytest_plugin.examples import has_examples
 from kactors.pytest_plugin.progress import Progress, say_first
 from kactors.pytest_plugin.regression_test import regression_test
 from kactors.pytest_plugin.run import replay_command, run_once
 from kactors.pytest_plugin.runs import capture_separately, prepare_for_copies, reserved_cores
-from kactors.pytest_plugin.saved_files import saved_files
 from kactors.pytest_plugin.search_settings import SearchSettings
 from kactors.pytest_plugin.verdicts import mark_reports
+from kactors.search.pytest_runs import NEVER_STRUCK, save_files
+from kactors.search.replay_file import source_text
 from kactors.search.runner import Runner
 
 _SEEDS: Final = 20
@@ -338,7 +340,10 @@ class _MarkedTest:
             parts += ["Failed calls:", *facts.failed_calls, ""]
         if facts.faults:
             parts += [self._regression_test(run), ""]
-        parts += saved_files(self._item, self._settings.replays, run)
+        schedule = run.schedule if run.replay.kept is None else run.replay
+        source = PytestSource(node_id_of(self._item))
+        text = source_text(source, schedule, run.signature, run.message)
+        parts += save_files(self._settings.replays, self._item.nodeid, text, facts.html)
         parts.append(f"Again:  {replay_command(self._item, run.replay)}")
         return "\n".join(parts)
 

@@ -1,6 +1,5 @@
 """One run of a test, with one seed, in a copy of this process."""
 
-import os
 import shlex
 import sys
 from collections.abc import Generator
@@ -19,6 +18,7 @@ from kactors.operators.scripted.records import Facts, Run
 from kactors.operators.scripted.report import html
 from kactors.operators.scripted.schedule import Aim, Replay, aim_at
 from kactors.preloading import installed_modules
+from kactors.pytest_plugin.caller import node_id_of
 from kactors.pytest_plugin.examples import fork_examples, has_examples
 from kactors.scenario.runner.run_environment import RunEnvironment
 
@@ -149,13 +149,6 @@ def _signature(report: pytest.TestReport) -> str:
     kind = crash.message.partition(":")[0].partition("\n")[0]
     kind = kind if kind.replace(".", "").isidentifier() else "AssertionError"
     return f"{report.when}: {kind} at {Path(crash.path).name}:{crash.lineno}"
-
-
-def node_id_of(item: pytest.Item) -> str:
-    """Return the argument that selects a test, from the directory in which pytest was started."""
-    path = os.path.relpath(item.path, item.config.invocation_params.dir)
-    _, colons, rest = item.nodeid.partition("::")
-    return path + colons + rest
 
 
 def replay_command(item: pytest.Item, replay: Replay) -> str:

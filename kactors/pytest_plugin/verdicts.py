@@ -20,6 +20,7 @@ from kactors.errors import UntestedWarning
 if TYPE_CHECKING:
     from kactors.evidence.verdict import Judgement
 
+COVERAGE: Final = "kactors_coverage"
 _WARNING: Final = "kactors_warning"
 _INCONCLUSIVE: Final = "kactors_inconclusive"
 #: Looked up and not imported, because a test that has not imported it has injected no fault.
@@ -59,6 +60,7 @@ class Verdicts:
 
     def __init__(self) -> None:
         self._warnings: dict[str, dict[str, None]] = {}
+        self._coverage: dict[str, dict[str, None]] = {}
         self._inconclusive = 0
         self._untested: list[str] = []
         self._has_failed = False
@@ -124,11 +126,16 @@ class Verdicts:
         if report.failed:
             self._inconclusive += any(name == _INCONCLUSIVE for name, _ in report.user_properties)
         for name, value in report.user_properties:
-            if name == _WARNING:
-                self._warnings.setdefault(report.nodeid, {})[str(value)] = None
+            if name in {_WARNING, COVERAGE}:
+                texts = self._warnings if name == _WARNING else self._coverage
+                texts.setdefault(report.nodeid, {})[str(value)] = None
 
     def pytest_terminal_summary(self, terminalreporter: Any) -> None:
-        """Print the warnings of all tests."""
+        """Print what the searches of all tests have covered, and their warnings."""
+        if self._coverage:
+            terminalreporter.section("kactors: what was tested")
+        for test, texts in self._coverage.items():
+            terminalreporter.line(f"{test}: {' '.join(texts)}")
         if self._warnings:
             terminalreporter.section("kactors: parts that were not tested", yellow=True)
         for test, texts in self._warnings.items():

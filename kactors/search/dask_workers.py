@@ -16,7 +16,7 @@ from importlib import import_module
 from itertools import islice
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any, Final
+from typing import Any, Final, Self
 
 import attrs
 
@@ -47,6 +47,18 @@ class DaskWorkers:
     """
 
     address: str
+
+    @classmethod
+    def at(cls, url: str) -> Self:
+        """Return the workers of the cluster at ``dask://HOST:PORT``.
+
+        Raises:
+            EngineError: the text has another form.
+        """
+        scheme, separator, address = url.partition("://")
+        if scheme != "dask" or not separator or ":" not in address:
+            raise EngineError(f"{url!r} is not a Dask address: write dask://HOST:PORT")
+        return cls(address)
 
     def cores(self) -> int:
         """Return the number of jobs that can run at the same time.

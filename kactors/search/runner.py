@@ -78,6 +78,7 @@ class Runner(Limits):
 
     Attributes:
         resume: the file with finished runs; None if none is kept.
+        forks: whether local workers are forks of this process, which can run closures.
         strict: whether warnings make the search inconclusive.
         wanted: the number of runs that the user has asked for; None if only the time is limited.
         interrupted, out_of_time: why it has ended early, if it has.
@@ -89,6 +90,7 @@ class Runner(Limits):
 
     jobs: Workers = 1
     resume: Path | None = None
+    forks: bool = False
     strict: bool = False
     wanted: int | None = None
     display: Display = attrs.field(factory=Display)
@@ -253,7 +255,9 @@ class Runner(Limits):
                     self.searching(),
                     self.display.progress(activity, total) as advance,
                     closing(
-                        run_series(function, runs.series(), self.jobs, preload, locate)
+                        run_series(
+                            function, runs.series(), self.jobs, preload, locate, forks=self.forks
+                        )
                     ) as outcomes,
                 ):
                     for done in outcomes:
@@ -285,19 +289,21 @@ class Runner(Limits):
         Args:
             warnings: further parts that were not tested.
         """
-        missing = [*self.skipped, *self.cut_off]
-        missing += () if campaign.failures else self.unfinished(campaign.runs)
-        if self.lost:
-            runs = listed((group.run_name(number) for group, number in self.lost), 3)
-            missing.append(f"these runs are missing, because their process died: {runs}")
+        unfinished = () if campaign.failures else self.unfinished(campaign.runs)
         return judge(
             campaign.coverage,
             violated=bool(campaign.failures),
             interrupted=self.interrupted,
             lost=len(self.lost) + len(self.cut_off),
-            warnings=(*missing, *warnings),
+            warnings=(*self.missing(), *unfinished, *warnings),
             strict=self.strict,
         )
+
+    def missing(self) -> list[str]:
+        """Return sentences about the work that a limit has ended, and about lost runs."""
+        runs = listed((group.run_name(number) for group, number in self.lost), 3)
+        lost = [f"these runs are missing, because their process died: {runs}"] * bool(runs)
+        return [*self.skipped, *self.cut_off, *lost]
 
     def unfinished(self, runs: int) -> tuple[str, ...]:
         """Return a sentence if the time limit has left fewer runs than were wanted."""

@@ -59,6 +59,8 @@ def run_series(
     processes: Workers,
     preload: Sequence[str] = (),
     on_unfinished: OnUnfinished = lambda _number, _place: None,
+    *,
+    forks: bool = False,
 ) -> Generator[JobResult[T], None, None]:
     """Run series of jobs, each series in a process of its own; yield each result when it is known.
 
@@ -72,6 +74,7 @@ def run_series(
         processes: the maximum number of processes, or other workers to use.
         preload: the modules to import in all workers; only the first call has an effect.
         on_unfinished: called for each job that runs on this machine when the caller stops asking.
+        forks: whether local workers are forks of this process, so that only results are pickled.
 
     Raises:
         Exception: the exception of ``function``, with a note of its traceback.
@@ -81,8 +84,9 @@ def run_series(
         return
     from kactors.forks.stack_probe import StackProbe
 
-    context = multiprocessing.get_context("forkserver")
-    context.set_forkserver_preload([*preload, *modules_on_demand()])
+    context: Any = multiprocessing.get_context("fork" if forks else "forkserver")
+    if not forks:
+        context.set_forkserver_preload([*preload, *modules_on_demand()])
     waiting, probe = iter(series), StackProbe()
     running: dict[Connection, _Worker] = {}
     begun = 0
@@ -95,7 +99,8 @@ def run_series(
                 process = context.Process(
                     target=_work, args=(child_end, silent, probe, function, arguments)
                 )
-                with child_end, silent:
+                register_after_fork(held, Connection.close)  # only this process may hold it
+                with child_end, silent, platforms.forking():
                     process.start()
                 running[parent_end] = _Worker(process, held, range(begun, begun + size))
                 begun += size

@@ -96,7 +96,7 @@ class Start:
 
         def run(world: World) -> _Loaded:
             before = tuple(sys.modules)
-            _go_unseen()
+            go_unseen()
             with suppress(BaseException):  # the runs that count will report it
                 function(world)
             return _Loaded.since(before)
@@ -147,7 +147,7 @@ class Start:
 
     def _try_setup(self) -> _Trial | None:
         """Build a world in a fork, and look at it; None if that fails."""
-        _go_unseen()
+        go_unseen()
         modules, files, threads = tuple(sys.modules), _open_files(), threading.active_count()
         try:
             world = self._new_world()
@@ -178,7 +178,7 @@ def _open_files() -> set[int]:
     return numbers
 
 
-def _go_unseen() -> None:
+def go_unseen() -> None:
     """Keep a fork's output from appearing twice, and its breakpoints from stopping it."""
     sys.settrace(None)
     sys.breakpointhook = lambda *_, **__: None

@@ -1,0 +1,54 @@
+"""A running test as the caller of `sweep` or `simulate`: its options, progress and coverage."""
+
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+import pytest
+
+from kactors.pytest_plugin.progress import Progress
+from kactors.pytest_plugin.search_settings import SearchSettings
+from kactors.pytest_plugin.verdicts import COVERAGE
+from kactors.search.display import Advance, Display
+from kactors.testing.sweeps.caller import Caller
+
+
+def node_id_of(item: pytest.Item) -> str:
+    """Return the argument that selects a test, from the directory in which pytest was started."""
+    path = os.path.relpath(item.path, item.config.invocation_params.dir)
+    _, colons, rest = item.nodeid.partition("::")
+    return path + colons + rest
+
+
+class _TestDisplay(Display):
+    """Shows progress beside the test's name, and messages in the summary of the session."""
+
+    def __init__(self, item: pytest.Item) -> None:
+        self._item = item
+
+    def say(self, text: str) -> None:
+        self._item.user_properties.append((COVERAGE, text))
+
+    @contextmanager
+    def progress(self, label: str, total: int | None = None) -> Iterator[Advance]:
+        line, done = Progress(self._item), 0
+
+        def advance(count: int, _note: str | None) -> None:
+            nonlocal done
+            done += count
+            line(f"{label}: {done:,}" + (f" of {total:,}" if total else ""))
+
+        try:
+            yield advance
+        finally:
+            line.end()
+
+
+def caller_of(item: pytest.Item) -> Caller:
+    """Return the caller with the options of a test's session."""
+    return Caller(
+        test=node_id_of(item),
+        replay=item.config.getoption("--kactors-replay"),
+        display=_TestDisplay(item),
+        **SearchSettings.of(item.config)._asdict(),
+    )

@@ -1,0 +1,182 @@
+"""The failure of a pytest test as a replay file, which pytest itself runs again."""
+
+import os
+import re
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from tempfile import mkdtemp
+from typing import Any, Final, Self
+
+import attrs
+
+from kactors.errors import KactorsError
+from kactors.evidence.verdict import Coverage
+from kactors.safe_output import replace_file, shell_command
+from kactors.search.replay_file import Explanation, SavedFailure, SubjectSource
+from kactors.search.subject import Subject, items_of
+
+#: Set for a pytest whose files are temporary, so that the plugin does not mention them.
+TEMPORARY: Final = "KACTORS_TEMPORARY_REPLAYS"
+#: Part of the error for a replay whose test has passed without some of its faults.
+NEVER_STRUCK: Final = "faults never struck"
+
+
+class PytestFails(KactorsError):
+    """The test cannot be run."""
+
+
+@attrs.frozen
+class Token:
+    """The value of ``--kactors-replay`` for a test that searches by itself.
+
+    Attributes:
+        kept: the texts of the faults or the delays that happen.
+    """
+
+    seed: int
+    kept: tuple[str, ...] = ()
+
+    def __str__(self) -> str:
+        return f"{self.seed}:{','.join(self.kept)}"
+
+    @classmethod
+    def parse(cls, text: str) -> Self:
+        """Parse the text that ``str`` returns.
+
+        Raises:
+            KactorsError: the text is malformed.
+        """
+        if (parts := re.fullmatch(r"(\d+):(.*)", text)) is None:
+            raise KactorsError(f"{text!r} names no run: copy it from the report of the failure")
+        return cls(int(parts[1]), tuple(filter(None, parts[2].split(","))))
+
+
+@attrs.frozen
+class PytestOutcome:
+    """The result of one invocation of pytest.
+
+    Attributes:
+        signature, violation: the kind of the failure, and its text; None if the test has passed.
+        output, page: the output of pytest, and the HTML report of a failure.
+    """
+
+    schedule: Any
+    output: str
+    signature: str | None = None
+    violation: str | None = None
+    page: str = ""
+    coverage: Coverage = attrs.field(factory=Coverage)
+
+
+class _InPytest(Subject[Any, PytestOutcome]):
+    """A test, each run of which is a new process of pytest."""
+
+    parts = (items_of("kept"),)
+
+    def __init__(self, test: str, scratch: Path) -> None:
+        self.name = test
+        self._scratch = scratch
+
+    def draw(self, seed: int, number: int) -> Token:
+        """Return the run of a seed."""
+        return Token(seed + number)
+
+    def run(self, schedule: Any) -> PytestOutcome:
+        """Run the test, and read the replay file that the plugin writes if it fails.
+
+        Raises:
+            PytestFails: the test has neither passed nor failed as a run of kactors.
+        """
+        folder = Path(mkdtemp(dir=self._scratch))
+        # Its own cache, so that the user's next `pytest --lf` is not affected.
+        options = [f"--kactors-replay={schedule}", f"--kactors-replays={folder}"]
+        options += ["-o", f"cache_dir={folder / 'cache'}"]
+        pytest = subprocess.run(  # noqa: S603 - the user's own test, without a shell
+            [sys.executable, "-m", "pytest", "-q", self.name, *options],
+            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+            text=True, errors="replace", check=False, env={**os.environ, TEMPORARY: "1"},
+        )  # fmt: skip
+        output = pytest.stdout.rstrip()
+        for file in folder.glob("*.json"):
+            saved, page = SavedFailure.read(file), file.with_suffix(".html")
+            assert saved is not None, "the plugin has written it"
+            html = page.read_text(encoding="utf-8") if page.is_file() else ""
+            return PytestOutcome(
+                schedule, output, saved.fields["signature"], saved.fields["text"], html
+            )
+        if NEVER_STRUCK in output:
+            return PytestOutcome(schedule, output, coverage=Coverage(idle=f"some {NEVER_STRUCK}"))
+        if pytest.returncode:
+            raise PytestFails(f"pytest cannot run {self.name}:\n{output}")
+        return PytestOutcome(schedule, output)
+
+    def signature(self, outcome: PytestOutcome) -> str | None:
+        """Return the phase, the exception and the line of the failure."""
+        return outcome.signature
+
+
+@attrs.frozen
+class TokenSource(SubjectSource):
+    """A test that repeats the run of a `Token`.
+
+    Attributes:
+        test: its node ID, from the working directory.
+        scratch: a directory for the files of its runs.
+    """
+
+    kind = "test"
+
+    test: str
+    scratch: Path = Path()
+
+    def job(self) -> tuple[Callable[..., Subject[Any, Any]], tuple[Any, ...]]:
+        """Return the class of the subject, and its arguments."""
+        return _InPytest, (self.test, self.scratch)
+
+    def fields_of(self, schedule: Any) -> dict[str, Any]:
+        """Return the test, and the value of ``--kactors-replay``."""
+        return {"test": self.test, "replay": str(schedule)}
+
+    @classmethod
+    def from_saved(cls, saved: SavedFailure, scratch: Path) -> tuple[Self, Any]:
+        """Return the test, and the seed with its faults."""
+        path, colons, name = (saved.other_subject or saved.fields["test"]).partition("::")
+        file = Path(saved.locate(path))
+        if not file.is_file():
+            raise PytestFails(f"there is no file {path!r}: name the test with --subject FILE::TEST")
+        test = f"./{file}" if str(file).startswith("-") else str(file)
+        return cls(test + colons + name, scratch), cls.schedule_of(saved)
+
+    @staticmethod
+    def schedule_of(saved: SavedFailure) -> Any:
+        """Return the seed and the faults of a replay file."""
+        return Token.parse(saved.fields["replay"])
+
+    def explain(self, schedule: Any, outcome: PytestOutcome) -> Explanation:
+        """Return the output of pytest."""
+        del schedule
+        return Explanation(outcome.output, outcome.page)
+
+
+def save_files(folder: Path, test: str, replay: str, page: str) -> list[str]:
+    """Write the files of a failure; return lines that name them, or say why they are missing.
+
+    Args:
+        replay, page: the contents of the replay file and of the HTML report; empty for none.
+    """
+    name = "".join(c if c.isalnum() or c in "-_." else "-" for c in test)[-150:]
+    lines = []
+    try:
+        folder.mkdir(parents=True, exist_ok=True)
+        if page:
+            replace_file(file := folder / f"{name}.html", page)
+            lines.append(f"Report: {file}")
+        if replay:
+            replace_file(file := folder / f"{name}.json", replay)
+            lines.append(f"Replay: {shell_command('kactors', 'replay', file)}")
+    except OSError as problem:
+        reason = f"{problem.strerror}: {folder}"
+        return [f"Report: not written, {reason}; name another directory with --kactors-replays"]
+    return [] if TEMPORARY in os.environ else lines

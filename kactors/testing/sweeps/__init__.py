@@ -1,0 +1,11 @@
+"""Tests of services and asyncio code that search by themselves: `sweep` and `simulate`.
+
+Theory of operation
+===================
+
+`sweep` runs a test once without faults, while a `timeline` notes each point at which a fault can
+matter. `aims` derives the faults that fit these points, and orders them. Each is then one `run`,
+which begins at the `start` that all share, and equals the first run up to its point. `search`
+shares the runs among the workers of `kactors.search`, and `report` describes the one that fails.
+See ADR 48.
+"""

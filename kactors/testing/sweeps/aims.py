@@ -1,0 +1,178 @@
+"""The faults that fit the points of a run, and the order in which a sweep tries them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence
+from itertools import chain, zip_longest
+from typing import Any, Final, NamedTuple, TypeVar
+from urllib.parse import quote, unquote
+
+import attrs
+
+from kactors.errors import KactorsError
+from kactors.faults import Bounce, Clog, Cut, Fault, For, Kill, Point, Reboot, Reset, Stop, When
+from kactors.faults.names import name_of
+from kactors.testing.sweeps.timeline import Event
+
+T = TypeVar("T")
+
+#: The classes of the faults that a sweep tries.
+SWEEP_KINDS: Final[tuple[type[Fault], ...]] = (Bounce, Kill, Reset, Cut, Stop, Reboot)
+_BY_NAME: Final = {name_of(kind): kind for kind in SWEEP_KINDS}
+_DOWN_S: Final = 1.0
+
+
+class Aim(NamedTuple):
+    """One fault at one point.
+
+    Attributes:
+        fault: the name of its class.
+        victim: the host that it strikes; for a link, the sender.
+        kind, host, peer, number: those of the point's `Event`.
+    """
+
+    fault: str
+    victim: str
+    kind: str
+    host: str
+    peer: str
+    number: int
+
+    def __str__(self) -> str:
+        return "/".join(quote(str(part), safe="") for part in self)
+
+    @classmethod
+    def parse(cls, text: str) -> Aim:
+        """Parse the text that ``str`` returns.
+
+        Raises:
+            KactorsError: the text is malformed.
+        """
+        match [unquote(part) for part in text.split("/")]:
+            case [fault, victim, kind, host, peer, n] if fault in _BY_NAME and n.isdecimal():
+                return cls(fault, victim, kind, host, peer, int(n))
+        raise KactorsError(f"{text!r} is no fault of a sweep: copy it from the sweep's failure")
+
+    def is_at(self, event: Event) -> bool:
+        """Return whether an event is the point."""
+        return self[2:] == (event.kind, event.host, event.peer, event.number)
+
+    def faults(self, stall: float) -> Iterator[Fault]:
+        """Yield the faults of a plan that make it up."""
+        start = When(Point(self.kind, self.host, self.peer or "*"), self.number)
+        kind: Any = _BY_NAME[self.fault]
+        if kind is Reset:
+            yield Reset(self.host, self.peer, start=start)
+        elif kind is Cut:
+            yield Cut(self.host, self.peer, one_way=True, start=start, end=For(stall))
+        else:
+            yield kind(self.victim, start=start, end=For(stall if kind is Stop else _DOWN_S))
+        if kind is Stop and self.kind == "send":
+            # An actor or an executable cannot be stopped within its step, so its data wait, too.
+            yield Clog(self.victim, "*", one_way=True, start=start, end=For(stall))
+
+
+class Trial(NamedTuple):
+    """The faults of one run.
+
+    Attributes:
+        point: the event at which the last of them strikes.
+        round: the number of trials before it with the same fault at a like point.
+    """
+
+    aims: tuple[Aim, ...]
+    point: Event
+    round: int = 0
+
+
+@attrs.frozen
+class Targets:
+    """The hosts and the kinds of faults that a sweep may use.
+
+    Attributes:
+        kinds: the names of the classes of faults.
+        hosts: all hosts of the world.
+        victims: those that may crash and stall.
+        with_programs: those on which SIGTERM reaches a program.
+    """
+
+    kinds: Collection[str]
+    hosts: Collection[str]
+    victims: Collection[str]
+    with_programs: Collection[str]
+
+    def trials(self, points: Iterable[Event], earlier: tuple[Aim, ...] = ()) -> list[Trial]:
+        """Return a trial for each fault that fits each point.
+
+        Any beginning of the list is as varied as it can be: the kinds of faults and their victims
+        take turns, and points that are alike are repeated only when all others had a try.
+        """
+        fitting = [
+            Trial((*earlier, aim), point) for point in points for aim in self._aims_at(point)
+        ]
+        fitting.sort(key=lambda trial: not trial.point.lines)
+        alike = _groups(fitting, lambda trial: (trial.aims[-1][:2], trial.point.likeness))
+        rounds = zip_longest(*map(_typical_first, alike))
+        return [
+            trial._replace(round=number)
+            for number, trials in enumerate(rounds)
+            for trial in in_turns(_groups(filter(None, trials), lambda trial: trial.aims[-1][:2]))
+        ]
+
+    def _aims_at(self, point: Event) -> Iterator[Aim]:
+        for fault, victim in self._faults_at(point):
+            is_of_link = fault in {"reset", "cut"}
+            if (
+                fault in self.kinds
+                and (victim in self.victims or (is_of_link and point.peer in self.victims))
+                and (fault != "reboot" or victim in self.with_programs)
+            ):
+                yield Aim(fault, victim, point.kind, point.host, point.peer, point.number)
+
+    def _faults_at(self, point: Event) -> Iterator[tuple[str, str]]:
+        """Yield each fault with its victim, except where another point has the same effect."""
+        host, peer = point.host, point.peer
+        is_remote = peer != host and peer in self.hosts
+        # The receiver of a send crashes at the delivery.
+        for victim in (host, peer) if is_remote and point.kind != "send" else (host,):
+            yield from (("bounce", victim), ("kill", victim))
+        if point.kind in {"send", "delivery"}:
+            yield from (("stop", host), ("reboot", host))
+        if is_remote and point.kind in {"send", "connect"}:
+            yield "cut", host
+        if is_remote and point.kind == "send" and point.channel == "tcp":
+            yield "reset", host
+
+
+def recovery_of(events: Sequence[Event], aim: Aim, usual: Collection[Hashable]) -> list[Event]:
+    """Return the points for a second fault, in a run with one.
+
+    These are the first of each sort that a run without faults lacks, and the victim's last point,
+    where a crash makes it read what its recovery has left.
+
+    Args:
+        usual: the `Event.likeness` of each point in a run without faults.
+    """
+    struck = next((index for index, event in enumerate(events) if aim.is_at(event)), len(events))
+    later = [event for event in events[struck + 1 :] if event.kind]
+    unusual = _groups(later, lambda event: event.likeness)
+    points = [alike[0] for alike in unusual if alike[0].likeness not in usual]
+    last = [event for event in later if event.host == aim.victim][-1:]
+    return list(dict.fromkeys((*points, *last)))
+
+
+def in_turns(groups: Iterable[Sequence[T]]) -> Iterator[T]:
+    """Yield the first item of each group, then the second of each, and so on."""
+    return filter(None, chain.from_iterable(zip_longest(*groups)))
+
+
+def _groups(items: Iterable[T], key: Callable[[T], Hashable]) -> list[list[T]]:
+    groups: dict[Hashable, list[T]] = {}
+    for item in items:
+        groups.setdefault(key(item), []).append(item)
+    return list(groups.values())
+
+
+def _typical_first(trials: list[Trial]) -> list[Trial]:
+    """Begin in the middle, where there is both earlier work to lose and later work to disturb."""
+    return list(dict.fromkeys((trials[len(trials) // 2], trials[-1], *trials)))

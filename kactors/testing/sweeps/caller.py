@@ -1,0 +1,67 @@
+"""The script or the pytest test that has started a search: its options, and where results go."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Iterable
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import attrs
+
+from kactors.errors import UntestedWarning
+from kactors.safe_output import shell_command
+from kactors.search.display import Display
+from kactors.search.pytest_runs import Token, TokenSource, save_files
+from kactors.search.replay_file import source_text
+from kactors.search_options import RUNNING_TEST
+
+if TYPE_CHECKING:
+    from kactors.testing.sweeps.report import Report
+
+
+@attrs.define(kw_only=True)
+class Caller:
+    """The caller of a search; the pytest plugin gives one with the options of its command line.
+
+    Attributes:
+        test: the node ID of the test; empty for a script.
+        runs, seed, max_time_s, faults, jobs, replays: see `kactors.search_options`.
+        replay: the text of a `Token`, if only that run is wanted.
+    """
+
+    test: str = ""
+    runs: int | None = None
+    seed: int = 0
+    max_time_s: float | None = None
+    faults: tuple[str, ...] = ()
+    jobs: int | None = None
+    replays: Path = Path(".kactors")
+    replay: str | None = None
+    display: Display = attrs.field(factory=Display)
+
+    @staticmethod
+    def current() -> Caller:
+        """Return the running test, or else a caller with the defaults."""
+        caller: Caller = RUNNING_TEST.get(Caller)()
+        return caller
+
+    def passed(self, coverage: str, untested: Iterable[str]) -> None:
+        """Show what a search without a failure has tested, and warn of the rest."""
+        self.display.say(coverage)
+        for text in untested:
+            warnings.warn(text, UntestedWarning, stacklevel=4)
+
+    def failed(self, name: str, token: Token, report: Report) -> str:
+        """Save the files of a failure; return its text, with the ways to repeat it.
+
+        Args:
+            name: names the files if there is no test.
+        """
+        text, replay = report.text(), ""
+        again = f'pass replay="{token}"'
+        if self.test:
+            replay = source_text(TokenSource(self.test), token, report.failure.origin, text)
+            again = shell_command("pytest", self.test, f"--kactors-replay={token}")
+        files = save_files(self.replays, self.test or name, replay, report.page())
+        return "\n".join((text, "", *files, f"Again:  {again}"))

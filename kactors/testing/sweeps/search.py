@@ -1,0 +1,261 @@
+"""The search of a sweep: each single fault, and then second faults, until one run fails."""
+
+from __future__ import annotations
+
+import os
+import pickle
+import re
+import sys
+from collections import Counter
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from contextlib import closing
+from functools import partial
+from importlib import import_module
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+import attrs
+
+from kactors.errors import KactorsError
+from kactors.forks.forked_process import Death
+from kactors.plain_text import listed
+from kactors.search.runner import Group, Runner
+from kactors.testing.sweeps.aims import Aim, Targets, Trial, in_turns, recovery_of
+from kactors.testing.sweeps.report import strike_of
+from kactors.testing.sweeps.run import Outcome, Run, Test
+from kactors.testing.sweeps.start import Start, go_unseen
+
+if TYPE_CHECKING:
+    from kactors.actors import World
+    from kactors.testing.sweeps.timeline import Event
+
+_TOGETHER: Final = 8
+_TOGETHER_ON_DASK: Final = 100
+"""More runs for each job, because a worker of Dask repeats the setup for it."""
+
+#: The faults of a run, and whether the points of its recovery are wanted.
+_Task = tuple[tuple[Aim, ...], bool]
+
+
+@attrs.frozen(kw_only=True)
+class SweepResult:
+    """The coverage of a sweep that has passed; ``str`` gives it as a sentence.
+
+    Attributes:
+        points: the number of points in the run without faults.
+        kinds: the names of the kinds of faults that fit any of them.
+        faults, faults_tried: the number of single faults that fit, and of those that were run.
+        second_faults, second_faults_tried: the same for faults during a recovery.
+        unchecked: the number of runs in which the workload gave up, so that no check was made.
+        warnings: sentences about what was not tested.
+    """
+
+    points: int
+    kinds: tuple[str, ...]
+    faults: int
+    faults_tried: int
+    second_faults: int
+    second_faults_tried: int
+    unchecked: int
+    warnings: tuple[str, ...]
+
+    def __str__(self) -> str:
+        kinds = f"{len(self.kinds)} kind{'s' * (len(self.kinds) != 1)} of fault"
+        text = f"tried all {self.points:,} points with {kinds} in {self.faults:,} runs"
+        if self.faults_tried < self.faults:
+            share = f"{self.faults_tried:,} of {self.faults:,}"
+            text = f"tried {share} faults at {self.points:,} points, with {kinds}"
+        if self.second_faults:
+            text += f", and {self.second_faults_tried:,} of {self.second_faults:,} second faults"
+        return text + f"; {self.unchecked:,} runs were not checked" * bool(self.unchecked)
+
+
+class Runs:
+    """Makes the runs of a test, each in a fork of its start.
+
+    Args:
+        usual: the `Event.likeness` of each point in the run without faults.
+    """
+
+    def __init__(self, test: Test, usual: frozenset[Hashable] = frozenset()) -> None:
+        self.test, self.usual = test, usual
+        self.start = Start(test.new_world)
+
+    def for_worker(self) -> Callable[[], Runs]:
+        """Return a function that creates these runs on a worker of Dask, from the same files."""
+        test = import_module("cloudpickle").dumps(self.test)
+        return partial(_load_runs, Path.cwd(), sys.path, test, self.usual)
+
+    def warm_up(self) -> None:
+        """Load what all runs need."""
+        self.start.warm_up(partial(self._outcome, ((), False)))
+
+    def whole(self, aims: tuple[Aim, ...]) -> Outcome:
+        """Return the outcome of a run with all its events.
+
+        Raises:
+            KactorsError: its process has died.
+        """
+        outcome = self.start.in_copy(partial(self._outcome, (aims, False)))
+        if isinstance(outcome, Death):
+            raise KactorsError(f"the process of a run {outcome.why}")
+        return outcome
+
+    def brief(self, task: _Task, world: World) -> Outcome:
+        """Make a run; leave in its outcome only the events that the search needs."""
+        (aims, wants_recovery), outcome = task, self._outcome(task, world)
+        recovery = recovery_of(outcome.events, aims[0], self.usual) if wants_recovery else ()
+        failure = outcome.failure and attrs.evolve(outcome.failure, events=(), logs={})
+        return attrs.evolve(outcome, failure=failure, events=tuple(recovery))
+
+    def _outcome(self, task: _Task, world: World) -> Outcome:
+        go_unseen()
+        return Run(self.test, task[0], world).outcome()
+
+
+def _load_runs(directory: Path, path: list[str], test: bytes, usual: frozenset[Hashable]) -> Runs:
+    try:
+        os.chdir(directory)
+        sys.path[:0] = [folder for folder in path if folder not in sys.path]
+        runs = Runs(pickle.loads(test), usual)  # noqa: S301 - from the user's own test
+    except (OSError, ImportError) as problem:
+        raise KactorsError(
+            f"a Dask worker cannot load the test ({problem}): it needs the project in {directory}"
+        ) from problem
+    runs.warm_up()
+    return runs
+
+
+def _run_group(
+    make_runs: Callable[[], Runs], tasks: list[_Task], first: int, numbers: Sequence[int]
+) -> Iterator[tuple[int, Outcome] | Death]:
+    """Yield the number and the outcome of some runs; this is the job of a worker."""
+    with closing((runs := make_runs()).start):
+        for number in numbers:
+            outcome = runs.start.in_copy(partial(runs.brief, tasks[number - first]))
+            yield outcome if isinstance(outcome, Death) else (number, outcome)
+
+
+class Sweep:
+    """The trials of a test, and what is known of them.
+
+    Args:
+        calm: the outcome of the run without faults.
+        most: the largest number of runs.
+
+    Attributes:
+        failed: the first trial that has failed.
+    """
+
+    def __init__(
+        self, runs: Runs, runner: Runner, targets: Targets, calm: Outcome, most: int | None
+    ) -> None:
+        self.failed: Trial | None = None
+        self._runs, self._runner, self._targets, self._most = runs, runner, targets, most
+        self._points = [event for event in calm.events if event.kind]
+        runs.usual = frozenset(point.likeness for point in self._points)
+        self._singles = targets.trials(self._points)
+        self._seconds: list[Trial] = []
+        self._recoveries: list[tuple[Trial, Sequence[Event]]] = []
+        self._tried: set[tuple[Aim, ...]] = set()
+        self._missed: list[Trial] = []
+        self._gave_up: dict[str, list[Trial]] = {}
+        self._warnings = {_gist_of(text): text for text in calm.warnings}
+
+    def run(self, *, second_faults: bool) -> None:
+        """Run trials until one fails, all are done, or a limit is met."""
+        self._try(self._singles, "trying single faults", wants_recovery=second_faults)
+        if self.failed is None and self._runner.complete and not self._runner.out_of_time:
+            self._seconds = list(
+                in_turns(
+                    self._targets.trials(points, first.aims) for first, points in self._recoveries
+                )
+            )
+            self._try(self._seconds, "trying second faults", wants_recovery=False)
+
+    def _try(self, trials: list[Trial], activity: str, *, wants_recovery: bool) -> None:
+        runner, runs = self._runner, self._runs
+        trials = trials[: None if self._most is None else self._most - len(self._tried)]
+        tasks = [(trial.aims, wants_recovery and not trial.round) for trial in trials]
+        is_local = isinstance(runner.jobs, int)
+        size = _TOGETHER if is_local else runner.group_size(len(tasks), _TOGETHER_ON_DASK)
+        make_runs = (lambda: runs) if is_local else runs.for_worker()
+        groups = (
+            Group(
+                "the sweep", (make_runs, part, first), tuple(range(first, first + len(part))), "run"
+            )
+            for first in range(0, len(tasks), size)
+            for part in (tasks[first : first + size],)
+        )
+
+        def add(result: tuple[int, Outcome]) -> bool:
+            self._add(trials[result[0]], result[1])
+            return self.failed is not None
+
+        if tasks:
+            runner.make_runs(
+                _run_group, groups, add, kind=tuple, activity=activity, total=len(tasks)
+            )
+
+    def _add(self, trial: Trial, outcome: Outcome) -> None:
+        if outcome.failure is not None:
+            self.failed = trial
+        elif outcome.missed:
+            self._missed.append(trial)
+            return
+        elif outcome.gave_up:
+            self._gave_up.setdefault(outcome.gave_up, []).append(trial)
+        elif outcome.events:
+            self._recoveries.append((trial, outcome.events))
+        self._tried.add(trial.aims)
+        for text in outcome.warnings:
+            self._warnings.setdefault(_gist_of(text), f"{text}\n    {self._example(trial)}")
+
+    def result(self) -> SweepResult:
+        """Return what was tested."""
+        left = [trial for trial in self._singles if trial.aims not in self._tried]
+        return SweepResult(
+            points=len(self._points),
+            kinds=tuple(dict.fromkeys(trial.aims[0].fault for trial in self._singles)),
+            faults=len(self._singles),
+            faults_tried=len(self._singles) - len(left),
+            second_faults=len(self._seconds),
+            second_faults_tried=sum(len(aims) > 1 for aims in self._tried),
+            unchecked=sum(map(len, self._gave_up.values())),
+            warnings=(*self._untested(left), *self._runner.missing(), *self._warnings.values()),
+        )
+
+    def _untested(self, left: list[Trial]) -> Iterator[str]:
+        if not self._singles:
+            yield "no fault fits the workload: it has used neither the network nor a disk"
+        active = {name for point in self._points for name in (point.host, point.peer)}
+        if idle := [host for host in self._targets.victims if host not in active and active]:
+            yield f"{listed(idle)} had no part in the workload, and so got no fault"
+        if left:
+            new = Counter(trial.aims[0].victim for trial in left if not trial.round)
+            hosts = listed(f"{count} of {host}" for host, count in new.most_common())
+            which = "each repeats one that was tried at the same place in the code"
+            which = f"some of them at places that had none ({hosts})" if new else which
+            yield (
+                f"{len(left):,} of {len(self._singles):,} faults were not tried; {which}. "
+                "Raise max_time, or shorten the workload"
+            )
+        if self._missed:
+            yield (
+                f"{len(self._missed):,} runs have not repeated the run without faults, so their "
+                "fault never came: `check_repeatable` finds the reason"
+            )
+        for error, trials in self._gave_up.items():
+            yield (
+                f"in {len(trials):,} runs the workload gave up ({error}), so the check was not "
+                f"made: let it retry, or catch the error\n    {self._example(trials[0])}"
+            )
+
+    def _example(self, trial: Trial) -> str:
+        strike = strike_of(trial.aims[-1], trial.point, self._runs.test.stall)
+        return f"For example when {strike}; to replay it: {self._runs.test.token(trial.aims)}"
+
+
+def _gist_of(warning: str) -> str:
+    """Return what the warnings of different runs about the same thing have in common."""
+    return re.sub(r"\d+\.\d+", "", warning.partition("\n")[0])

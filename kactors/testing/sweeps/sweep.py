@@ -1,0 +1,184 @@
+"""The function `sweep`: its arguments, its replay, and its verdict."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import closing
+from typing import TYPE_CHECKING, Any
+
+from kactors import platforms
+from kactors.errors import KactorsError
+from kactors.faults import Fault
+from kactors.faults.checks import is_number
+from kactors.faults.names import name_of
+from kactors.forks.forked_process import Death
+from kactors.plain_text import listed
+from kactors.search.dask_workers import DaskWorkers
+from kactors.search.pytest_runs import NEVER_STRUCK, Token
+from kactors.search.runner import Runner
+from kactors.testing.sweeps.aims import SWEEP_KINDS, Aim, Targets
+from kactors.testing.sweeps.caller import Caller
+from kactors.testing.sweeps.calls import CLIENT, wanted_parameters
+from kactors.testing.sweeps.report import report_of
+from kactors.testing.sweeps.run import Outcome, Run, Test
+from kactors.testing.sweeps.search import Runs, Sweep, SweepResult
+
+if TYPE_CHECKING:
+    from kactors.actors import World
+
+
+def sweep(
+    setup: Callable[[World], object],
+    workload: Callable[..., Any],
+    check: Callable[..., Any] | None = None,
+    *,
+    hosts: Iterable[str] | None = None,
+    kinds: Sequence[type[Fault]] = SWEEP_KINDS,
+    stall: float = 40.0,
+    settle: float = 5.0,
+    timeout: float = 600.0,
+    second_faults: bool = True,
+    max_time: float = 60.0,
+    engine: str = "",
+    replay: str | None = None,
+) -> SweepResult | None:
+    """Run a test with each fault at each point at which it can matter; see docs/guides/services.md.
+
+    The workload and the check run on the host ``client``, which never crashes. They may be
+    coroutine functions or block, and get the ``world`` and the host's actor ``system`` if they have
+    parameters with these names.
+
+    Args:
+        setup: adds the hosts, and starts their programs and actors.
+        workload: uses the services. If it raises an exception other than a failed assertion, the
+            run is reported as not checked.
+        check: asserts what must hold after the faults; it may take the workload's result.
+        hosts: those that get faults; by default all but ``client``.
+        kinds: the classes of the faults, of `SWEEP_KINDS`.
+        stall: the virtual seconds for which a host stands still or a link fails. Make them longer
+            than your timeouts and leases.
+        settle: the virtual seconds between the end of the workload and all faults, and the check.
+        timeout: the virtual seconds after which the workload or the check has failed.
+        second_faults: whether the remaining time goes to faults during the recovery from another.
+        max_time: the real seconds after which no further run begins; ``--kactors-max-time`` wins.
+        engine: ``dask://HOST:PORT`` to run on the workers of a Dask cluster.
+        replay: makes only the run that a failure has named, in this process.
+
+    Returns:
+        What was tested; None after a replay.
+
+    Raises:
+        AssertionError: a run has failed; the message is its report.
+        KactorsError: an argument is invalid.
+    """
+    __tracebackhide__ = True
+    caller = Caller.current()
+    token = Token.parse(text) if (text := replay or caller.replay) else None
+    for name, seconds in {"stall": stall, "timeout": timeout, "max_time": max_time}.items():
+        if not is_number(seconds) or seconds <= 0:
+            raise KactorsError(f"{name} is {seconds!r}: give a positive number of seconds")
+    if not is_number(settle) or settle < 0:
+        raise KactorsError(f"settle is {settle!r}: give a number of seconds from 0 on")
+    _check_parameters(workload, check)
+    test = Test(
+        setup, workload, check, token.seed if token else caller.seed, stall, settle, timeout
+    )
+    names = _names_of(kinds, caller.faults)
+    runner = Runner(
+        jobs=caller.jobs or platforms.usable_cores(), display=caller.display, forks=True
+    )
+    if engine:
+        runner.jobs = DaskWorkers.at(engine)
+    runner.limit(caller.max_time_s or max_time)
+    runs = Runs(test)
+    with closing(runs.start):
+        if token is not None:
+            _replay(runs, tuple(map(Aim.parse, token.kept)), caller)
+            return None
+        runs.warm_up()
+        calm = runs.whole(())
+        if calm.failure is not None:
+            raise AssertionError(_saved(test, (), calm, caller))
+        search = Sweep(runs, runner, _targets(runs, hosts, names), calm, caller.runs)
+        search.run(second_faults=second_faults)
+        if search.failed is not None:
+            # Again, for all events, and for the assertions of pytest, which Dask's workers lack.
+            aims = search.failed.aims
+            raise AssertionError(_saved(test, aims, runs.whole(aims), caller))
+    result = search.result()
+    caller.passed(f"The sweep {result}.", result.warnings)
+    if runner.interrupted:
+        raise KeyboardInterrupt(f"the sweep {result}")
+    return result
+
+
+def _check_parameters(workload: Callable[..., Any], check: Callable[..., Any] | None) -> None:
+    if wanted := wanted_parameters(workload):
+        raise KactorsError(
+            f"the workload has the parameter {wanted[0]!r}: it can get only `world` and `system`"
+        )
+    if check is not None and len(wanted := wanted_parameters(check)) > 1:
+        raise KactorsError(
+            f"the check has the parameters {listed(wanted)}: it can get only the result of the "
+            "workload, `world` and `system`"
+        )
+
+
+def _names_of(kinds: Sequence[type[Fault]], chosen: Sequence[str]) -> list[str]:
+    """Return the names of those kinds that the command line has chosen, if it has."""
+    offered = listed((kind.__name__ for kind in SWEEP_KINDS), len(SWEEP_KINDS))
+    if unknown := [getattr(kind, "__name__", kind) for kind in kinds if kind not in SWEEP_KINDS]:
+        raise KactorsError(f"a sweep has no fault {listed(unknown)}: give the classes {offered}")
+    if not (names := [name for name in map(name_of, kinds) if not chosen or name in chosen]):
+        raise KactorsError(f"no kind of fault is left for the sweep: choose among {offered}")
+    return names
+
+
+def _targets(runs: Runs, hosts: Iterable[str] | None, kinds: list[str]) -> Targets:
+    wanted = [hosts] if isinstance(hosts, str) else None if hosts is None else sorted(hosts)
+
+    def look(world: World) -> Targets:
+        others = [name for name in world.hosts if name != CLIENT]
+        victims = others if wanted is None else [*map(world.host_name, wanted)]
+        if unknown := [name for name in victims if name not in others]:
+            raise KactorsError(f"{listed(unknown)} cannot get faults: name {listed(others, 10)}")
+        with_programs = [name for name, host in world.hosts.items() if host.programs]
+        return Targets(kinds, list(world.hosts), victims, with_programs)
+
+    targets = runs.start.in_copy(look)
+    assert not isinstance(targets, Death), "the same world has just been run"
+    return targets
+
+
+def _saved(test: Test, aims: tuple[Aim, ...], outcome: Outcome, caller: Caller) -> str:
+    """Save the files of a failure, and return its report."""
+    if outcome.failure is None:
+        return (
+            f"The run {test.token(aims)} has failed once, and passed when it was repeated: "
+            "`check_repeatable` finds what makes runs differ."
+        )
+    name = getattr(test.workload, "__name__", "sweep")
+    return caller.failed(name, test.token(aims), report_of(outcome.failure, aims, test.stall))
+
+
+def _replay(runs: Runs, aims: tuple[Aim, ...], caller: Caller) -> None:
+    """Make one run in this process, and raise its own exception, for a debugger."""
+    __tracebackhide__ = True
+    runs.warm_up()
+
+    def run_here(world: World) -> tuple[Outcome, BaseException | None]:
+        run = Run(runs.test, aims, world)
+        return run.outcome(), run.error
+
+    outcome, error = runs.start.in_place(run_here)
+    if error is not None:
+        error.add_note(_saved(runs.test, aims, outcome, caller))
+        raise error
+    if outcome.missed:
+        raise KactorsError(
+            f"the run has passed, but some of its {NEVER_STRUCK}, because the test or the "
+            "services have changed: run the whole sweep"
+        )
+    gave_up = [f"the workload gave up ({outcome.gave_up}), so the check was not made"]
+    untested = (*gave_up * bool(outcome.gave_up), *outcome.warnings)
+    caller.passed(f"Only the run {runs.test.token(aims)} was made.", untested)

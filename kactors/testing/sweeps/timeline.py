@@ -1,0 +1,143 @@
+"""The record of a run: the operations of its hosts with their lines of code, and its crashes."""
+
+from __future__ import annotations
+
+import re
+import sys
+from collections import Counter
+from collections.abc import Hashable
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from kactors.faults.points import Operation, Points
+from kactors.faults.watcher import tag_of
+from kactors.runtime.frames import calling, is_users
+from kactors.transport.envelope import Envelope, Kind
+
+if TYPE_CHECKING:
+    from kactors.actors import World
+
+_SUBJECT_LENGTH: Final = 48
+_TLS_RECORD: Final = re.compile(rb"[\x14-\x17]\x03[\x01-\x04]")
+#: The headers of HTTP say little, and may have credentials.
+_HTTP_LINE: Final = re.compile(rb"HTTP/1\.\d [^\r]*|[A-Z]+ \S+(?= HTTP/1)")
+_BINARY: Final = re.compile(rb"(?:[^!-~]|(?<=\n)\$\d+(?=\r)|^\*\d+(?=\r))+")  # and Redis' lengths
+_WORD: Final = re.compile(r"\b[A-Za-z_]{2,}\b")
+#: For each kind of operation, the verb in the past tense, and the preposition of the peer.
+_VERBS: Final = {
+    "connect": ("connected", "to"),
+    "send": ("sent", "to"),
+    "delivery": ("received", "from"),
+    "write": ("wrote", ""),
+    "sync": ("synced", ""),
+    "rename": ("renamed", ""),
+    "delete": ("deleted", ""),
+}
+_CHANGES: Final = {
+    "crash": "is down",
+    "restart": "starts again",
+    "pause": "stands still",
+    "resume": "goes on",
+}
+
+Line = tuple[str, int]
+
+
+class Event(NamedTuple):
+    """A point of a run, or a remark between two points.
+
+    Attributes:
+        kind, host, peer, channel: those of the `Operation`; a remark has only a host.
+        subject: the beginning of the data, the class of a message, a path, or the remark.
+        number: its place among the points with the same kind, host and peer, from 1.
+        lines: the lines of the user's code that are running, the innermost last; for a delivery,
+            those of the sender.
+    """
+
+    at_ns: int
+    host: str
+    subject: str
+    kind: str = ""
+    peer: str = ""
+    channel: str = ""
+    number: int = 0
+    lines: tuple[Line, ...] = ()
+
+    @property
+    def likeness(self) -> Hashable:
+        """A value that points at the same place in the code, with the same peer, have in common."""
+        # Libraries and executables have no line of the user, so their first words stand for it.
+        words = _WORD.findall(self.subject)
+        shape = words if self.channel == "disk" else words[: 1 if self.lines else 3]
+        return self.kind, self.host, self.peer, self.lines, tuple(shape)
+
+    @property
+    def action(self) -> str:
+        """The event in the past tense, without its host."""
+        if not self.kind:
+            return self.subject
+        verb, preposition = _VERBS[self.kind]
+        return " ".join(filter(None, (verb, self.subject, preposition, self.peer)))
+
+    @property
+    def place(self) -> str:
+        """The innermost lines of the user's code; empty if there are none."""
+        lines = () if self.kind == "delivery" else self.lines[:-3:-1]
+        return ", from ".join(f"{Path(file).name}:{line}" for file, line in lines)
+
+
+class Timeline:
+    """Records the events of a world from now on.
+
+    Attributes:
+        events: all of them, in their order.
+    """
+
+    def __init__(self, world: World) -> None:
+        self.events: list[Event] = []
+        self._kernel = world.simulation.kernel
+        self._numbers: Counter[tuple[str, str, str]] = Counter()
+        self._senders: dict[tuple[str, str, str], tuple[Line, ...]] = {}
+        Points.of(world).listeners.append(self._add)
+        for name, host in world.hosts.items():
+            host.machine.on_change.append(partial(self._add_change, name))
+
+    def remark(self, host: str, text: str) -> None:
+        """Add an event that is no point."""
+        self.events.append(Event(self._kernel.now_ns, host, text))
+
+    def _add_change(self, host: str, change: str) -> None:
+        self.remark(host, _CHANGES[change])
+
+    def _add(self, operation: Operation) -> None:
+        kind, host, peer, _, channel = operation
+        subject = _subject_of(operation)
+        if kind == "delivery":
+            lines = self._senders.get((peer, host, subject), ())
+        else:
+            frames = filter(is_users, calling(sys._getframe()))
+            lines = tuple((frame.f_code.co_filename, frame.f_lineno) for frame in frames)
+            self._senders[host, peer, subject] = lines
+        self._numbers[kind, host, peer] = number = self._numbers[kind, host, peer] + 1
+        now_ns = self._kernel.now_ns
+        self.events.append(Event(now_ns, host, subject, kind, peer, channel, number, lines))
+
+
+def _subject_of(operation: Operation) -> str:
+    """Return a few words for the data, the message or the file of an operation."""
+    subject = operation.subject
+    if isinstance(subject, str):
+        return subject or "a file"
+    if isinstance(subject, Envelope):
+        kind = Kind(subject.kind).name.lower().replace("_", " ").replace("send", "message")
+        return f"the {kind} {tag_of(subject.payload)}".rstrip()
+    if not subject:
+        return ""
+    if _TLS_RECORD.match(subject):
+        return "encrypted data"
+    line = _HTTP_LINE.match(subject)
+    text = _BINARY.sub(b" ", line[0] if line else subject[:1024]).strip().decode()
+    if len(text) > _SUBJECT_LENGTH:
+        text = f"{text[:_SUBJECT_LENGTH]}..."
+    return f"`{text}`" if text else "binary data"
