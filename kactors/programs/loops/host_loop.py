@@ -93,17 +93,15 @@ class _HostLoop(ProgramLoop):
         """Accept work after a crash as well; it is never done."""
 
     def _call_soon(self, callback: Any, args: Any, context: Any) -> Any:
-        self._wake_from_outside()
+        if current.thread is not self._strand:
+            self._write_to_self()
         return super()._call_soon(callback, args, context)
 
     def call_at(self, when: float, callback: Any, *args: Any, context: Any = None) -> Any:  # type: ignore[override]  # any arguments
         """Call a function at a time of the host's monotonic clock."""
-        self._wake_from_outside()
-        return super().call_at(when, callback, *args, context=context)
-
-    def _wake_from_outside(self) -> None:
         if current.thread is not self._strand:
             self._write_to_self()
+        return super().call_at(when, callback, *args, context=context)
 
 
 class _RuntimeTask(ProgramTask):

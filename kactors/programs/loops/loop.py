@@ -18,6 +18,7 @@ from kactors.programs.loops.late_turns import LateTurns
 from kactors.programs.network.network_loop import NetworkLoop
 from kactors.programs.processes.background_errors import NETWORK_ERRORS
 from kactors.programs.processes.signals import LoopDescriptor
+from kactors.runtime.clock import NANOSECONDS
 
 if TYPE_CHECKING:
     from kactors.programs.processes.process import Process
@@ -66,7 +67,7 @@ class ProgramLoop(NetworkLoop):
 
     def time(self) -> float:
         """Return the host's monotonic time."""
-        return self.process.monotonic()
+        return self.process.host.clock.monotonic_ns() / NANOSECONDS
 
     def select(self, timeout: float | None) -> list[Any]:
         """Wait for a timer or an external event."""

@@ -18,6 +18,8 @@ from kactors.programs.network.sockets import READABLE, WRITABLE, Socket
 if TYPE_CHECKING:
     from kactors.programs.processes.process import Process
 
+_WRITABLE_OR_ENDED: Final = WRITABLE | select.POLLHUP
+
 
 class _Selector(selectors.SelectSelector):
     """The sockets that a loop watches; the loop itself does the waiting."""
@@ -61,20 +63,23 @@ class _Selector(selectors.SelectSelector):
 
     def select(self, timeout: float | None = None) -> list[Any]:
         """Return the sockets that are ready, after waiting if there are none."""
-        self._loop.select(0 if timeout == 0 or self._ready() else timeout)
-        return self._ready()
+        candidates = self._candidates
+        self._loop.select(0 if timeout == 0 or (candidates and self._ready()) else timeout)
+        return self._ready() if candidates else []
 
     def _ready(self) -> list[Any]:
         ready: list[Any] = []
-        for socket in tuple(self._candidates):
-            count, flags = len(ready), socket.events() if socket.descriptors else 0
+        for socket in [*self._candidates]:
+            is_idle, flags = True, socket.events() if socket.descriptors else 0
             events = selectors.EVENT_READ if flags & READABLE else 0
-            events |= selectors.EVENT_WRITE if flags & (WRITABLE | select.POLLHUP) else 0
+            if flags & _WRITABLE_OR_ENDED:
+                events |= selectors.EVENT_WRITE
             for number in self._numbers.get(socket, ()):
                 key = self._fd_to_key[number]  # type: ignore[attr-defined]  # private, but fast
-                if events & key.events:
-                    ready.append((key, events & key.events))
-            if len(ready) == count:
+                if wanted := events & key.events:
+                    ready.append((key, wanted))
+                    is_idle = False
+            if is_idle:
                 del self._candidates[socket]
         return ready
 

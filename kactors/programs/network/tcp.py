@@ -303,6 +303,12 @@ class TcpSocket(Socket):
                 raise system_error(errno.EAGAIN)
         return b""
 
+    def recv(self, sock: Any, size: int, flags: int = 0) -> bytes:
+        """Return data."""
+        if size > 0 and not flags and sock.gettimeout() == 0:  # as event loops call it
+            return self.read(size)
+        return super().recv(sock, size, flags)
+
     def recvfrom(self, sock: Any, size: int, flags: int = 0) -> tuple[bytes, None]:
         """Return data; a connection names no sender."""
         if size < 0:
