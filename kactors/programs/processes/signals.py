@@ -152,7 +152,8 @@ class Signals:
         while self._noted and thread.is_main:
             self._noted.remove(number := min(self._noted))
             if callable(handler := self.handlers.get(number)):
-                frames = reversed(calling(sys._getframe()))
+                # Not this frame, which would refer to itself and keep its callers' variables.
+                frames = reversed(calling(sys._getframe(1)))
                 own = (
                     f for f in frames if not str(f.f_globals.get("__name__")).startswith("kactors.")
                 )

@@ -110,7 +110,9 @@ class Targets:
         fitting = [
             Trial((*earlier, aim), point) for point in points for aim in self._aims_at(point)
         ]
-        fitting.sort(key=lambda trial: not trial.point.lines)
+        fitting.sort(
+            key=lambda trial: ([*_BY_NAME].index(trial.aims[-1].fault), not trial.point.lines)
+        )
         alike = _groups(fitting, lambda trial: (trial.aims[-1][:2], trial.point.likeness))
         rounds = zip_longest(*map(_typical_first, alike))
         return [

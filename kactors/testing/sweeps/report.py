@@ -64,7 +64,7 @@ class Report:
 
     Attributes:
         opening: the sentences about the causes.
-        causes: a few words for each of them, by the index of the event before which it has struck.
+        causes: a clause for each of them, by the index of the event before which it has struck.
     """
 
     failure: Failure
@@ -136,7 +136,7 @@ def report_of(failure: Failure, aims: Sequence[Aim], stall: float) -> Report:
     events, causes, sentences = failure.events, {}, []
     for aim in aims:
         for index in (index for index, event in enumerate(events) if aim.is_at(event)):
-            causes[index] = _fault_of(aim, stall)
+            causes[index] = strike_of(aim, events[index], stall)
             earlier = [one for one in events[:index] if one.host == aim.victim and one.kind]
             sentences.append(f"{strike_of(aim, events[index], stall, *earlier[-1:])}. Then")
     return Report(failure, " ".join(sentences) or "Without any fault,", causes)
@@ -144,7 +144,7 @@ def report_of(failure: Failure, aims: Sequence[Aim], stall: float) -> Report:
 
 def strike_of(aim: Aim, point: Event, stall: float, previous: Event | None = None) -> str:
     """Return a clause about a fault and its point, and the previous point of its victim."""
-    fault = _fault_of(aim, stall)
+    fault = _FAULTS[aim.fault].format(stall=stall, **aim._asdict())
 
     def clause(event: Event) -> str:
         subject = "it" if fault.startswith(f"{event.host} ") else event.host
@@ -152,10 +152,6 @@ def strike_of(aim: Aim, point: Event, stall: float, previous: Event | None = Non
 
     after = f" after {clause(previous)}, and" if previous else ""
     return f"{fault}{after} before {clause(point)}"
-
-
-def _fault_of(aim: Aim, stall: float) -> str:
-    return _FAULTS[aim.fault].format(stall=stall, **aim._asdict())
 
 
 def _time_of(event: Event) -> str:

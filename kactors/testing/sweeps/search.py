@@ -23,7 +23,7 @@ from kactors.search.runner import Group, Runner
 from kactors.testing.sweeps.aims import Aim, Targets, Trial, in_turns, recovery_of
 from kactors.testing.sweeps.report import strike_of
 from kactors.testing.sweeps.run import Outcome, Run, Test
-from kactors.testing.sweeps.start import Start, go_unseen
+from kactors.testing.sweeps.start import Start
 
 if TYPE_CHECKING:
     from kactors.actors import World
@@ -88,7 +88,7 @@ class Runs:
 
     def warm_up(self) -> None:
         """Load what all runs need."""
-        self.start.warm_up(partial(self._outcome, ((), False)))
+        self.start.warm_up(partial(self._outcome, ()))
 
     def whole(self, aims: tuple[Aim, ...]) -> Outcome:
         """Return the outcome of a run with all its events.
@@ -96,21 +96,21 @@ class Runs:
         Raises:
             KactorsError: its process has died.
         """
-        outcome = self.start.in_copy(partial(self._outcome, (aims, False)))
+        outcome = self.start.in_copy(partial(self._outcome, aims))
         if isinstance(outcome, Death):
             raise KactorsError(f"the process of a run {outcome.why}")
         return outcome
 
     def brief(self, task: _Task, world: World) -> Outcome:
         """Make a run; leave in its outcome only the events that the search needs."""
-        (aims, wants_recovery), outcome = task, self._outcome(task, world)
+        aims, wants_recovery = task
+        outcome = self._outcome(aims, world)
         recovery = recovery_of(outcome.events, aims[0], self.usual) if wants_recovery else ()
         failure = outcome.failure and attrs.evolve(outcome.failure, events=(), logs={})
         return attrs.evolve(outcome, failure=failure, events=tuple(recovery))
 
-    def _outcome(self, task: _Task, world: World) -> Outcome:
-        go_unseen()
-        return Run(self.test, task[0], world).outcome()
+    def _outcome(self, aims: tuple[Aim, ...], world: World) -> Outcome:
+        return Run(self.test, aims, world).outcome()
 
 
 def _load_runs(directory: Path, path: list[str], test: bytes, usual: frozenset[Hashable]) -> Runs:

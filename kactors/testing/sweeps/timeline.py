@@ -116,7 +116,7 @@ class Timeline:
         if kind == "delivery":
             lines = self._senders.get((peer, host, subject), ())
         else:
-            frames = filter(is_users, calling(sys._getframe()))
+            frames = filter(is_users, calling(sys._getframe(1)))
             lines = tuple((frame.f_code.co_filename, frame.f_lineno) for frame in frames)
             self._senders[host, peer, subject] = lines
         self._numbers[kind, host, peer] = number = self._numbers[kind, host, peer] + 1
