@@ -1,12 +1,17 @@
 """Locks and queues of programs, which block in virtual time."""
 
+import functools
+import io
 import queue
+import socket
+import sys
 import threading
 from collections.abc import Iterator
+from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.current import current
-from kactors.programs.patches.replacing import Replacement
+from kactors.programs.patches.replacing import Replacement, for_programs
 from kactors.programs.processes import real_locks
 
 if TYPE_CHECKING:
@@ -174,3 +179,54 @@ def replacements() -> Iterator[Replacement]:
     yield threading, "Lock", _Lock
     yield threading, "RLock", _new_rlock
     yield queue, "SimpleQueue", _SimpleQueue
+
+
+_FILE_LOCKS: Final = {
+    **dict.fromkeys(("peek", "read", "read1", "readinto", "readinto1", "readline"), ("_reading",)),
+    **dict.fromkeys(("flush", "write"), ("_writing",)),
+    "close": ("_writing", "_reading"),
+}
+"""The locks that each method of a buffered file holds."""
+
+
+def _locking(method: Any, lock_names: tuple[str, ...]) -> Any:
+    """Return a method that holds the first and the last of the named locks."""
+    first, last = lock_names[0], lock_names[-1]
+
+    def call_with_locks(file: Any, *arguments: Any) -> Any:
+        if current.thread is None:  # the test would wait in real time, while no program runs
+            return method(file, *arguments)
+        with getattr(file, first), getattr(file, last):
+            return method(file, *arguments)
+
+    return call_with_locks
+
+
+def _with_locks(base: Any) -> Any:
+    """Return a replacement for a class of buffered files, for the threads of programs."""
+    methods = {
+        name: _locking(getattr(base, name), locks)
+        for name, locks in _FILE_LOCKS.items()
+        if hasattr(base, name)
+    }
+    locked = type(base.__name__, (base,), methods)
+
+    def new_file(_thread: object, *arguments: Any) -> Any:
+        file = locked(*arguments)
+        file._reading, file._writing = threading.RLock(), threading.RLock()
+        return file
+
+    return for_programs(base, new_file)
+
+
+def replace_c_locks() -> None:
+    """Change `socket.makefile` and `functools.cached_property`, after the locks of `threading`.
+
+    They have locks in C, to which all simulated threads are the same thread. A buffered file would
+    refuse the second one as a reentrant call, and a reentrant lock would let it in.
+    """
+    names = ("BufferedReader", "BufferedRWPair", "BufferedWriter")
+    own = {name: _with_locks(getattr(io, name)) for name in names}
+    vars(socket)["io"] = SimpleNamespace(**vars(io) | own)
+    if sys.version_info < (3, 12):  # only there `cached_property` has a lock
+        vars(functools)["RLock"] = threading.RLock

@@ -101,7 +101,6 @@ def install() -> None:
         return
     from kactors.programs.patches import (
         authorities,
-        c_locks,
         chance,
         exits,
         failures,
@@ -122,7 +121,7 @@ def install() -> None:
     namespace: Any = threading
     namespace.local = _threading_local.local
     chance.replace_defaults()
-    c_locks.replace_c_locks()
+    locks.replace_c_locks()
 
 
 def replace(replacements: list[Replacement], *, in_place: bool) -> None:
