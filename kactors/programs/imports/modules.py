@@ -36,15 +36,15 @@ def _no_initial_value(_: Mapping[str, str]) -> None:
     """Return None, because the library creates the value on use."""
 
 
-_OWN: Final = {
-    client: (
+_OWN: Final = tuple(
+    own
+    for client in ("kubernetes", "kubernetes_asyncio")
+    for own in (
         Own(f"{client}.config", "KUBE_CONFIG_DEFAULT_LOCATION", _kubeconfig_path),
         Own(f"{client}.config.kube_config", "KUBE_CONFIG_DEFAULT_LOCATION", _kubeconfig_path),
         Own(f"{client}.client.configuration", "Configuration._default", _no_initial_value),
     )
-    for client in ("kubernetes", "kubernetes_asyncio")
-}
-"""The variables, by their package."""
+)
 
 HIDDEN: Final = ("uvloop",)
 """Modules whose event loops ignore virtual time; programs get replacements."""
@@ -63,32 +63,29 @@ class ModuleGlobals:
         self._places: list[tuple[Any, str]] = []
         self._values: list[Any] = []
         self._environment = environment
-        self._missing = dict(_OWN)
+        self._missing = list(_OWN)
         # Scripts have the stand-ins among their own modules.
         self._hidden: dict[str, Any] = {} if script else stand_ins()
 
-    def _find_places(self, package: str) -> None:
-        """Add the variables of a package that has been imported meanwhile, by any process."""
-        missing = []
-        for own in self._missing.pop(package):
+    def _find_places(self) -> None:
+        """Add the variables of the modules that have been imported meanwhile, by any process."""
+        for own in tuple(self._missing):
             owner: Any = sys.modules.get(own.module)
             *path, name = own.name.split(".")
             for part in path:
                 owner = getattr(owner, part, None)
             if owner is not None and name in vars(owner):
+                self._missing.remove(own)
                 self._places.append((owner, name))
                 self._values.append(own.value(self._environment))
-            else:
-                missing.append(own)
-        if missing:
-            self._missing[package] = tuple(missing)
 
     def exchange(self) -> None:
         """Exchange the values of the process with those that are installed."""
         modules: Any = sys.modules
-        for package in _OWN:
-            if package in modules and package in self._missing:
-                self._find_places(package)
+        for own in self._missing:
+            if own.module in modules:
+                self._find_places()
+                break
         if self._places:
             for index, (owner, name) in enumerate(self._places):
                 value = getattr(owner, name)
