@@ -102,12 +102,12 @@ class Descriptor:
     @staticmethod
     def socket_of(sock: Any) -> Socket | None:
         """Return the simulated socket of a socket object, if it has one."""
-        descriptor = Descriptor.at(sock.fileno())
-        if descriptor is None:
-            return None
-        if descriptor._holder is None:
-            descriptor.hold(sock)
-        return descriptor.socket
+        descriptor = _DESCRIPTORS.get(sock.fileno())
+        if descriptor is not None and descriptor._holder is None:
+            descriptor = Descriptor.at(descriptor.number)
+            if descriptor is not None:
+                descriptor.hold(sock)
+        return None if descriptor is None else descriptor.socket
 
     def close(self) -> None:
         """Forget the number, and close the socket if no duplicate is left."""

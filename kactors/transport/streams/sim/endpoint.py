@@ -145,11 +145,14 @@ class Endpoint:
         if is_hooked and not self.survives("send", bytes(data[: self.room])):
             return len(data)
         size = max(0, min(len(data), self.room))
-        view = memoryview(data)
         if size and (on_send := self.stack.network.on_send) is not None:
             on_send(self.stack)
-        for begin in range(0, size, SEGMENT_BYTES):
-            self.flow.send_data(bytes(view[begin : min(begin + SEGMENT_BYTES, size)]))
+        if 0 < size == len(data) <= SEGMENT_BYTES:  # the usual case
+            self.flow.send_data(bytes(data))
+        else:
+            view = memoryview(data)
+            for begin in range(0, size, SEGMENT_BYTES):
+                self.flow.send_data(bytes(view[begin : min(begin + SEGMENT_BYTES, size)]))
         self.room -= size
         return size
 
