@@ -36,14 +36,17 @@ def _no_initial_value(_: Mapping[str, str]) -> None:
     """Return None, because the library creates the value on use."""
 
 
-_OWN: Final = tuple(
-    own
-    for client in ("kubernetes", "kubernetes_asyncio")
-    for own in (
-        Own(f"{client}.config", "KUBE_CONFIG_DEFAULT_LOCATION", _kubeconfig_path),
-        Own(f"{client}.config.kube_config", "KUBE_CONFIG_DEFAULT_LOCATION", _kubeconfig_path),
-        Own(f"{client}.client.configuration", "Configuration._default", _no_initial_value),
-    )
+_OWN: Final = (
+    Own("asyncpg.connection", "_uid", lambda _: 0),  # it numbers prepared statements
+    *(
+        own
+        for client in ("kubernetes", "kubernetes_asyncio")
+        for own in (
+            Own(f"{client}.config", "KUBE_CONFIG_DEFAULT_LOCATION", _kubeconfig_path),
+            Own(f"{client}.config.kube_config", "KUBE_CONFIG_DEFAULT_LOCATION", _kubeconfig_path),
+            Own(f"{client}.client.configuration", "Configuration._default", _no_initial_value),
+        )
+    ),
 )
 
 HIDDEN: Final = ("uvloop",)
