@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence
 from itertools import chain, zip_longest
+from operator import attrgetter
 from typing import Any, Final, NamedTuple, TypeVar
 from urllib.parse import quote, unquote
 
@@ -20,6 +21,7 @@ T = TypeVar("T")
 SWEEP_KINDS: Final[tuple[type[Fault], ...]] = (Bounce, Kill, Reset, Cut, Stop, Reboot)
 _BY_NAME: Final = {name_of(kind): kind for kind in SWEEP_KINDS}
 _DOWN_S: Final = 1.0
+_ALIKE_IN_RECOVERY: Final = 3
 
 
 class Aim(NamedTuple):
@@ -149,7 +151,7 @@ class Targets:
 def recovery_of(events: Sequence[Event], aim: Aim, usual: Collection[Hashable]) -> list[Event]:
     """Return the points for a second fault, in a run with one.
 
-    These are the first of each sort that a run without faults lacks, and the victim's last point,
+    These are the first few of each sort that a run without faults lacks, and the victim's last point,
     where a crash makes it read what its recovery has left.
 
     Args:
@@ -157,8 +159,8 @@ def recovery_of(events: Sequence[Event], aim: Aim, usual: Collection[Hashable]) 
     """
     struck = next((index for index, event in enumerate(events) if aim.is_at(event)), len(events))
     later = [event for event in events[struck + 1 :] if event.kind]
-    unusual = _groups(later, lambda event: event.likeness)
-    points = [alike[0] for alike in unusual if alike[0].likeness not in usual]
+    unusual = _groups((one for one in later if one.likeness not in usual), attrgetter("likeness"))
+    points = [event for alike in unusual for event in alike[:_ALIKE_IN_RECOVERY]]
     last = [event for event in later if event.host == aim.victim][-1:]
     return list(dict.fromkeys((*points, *last)))
 

@@ -42,7 +42,7 @@ class SweepResult:
     """The coverage of a sweep that has passed; ``str`` gives it as a sentence.
 
     Attributes:
-        points: the number of points in the run without faults.
+        points: the number of points in the run without faults that any fault fits.
         kinds: the names of the kinds of faults that fit any of them.
         faults, faults_tried: the number of single faults that fit, and of those that were run.
         second_faults, second_faults_tried: the same for faults during a recovery.
@@ -215,7 +215,7 @@ class Sweep:
         """Return what was tested."""
         left = [trial for trial in self._singles if trial.aims not in self._tried]
         return SweepResult(
-            points=len(self._points),
+            points=len({trial.point for trial in self._singles}),
             kinds=tuple(dict.fromkeys(trial.aims[0].fault for trial in self._singles)),
             faults=len(self._singles),
             faults_tried=len(self._singles) - len(left),
@@ -247,8 +247,8 @@ class Sweep:
             )
         for error, trials in self._gave_up.items():
             yield (
-                f"in {len(trials):,} runs the workload gave up ({error}), so the check was not "
-                f"made: let it retry, or catch the error\n    {self._example(trials[0])}"
+                f"the workload gave up ({error}) in {len(trials):,} of the runs, so the check was "
+                f"not made: let it retry, or catch the error\n    {self._example(trials[0])}"
             )
 
     def _example(self, trial: Trial) -> str:

@@ -1,0 +1,54 @@
+"""In pytest, a sweep takes the options of the command line, and its failure can be replayed."""
+
+import os
+import re
+import shlex
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+pytestmark = pytest.mark.slow
+
+TEST = """
+from functools import partial
+from kactors.testing import sweep
+from tests.testing.sweeps import ledger
+
+def test_ledger():
+    sweep(partial(ledger.setup, {bug!r}), ledger.workload, ledger.check, second_faults=False)
+"""
+
+
+def run(folder, module, *words):
+    return subprocess.run(
+        [sys.executable, "-m", module, *words],
+        cwd=folder,
+        env=os.environ | {"PYTHONPATH": str(Path(__file__).parents[2])},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+
+
+def test_a_failure_has_no_frame_of_kactors_and_both_of_its_commands_repeat_it(tmp_path):
+    (tmp_path / "test_it.py").write_text(TEST.format(bug="early answer"))
+
+    output = run(tmp_path, "pytest", "-q", "--kactors-fault=kill").stdout
+
+    assert "kactors/" not in output.replace(".kactors/", "")
+    sentence = re.search(r"ledger was killed .* the check failed", output)[0]
+    for label in ("Again", "Replay"):
+        again = run(tmp_path, *shlex.split(re.search(rf"{label}: +(.*)", output)[1]))
+        assert again.returncode == 1
+        assert sentence in again.stdout
+
+
+def test_the_summary_says_what_was_tested_and_a_strict_run_needs_all_of_it(tmp_path):
+    (tmp_path / "test_it.py").write_text(TEST.format(bug=""))
+
+    done = run(tmp_path, "pytest", "-q", "--kactors-runs=6", "--kactors-strict")
+
+    assert "test_ledger: The sweep tried 6 of 42 faults at 14 points, with 6 kinds" in done.stdout
+    assert done.returncode == 3

@@ -1,0 +1,85 @@
+"""The order of a sweep's trials, their names, and the text of their points."""
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from kactors.faults.names import name_of
+from kactors.faults.points import Operation
+from kactors.faults.when import OPERATIONS
+from kactors.search.pytest_runs import Token
+from kactors.testing import SWEEP_KINDS
+from kactors.testing.sweeps.aims import Aim, Targets
+from kactors.testing.sweeps.report import Failure, report_of
+from kactors.testing.sweeps.timeline import Event, _subject_of
+
+HOSTS = ("api", "db", "client")
+TARGETS = Targets([*map(name_of, SWEEP_KINDS)], HOSTS, HOSTS[:2], HOSTS[:2])
+
+points = st.lists(
+    st.tuples(*map(st.sampled_from, (HOSTS, OPERATIONS, HOSTS)), st.integers(1, 2)), max_size=20
+).map(
+    lambda rows: [
+        Event(number, host, "", kind, peer, "tcp", number, (("app.py", line),))
+        for number, (host, kind, peer, line) in enumerate(rows, 1)
+    ]
+)
+
+
+@given(points)
+def test_no_fault_is_repeated_at_a_like_point_before_all_others_had_a_try(points):
+    trials = TARGETS.trials(points)
+    sorts = [(trial.aims[0][:2], trial.point.likeness) for trial in trials]
+
+    assert len({trial.aims for trial in trials}) == len(trials)
+    assert set(sorts[: len(set(sorts))]) == set(sorts)
+
+
+@given(points)
+def test_each_kind_and_victim_comes_once_before_any_comes_again(points):
+    pairs = [trial.aims[0][:2] for trial in TARGETS.trials(points)]
+
+    assert set(pairs[: len(set(pairs))]) == set(pairs)
+
+
+@given(points)
+def test_the_client_only_loses_connections(points):
+    aims = [trial.aims[0] for trial in TARGETS.trials(points)]
+
+    assert {aim.fault for aim in aims if aim.victim == "client"} <= {"cut", "reset"}
+
+
+@given(st.text(), st.text())
+def test_a_token_gives_back_hosts_of_any_name(host, peer):
+    aim = Aim("kill", peer, "send", host, peer, 3)
+
+    assert [*map(Aim.parse, Token.parse(str(Token(7, (str(aim),) * 2))).kept)] == [aim, aim]
+
+
+@pytest.mark.parametrize(
+    ("data", "text"),
+    [
+        (b"PUT /a HTTP/1.1\r\nAuthorization: secret\r\n", "`PUT /a`"),
+        (b"HTTP/1.1 200 OK\r\nSet-Cookie: secret\r\n", "`HTTP/1.1 200 OK`"),
+        (b"*2\r\n$3\r\nGET\r\n$1\r\nk\r\n", "`GET k`"),
+        (b"Q\0\0\0\x0cCOMMIT;\0", "`Q COMMIT;`"),
+        (b"\x17\x03\x03\0\x20abc", "encrypted data"),
+        (b"\0\xff", "binary data"),
+        (b"x" * 99, f"`{'x' * 48}...`"),
+    ],
+)
+def test_data_are_shown_by_their_first_words(data, text):
+    assert _subject_of(Operation("send", "a", "b", data, "tcp")) == text
+
+
+def test_users_text_stays_text_in_a_report():
+    evil = "<script>\x1b[2J"
+    event = Event(0, evil, evil, "send", evil, "tcp", 1, ((evil, 1),))
+    failure = Failure(
+        "the check failed", evil, evil, [event, event._replace(number=2)], {evil: evil}
+    )
+
+    report = report_of(failure, [Aim("kill", evil, "send", evil, evil, 1)], 1)
+
+    assert "<script>" not in report.page()
+    assert "\x1b" not in report.page() + report.text()

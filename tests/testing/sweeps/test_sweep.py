@@ -1,0 +1,264 @@
+"""A sweep finds a bug with each kind of fault, and says what it has not tested."""
+
+import asyncio
+import contextlib
+import re
+import socket
+import time  # noqa: TID251 - a simulated program's
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from kactors.actors import Actor, Request, message, serves
+from kactors.errors import KactorsError
+from kactors.faults import Bounce, Cut, Kill, Pause, Reboot, Reset, Stop, UntestedWarning
+from kactors.programs import ProgramError
+from kactors.search_options import RUNNING_TEST
+from kactors.testing import sweep
+from kactors.testing.sweeps.caller import Caller
+from tests.search.test_dask_workers import dask_cluster
+from tests.testing.sweeps import ledger
+
+slow = pytest.mark.slow
+
+
+def sweep_ledger(bug="", workload=ledger.workload, check=ledger.check, **options):
+    options = {"second_faults": False, "stall": 5, "max_time": 3600} | options
+    return sweep(partial(ledger.setup, bug), workload, check, **options)
+
+
+def failure_of(bug, **options):
+    with pytest.raises(AssertionError) as raised:
+        sweep_ledger(bug, **options)
+    return str(raised.value)
+
+
+@contextlib.contextmanager
+def called_with(**options):
+    before = RUNNING_TEST.set(partial(Caller, **options))
+    try:
+        yield
+    finally:
+        RUNNING_TEST.reset(before)
+
+
+def test_a_failure_names_the_fault_the_lines_around_it_and_what_the_check_saw():
+    text = failure_of("early answer", kinds=[Kill])
+
+    assert re.match(
+        r"ledger was killed after it sent `ok` to client \(ledger.py:\d+, from ledger.py:\d+\), "
+        r"and before it wrote /var/lib/ledger \(ledger.py:\d+, from ledger.py:\d+\)\. "
+        r"Then the check failed, with AssertionError at ledger.py:\d+:\n    assert ",
+        text,
+    )
+    assert re.search(r"\*\*\* ledger was killed.*\n.* ledger +is down\n", text)
+    assert "ledger was killed" in Path(re.search(r"Report: (.*)", text)[1]).read_text()
+
+
+@slow
+@pytest.mark.parametrize(
+    ("bug", "kind", "words"),
+    [
+        ("no sync", Bounce, "ledger lost power"),
+        ("no key", Reset, "the connections between ledger and client were reset"),
+        ("no key", Cut, "the link from ledger to client failed for 5 s"),
+        ("no key", Stop, "ledger stalled for 5 s"),
+        ("wipes at exit", Reboot, "ledger got SIGTERM"),
+    ],
+)
+def test_each_kind_of_fault_finds_a_bug(bug, kind, words):
+    assert failure_of(bug, kinds=[kind]).startswith(words)
+
+
+@slow
+def test_a_kill_keeps_what_was_not_synced():
+    assert sweep_ledger("no sync", kinds=[Kill]).faults_tried
+
+
+@slow
+def test_a_correct_service_passes_with_all_points_and_kinds():
+    result = sweep_ledger()
+
+    assert result.points == 14  # twice: connect, send, delivery, write, sync, send, delivery
+    assert str(result) == f"tried all 14 points with 6 kinds of fault in {result.faults} runs"
+    assert not result.warnings
+
+
+@slow
+def test_a_bug_of_the_recovery_needs_a_second_fault():
+    assert not sweep_ledger("rewrites at start", kinds=[Kill]).second_faults
+
+    text = failure_of("rewrites at start", kinds=[Kill], second_faults=True)
+
+    assert re.match(r"ledger was killed .* Then ledger was killed .* Then the check failed", text)
+
+
+@slow
+def test_a_replay_raises_the_error_of_the_check_and_passes_after_the_fix():
+    text = failure_of("early answer", kinds=[Kill])
+    token = re.search(r'replay="(.*)"', text)[1] if 'replay="' in text else text.rpartition("=")[2]
+
+    with pytest.raises(AssertionError) as raised:
+        sweep_ledger("early answer", replay=token)
+
+    assert raised.traceback[-1].name == "check"
+    assert raised.value.__notes__[-1] == text
+    assert sweep_ledger(replay=token) is None
+
+
+@slow
+def test_a_replay_whose_point_is_gone_does_not_pass():
+    with pytest.raises(KactorsError, match="faults never struck"):
+        sweep_ledger(replay="0:kill/ledger/write/ledger//9")
+
+
+@slow
+def test_a_failure_without_faults_says_so():
+    def check():
+        raise KeyError("price")
+
+    assert failure_of("", check=check).startswith("Without any fault, the check failed, with KeyE")
+
+
+@slow
+def test_a_service_that_cannot_start_again_fails_with_its_output():
+    text = failure_of(
+        "cannot restart", kinds=[Kill], workload=partial(ledger.ask_once, "1"), check=None
+    )
+
+    assert f"the test failed, with {ProgramError.__name__}" in text
+    assert "the ledger is locked" in text
+
+
+@slow
+def test_a_workload_that_does_not_retry_is_no_failure_but_leaves_runs_unchecked():
+    def workload():
+        return [number for number in "12" if ledger.ask_once(number)]
+
+    with pytest.warns(UntestedWarning, match=r"the workload gave up \(Connection.*ledger.py:\d+"):
+        result = sweep_ledger(workload=workload, kinds=[Reset])
+
+    assert result.unchecked == result.faults == 4
+
+
+@slow
+def test_a_workload_without_a_timeout_is_no_failure_either():
+    def workload():
+        with socket.create_connection(("ledger", 7000)) as connection:
+            connection.sendall(b"1")
+            with contextlib.suppress(OSError):
+                connection.recv(100)
+
+    with pytest.warns(UntestedWarning, match=r"gave up \(no timeout"):
+        sweep_ledger(workload=workload, check=None, kinds=[Bounce])
+
+
+@slow
+def test_a_workload_that_never_ends_is_a_failure():
+    text = failure_of("", workload=lambda: time.sleep(20), timeout=10)
+
+    assert "the workload has not ended within 10 s" in text
+
+
+@slow
+@pytest.mark.parametrize(
+    ("runs", "words"),
+    [(3, r"some of them at places that had none \(\d+ of ledger\)"), (7, "each repeats one")],
+)
+def test_a_limit_is_reported_with_what_it_has_left(runs, words):
+    with called_with(runs=runs), pytest.warns(UntestedWarning, match=f"not tried; {words}"):
+        result = sweep_ledger(kinds=[Kill])
+
+    assert str(result).startswith(f"tried {runs} of 12 faults at 12 points")
+
+
+@slow
+def test_a_host_without_any_part_in_the_workload_is_reported():
+    def setup(world):
+        ledger.setup("", world)
+        world.add_host("spare")
+
+    with pytest.warns(UntestedWarning, match="spare had no part in the workload"):
+        sweep(setup, ledger.workload, kinds=[Reset], second_faults=False)
+
+
+@slow
+def test_a_workload_without_points_is_reported():
+    with pytest.warns(UntestedWarning, match="no fault fits the workload"):
+        sweep(lambda _: None, lambda: None)
+
+
+@slow
+def test_a_run_that_does_not_repeat_is_reported(tmp_path):
+    def workload():
+        if len(runs := [*tmp_path.glob("run*")]) < 2:  # a folder that all runs share
+            (tmp_path / f"run{len(runs)}").touch()
+            ledger.ask("1")
+
+    with pytest.warns(UntestedWarning) as caught:
+        sweep_ledger(workload=workload, check=None, kinds=[Reset])
+
+    assert "2 runs have not repeated" in "".join(str(one.message) for one in caught)
+
+
+@message("sweeps.add")
+class Add(Request[int]):
+    """Adds one."""
+
+
+class Counter(Actor):
+    """Counts requests, also repeated ones."""
+
+    count = 0
+
+    @serves
+    def add(self, _: Add) -> int:
+        self.count += 1
+        return self.count
+
+
+@slow
+def test_the_messages_of_actors_are_points():
+    async def workload(system):
+        while True:
+            with contextlib.suppress(KactorsError):
+                return await system.ref("server/counter").request(Add(), timeout=1)
+
+    async def check(count):
+        await asyncio.sleep(1)
+        assert count == 1
+
+    with pytest.raises(AssertionError, match=r"^the link .* before server sent the reply"):
+        sweep(lambda w: w.add_host("server").deploy(Counter, "counter"), workload, check)
+
+
+@slow
+@pytest.mark.live
+def test_a_sweep_on_dask_has_the_same_result(tmp_path):
+    with dask_cluster(tmp_path) as (workers, _):
+        engine = f"dask://{workers.address}"
+        options = {"kinds": [Kill, Reset], "second_faults": True}
+
+        assert sweep_ledger(engine=engine, **options) == sweep_ledger(**options)
+        assert failure_of("no key", engine=engine) == failure_of("no key")
+
+
+@pytest.mark.parametrize(
+    ("options", "words"),
+    [
+        ({"kinds": [Pause]}, "a sweep has no fault Pause: give the classes Bounce, Kill"),
+        ({"kinds": []}, "no kind of fault is left"),
+        ({"stall": 0}, "stall is 0: give a positive number"),
+        ({"settle": "1s"}, "settle is '1s'"),
+        ({"engine": "localhost"}, "is not a Dask address"),
+        ({"replay": "seven"}, "names no run"),
+        ({"replay": "0:kill/ledger"}, "is no fault of a sweep"),
+        ({"workload": ledger.check}, "the workload has the parameter 'acknowledged'"),
+        ({"check": ledger.answer}, "the check has the parameters bug, client and file"),
+        pytest.param({"hosts": ["legder"]}, "legder cannot get faults: name ledger", marks=slow),
+    ],
+)
+def test_an_invalid_argument_is_named(options, words):
+    with pytest.raises(KactorsError, match=words):
+        sweep_ledger(**options)
