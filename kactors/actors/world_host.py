@@ -185,6 +185,19 @@ class WorldHost:
         """
         return run_program(self, program, **options)
 
+    def prepare_disk(self, command: str, *, environment: Mapping[str, str] | None = None) -> None:
+        """Let the executables of this host begin with the files that a command leaves.
+
+        The command, such as ``initdb``, runs only once in a process, takes none of the world's
+        time, and cannot reach other hosts. Call this before the host's first executable runs.
+
+        Raises:
+            ProgramError: the command has failed, or it is too late.
+        """
+        from kactors.programs.native.prepared_disks import prepare_disk
+
+        prepare_disk(self, command, environment or {})
+
     def _silence_system(self) -> None:
         self.system.silence()
 

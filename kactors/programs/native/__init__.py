@@ -7,6 +7,7 @@ In the order of reading:
 * `sockets` and `connections`: its sockets on the simulated network;
 * `installation`: the machine's files that it needs; `machine_disk`, `disk` and `mounts`: its host's
   files; `keeper`: their namespaces; `journal`: the same again for copies of a run;
+* `prepared_disks` and `disk_copy`: the files with which a host begins after a command;
 * `supervisor`: the messages with the tracer, which is in C, in the folder ``supervisor``, and
   which a wheel carries, or else `compiler` compiles when it is first needed.
 

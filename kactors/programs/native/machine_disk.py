@@ -18,6 +18,7 @@ from kactors.programs.native.mounts import Mount
 from kactors.programs.network.name_server import NAMESERVER
 
 if TYPE_CHECKING:
+    from kactors.programs.native.disk_copy import DiskCopy
     from kactors.programs.native.process import NativeProcess
     from kactors.runtime.sim import SimHost
 
@@ -56,6 +57,8 @@ class MachineDisk:
         start: the folder of the machine that is shown as `HOME`.
         image: a root file system that the host has instead of the machine's folders, if it is set
             before the first program starts.
+        prepared: the files that it begins with, also after a wipe; see `prepared_disks`.
+        prepared_by: identifies the commands that have made these.
         directory: the working directory of programs.
         folders: the present one last, after those that were wiped.
     """
@@ -63,6 +66,8 @@ class MachineDisk:
     def __init__(self) -> None:
         self.start = Path.cwd()
         self.image: Path | None = None
+        self.prepared: DiskCopy | None = None
+        self.prepared_by: object = None
         self.directory = HOME
         self.folders: list[HostFolder] = []
         self._wipes = self._incarnation = -1
@@ -86,8 +91,11 @@ class MachineDisk:
                 self.folders[-1].remove()
                 self.folders[-1].sandbox.remove()
             sandbox = Sandbox(host, host.name, init=True)
-            make_folder = _image_folder if self.image else machine_folder
-            self.folders.append(make_folder(host, sandbox, address, self.image or self.start))
+            self.folders.append(
+                _image_folder(host, sandbox, address, self.image)
+                if self.image
+                else machine_folder(host, sandbox, address, self.start, self.prepared)
+            )
         elif host.incarnation != self._incarnation:
             self.folders[-1].sandbox.reboot()
         self._wipes, self._incarnation = wipes, host.incarnation
@@ -124,9 +132,12 @@ class MachineDisk:
             self._tracers.popitem()[0].end(power=power)
 
 
-def machine_folder(host: SimHost, sandbox: Sandbox, address: str, start: Path) -> HostFolder:
+def machine_folder(
+    host: SimHost, sandbox: Sandbox, address: str, start: Path, prepared: DiskCopy | None = None
+) -> HostFolder:
     """Return a new root with the machine's programs, and with the folder ``start`` as `HOME`."""
-    folder = HostFolder(host, sandbox, partial(_create_initial_files, sandbox.hostname, address))
+    create = prepared.restore if prepared else partial(_create_initial_files, sandbox.hostname)
+    folder = HostFolder(host, sandbox, partial(create, address))
     for path in _system_folders():
         folder.mount(Mount(str(path), path), in_place=True)
     folder.mount(Mount(HOME, start), in_place=True)

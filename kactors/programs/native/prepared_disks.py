@@ -1,0 +1,90 @@
+"""Disks that a command such as ``initdb`` has prepared, once for all worlds of a process.
+
+The command runs in a simulation of its own, and the host always gets a copy of the result. So a run
+is the same whether or not it was the first to ask.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from contextlib import closing
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any, Final
+
+from kactors.programs.command import is_python
+from kactors.programs.errors import ProgramError
+from kactors.programs.lives import ProgramHost
+from kactors.programs.native.disk_copy import DiskCopy
+from kactors.programs.native.machine_disk import MachineDisk
+from kactors.programs.native.program import NativeProgram
+from kactors.runtime.sim import SimHost, Simulation
+from kactors.storage.sim_disk import SimDisk
+from kactors.transport.sim import SimNetwork
+
+PREPARED: Final[dict[object, tuple[DiskCopy, list[str]]]] = {}
+"""The disks and the limits that their commands have met, by all that they depend on."""
+
+_SECONDS_MAX: Final = 600
+_WORD: Final = re.compile(r"[\w./+@-]+")
+
+
+def prepare_disk(host: ProgramHost, line: str, environment: Mapping[str, str]) -> None:
+    """Let a host begin with the files that a command leaves; see `WorldHost.prepare_disk`."""
+    if not isinstance(host.machine, SimHost):
+        raise ProgramError(f"{host.name} is a live host: run the command yourself")
+    if is_python(line):
+        raise ProgramError(
+            f"{line!r} names no executable: give its path, or begin with `env python3` for Python. "
+            "Programs within the interpreter have other files, which `host.files` prepares"
+        )
+    disk = MachineDisk.of(host.machine)
+    if disk.folders or disk.image:
+        raise ProgramError(
+            f"{host.name} has its files already: call prepare_disk before its first executable runs"
+        )
+    files = filter(Path.is_file, (Path(word[:255]) for word in _WORD.findall(line)))
+    versions = tuple((file.stat().st_mtime_ns, file.stat().st_size) for file in files)
+    key = (disk.prepared_by, host.name, disk.start, line, *environment.items(), versions)
+    if key not in PREPARED:
+        PREPARED[key] = _run_alone(host.name, disk, line, environment)
+    disk.prepared_by, (disk.prepared, limits) = key, PREPARED[key]
+    for text in limits:
+        host.machine.report_limit(text)
+
+
+def _run_alone(
+    name: str, before: MachineDisk, line: str, environment: Mapping[str, str]
+) -> tuple[DiskCopy, list[str]]:
+    """Run a command on a host without neighbors; return its disk and the limits that it has met."""
+    with closing(Simulation(0, timing="ideal")) as simulation:
+        network = SimNetwork(simulation.kernel, 0)
+        machine = simulation.add_host(name, disk=SimDisk(seed=0, host=name))
+        machine.network = network.streams(machine)
+        disk = MachineDisk.of(machine)
+        disk.start, disk.prepared = before.start, before.prepared
+        host: Any = SimpleNamespace(name=name, machine=machine)
+        program = NativeProgram(host, "prepare_disk", line, environment, None, {})
+        program.on_output = lambda _: None  # or only the first world would show it
+        machine.start()
+        machine.spawn(program.live)
+        subject = f"{line!r}, which prepares the disk of {name},"
+        if not simulation.run_until(lambda: bool(program.exits), timeout=_SECONDS_MAX):
+            raise ProgramError(
+                f"{subject} has not ended within {_SECONDS_MAX} virtual seconds: it has to stop "
+                f"the servers that it starts, and cannot reach other hosts.\n{program.output}"
+            )
+        if (end := program.exits[0]).status:
+            raise ProgramError(
+                f"{subject} has exited with status {end.status}:\n{end.error or end.output}"
+            )
+        disk.end_tracers()
+        folder = disk.folders[-1]
+        if changed := folder.changed_mounts():
+            raise ProgramError(
+                f"{subject} has written to {changed[0]}, which is not a part of the disk that can "
+                "be kept: use a folder of the host, such as /var/lib/data"
+            )
+        copy = DiskCopy.of(folder.path, network.tcp.names.address(name))
+        return copy, list(simulation.limits_met)
