@@ -10,7 +10,7 @@ import shutil
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cache
-from importlib.metadata import entry_points
+from importlib.metadata import EntryPoint, entry_points
 from itertools import dropwhile
 from pathlib import Path
 from typing import Any, Final
@@ -47,13 +47,18 @@ def is_python(line: str) -> bool:
     words = shlex.split(line)
     if not words or Path(words[0]).name.startswith("python") or words[0].endswith(".py"):
         return True
-    return shutil.which(words[0]) is None or _is_console_script(words[0], tuple(sys.path))
+    return shutil.which(words[0]) is None or ("/" not in words[0] and words[0] in console_scripts())
+
+
+def console_scripts() -> Mapping[str, EntryPoint]:
+    """Return the commands of the installed packages, by name."""
+    return _console_scripts_on(tuple(sys.path))
 
 
 @cache
-def _is_console_script(name: str, _search_path: tuple[str, ...]) -> bool:
-    """Look a command up once: reading all packages takes longer than starting an executable."""
-    return "/" not in name and bool(_console_scripts_named(name))
+def _console_scripts_on(_search_path: tuple[str, ...]) -> Mapping[str, EntryPoint]:
+    """Look the commands up once: reading all packages takes longer than starting a program."""
+    return {point.name: point for point in reversed([*entry_points(group="console_scripts")])}
 
 
 def split_env(words: Sequence[str]) -> tuple[dict[str, str], list[str]]:
@@ -71,10 +76,6 @@ def split_env(words: Sequence[str]) -> tuple[dict[str, str], list[str]]:
                 pairs = (assignment.partition("=") for assignment in words[1:index])
                 return {key: value for key, _, value in pairs}, list(words[index:])
     return {}, list(words)
-
-
-def _console_scripts_named(name: str) -> Any:
-    return entry_points(group="console_scripts", name=name)
 
 
 def parse(line: str) -> Command:
@@ -100,13 +101,11 @@ def parse(line: str) -> Command:
         if not Path(name).is_file():
             raise ProgramError(f"there is no file {name!r}: give its path")
         return Command(tuple(words), lambda: _run_script(name))
-    entry_points = _console_scripts_named(name)
-    if not entry_points:
+    if (command := console_scripts().get(name)) is None:
         raise ProgramError(
             f"{name!r} is neither a command of an installed Python package nor an executable: "
             "give its path, or install it"
         )
-    command = next(iter(entry_points))
     return Command(tuple(words), lambda: sys.exit(command.load()()))
 
 

@@ -21,6 +21,7 @@ import logging
 import random
 import re
 import sys
+import typing
 import warnings
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
@@ -347,6 +348,10 @@ class ModuleSpace:
             self.review()
             self._shared = True
             self._modules = {}
+            # These caches lead to the programs' classes, and so keep their connections until a
+            # later collection, which would warn of them in the middle of another test.
+            for clear in () if _TABLE.alive else getattr(typing, "_cleanups", ()):
+                clear()
 
     def review(self) -> None:
         """Report changes of shared packages; after the last process, undo those that can be."""

@@ -93,6 +93,7 @@ def _import_in_world(imports: Imports, names: Sequence[str], seed: int) -> tuple
         nonlocal count
         process: Any = program.process
         before = _state_of(process)
+        paths.clear()
         with suppress(Exception, SystemExit):  # each life will meet it
             for name in names:
                 if name not in sys.modules:
@@ -130,8 +131,7 @@ def _state_of(process: Process) -> tuple[object, ...]:
     return (
         (process.monotonic(), len(process.threads), len(process.loops)),
         (len(process.sockets.descriptors), len(files.descriptors), files.databases_opened),
-        (len(interpreter.finalizers), len(interpreter.before_threads)),
-        dict(process.signals.handlers),
+        (len(interpreter.before_threads), dict(process.signals.handlers)),
         (files.directory, dict(process.globals.environ), list(sys.path), list(sys.argv)),
         [getattr(owner, name) for owner, name, _ in process.globals.variables],
         (vars(sys.modules["asyncio.events"])["_event_loop_policy"], sys.stdout, sys.stderr),
@@ -141,9 +141,10 @@ def _state_of(process: Process) -> tuple[object, ...]:
 
 def _is_installed(path: str) -> bool:
     """Return whether a path is one that importing an installed package has to look at."""
+    searched = (*sys.path, os.getcwd())  # noqa: PTH109 - a text
     return (
         not is_users_module({"__file__": path})
         or path.startswith(_OF_SYSTEM)
         or any(part.endswith(_OF_INSTALLATION) for part in path.split("/"))
-        or path.rstrip("/.") in {*sys.path, os.getcwd()}  # noqa: PTH109 - a text
+        or any(f"{folder}/".startswith(f"{path.rstrip('/.')}/") for folder in searched)
     )

@@ -17,13 +17,13 @@ from __future__ import annotations
 
 import gc
 import os
+import ssl
 import stat
 import sys
 import threading  # noqa: TID251 - it only counts the real threads
 import warnings
 from collections.abc import Callable
 from contextlib import suppress
-from functools import partial
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 
@@ -31,6 +31,7 @@ from kactors.errors import KactorsError
 from kactors.forks.forked_process import Death, in_copy
 from kactors.preloading import import_all, installed_modules
 from kactors.programs import patches
+from kactors.programs.command import console_scripts
 from kactors.programs.program import Program
 from kactors.testing.sweeps.spare_modules import Imports, Spares, imports_of, offering, spares_for
 
@@ -63,6 +64,8 @@ class _Loaded(NamedTuple):
         """Load the same in this process."""
         if _AUTHORITIES in self.caches:  # so the fork has patched, and so would each later one
             patches.install()
+            console_scripts()
+            ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # the first one initializes OpenSSL
         import_all(self.modules)
         for (module, name), entries in self.caches.items():
             getattr(import_module(module), name).update(entries)
@@ -96,7 +99,6 @@ class Start:
 
         def run(world: World) -> _Loaded:
             before = tuple(sys.modules)
-            go_unseen()
             with suppress(BaseException):  # the runs that count will report it
                 function(world)
             return _Loaded.since(before)
@@ -105,9 +107,14 @@ class Start:
             loaded.adopt()
 
     def in_copy(self, function: Callable[[World], T]) -> T | Death:
-        """Call a function in a fork, with a world that it has to end; return its result."""
+        """Call a function in a silent fork, with a world that it has to end; return its result."""
+
+        def run() -> T:
+            _go_unseen()
+            return self._run(function)
+
         self._prepare()
-        return in_copy(partial(self._run, function))
+        return in_copy(run)
 
     def in_place(self, function: Callable[[World], T]) -> T:
         """Make the same run as `in_copy` in this process, after which no other is possible."""
@@ -147,7 +154,7 @@ class Start:
 
     def _try_setup(self) -> _Trial | None:
         """Build a world in a fork, and look at it; None if that fails."""
-        go_unseen()
+        _go_unseen()
         modules, files, threads = tuple(sys.modules), _open_files(), threading.active_count()
         try:
             world = self._new_world()
@@ -178,7 +185,7 @@ def _open_files() -> set[int]:
     return numbers
 
 
-def go_unseen() -> None:
+def _go_unseen() -> None:
     """Keep a fork's output from appearing twice, and its breakpoints from stopping it."""
     sys.settrace(None)
     sys.breakpointhook = lambda *_, **__: None

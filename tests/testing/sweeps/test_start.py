@@ -1,0 +1,201 @@
+"""Runs from one start share nothing, and are the same however they are made."""
+
+# ruff: noqa: T201 - the programs' output is their result
+
+import fcntl
+import gc
+import os
+import sqlite3
+import sys
+import tempfile
+import time  # noqa: TID251 - within simulated programs
+from contextlib import closing
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from kactors.actors import World
+from kactors.errors import KactorsError
+from kactors.faults import At, Crash
+from kactors.programs.native import NativeUnavailable, check_available
+from kactors.testing.sweeps.start import Start
+
+pytestmark = pytest.mark.slow
+
+PACKAGE = """
+import os, random
+TOKEN, MODE, LIVES = random.random(), os.environ["MODE"], []
+"""
+SERVICE = """
+import sys, time
+was_ready = "library" in sys.modules
+import library, extra
+library.LIVES.append(1)
+print(was_ready, library.MODE, len(library.LIVES), getattr(extra, "SEEN", None), library.TOKEN)
+time.sleep(1000)
+"""
+
+
+def world_of(program, **options):
+    world = World(seed=5)
+    world.add_host("a").run_program(program, **options)
+    world.run_for(0.5)
+    return world
+
+
+def output_after(world, restarts=0):
+    with world:
+        host = world.hosts["a"]
+        for _ in range(restarts):
+            host.files.write("/var/lib/state", "new")
+            world.crash("a")
+            host.machine.restart()
+            world.run_for(0.5)
+        world.run_for(1.0)
+        return host.programs[0].output
+
+
+@pytest.fixture
+def service(tmp_path):
+    """Return a function that makes a start with a service, given the source of its `extra`."""
+    packages = tmp_path / "site-packages"
+    packages.mkdir()
+    (packages / "library.py").write_text(PACKAGE)
+    Path("service.py").write_text(SERVICE)
+
+    def start_with(extra):
+        (packages / "extra.py").write_text(extra)
+        environment = {"MODE": "own", "PYTHONPATH": str(packages)}
+        return closing(Start(partial(world_of, "python service.py", environment=environment)))
+
+    return start_with
+
+
+def test_the_setup_runs_once_and_runs_share_no_variables():
+    calls = []
+
+    def run(world):
+        with world:
+            calls.append("run")
+            return calls
+
+    with closing(Start(lambda: calls.append("setup") or World())) as start:
+        assert start.in_copy(run) == start.in_copy(run) == start.in_place(run) == ["setup", "run"]
+        with pytest.raises(KactorsError, match="used up"):
+            start.in_copy(run)
+
+
+def test_two_restarts_find_fresh_modules_and_all_ways_give_the_same_run(service):
+    run = partial(output_after, restarts=3)
+    with service("") as start, service("") as other:
+        start.warm_up(output_after)
+        output = start.in_copy(run)
+        start.close()
+        assert other.in_place(run) == output
+
+    lives = [line.split() for line in output.splitlines()]
+    assert [life[:3] for life in lives] == [["True", "own", "1"]] * 3 + [["False", "own", "1"]]
+    assert len({life[-1] for life in lives}) == 4
+    assert "library" not in sys.modules
+
+
+@pytest.mark.parametrize(
+    "extra",
+    [
+        "import os; SEEN = os.path.exists('/var/lib/state')",
+        "import threading; SEEN = threading.Timer(99, print); SEEN.start(); SEEN = True",
+        "import os; os.environ['X'] = '1'; SEEN = True",
+    ],
+)
+def test_an_import_with_effects_is_made_by_each_life(service, extra):
+    with service(extra) as start:
+        output = start.in_copy(partial(output_after, restarts=1))
+        spares = [spare for spares in start._spares.values() for spare in spares]
+
+    assert output.splitlines()[1].split()[3] == "True"
+    assert not any("extra" in spare.modules for spare in spares)
+
+
+def with_log():
+    with Path("/var/log/x").open("a+", buffering=1) as log:
+        time.sleep(1)
+        log.write("line\n")
+        print(Path("/var/log/x").read_text().count("line"))
+
+
+def with_deleted_file():
+    with tempfile.TemporaryFile(buffering=0) as file:
+        time.sleep(1)
+        file.write(b"x")
+        print(file.tell())
+
+
+def with_database():
+    with closing(sqlite3.connect("/var/lib/x.db", isolation_level=None)) as database:
+        database.executescript("pragma journal_mode = wal; create table t (x)")
+        time.sleep(1)
+        database.execute("insert into t values (1)")
+        with closing(sqlite3.connect("/var/lib/x.db")) as other:
+            print(*other.execute("select count(*) from t").fetchone())
+
+
+def with_lock():
+    with Path("/run/x").open("w") as held:
+        fcntl.flock(held, fcntl.LOCK_EX)
+        time.sleep(1)
+        with Path("/run/x").open() as other, pytest.raises(BlockingIOError):
+            fcntl.flock(other, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        print(1)
+
+
+@pytest.mark.parametrize("program", [with_log, with_deleted_file, with_database, with_lock])
+def test_runs_share_no_open_files(program):
+    with closing(Start(partial(world_of, program))) as start:
+        assert [start.in_copy(output_after) for _ in range(2)] == ["1\n", "1\n"]
+        assert (start._world is not None) == (program is with_log)
+
+
+def test_each_run_has_executables_of_its_own():
+    try:
+        check_available()
+    except NativeUnavailable as reason:
+        pytest.skip(str(reason))
+
+    def new_world():
+        world = World()
+        host = world.add_host("a")
+        host.prepare_disk("sh -c 'echo prepared > /srv/x'")
+        host.run_program("sh -c 'echo setup >> /srv/x; sleep 1; cat /srv/x; echo run >> /srv/x'")
+        world.run_for(0.5)
+        return world
+
+    with closing(Start(new_world)) as start:
+        outputs = [start.in_copy(output_after), start.in_copy(output_after)]
+        assert [*outputs, start.in_place(output_after)] == ["prepared\nsetup\n"] * 3
+
+
+def test_an_error_of_the_setup_has_its_own_traceback():
+    def broken_setup():
+        raise KeyError("port")
+
+    with closing(Start(broken_setup)) as start, pytest.raises(KeyError) as error:
+        start.in_copy(print)
+
+    assert error.traceback[-1].name == "broken_setup"
+
+
+def test_closing_is_silent_and_leaves_nothing():
+    def new_world():
+        world = world_of(with_log)
+        world.add_host("b").run_program(lambda: sys.exit(3))
+        world.inject(Crash("a", start=At(99)))
+        world.run_for(0.1)
+        return world
+
+    descriptors = os.listdir("/dev/fd")  # noqa: PTH208 - only the names
+    with closing(Start(new_world)) as start:
+        assert start.in_copy(lambda world: world.time) == pytest.approx(0.6)
+
+    assert os.listdir("/dev/fd") == descriptors  # noqa: PTH208 - only the names
+    assert gc.isenabled()
