@@ -48,6 +48,7 @@ if TYPE_CHECKING:
     from kactors.testing.stores.ready_made import EtcdGatewayClient as EtcdGatewayClient
     from kactors.testing.sweeps.aims import SWEEP_KINDS as SWEEP_KINDS
     from kactors.testing.sweeps.search import SweepResult as SweepResult
+    from kactors.testing.sweeps.simulate import simulate as simulate
     from kactors.testing.sweeps.sweep import sweep as sweep
 else:
     export_on_demand(__name__)

@@ -183,7 +183,7 @@ class Link:
         if (timing := self.timing) is not None:  # up or down to a tick, the nearer one more often
             self._judged += 1
             tick_ns = timing.tick_ns
-            arrival_ns += floor(timing.number(arrival_ns, self._judged) * tick_ns)
+            arrival_ns += floor(timing.number(arrival_ns, self._judged, "tick") * tick_ns)
             arrival_ns -= arrival_ns % tick_ns
             if arrival_ns < now_ns:  # `max` would take several times as long
                 arrival_ns = now_ns

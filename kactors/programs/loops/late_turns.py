@@ -46,11 +46,14 @@ class LateTurns:
             return 0.0
         self._draws += 2
         self._sequence = self._kernel.sequence
-        delay = (timing.turn_ns(now_ns, self._draws) or 0) / NANOSECONDS
+        delay = (timing.length_ns(timing.number(now_ns, self._draws, "turn")) or 0) / NANOSECONDS
         # Without stalls, a turn is late only to meet a close timer. All others are exactly on time.
         now = self._loop.time()
         gap = self._next_timer(now + self._loop._clock_resolution) - now
-        if gap < _RESOLUTION_SECONDS and timing.number(now_ns, self._draws + 1) < _MEETING_CHANCE:
+        if (
+            gap < _RESOLUTION_SECONDS
+            and timing.number(now_ns, self._draws + 1, "timers") < _MEETING_CHANCE
+        ):
             return float(max(delay, gap))
         return delay
 

@@ -212,7 +212,7 @@ class Preemption:
         now_ns = self._kernel.now_ns
         self._draws = self._draws + 1 if now_ns == self._drawn_ns else 0
         self._drawn_ns = now_ns
-        return self._kernel.timing.number(now_ns, self._salt + self._draws)
+        return self._kernel.timing.number(now_ns, self._salt + self._draws, "thread")
 
     def _choose(self, options: Sequence[T]) -> T:
         return options[int(self._draw() * len(options))]

@@ -162,7 +162,9 @@ class EventQueue:
         entry, now_ns = self._heap[0], self.now_ns
         if entry[CALLBACK] is None:
             return True
-        if entry[SEQUENCE] > known or (turn_ns := self.timing.turn_ns(now_ns, count)) is None:
+        if entry[SEQUENCE] > known:
+            return False
+        if (turn_ns := self.timing.length_ns(self.timing.number(now_ns, count, "event"))) is None:
             return False
         if entry[TRUE_NS] - now_ns < TOGETHER_NS and not isinstance(entry[ARGUMENT], _TIMERS):
             entry[TRUE_NS] = now_ns  # it stays the first of the heap

@@ -12,6 +12,9 @@ from kactors.runtime.random import stream
 TimingName = Literal["ideal", "varied", "stalls"]
 TIMINGS: Final[tuple[TimingName, ...]] = get_args(TimingName)
 
+Purpose = Literal["turn", "event", "timers", "tick", "split", "thread"]
+"""The kind of decision for which a number is drawn."""
+
 TOGETHER_NS: Final = 1_000
 """Messages that are closer than this have arrived together, and differ only to keep their order."""
 
@@ -62,8 +65,13 @@ class Timing:
         self._turn_ns = chance.choice(_TURNS_NS) if self.name == "stalls" else 0
         self._salt = chance.getrandbits(64)
 
-    def number(self, now_ns: int, count: int) -> float:
-        """Return the random number in [0, 1) of an instant, and of a count of decisions in it."""
+    def number(self, now_ns: int, count: int, purpose: Purpose) -> float:
+        """Return the random number in [0, 1) of an instant, and of a count of decisions in it.
+
+        Args:
+            purpose: for `kactors.testing.sweeps.delays`, which takes the place of this method.
+        """
+        del purpose
         # A hash, not a stream: one more event elsewhere must not shift all later decisions, or
         # shrinking would lose its failure (ADR 3). The constants are those of SplitMix64.
         mixed = (self._salt + now_ns + count * 0x9E3779B97F4A7C15) & _MASK
@@ -71,9 +79,9 @@ class Timing:
         mixed = (mixed ^ mixed >> 27) * 0x94D049BB133111EB & _MASK
         return (mixed >> 11) / (1 << 53)
 
-    def turn_ns(self, now_ns: int, count: int) -> int | None:
-        """Return how long a turn takes; None if it is ideal, and so meets no other event."""
-        number = self.number(now_ns, count) / self.intensity
+    def length_ns(self, number: float) -> int | None:
+        """Return how long a turn with a `number` takes; None if it is ideal, and meets no event."""
+        number /= self.intensity
         if number >= 1.0:
             return None
         if self._turn_ns and number < _STALL_CHANCE:

@@ -151,8 +151,8 @@ class Targets:
 def recovery_of(events: Sequence[Event], aim: Aim, usual: Collection[Hashable]) -> list[Event]:
     """Return the points for a second fault, in a run with one.
 
-    These are the first few of each sort that a run without faults lacks, and the victim's last point,
-    where a crash makes it read what its recovery has left.
+    These are the first few of each sort that a run without faults lacks, and the victim's last
+    point, where a crash makes it read what its recovery has left.
 
     Args:
         usual: the `Event.likeness` of each point in a run without faults.

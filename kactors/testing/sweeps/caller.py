@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 import attrs
 
 from kactors.errors import UntestedWarning
+from kactors.runtime.frames import is_users
 from kactors.safe_output import shell_command
 from kactors.search.display import Display
 from kactors.search.pytest_runs import Token, TokenSource, save_files
@@ -52,8 +53,18 @@ class Caller:
         for text in untested:
             warnings.warn(text, UntestedWarning, stacklevel=4)
 
-    def failed(self, name: str, token: Token, report: Report) -> str:
-        """Save the files of a failure; return its text, with the ways to repeat it.
+    def annotated(
+        self, error: BaseException, name: str, token: Token, report: Report
+    ) -> BaseException:
+        """Return a test's own error, with its report as a note, and without our outer frames."""
+        error.add_note(f"\n{report.text(with_message=False)}\n\n{self.save(name, token, report)}")
+        step = error.__traceback__
+        while step is not None and not is_users(step.tb_frame):
+            step = step.tb_next
+        return error.with_traceback(step)
+
+    def save(self, name: str, token: Token, report: Report) -> str:
+        """Write the files of a failure; return lines that name them, and the way to repeat it.
 
         Args:
             name: names the files if there is no test.
@@ -64,4 +75,4 @@ class Caller:
             replay = source_text(TokenSource(self.test), token, report.failure.origin, text)
             again = shell_command("pytest", self.test, f"--kactors-replay={token}")
         files = save_files(self.replays, self.test or name, replay, report.page())
-        return "\n".join((text, "", *files, f"Again:  {again}"))
+        return "\n".join((*files, f"Again:  {again}"))

@@ -6,11 +6,14 @@ import asyncio
 import inspect
 import linecache
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, Self
 
+from kactors.errors import KactorsError
+from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.frames import is_users
 from kactors.runtime.sim.unhandled import assertion_in
 
@@ -19,7 +22,9 @@ if TYPE_CHECKING:
 
 #: The host on which the functions of a test run.
 CLIENT: Final = "client"
-_GIVEN: Final = ("world", "system")
+#: The parameters that they get by name.
+GIVEN: Final = ("world", "system")
+_WAITS_SHOWN: Final = 8
 
 
 def wanted_parameters(function: Callable[..., object]) -> list[str]:
@@ -29,8 +34,12 @@ def wanted_parameters(function: Callable[..., object]) -> list[str]:
         for name, parameter in inspect.signature(function).parameters.items()
         if parameter.default is parameter.empty
         and parameter.kind not in {parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD}
-        and name not in _GIVEN
+        and name not in GIVEN
     ]
+
+
+class Unfinished(KactorsError):
+    """A function of a test has not ended within its limit of virtual time."""
 
 
 class Call:
@@ -39,47 +48,72 @@ class Call:
     The function gets the world and the host's actor system if it has parameters with these names.
 
     Args:
+        part: its name in messages, such as ``workload``.
         arguments: its further arguments, by name.
 
     Attributes:
         result, error: what it has returned or raised, once it `is_done`.
     """
 
-    def __init__(self, world: World, function: Callable[..., Any], **arguments: Any) -> None:
-        self.is_done = False
+    def __init__(
+        self, world: World, part: str, function: Callable[..., Any], /, **arguments: Any
+    ) -> None:
+        self.is_done = self._is_awaited = False
         self.result: Any = None
         self.error: BaseException | None = None
+        self._simulation, self._part, self._timeout = world.simulation, part, 0.0
         host = world.hosts[CLIENT]
         parameters = inspect.signature(function).parameters
-        given = zip(_GIVEN, (world, host.system), strict=True)
+        given = zip(GIVEN, (world, host.system), strict=True)
         arguments |= {name: value for name, value in given if name in parameters}
         if inspect.iscoroutinefunction(function):
-            # The function is an argument, so that the host finds out whether it needs asyncio.
-            host.spawn(partial(self._await, arguments), function)
-        else:
-            host.run_program(partial(self._call, partial(function, **arguments)))
 
-    async def _await(
-        self, arguments: dict[str, Any], _: System, function: Callable[..., Any]
-    ) -> None:
-        try:
-            self.result = await function(**arguments)
-        except BaseException as error:
-            if not is_of_test(error):
-                raise
-            self.error = error
-        self.is_done = True
+            async def run(_: System, function: Callable[..., Any]) -> None:
+                with self._recorded():
+                    self.result = await function(**arguments)
+
+            run.__qualname__ = f"the {part}"  # which names its task
+            # The function is an argument, so that the host finds out whether it needs asyncio.
+            host.spawn(run, function)
+        else:
+            host.run_program(partial(self._call, partial(function, **arguments)), name=part)
+
+    def wait(self, timeout: float) -> Self:
+        """Run the world until the function has ended, at most for some virtual seconds."""
+        kernel = self._simulation.kernel
+        self._is_awaited, self._timeout = True, timeout
+        # Not `run_until`, whose condition between all events makes a run slower.
+        kernel.run(kernel.now_ns + round(timeout * NANOSECONDS))
+        self._is_awaited = False
+        return self
+
+    def require_success(self) -> None:
+        """Raise the function's error, or `Unfinished` if `wait` has not seen its end."""
+        if self.error is not None:
+            raise self.error
+        if not self.is_done:
+            waits = "".join(f"\n    {line}" for line in self._simulation.waiting()[:_WAITS_SHOWN])
+            raise Unfinished(
+                f"the {self._part} has not ended within its `timeout` of {self._timeout:g} s of "
+                f"virtual time. These tasks wait:{waits}"
+            )
 
     def _call(self, function: Callable[[], Any]) -> None:
-        try:
+        with self._recorded():
             self.result = function()
             if inspect.iscoroutine(self.result):  # as of a lambda
                 self.result = asyncio.run(self.result)
+
+    @contextmanager
+    def _recorded(self) -> Iterator[None]:
+        try:
+            yield
         except BaseException as error:
             if not is_of_test(error):
                 raise
             self.error = error
-        self.is_done = True
+        self.is_done, kernel = True, self._simulation.kernel
+        kernel.call_at(kernel.now_ns, lambda _: self._is_awaited and kernel.halt(), None)
 
 
 def is_of_test(error: BaseException) -> bool:

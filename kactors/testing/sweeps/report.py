@@ -76,17 +76,17 @@ class Report:
         """The causes, and where the test has failed."""
         return f"{self.opening} {self.failure.what}, with {self.failure.origin}"
 
-    def text(self) -> str:
+    def text(self, *, with_message: bool = True) -> str:
         """Return the headline, the error's message, and the events around each cause."""
         rows = [row for row, _ in groupby(self._rows_near_causes())]
         width = max((len(host) for _, host, _ in rows), default=0)
         lines = (f"{time:>12}  {host:{width}}  {text}".rstrip() for time, host, text in rows)
-        message = indent(self.failure.message, "    ")
-        return printable("\n".join((f"{self.headline}:", message, "", *lines)))
+        message = f":\n{indent(self.failure.message, '    ')}" if with_message else "."
+        return printable("\n".join((self.headline + message, "", *lines)).rstrip())
 
     def _rows_near_causes(self) -> Iterator[tuple[str, str, str]]:
         events = self.failure.events
-        centers = [*self.causes] or [len(events)]
+        centers = [*self.causes] or [len(events) - _AFTER]
         shown = {index for at in centers for index in range(at - _BEFORE, at + _AFTER)}
         for index, event in enumerate(events):
             if index in self.causes:

@@ -11,9 +11,10 @@ from typing import TYPE_CHECKING, Any, Final
 import attrs
 
 from kactors.actors import World
-from kactors.errors import KactorsError, UntestedWarning
+from kactors.errors import UntestedWarning
 from kactors.faults import FaultPlan
 from kactors.faults.points import Operation, Points
+from kactors.programs.errors import ProgramError
 from kactors.runtime.random import derive_seed
 from kactors.runtime.sim.unhandled import assertion_in
 from kactors.search.pytest_runs import Token
@@ -40,10 +41,6 @@ _FAILED_STARTS_MAX: Final = 10
 """A program that fails at its start so often, while no fault lasts, will never run again."""
 
 
-class Unfinished(KactorsError):
-    """A function of a test has not ended within its limit of virtual time."""
-
-
 @attrs.frozen
 class Test:
     """The functions and the times of a sweep; see `kactors.testing.sweep`."""
@@ -57,6 +54,11 @@ class Test:
     stall: float
     settle: float
     timeout: float
+
+    @property
+    def name(self) -> str:
+        """The name of its files outside of pytest."""
+        return getattr(self.workload, "__name__", "sweep")
 
     def token(self, aims: tuple[Aim, ...]) -> Token:
         """Return the name by which a run is replayed."""
@@ -108,8 +110,8 @@ class Run:
         self._struck: list[Aim] = []
         self._programs = [one for host in world.hosts.values() for one in host.programs]
         self._failed_starts: Counter[Lives] = Counter()
-        self._is_hopeless = False
-        self._part = self._gave_up = ""
+        self._errors: dict[str, BaseException | None] = {}
+        self._gave_up = ""
         self._checked_from: int | None = None
 
     def outcome(self) -> Outcome:
@@ -119,7 +121,6 @@ class Run:
             try:
                 with self._world:
                     self._run()
-                    self._part = ""
             except BaseException as error:
                 if not is_of_test(error):
                     raise
@@ -127,7 +128,7 @@ class Run:
         events = tuple(self._timeline.events)
         texts = [str(one.message) for one in caught if one.category is UntestedWarning]
         return Outcome(
-            self.error and self._failure(self.error, events),
+            None if self.error is None else self._failure(self.error, events),
             self._gave_up,
             len(self._struck) < len(self._aims),
             (*texts, *self._limits()),
@@ -139,9 +140,8 @@ class Run:
 
     def _failure(self, error: BaseException, events: tuple[Event, ...]) -> Failure:
         logs = {f"{one.name} on {one.host.name}": one.output for one in self._programs}
-        is_own = self._part and not isinstance(error, KactorsError)
-        what = f"the {self._part} failed" if is_own else "the test failed"
-        return Failure(what, origin_of(error), message_of(error), events, logs)
+        part = next((part for part, its in self._errors.items() if its is error), "test")
+        return Failure(f"the {part} failed", origin_of(error), message_of(error), events, logs)
 
     def _run(self) -> None:
         test, world = self._test, self._world
@@ -157,34 +157,22 @@ class Run:
         elif workload.error and self._aims and assertion_in(workload.error) is None:
             self._gave_up = origin_of(workload.error)
         else:
-            self._require_success(workload)
+            workload.require_success()
         self._settle()
         self._checked_from = len(self._timeline.events)
         if self._injector is not None:
             self._injector.heal()
-        if test.check is not None and not self._gave_up and not self._is_hopeless:
+        if test.check is not None and not self._gave_up:
             result = dict.fromkeys(wanted_parameters(test.check), workload.result)
-            self._require_success(self._call("check", test.check, **result))
+            self._call("check", test.check, **result).require_success()
 
     def _call(self, part: str, function: Callable[..., Any], **arguments: Any) -> Call:
         self._timeline.remark(CLIENT, f"begins the {part}")
-        call = Call(self._world, function, **arguments)
-        self._world.run_until(lambda: call.is_done or self._is_hopeless, timeout=self._test.timeout)
-        self._part = part
+        call = Call(self._world, part, function, **arguments).wait(self._test.timeout)
         if call.is_done:
             self._timeline.remark(CLIENT, f"ends the {part}{' with an error' * bool(call.error)}")
+        self._errors[part] = call.error
         return call
-
-    def _require_success(self, call: Call) -> None:
-        if call.error is not None:
-            raise call.error
-        if not call.is_done and not self._is_hopeless:  # which the end of the world explains
-            waits = "".join(f"\n    {line}" for line in self._world.simulation.waiting()[:5])
-            raise Unfinished(
-                f"the {self._part} has not ended within {self._test.timeout:g} s of virtual time; "
-                f"if it needs longer, pass a higher `timeout`. These tasks wait:{waits}"
-            )
-        self._part = ""
 
     def _note_strike(self, _: Operation) -> None:
         for aim in self._aims:
@@ -199,7 +187,8 @@ class Run:
             self._failed_starts[program] = 0
         elif not self._has_faults():
             self._failed_starts[program] += 1
-            self._is_hopeless |= self._failed_starts[program] >= _FAILED_STARTS_MAX
+            if self._failed_starts[program] >= _FAILED_STARTS_MAX:
+                self._world.simulation.kernel.call_at(0, _end_run, program)
 
     def _has_faults(self) -> bool:
         """Return whether a fault lasts, or a host has yet to shut down for one."""
@@ -226,9 +215,11 @@ class Run:
         world, test = self._world, self._test
         calm_since, latest = world.time, world.time + test.timeout
         while world.time < min(calm_since + test.settle, latest) or self._has_faults():
-            until = world.time + _LOOK_S
-            if world.run_until(lambda: self._is_hopeless, timeout=_LOOK_S):
-                return
-            world.run_for(max(until - world.time, 0))  # an idle world has not reached that time
+            world.run_for(_LOOK_S)
             if self._has_faults() or (self._struck and self._is_recovering()):
                 calm_since = world.time
+
+
+def _end_run(program: Lives) -> None:
+    """Raise an error from the kernel, to which the end of the world adds the program's output."""
+    raise ProgramError(f"{program.name} on {program.host.name} fails at each start")

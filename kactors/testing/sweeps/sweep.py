@@ -157,23 +157,24 @@ def _saved(test: Test, aims: tuple[Aim, ...], outcome: Outcome, caller: Caller) 
             f"The run {test.token(aims)} has failed once, and passed when it was repeated: "
             "`check_repeatable` finds what makes runs differ."
         )
-    name = getattr(test.workload, "__name__", "sweep")
-    return caller.failed(name, test.token(aims), report_of(outcome.failure, aims, test.stall))
+    report = report_of(outcome.failure, aims, test.stall)
+    return f"{report.text()}\n\n{caller.save(test.name, test.token(aims), report)}"
 
 
 def _replay(runs: Runs, aims: tuple[Aim, ...], caller: Caller) -> None:
     """Make one run in this process, and raise its own exception, for a debugger."""
     __tracebackhide__ = True
+    test = runs.test
     runs.warm_up()
 
     def run_here(world: World) -> tuple[Outcome, BaseException | None]:
-        run = Run(runs.test, aims, world)
+        run = Run(test, aims, world)
         return run.outcome(), run.error
 
     outcome, error = runs.start.in_place(run_here)
-    if error is not None:
-        error.add_note(_saved(runs.test, aims, outcome, caller))
-        raise error
+    if error is not None and outcome.failure is not None:
+        report = report_of(outcome.failure, aims, test.stall)
+        raise caller.annotated(error, test.name, test.token(aims), report)
     if outcome.missed:
         raise KactorsError(
             f"the run has passed, but some of its {NEVER_STRUCK}, because the test or the "
@@ -181,4 +182,4 @@ def _replay(runs: Runs, aims: tuple[Aim, ...], caller: Caller) -> None:
         )
     gave_up = [f"the workload gave up ({outcome.gave_up}), so the check was not made"]
     untested = (*gave_up * bool(outcome.gave_up), *outcome.warnings)
-    caller.passed(f"Only the run {runs.test.token(aims)} was made.", untested)
+    caller.passed(f"Only the run {test.token(aims)} was made.", untested)

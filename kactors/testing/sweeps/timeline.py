@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import linecache
 import re
 import sys
 from collections import Counter
-from collections.abc import Hashable
+from collections.abc import Hashable, Iterable, Sequence
 from functools import partial
 from pathlib import Path
+from types import FrameType
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kactors.faults.points import Operation, Points
@@ -33,6 +35,7 @@ _VERBS: Final = {
     "sync": ("synced", ""),
     "rename": ("renamed", ""),
     "delete": ("deleted", ""),
+    "step": ("ran", ""),
 }
 _CHANGES: Final = {
     "crash": "is down",
@@ -45,7 +48,7 @@ Line = tuple[str, int]
 
 
 class Event(NamedTuple):
-    """A point of a run, or a remark between two points.
+    """A point of a run, a step of a task, or a remark.
 
     Attributes:
         kind, host, peer, channel: those of the `Operation`; a remark has only a host.
@@ -107,6 +110,14 @@ class Timeline:
         """Add an event that is no point."""
         self.events.append(Event(self._kernel.now_ns, host, text))
 
+    def add_step(self, host: str, task: str, frames: Sequence[FrameType]) -> None:
+        """Add a step of a task, with the user's frames in which it waits; none if it has ended."""
+        lines = _lines_of(frames)
+        end = f"`{linecache.getline(*lines[-1]).strip()}`" if lines else "its end"
+        self.events.append(
+            Event(self._kernel.now_ns, host, f"{task} up to {end}", "step", lines=lines)
+        )
+
     def _add_change(self, host: str, change: str) -> None:
         self.remark(host, _CHANGES[change])
 
@@ -116,12 +127,15 @@ class Timeline:
         if kind == "delivery":
             lines = self._senders.get((peer, host, subject), ())
         else:
-            frames = filter(is_users, calling(sys._getframe(1)))
-            lines = tuple((frame.f_code.co_filename, frame.f_lineno) for frame in frames)
+            lines = _lines_of(filter(is_users, calling(sys._getframe(1))))
             self._senders[host, peer, subject] = lines
         self._numbers[kind, host, peer] = number = self._numbers[kind, host, peer] + 1
         now_ns = self._kernel.now_ns
         self.events.append(Event(now_ns, host, subject, kind, peer, channel, number, lines))
+
+
+def _lines_of(frames: Iterable[FrameType]) -> tuple[Line, ...]:
+    return tuple((frame.f_code.co_filename, frame.f_lineno) for frame in frames)
 
 
 def _subject_of(operation: Operation) -> str:

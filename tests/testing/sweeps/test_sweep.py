@@ -103,7 +103,7 @@ def test_a_replay_raises_the_error_of_the_check_and_passes_after_the_fix():
         sweep_ledger("early answer", replay=token)
 
     assert raised.traceback[-1].name == "check"
-    assert raised.value.__notes__[-1] == text
+    assert raised.value.__notes__[-1].endswith(text.partition("\n\n")[2])
     assert sweep_ledger(replay=token) is None
 
 
@@ -158,7 +158,7 @@ def test_a_workload_without_a_timeout_is_no_failure_either():
 def test_a_workload_that_never_ends_is_a_failure():
     text = failure_of("", workload=lambda: time.sleep(20), timeout=10)
 
-    assert "the workload has not ended within 10 s" in text
+    assert "the workload has not ended within its `timeout` of 10 s" in text
 
 
 @slow

@@ -1,0 +1,230 @@
+"""The decorator `simulate`: a test runs with many seeds, and a failure keeps only its causes."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import warnings
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial, wraps
+from typing import Any, Final, overload
+
+import attrs
+
+from kactors.actors import World
+from kactors.errors import KactorsError, UntestedWarning
+from kactors.plain_text import listed
+from kactors.programs.loops.loop import Handle
+from kactors.runtime.frames import awaiting, is_users
+from kactors.runtime.sim.timing import Purpose, TimingName, timing_named
+from kactors.search import Subject, items_of
+from kactors.search.pytest_runs import Token
+from kactors.search.runner import Runner
+from kactors.search.subject_hunt import shrink_in_time
+from kactors.testing.sweeps.caller import Caller
+from kactors.testing.sweeps.calls import CLIENT, GIVEN, Call, is_of_test, message_of, origin_of
+from kactors.testing.sweeps.delays import TICKS, Delays
+from kactors.testing.sweeps.report import Failure, Report
+from kactors.testing.sweeps.timeline import Timeline
+
+_SHRINKING_RUNS: Final = 1000
+_SHRINKING_S: Final = 20.0
+_DELAYS: Final[dict[Purpose, str]] = {
+    "turn": "the event loop of {host} was {milliseconds:.3g} ms late",
+    "event": "the next event came before the tasks that were ready",
+    "timers": "two close timers of {host} fired in one turn",
+    "tick": "a message arrived at the other of its two nearest ticks",
+    "split": "TCP split a write",
+    "thread": "the threads of {host} changed their order",
+}
+
+
+@attrs.frozen
+class _Outcome:
+    """The result of a run; ``schedule`` has all decisions that were drawn."""
+
+    schedule: Token
+    violation: BaseException | None
+    warnings: tuple[str, ...]
+
+
+@attrs.frozen
+class _Test(Subject[Token, _Outcome]):
+    """A test whose schedules are the decisions of its timing."""
+
+    parts = (items_of("kept"),)
+
+    function: Callable[..., Any]
+    timing: TimingName
+    timeout: float
+
+    def draw(self, seed: int, number: int) -> Token:
+        """Return the seed of a run, without any decisions."""
+        return Token(seed + number)
+
+    def signature(self, outcome: _Outcome) -> str | None:
+        """Return the class of the error, and its line."""
+        return outcome.violation and origin_of(outcome.violation)
+
+    def run(self, schedule: Token) -> _Outcome:
+        """Run the test with only the decisions of a schedule."""
+        world = World(schedule.seed, timing=self.timing)
+        return self._outcome(world, Delays(world, schedule.kept))
+
+    def explore(self, seed: int) -> _Outcome:
+        """Run the test with all decisions of a seed."""
+        world = World(seed, timing=self.timing)
+        return self._outcome(world, Delays(world, None))
+
+    def explain(self, schedule: Token) -> tuple[_Outcome, Report | None]:
+        """Run the test like `run`, and record what it does."""
+        world = World(schedule.seed, timing=self.timing)
+        kernel, timeline = world.simulation.kernel, Timeline(world)
+        causes: dict[int, str] = {}
+
+        def note(purpose: Purpose, number: float) -> None:
+            late_ms = (kernel.timing.length_ns(number) or 0) / 1e6
+            host = kernel.task.host.name if kernel.task else CLIENT
+            text = _DELAYS[purpose].format(milliseconds=late_ms, host=host)
+            causes[len(timeline.events)] = text
+            timeline.remark(host, text)
+
+        with _steps_recorded(world, timeline):
+            outcome = self._outcome(world, Delays(world, schedule.kept, note))
+        if (error := outcome.violation) is None:
+            return outcome, None
+        tick = f"messages arrived together every {kernel.timing.tick_ns / 1e6:g} ms"
+        reasons = listed((*[tick] * (TICKS in schedule.kept), *causes.values()))
+        opening = f", {reasons}. Then" if reasons else " and no delay at all,"
+        logs = {one.name: one.output for host in world.hosts.values() for one in host.programs}
+        failure = Failure(
+            "the test failed", origin_of(error), message_of(error), timeline.events, logs
+        )
+        return outcome, Report(failure, f"With seed {schedule.seed}{opening}", causes)
+
+    def _outcome(self, world: World, delays: Delays) -> _Outcome:
+        failure, seed = None, world.seed
+        with warnings.catch_warnings(record=True) as caught:
+            warnings.simplefilter("always", UntestedWarning)
+            try:
+                with world:
+                    world.add_host(CLIENT)
+                    Call(world, "test", self.function).wait(self.timeout).require_success()
+            except BaseException as error:
+                if not is_of_test(error):
+                    raise
+                failure = error
+        texts = (str(one.message) for one in caught if one.category is UntestedWarning)
+        return _Outcome(Token(seed, tuple(delays.made)), failure, tuple(texts))
+
+
+@contextmanager
+def _steps_recorded(world: World, timeline: Timeline) -> Iterator[None]:
+    """Add each step of an asyncio task to a timeline, with the line at which it has stopped."""
+    run, kernel = Handle._run, world.simulation.kernel
+
+    def run_and_record(handle: Any) -> None:
+        task = getattr(handle._callback, "__self__", None)
+        run(handle)
+        if isinstance(task, asyncio.Task) and kernel.task is not None:
+            frames = [*filter(is_users, awaiting(task.get_coro()))]
+            if frames or task.done():
+                timeline.add_step(kernel.task.host.name, task.get_name(), frames)
+
+    Handle._run = run_and_record  # type: ignore[method-assign]  # a hook would cost each callback
+    try:
+        yield
+    finally:
+        Handle._run = run  # type: ignore[method-assign]  # as before
+
+
+@overload
+def simulate(test: Callable[..., Any], /) -> Callable[..., None]: ...
+@overload
+def simulate(
+    *, seeds: int = ..., timing: TimingName = ..., timeout: float = ..., replay: str | None = ...
+) -> Callable[[Callable[..., Any]], Callable[..., None]]: ...
+def simulate(
+    test: Callable[..., Any] | None = None,
+    /,
+    *,
+    seeds: int = 100,
+    timing: TimingName = "stalls",
+    timeout: float = 3600.0,
+    replay: str | None = None,
+) -> Any:
+    """Run an ``async def`` test in virtual time, with the races of many seeds; a decorator.
+
+    The test runs on the host ``client`` of a new `World` each time. It gets that ``world`` and the
+    host's actor ``system`` if it has parameters with these names; pytest's fixtures are the same
+    for all seeds. A failure is reduced to the delays that it needs; see docs/races.md.
+
+    Args:
+        seeds: their number; ``--kactors-runs`` wins.
+        timing: that of the world.
+        timeout: the virtual seconds after which the test has failed.
+        replay: makes only the run that a failure has named.
+
+    Raises:
+        KactorsError: an argument is invalid.
+    """
+    if test is None:
+        return partial(simulate, seeds=seeds, timing=timing, timeout=timeout, replay=replay)
+    if not callable(test) or type(seeds) is not int or seeds < 1 or not timeout > 0:
+        raise KactorsError("write @simulate, or give positive numbers as in @simulate(seeds=500)")
+    timing_named(timing)
+
+    @wraps(test)
+    def searching(*arguments: Any, **named: Any) -> None:
+        __tracebackhide__ = True
+        subject = _Test(partial(test, *arguments, **named), timing, timeout)
+        caller = Caller.current()
+        if text := replay or caller.replay:
+            _conclude(subject, Token.parse(text), caller, test.__name__)
+        elif failed := _search(subject, caller, caller.runs or seeds):
+            _conclude(subject, failed, caller, test.__name__, must_fail=True)
+
+    signature = inspect.signature(test)
+    fixtures = [one for name, one in signature.parameters.items() if name not in GIVEN]
+    searching.__signature__ = signature.replace(parameters=fixtures)  # type: ignore[attr-defined]  # for pytest
+    return searching
+
+
+def _search(test: _Test, caller: Caller, seeds: int) -> Token | None:
+    """Run seeds until one fails; return the smallest schedule with that failure."""
+    runner, done, untested = Runner(display=caller.display, wanted=seeds), 0, {}
+    runner.limit(caller.max_time_s)
+    outcome = None
+    with runner.searching(), caller.display.progress("trying seeds", seeds) as advance:
+        while done < seeds and not runner.out_of_time:
+            outcome = test.explore(caller.seed + done)
+            if outcome.violation is not None:
+                break
+            untested |= {text.partition("\n")[0]: text for text in reversed(outcome.warnings)}
+            done, runner.out_of_time = done + 1, runner.is_late()
+            advance(1, None)
+    if outcome is not None and outcome.violation is not None:
+        runner.limit(_SHRINKING_S)
+        schedule: Token = shrink_in_time(runner, test, outcome, _SHRINKING_RUNS)[0]
+        return schedule
+    caller.passed(f"{done:,} seeds have passed.", (*runner.unfinished(done), *untested.values()))
+    if runner.interrupted:
+        raise KeyboardInterrupt(f"{done:,} seeds have passed")
+    return None
+
+
+def _conclude(
+    test: _Test, schedule: Token, caller: Caller, name: str, *, must_fail: bool = False
+) -> None:
+    """Run one schedule, and raise its error with the report."""
+    __tracebackhide__ = True
+    outcome, report = test.explain(schedule)
+    if outcome.violation is not None and report is not None:
+        raise caller.annotated(outcome.violation, name, schedule, report)
+    if must_fail:
+        raise AssertionError(
+            f"Seed {schedule.seed} has failed once, and passed when it was repeated. Does the test "
+            "keep state from one seed to the next, in a fixture or in a global variable?"
+        )
+    caller.passed(f"Only the run {schedule} was made.", outcome.warnings)

@@ -1,0 +1,127 @@
+"""The decorator `simulate` searches seeds, and reduces a failure to the delays that it needs."""
+
+import asyncio
+import inspect
+import re
+
+import pytest
+
+from kactors.errors import KactorsError
+from kactors.faults import UntestedWarning
+from kactors.testing import simulate
+
+
+async def trust_a_sleep():
+    for _ in range(10):
+        await asyncio.sleep(0.1)
+    loading = asyncio.gather(asyncio.create_task(asyncio.sleep(0.0102)))
+    await asyncio.sleep(0.0105)
+    assert loading.done()
+
+
+def failure_of(test, error=AssertionError, **options):
+    with pytest.raises(error) as raised:
+        simulate(**options)(test)()
+    return raised
+
+
+@simulate(seeds=3)
+async def test_a_test_gets_fixtures_and_the_world_and_runs_in_virtual_time(tmp_path, world):
+    await asyncio.sleep(1000)
+
+    assert tmp_path.is_dir()
+    assert 1000 <= world.time < 1001
+
+
+def test_each_seed_has_a_world_of_its_own():
+    seeds = []
+
+    @simulate(seeds=4)
+    async def test(world):
+        seeds.append(world.seed)
+
+    test()
+
+    assert seeds == [0, 1, 2, 3]
+    assert not inspect.iscoroutinefunction(test)
+
+
+def test_a_race_is_reduced_to_one_delay_and_shown_among_the_steps_of_tasks():
+    raised = failure_of(trust_a_sleep)
+
+    report = raised.value.__notes__[-1]
+    assert re.search(r"With seed \d+, [^,]* of client [^,]*\. Then the test failed", report)
+    assert report.count("***") == 1
+    assert re.search(r"ran \S+ up to `await asyncio.sleep\(0.0105\)` +\(test_simulate.py", report)
+    assert [entry.name for entry in raised.traceback][-2:] == ["_conclude", "trust_a_sleep"]
+
+
+def test_a_replay_fails_in_the_same_way_and_passes_without_its_delay():
+    report = failure_of(trust_a_sleep).value.__notes__[-1]
+    token = report.rpartition("=")[2]
+
+    assert failure_of(trust_a_sleep, replay=token).value.__notes__[-1] == report
+    simulate(replay=token.partition(":")[0] + ":")(trust_a_sleep)()
+
+
+def test_ideal_timing_has_no_such_race():
+    simulate(timing="ideal", seeds=10)(trust_a_sleep)()
+
+
+def test_a_failure_that_needs_no_delay_says_so():
+    async def test():
+        raise KeyError("price")
+
+    assert "With seed 0 and no delay at all" in failure_of(test, KeyError).value.__notes__[-1]
+
+
+def test_a_deadlock_names_the_waiting_line():
+    async def test():
+        await asyncio.Event().wait()
+
+    assert "await asyncio.Event().wait()" in str(failure_of(test, KactorsError).value)
+
+
+def test_a_cancellation_that_leaves_the_test_is_a_failure():
+    async def test():
+        (task := asyncio.create_task(asyncio.sleep(1))).cancel()
+        await task
+
+    assert "Again:" in failure_of(test, KactorsError).value.__notes__[-1]
+
+
+def test_an_assertion_in_the_background_fails_and_another_error_warns():
+    async def in_background(error):
+        async def fail():
+            raise error
+
+        tasks.append(asyncio.create_task(fail()))
+        await asyncio.sleep(1)
+
+    tasks = []
+    failure_of(lambda: in_background(AssertionError()))
+    with pytest.warns(UntestedWarning, match="nobody has handled KeyError"):
+        simulate(seeds=2)(in_background)(KeyError())
+
+
+def test_a_failure_that_depends_on_earlier_seeds_is_named():
+    runs = []
+
+    async def test():
+        runs.append(None)
+        assert len(runs) != 2
+
+    assert "keep state from one seed to the next" in str(failure_of(test).value)
+
+
+def test_a_test_can_skip_itself():
+    async def test():
+        pytest.skip("no database")
+
+    failure_of(test, pytest.skip.Exception)
+
+
+@pytest.mark.parametrize("options", [{"seeds": 0}, {"seeds": "5"}, {"timeout": -1}])
+def test_an_invalid_argument_is_refused(options):
+    with pytest.raises(KactorsError, match="give positive numbers"):
+        simulate(**options)(trust_a_sleep)
