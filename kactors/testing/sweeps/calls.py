@@ -76,7 +76,8 @@ class Call:
             # The function is an argument, so that the host finds out whether it needs asyncio.
             host.spawn(run, function)
         else:
-            host.run_program(partial(self._call, partial(function, **arguments)), name=part)
+            main = partial(self._call, partial(function, **arguments))
+            host.run_program(main, name=part, may_exit=True)
 
     def wait(self, timeout: float) -> Self:
         """Run the world until the function has ended, at most for some virtual seconds."""

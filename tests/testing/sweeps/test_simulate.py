@@ -52,7 +52,7 @@ def test_a_race_is_reduced_to_one_delay_and_shown_among_the_steps_of_tasks():
     report = raised.value.__notes__[-1]
     assert re.search(r"With seed \d+, [^,]* of client [^,]*\. Then the test failed", report)
     assert report.count("***") == 1
-    assert re.search(r"ran \S+ up to `await asyncio.sleep\(0.0105\)` +\(test_simulate.py", report)
+    assert re.search(r"ran the test up to `await asyncio.sleep\(0.0105\)` +\(test_simulate.py", report)
     assert [entry.name for entry in raised.traceback][-2:] == ["_conclude", "trust_a_sleep"]
 
 
