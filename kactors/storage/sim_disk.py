@@ -199,7 +199,12 @@ class SimDisk:
         durable.
         """
         check_directory(name)
-        await self._begin(DiskOperation.SYNC_DIRECTORY, name)
+        self.announce(DiskOperation.SYNC_DIRECTORY, name)
+        await self.sync_announced(name)
+
+    async def sync_announced(self, name: str = "") -> None:
+        """Sync a directory as `sync_directory` does, for a caller that has told the observers."""
+        await self._hang(name)
         self._check_directory(name)
         number = self._names.last_number
         await self._take_time(DiskOperation.SYNC_DIRECTORY, 0)
@@ -222,6 +227,10 @@ class SimDisk:
     async def _begin(self, operation: DiskOperation, name: str) -> None:
         """Notify the observers, and hang while the disk is stalled."""
         self.announce(operation, name)
+        if self.faults.stalled:
+            await self._hang(name)
+
+    async def _hang(self, name: str) -> None:
         if self.faults.stalled:
             self.felt["stalled"] += 1
             life = self._life
