@@ -68,6 +68,7 @@ class World:
         roles: symbolic targets of faults such as ``@leader``, each with a function that returns
             the host in that role now. Without an entry, ``@leader`` and ``@follower:1`` are those
             of the world's `Replica` actors.
+        on_host: called with each host that is added.
         on_end: called when the world is closed, with whether an exception has ended it.
         services: services outside of all hosts, by the types of faults that they support.
         fault_checks: called with each fault of a plan; they raise if this world does not support
@@ -112,6 +113,7 @@ class World:
         self.lives = LifecycleListeners()
         self.roles: dict[str, Callable[..., str | None]] = {}
         self.random_faults = random_faults
+        self.on_host: list[Callable[[WorldHost], None]] = []
         self.on_end: list[Callable[[bool], None]] = []
         self.services: dict[type, Any] = {}
         self.fault_checks: list[Callable[[Any], None]] = []
@@ -175,6 +177,8 @@ class World:
 
         host = self.hosts[name] = WorldHost(machine, new_system, self._gave_up, self.recorder)
         host.on_program.append(self._watch_program)
+        for hook in self.on_host:
+            hook(host)
         return host
 
     def host_name(self, name: str) -> str:

@@ -16,7 +16,7 @@ from kactors.etcd.messages import Range, Txn, Watch
 from kactors.etcd.server.membership import HasStarted, PeerMessages, Publish
 from kactors.faults.errors import UnsupportedFaultError
 from kactors.faults.fault import SYMBOL, Fault
-from kactors.faults.when import Messages, matches, matches_address
+from kactors.faults.when import Messages, Point, matches, matches_address
 from kactors.node.dns.records import DnsQuery
 from kactors.node.proxy.dataplane import Connect
 from kactors.wire import tag_of
@@ -51,6 +51,8 @@ def exact_fault(fault: Fault, masters: tuple[str, ...]) -> str:
     patterns = (part for part in parts_of(fault) if isinstance(part, Messages))
     if any(_matches_raft(pattern, masters) for pattern in patterns):
         return f"the fault {fault.kind}, whose pattern matches Raft's messages"
+    if any(isinstance(part, Point) and _is_of_etcd(part, masters) for part in fault.triggers()):
+        return f"the fault {fault.kind}, whose trigger matches etcd's disk or Raft's messages"
     return ""
 
 
@@ -81,6 +83,14 @@ def _matches_raft(pattern: Messages, masters: tuple[str, ...]) -> bool:
         for target in masters
         if source != target
     )
+
+
+def _is_of_etcd(point: Point, masters: tuple[str, ...]) -> bool:
+    """Return whether a point may be one that only real members of etcd reach."""
+    own = [host for host in masters if matches(point.host, host)]
+    if point.operation in {"send", "delivery"}:
+        return any(matches(point.peer, peer) for host in own for peer in masters if peer != host)
+    return bool(own) and point.operation != "connect"
 
 
 def parts_of(value: object) -> Iterator[object]:

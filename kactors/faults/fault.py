@@ -13,7 +13,7 @@ import attrs
 from kactors import classes
 from kactors.faults.checks import Field, as_call, check_flag, refuse
 from kactors.faults.errors import InvalidFaultError
-from kactors.faults.when import At, End, For, Start, Until, When
+from kactors.faults.when import At, End, For, Start, Trigger, Until, When
 from kactors.runtime.clock import Clock
 from kactors.runtime.probes import Probes
 from kactors.storage.disk_faults import DiskFaults
@@ -128,8 +128,8 @@ class FaultTarget(Protocol):
         """Resume a paused host; do nothing if it is not paused."""
         ...
 
-    def reset(self, one: str, other: str) -> bool:
-        """Reset the TCP connections between two hosts; return whether there were any."""
+    def reset(self, ones: Collection[str], others: Collection[str]) -> bool:
+        """Reset the TCP connections between groups of hosts; return whether there were any."""
         ...
 
     def points(self) -> "Points":
@@ -357,6 +357,10 @@ class Fault:
 
         self._map_names(note)
         return tuple(dict.fromkeys(names))
+
+    def triggers(self) -> tuple[Trigger, ...]:
+        """Return the events that begin and end the fault; none if times do."""
+        return tuple(when.trigger for when in (self.start, self.end) if isinstance(when, When))
 
     def injected_into(self, world: "World | LiveWorld") -> "Injector":
         """Inject the fault into a world; see `World.inject`."""

@@ -180,6 +180,7 @@ class Kill(HostFault):
     work that is acknowledged too early, and files that are changed in several steps.
     """
 
+    live = True
     effect = _ProcessesKilled
 
 

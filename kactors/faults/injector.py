@@ -241,7 +241,7 @@ class Injector:
     def _courses_of(self, plan: FaultPlan) -> list[_Course]:
         plan.check(self._target.hosts())
         for fault in plan:
-            if check_fault := getattr(self._target, "check_fault", None):  # simulated ones have it
+            if check_fault := getattr(self._target, "check_fault", None):  # those of worlds have it
                 check_fault(fault)
             if not hasattr(fault, "effect"):
                 raise UnsupportedFaultError(

@@ -91,8 +91,8 @@ EARLIER_NAMES: Final[Mapping[str, str]] = {
 #: Both are a power loss. A subject that has only one of them restarts every host in the end, so
 #: there the other name means the same.
 _TWINS: Final = {"crash": "bounce", "bounce": "crash"}
-#: Words that other tools use for different faults.
-_AMBIGUOUS: Final = {"kill": ("reboot", "bounce"), "power": ("bounce",), "restart": ("reboot",)}
+#: The nearest faults for a subject that lacks ``kill``, and for the words of other tools.
+_NEAREST: Final = {"kill": ("reboot", "bounce"), "power": ("bounce",), "restart": ("reboot",)}
 
 
 class UnknownFault(KactorsError):
@@ -131,7 +131,7 @@ def choose_faults(names: Iterable[str], offered: Collection[str], subject: str) 
         name = given if given in offered else present_name(given)
         name = name if name in offered else _TWINS.get(name, name)
         if name not in offered:
-            near = _AMBIGUOUS.get(name) or (
+            near = _NEAREST.get(name) or (
                 () if name in MEANINGS else get_close_matches(name, offered, n=1)
             )
             guesses = " or ".join(repr(guess) for guess in near if guess in offered)

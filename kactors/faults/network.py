@@ -23,7 +23,6 @@ from kactors.faults.checks import (
     check_probability,
     check_seconds,
     check_size,
-    check_text,
     is_number,
     refuse,
 )
@@ -203,7 +202,11 @@ class _Resetting(Effect["Reset"]):
 
     def begin(self) -> bool:
         """Reset them, if there are any."""
-        self._felt = self._target.reset(self._fault.source, self._fault.target)
+        ones, others = (
+            self._target.hosts() if end == ANY else (end,) if isinstance(end, str) else end
+            for end in (self._fault.source, self._fault.target)
+        )
+        self._felt = self._target.reset(ones, others)
         return True
 
 
@@ -215,15 +218,24 @@ class Reset(Fault):
     Data on their way are lost, and new connections work. Messages of actors are not affected.
 
     Attributes:
-        source: a host.
-        target: another host, or ``*`` for every other host.
+        source: a host, several, or ``*`` for every host.
+        target: a host, several, or ``*`` for every host.
     """
 
     lasting: ClassVar[bool] = False
     effect = _Resetting
 
-    source: str = attrs.field(validator=check_host, metadata=HOST)
-    target: str = attrs.field(validator=check_text, metadata=HOST)
+    source: str | tuple[str, ...] = attrs.field(
+        converter=as_tuple, validator=check_end_of_link, metadata=HOST
+    )
+    target: str | tuple[str, ...] = attrs.field(
+        converter=as_tuple, validator=check_end_of_link, metadata=HOST
+    )
+
+    def __attrs_post_init__(self) -> None:
+        super().__attrs_post_init__()
+        if self.source == self.target != "*":
+            raise InvalidFaultError(f"{self!r}: a host has no link to itself: name two hosts")
 
 
 # -- partitions ----------------------------------------------------------------------------------

@@ -21,7 +21,6 @@ from kactors.faults.when import (
     Messages,
     Point,
     Sent,
-    When,
     matches,
 )
 from kactors.faults.zones import Zones, with_own_names, without_zones
@@ -166,7 +165,7 @@ class FaultPlan:
 def _address_patterns(fault: Fault) -> Iterator[str]:
     """Yield the patterns for addresses in a fault and in its triggers."""
     parts: list[object] = [getattr(fault, field.name) for field in attrs.fields(type(fault))]
-    parts += [when.trigger for when in (fault.start, fault.end) if isinstance(when, When)]
+    parts += fault.triggers()
     for part in parts:
         if isinstance(part, (Messages, Sent, Delivered)):
             yield part.source

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kactors.programs.current import current
 from kactors.runtime.clock import NANOSECONDS
+from kactors.runtime.errors import BrokenResourceError
 from kactors.storage.disk_faults import DiskOperation
 from kactors.storage.sim_disk import SimDisk
 from kactors.transport.envelope import Envelope
@@ -19,10 +20,13 @@ from kactors.transport.hooks import Verdict
 
 if TYPE_CHECKING:
     from kactors.actors.world import World
+    from kactors.actors.world_host import WorldHost
+    from kactors.programs.processes.thread import ProgramThread
     from kactors.transport.streams.sim.tcp_stack import TcpStack
 
 _OF_DISKS: Final = {
     DiskOperation.CREATE: "write",
+    DiskOperation.MAKE_DIRECTORY: "write",
     DiskOperation.WRITE: "write",
     DiskOperation.TRUNCATE: "write",
     DiskOperation.SYNC: "sync",
@@ -50,7 +54,7 @@ class Operation(NamedTuple):
 
 
 class Points:
-    """Announces the operations of the hosts that a world has at present.
+    """Announces the operations of the hosts of a world.
 
     Attributes:
         listeners: called with each operation, by the code that makes it.
@@ -58,62 +62,93 @@ class Points:
     """
 
     def __init__(self, world: World) -> None:
-        self._world = world
+        self._hosts = world.simulation.hosts
+        self._kernel = world.simulation.kernel
         self.listeners: list[Callable[[Operation], None]] = []
         self.due: list[Callable[[], None]] = []
-        self._disks: set[str] = set()
         network = world.network
         network.tcp.on_operation.append(self._on_socket)
-        network.on_send.append(partial(self._on_message, "send"))
-        network.on_deliver.append(partial(self._on_message, "delivery"))
+        network.on_send.append(self._on_send)
+        network.on_deliver.append(self._on_deliver)
+        world.on_host.append(self._observe_disk)
+        for host in world.hosts.values():
+            self._observe_disk(host)
 
     @staticmethod
     def of(world: World) -> Points:
         """Return the points of a world; its operations cost more from now on."""
         points: Points = world.services.get(Points) or Points(world)
         world.services[Points] = points
-        for name, host in world.hosts.items():
-            if name not in points._disks and isinstance(disk := host.machine.disk, SimDisk):
-                points._disks.add(name)
-                disk.observers.append(partial(points._on_disk, name))
         return points
+
+    def _observe_disk(self, host: WorldHost) -> None:
+        if isinstance(disk := host.machine.disk, SimDisk):
+            disk.observers.append(partial(self._on_disk, host.name))
 
     def _on_socket(
         self, kind: str, stack: TcpStack, peer: TcpStack, data: bytes, channel: str
     ) -> None:
         self._announce(Operation(kind, stack.host_name, peer.host_name, data, channel))
 
-    def _on_disk(self, host: str, operation: DiskOperation, path: str) -> None:
+    def _on_disk(self, name: str, operation: DiskOperation, path: str) -> None:
+        host, task = self._hosts[name], self._kernel.task
+        if not host.up and task is not None and task.host is host and current.thread is None:
+            # An actor that has crashed at a send runs on until it waits.
+            raise BrokenResourceError(f"{path}: {name} has crashed")
         if kind := _OF_DISKS.get(operation):
-            self._announce(Operation(kind, host, "", path, "disk"))
+            self._announce(Operation(kind, name, "", path, "disk"))
 
-    def _on_message(self, kind: str, envelope: Envelope) -> Verdict:
+    def _on_send(self, envelope: Envelope) -> Verdict:
         source, target = envelope.source.host, envelope.target.host
-        if source == target:
-            return Verdict.PASS
-        host, peer = (source, target) if kind == "send" else (target, source)
-        self._announce(Operation(kind, host, peer, envelope, "actor"))
-        return Verdict.PASS if self._world.hosts[host].machine.up else Verdict.DROP
+        operation = Operation("send", source, target, envelope, "actor")
+        has_crashed = source != target and self._announce(operation) and not self._hosts[source].up
+        return Verdict.DROP if has_crashed else Verdict.PASS
 
-    def _announce(self, operation: Operation) -> None:
-        host = self._world.simulation.hosts.get(operation.host)
+    def _on_deliver(self, envelope: Envelope) -> Verdict:
+        source, target = envelope.source.host, envelope.target.host
+        if source != target:
+            self._announce(Operation("delivery", target, source, envelope, "actor"))
+        return Verdict.PASS  # the network looks again whether the host is up
+
+    def _announce(self, operation: Operation) -> bool:
+        """Tell the listeners, and do what they want; return whether they wanted anything."""
+        host = self._hosts.get(operation.host)
         if host is None or not host.up:
-            return  # its kernel, or the cleanup of its killed programs
+            return False  # its kernel, or the cleanup of its killed programs
         for listener in tuple(self.listeners):
             listener(operation)
-        actions, self.due = self.due, []
+        if not self.due:
+            return False
         thread = current.thread
-        if not actions or thread is None or operation.channel == "actor":
-            _run_all(actions)
-            return
-        # A thread cannot be killed from within, and would go on with its next writes. So it
-        # sleeps for the shortest time, in which the kernel acts.
-        kernel = self._world.simulation.kernel
-        kernel.call_at(kernel.now_ns, _run_all, actions)
-        if thread.is_running_in(thread.process):  # and not in a greenlet of its own
+        if thread is None or operation.channel == "actor":
+            self._act()
+        elif thread.is_running_in(thread.process):
+            self._act_outside(thread)
+        else:  # in a greenlet of its own, which cannot sleep
+            self._kernel.call_at(self._kernel.now_ns, lambda _: self._act(), None)
+        return True
+
+    def _act(self) -> None:
+        while self.due:
+            self.due.pop(0)()
+
+    def _act_outside(self, thread: ProgramThread) -> None:
+        """Let the kernel act while a thread sleeps for the shortest time.
+
+        A thread cannot be killed from within, and would go on with its next writes. Its process is
+        stopped meanwhile, because other threads would overtake it, perhaps in the same buffer.
+        """
+        process = thread.process
+
+        def act(was_stopped: bool) -> None:
+            process.signals.stopped = was_stopped
+            self._act()
+
+        self._kernel.call_at(self._kernel.now_ns, act, process.signals.stopped)
+        process.signals.stopped = True
+        try:
             thread.sleep(1 / NANOSECONDS)
-
-
-def _run_all(actions: list[Callable[[], None]]) -> None:
-    for action in actions:
-        action()
+        finally:
+            for other in process.threads:
+                if other is not thread:
+                    other.interrupt()  # as SIGCONT does

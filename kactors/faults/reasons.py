@@ -123,6 +123,7 @@ def why_not_started(fault: Fault, hosts: Mapping[str, WorldHost]) -> str:
 def why_no_effect(fault: Fault) -> str:
     """Return why a fault that has started had no effect, to follow the words "It began, but"."""
     from kactors.faults.message import Drop, Hold
+    from kactors.faults.network import Reset
 
     match fault:
         case Drop() | Hold():
@@ -135,5 +136,7 @@ def why_no_effect(fault: Fault) -> str:
             return f"it found nothing to strike in a running pod of `{query}`"
         case ServiceFault():
             return "it affected no call while it lasted"
+        case Reset():
+            return "these hosts had no open TCP connection; the messages of actors need none"
     lasted = " while it lasted" if fault.lasting else ""
     return f"it affected nothing on {', '.join(fault.hosts())}{lasted}"

@@ -137,7 +137,8 @@ def _check_operation(instance: object, field: Field, value: object) -> None:
 class Point:
     """An actor or a program of a simulated host is about to use the network or the disk.
 
-    A fault that begins immediately comes first, so a crash prevents the operation.
+    A fault that begins immediately comes first, so a crash prevents the operation. Creating and
+    truncating a file count as writes. Writes through a memory mapping are no points.
 
     Attributes:
         operation: ``connect``, ``send``, ``delivery``, ``write``, ``sync``, ``rename`` or

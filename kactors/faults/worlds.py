@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -12,6 +12,7 @@ from kactors.actors.world_host import WorldHost
 from kactors.faults.errors import UnsupportedFaultError
 from kactors.faults.fault import PEER, Fault, FaultyDisk
 from kactors.faults.roles import FOLLOWER, LEADER, ReplicaRoles, check_roles
+from kactors.faults.when import Point
 from kactors.runtime import current_time_ns, sleep
 from kactors.runtime.clock import NANOSECONDS, Clock
 from kactors.runtime.probes import Probes
@@ -106,14 +107,6 @@ class WorldTarget(ABC):
         """Resume a paused host; do nothing if it is not paused."""
         self._hosts[host].machine.resume()
 
-    def reset(self, one: str, other: str) -> bool:
-        """Reset the TCP connections between two hosts; return whether there were any."""
-        raise UnsupportedFaultError(f"only a simulated world can reset {one} and {other}")
-
-    def points(self) -> Points:
-        """Return the source of the trigger `Point`."""
-        raise UnsupportedFaultError("only a simulated world has the trigger Point: use Sent or At")
-
     def kill_actor(self, address: Address) -> bool:
         """End an actor as if it had failed; return whether it existed."""
         host = self._hosts.get(address.host)
@@ -199,15 +192,14 @@ class SimTarget(WorldTarget):
         """Crash a host; a power failure also discards what its disk has not synced."""
         self._world.crash(host, power=power)
 
-    def reset(self, one: str, other: str) -> bool:
-        """Reset the TCP connections between two hosts; return whether there were any."""
-        node = self._world.network.tcp.stack(one)
+    def reset(self, ones: Collection[str], others: Collection[str]) -> bool:
+        """Reset the TCP connections between groups of hosts; return whether there were any."""
         endpoints = [
             endpoint
+            for node in map(self._world.network.tcp.stack, ones)
             for stack in (node, *node.pods)
             for endpoint in stack.endpoints
-            if other in {"*", endpoint.peer.stack.host_name}
-            and endpoint.peer.stack.host_name != one
+            if node.host_name != endpoint.peer.stack.host_name in others
             and (endpoint.opened or endpoint.peer.opened)
         ]
         for endpoint in endpoints:
@@ -248,7 +240,33 @@ class SimTarget(WorldTarget):
         return bool(programs)
 
 
-class LiveTarget(WorldTarget):
+class RealSockets:
+    """The part of a target that refuses what needs simulated sockets and disks."""
+
+    def check_fault(self, fault: Any) -> None:
+        """Raise `UnsupportedFaultError` for `Reset` and `Point`, before any fault has begun."""
+        from kactors.faults.network import Reset
+
+        if isinstance(fault, Reset):
+            self.reset((), ())
+        if any(isinstance(part, Point) for part in fault.triggers()):
+            self.points()
+
+    def reset(self, ones: Collection[str], others: Collection[str]) -> bool:
+        """Raise `UnsupportedFaultError`."""
+        del ones, others
+        raise UnsupportedFaultError(
+            "only a simulation has the fault Reset: use Cut or Kill, or a simulated World"
+        )
+
+    def points(self) -> Points:
+        """Raise `UnsupportedFaultError`."""
+        raise UnsupportedFaultError(
+            "only a simulation has the trigger Point: use Sent or At, or a simulated World"
+        )
+
+
+class LiveTarget(RealSockets, WorldTarget):
     """The live world: faults of links, hosts, actors and clocks, but not of real disks.
 
     A crash ends a host's actors within this process, but not the machine.

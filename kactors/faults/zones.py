@@ -40,14 +40,14 @@ def without_zones(fault: Fault, zones: Zones) -> tuple[Fault, ...]:
         return (fault,)
     if empty := [name for name in named if name in zones and not zones[name]]:
         raise InvalidFaultError(f"{fault!r}: zone {empty[0]!r} has no hosts: give more nodes")
-    from kactors.faults.network import Direction, Isolate, LinkFault, Partition
+    from kactors.faults.network import Direction, Isolate, LinkFault, Partition, Reset
 
     if isinstance(fault, Isolate):
         inside, outside = tuple(zones[fault.host]), _other_zones(fault, (fault.host,), zones)
         groups = (outside, inside) if fault.direction is Direction.IN else (inside, outside)
         times: dict[str, Any] = {"start": fault.start, "end": fault.end, "forever": fault.forever}
         return (Partition(groups, one_way=fault.direction is not Direction.BOTH, **times),)
-    if isinstance(fault, LinkFault):
+    if isinstance(fault, LinkFault | Reset):
         source, target = (
             _other_zones(fault, named, zones)
             if end == ANY

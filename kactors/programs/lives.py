@@ -164,7 +164,7 @@ class Lives(ABC):
                 while self._on_stopped:
                     self._on_stopped.pop(0)()
             if self.is_stopping:
-                return
+                return  # type: ignore[unreachable]  # `stop` may be called during the life
             self._exits.append(end)
             self.ended_at_start = end.at - began < _START_SECONDS_MAX
             self.unnoticed, self._signalled = None if self._signalled else end, False

@@ -60,6 +60,11 @@ class Mirror:
                 file = next((path for path, its in self.entries().items() if its is file), "")
             self._disk.announce(operation, file)
 
+    def announce_creation(self, path: str) -> None:
+        """Announce a call that makes a file or a directory, unless the disk has that already."""
+        if self._disk.observers and not self.has(path):
+            self._disk.announce(DiskOperation.CREATE, path)
+
     def check(self, kind: str, path: str = "") -> None:
         """Raise ``EIO`` if the fault ``read_error`` or ``write_error`` strikes."""
         self._disk._maybe_fail(kind, getattr(self._disk.faults, f"{kind}_per_million"), path)

@@ -9,6 +9,7 @@ from kactors import faults as f
 from kactors.faults.fault import Fault
 from kactors.faults.network import LinkFault
 from kactors.faults.text import FAULTS
+from kactors.faults.when import OPERATIONS
 
 HOSTS = ("a", "b", "c", "d", "e")
 
@@ -31,6 +32,7 @@ messages = st.builds(f.Messages, tag=texts, source=texts, target=texts, where=wh
 triggers = st.one_of(
     st.builds(f.Sent, tag=texts, source=texts, target=texts, where=where),
     st.builds(f.Delivered, tag=texts, target=texts, where=where, before=st.booleans()),
+    st.builds(f.Point, st.sampled_from(OPERATIONS), texts, texts),
     st.builds(f.ProbeHit, texts),
     st.builds(f.ActorStarted, texts),
     st.builds(f.ActorDied, texts),
@@ -94,6 +96,8 @@ def fault_of(draw: st.DrawFn, kind: type[Fault]) -> Fault:
     order = draw(permutations)
     if issubclass(kind, LinkFault):
         arguments |= {"source": draw(st.sampled_from(["*", order[0]])), "target": order[1]}
+    if kind is f.Reset:
+        arguments |= {"source": order[0], "target": draw(st.sampled_from(["*", order[1]]))}
     if kind is f.Partition:
         arguments["groups"] = (tuple(order[:2]), tuple(order[2:4]))
     if kind is f.Bridge:

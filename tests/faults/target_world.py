@@ -1,6 +1,6 @@
 """A simulated world as a target of faults: hosts that ping each other and use disk and clock."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import Any
 
 from kactors import wire
@@ -205,6 +205,10 @@ class TargetWorld:
     def resume(self, host: str) -> None:
         """Let it go on."""
         self.host(host).resume()
+
+    def reset(self, ones: Collection[str], others: Collection[str]) -> bool:
+        """Tell whether these hosts run, as if they had a connection then."""
+        return all(map(self.up, (*ones, *others)))
 
     def kill_actor(self, address: Address) -> bool:
         """Forget an actor, and tell."""

@@ -21,6 +21,7 @@ from kactors.faults import (
     KillActor,
     Messages,
     Pause,
+    Point,
     ProbeHit,
     Restart,
     Sent,
@@ -136,6 +137,7 @@ ENDS = {"end": For(1)}
         ),
         (Bounce(HOST, start=When(ActorStarted(f"{HOST}/x")), **ENDS), "nearest: forgetful/system"),
         (Bounce(HOST, start=When(ActorDied("m1/etcd")), **ENDS), "No actor m1/etcd has ended"),
+        (Bounce(HOST, start=When(Point("rename", HOST)), **ENDS), "did not occur once"),
         (Bounce(HOST, start=When(ProbeHit("a probe")), **ENDS), "No probe 'a probe' was hit"),
     ],
 )

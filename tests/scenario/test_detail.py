@@ -9,7 +9,7 @@ from click.testing import CliRunner
 
 from kactors.cli.main import main
 from kactors.cluster.errors import InvalidTopology
-from kactors.faults import At, Bounce, Delivered, Drop, FaultPlan, For, Hold, Messages, When
+from kactors.faults import At, Bounce, Delivered, Drop, FaultPlan, For, Hold, Messages, Point, When
 from kactors.faults.disk import LoseDisk, SlowDisk
 from kactors.scenario import Always, Not, Ready, Storm, Topology
 from kactors.scenario.campaigns.seed_runs import spread_seeds
@@ -55,6 +55,10 @@ def with_fault(fault):
         ({"goals": (Always("deep", Not(ReadsRaft("web"))),)}, "the goal 'deep'"),
         ({"topology": attrs.evolve(FAST, etcd_clients=True)}, "etcd_clients"),
         ({"topology": attrs.evolve(FAST, knobs={"etcd.segment_bytes": 9999})}, "segment_bytes"),
+        (with_fault(Bounce("m1", start=When(Point("sync", "m*")), end=For(1))), "etcd's disk"),
+        (with_fault(Bounce("m1", start=When(Point("send", "m1")), end=For(1))), "Raft's messages"),
+        (with_fault(Bounce("m1", start=When(Point("send", "m1", "n1")), end=For(1))), ""),
+        (with_fault(Bounce("n1", start=When(Point("sync", "n1")), end=For(1))), ""),
         (with_fault(SlowDisk("n1", 10, **WHEN)), ""),
         (with_fault(Hold(Messages("etcd.watch_response"), **WHEN)), ""),
         (with_fault(Drop(Messages(source="n1"), **WHEN)), ""),

@@ -15,7 +15,7 @@ from kactors.faults.injector import Injector, WithoutEffect
 from kactors.faults.message import Drop, Hold
 from kactors.faults.plan import FaultPlan
 from kactors.faults.reasons import is_of_host, why_no_effect, why_not_started
-from kactors.faults.when import ActorDied, ActorStarted, At, Messages, ProbeHit, When
+from kactors.faults.when import At, Messages, Trigger, When
 from kactors.operators.scripted.near_misses import NearMisses
 from kactors.runtime.clock import NANOSECONDS
 
@@ -140,7 +140,7 @@ def _missing_host_text(fault: Fault, hosts: Sequence[str]) -> str:
     return "Its host was started, but nothing happened afterwards."
 
 
-def _awaited(fault: Fault) -> Iterator[tuple[Messages | ProbeHit | ActorStarted | ActorDied, int]]:
+def _awaited(fault: Fault) -> Iterator[tuple[Messages | Trigger, int]]:
     """Yield the event patterns that trigger a fault, each with the number of the occurrence."""
     if isinstance(fault.start, When):
         yield fault.start.trigger, fault.start.occurrence

@@ -15,6 +15,7 @@ from kactors.faults.when import (
     ActorDied,
     ActorStarted,
     Messages,
+    Point,
     ProbeHit,
     Trigger,
     has_fields,
@@ -90,6 +91,8 @@ class NearMisses:
                 return _nearest_by_name(
                     f"actor {address} has ended", address, self._died, occurrence
                 )
+            case Point():
+                return f"{pattern!r} did not occur {_times_text(occurrence)}."
         return self._explain_message_trigger(pattern, occurrence)
 
     def _explain_message_trigger(self, pattern: Messages, occurrence: int) -> str:

@@ -205,8 +205,9 @@ class Datagrams:
         self, arrival: tuple[TcpStack, Datagram, tuple[TcpStack, Datagram] | None]
     ) -> None:
         target, datagram, origin = arrival
-        for hook in self._network.on_operation if origin is not None else ():
-            hook("delivery", target, origin[0], datagram.data, "udp")
+        if origin is not None and not target.paused:
+            for hook in self._network.on_operation:
+                hook("delivery", target, origin[0], datagram.data, "udp")
         if not target.answers or target.paused:
             return
         receiver = target.datagram_ports.find(*datagram.target, datagram.sender)

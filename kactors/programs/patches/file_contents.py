@@ -38,6 +38,8 @@ def open_descriptor(
     if name:
         if flags & (os.O_TRUNC | os.O_EXCL):
             host.mirror.announce(DiskOperation.CREATE, name)
+        elif flags & os.O_CREAT:
+            host.mirror.announce_creation(name)
         with call.changing(path):
             number = _open_for_writing(host, name, flags, mode)
     else:

@@ -55,6 +55,7 @@ def create(call: Call, path: Any, *rest: Any, **options: Any) -> None:
     if not (name := call.to_change(path, options.get("dir_fd"), follow=False)):
         call.pass_on(path, *rest, **options)
         return
+    call.host.mirror.announce_creation(name)
     with call.changing(path):
         if os.path.lexists(call.host.real(name)):
             raise os_error(errno.EEXIST, name)

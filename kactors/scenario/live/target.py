@@ -15,6 +15,7 @@ from kactors.cluster.live.control import HostControl
 from kactors.cluster.live.desired_faults import DesiredRule
 from kactors.cluster.live.machines.link_faults import SwitchRules, has_live_form
 from kactors.faults.fault import PEER, FaultyDisk
+from kactors.faults.worlds import RealSockets
 from kactors.runtime import current_time_ns
 from kactors.runtime.clock import NANOSECONDS, Clock
 from kactors.runtime.probes import Probes
@@ -25,7 +26,7 @@ from kactors.transport.hooks import MessageHooks
 from kactors.transport.link import ANY, Hosts, LinkRule, LinkRules
 
 
-class ClusterTarget:
+class ClusterTarget(RealSockets):
     """Applies faults to the hosts of a live cluster; see `kactors.faults.fault.FaultTarget`.
 
     Args:

@@ -291,6 +291,16 @@ def _draw_out_of_memory(draw: Draw) -> tuple[Fault, ...]:
     return (services.OutOfMemory(_draw_pod_query(draw), start=At(draw.start())),)
 
 
+def _draw_kill(draw: Draw) -> tuple[Fault, ...]:
+    return _draw_downtime(draw, hosts.Kill)
+
+
+def _draw_reset(draw: Draw) -> tuple[Fault, ...]:
+    if not draw.topology.node_names:
+        return ()
+    return (network.Reset(draw.pick(draw.topology.node_names), "*", start=At(draw.start())),)
+
+
 def _draw_full_volume(draw: Draw) -> tuple[Fault, ...]:
     begin, end = draw.span_of_chaos()
     # The claims of a StatefulSet end with the numbers of its pods.
@@ -298,6 +308,8 @@ def _draw_full_volume(draw: Draw) -> tuple[Fault, ...]:
 
 
 POD_PATTERNS: Final[Mapping[str, FaultPattern]] = {
+    "kill": _draw_kill,
+    "reset": _draw_reset,
     "kill-process": _draw_killed_process,
     "out-of-memory": _draw_out_of_memory,
     "volume-full": _draw_full_volume,

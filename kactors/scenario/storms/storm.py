@@ -93,8 +93,9 @@ class Storm:
 
     Attributes:
         patterns: the names of the faults to draw from, as in ``--fault``. By default all but
-            ``kill-process``, ``out-of-memory``, ``volume-full``, ``stop``, ``deaf``, ``mute``,
-            ``clock-back``, ``disk-error``, ``bounce-majority`` and ``bounce-all``.
+            ``kill``, ``reset``, ``kill-process``, ``out-of-memory``, ``volume-full``, ``stop``,
+            ``deaf``, ``mute``, ``clock-back``, ``disk-error``, ``bounce-majority`` and
+            ``bounce-all``.
         most: the largest number of patterns.
         knobs: whether settings of the components are randomized, too.
     """
