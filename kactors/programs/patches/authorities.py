@@ -71,7 +71,7 @@ def _bundle_at(path: Any) -> bytes:
     return b""
 
 
-def _catch_up(context: ssl.SSLContext) -> None:
+def _catch_up(context: object) -> None:
     if isinstance(context, ssl.SSLContext) and (content := _postponed.pop(context, None)):
         # The file may have changed since, and `cadata` would skip its lists of revocations.
         with on_machine(), NamedTemporaryFile(buffering=0) as copy:
