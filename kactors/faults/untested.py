@@ -7,7 +7,8 @@ An injector that is started by a user's code gets an `InjectionReport`, which wa
 ends. The commands and harnesses of kactors report their coverage themselves, so theirs get none.
 
 Faults that were drawn at random may well miss. Their reports go into a `_Tally` for each line of
-code that injects them, which warns of what has never had an effect in any world.
+code that injects them, which warns of what has never had an effect in any world, and of the kinds
+and hosts that their strategy offered but never drew.
 
 `report_pending` reports the tallies, and the worlds that nobody has closed. The pytest plugin calls
 it after each test, and Python calls it at the end of the program.
@@ -18,13 +19,14 @@ import inspect
 import sys
 import warnings
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kactors.errors import UntestedWarning
 from kactors.faults.fault import Fault
 from kactors.faults.host import ClockDrift, ClockJump
 from kactors.faults.reasons import why_missed, worth_a_warning
+from kactors.faults.when import Point
 
 if TYPE_CHECKING:
     from kactors.faults.injector import Injector
@@ -76,6 +78,7 @@ class _Tally:
         self._effective: set[str] = set()
         self._reasons: dict[Fault, str] = {}
         self._misses: Counter[Fault] = Counter()
+        self._offered: dict[str, None] = {}
 
     def add(self, faults: Sequence[Fault], missed: dict[Fault, str]) -> None:
         """Count the faults of one plan; ``missed`` has the reasons of those without an effect."""
@@ -83,11 +86,19 @@ class _Tally:
         self._reasons |= missed
         self._misses.update(missed.keys())
         for fault in faults:
+            self._offered |= dict.fromkeys(_classes(*_draws.get(fault, ((), ()))))
             if fault not in missed:
                 self._effective.update(_classes_of(fault))
 
-    def warnings(self) -> Iterator[str]:
-        """Yield a sentence for each kind of fault and each target that has never had an effect."""
+    def warnings(self, drawn: Collection[str]) -> Iterator[str]:
+        """Yield a sentence for each kind of fault and each target that has never had an effect.
+
+        Args:
+            drawn: the classes of all faults that strategies have drawn.
+        """
+        for name in self._offered:
+            if name not in drawn and name not in self._effective:
+                yield f"no {name} was ever drawn; allow more examples, or more faults in each"
         classes: dict[str, list[Fault]] = {}
         for fault in self._reasons:
             for name in _classes_of(fault):
@@ -107,9 +118,24 @@ class _Tally:
 
 
 def _classes_of(fault: Fault) -> tuple[str, ...]:
-    return f"fault of the kind {fault.kind}", *(f"fault of {name!r}" for name in fault.hosts())
+    has_point = any(isinstance(trigger, Point) for trigger in fault.triggers())
+    return *_classes((type(fault),), fault.hosts()), *["fault at a point"] * has_point
 
 
+def _classes(kinds: tuple[type[Fault], ...], hosts: tuple[str, ...]) -> tuple[str, ...]:
+    return (
+        *(f"fault of the kind {kind.__name__}" for kind in kinds),
+        *(f"fault of {name!r}" for name in hosts),
+    )
+
+
+def note_draw(fault: Fault, kinds: tuple[type[Fault], ...], hosts: tuple[str, ...]) -> None:
+    """Note that a strategy has drawn a fault, and the kinds and hosts among which it has chosen."""
+    _draws[fault] = kinds, hosts
+
+
+#: Each fault that a strategy has drawn, with the kinds and the hosts that the strategy offers.
+_draws: dict[Fault, tuple[tuple[type[Fault], ...], tuple[str, ...]]] = {}
 _tallies: dict[Place, _Tally] = {}
 _open_reports: dict["InjectionReport", None] = {}
 
@@ -163,7 +189,9 @@ def report_pending() -> None:
 def report_random_faults() -> None:
     """Warn about the random faults so far, and begin to count anew."""
     tallies = dict(_tallies)
+    drawn = {name for fault in _draws for name in _classes_of(fault)}
     _tallies.clear()
+    _draws.clear()
     for place, tally in tallies.items():
-        if text := "\n".join(tally.warnings()):
+        if text := "\n".join(tally.warnings(drawn)):
             place.warn(text)

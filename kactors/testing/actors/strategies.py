@@ -2,12 +2,15 @@
 
 They are built to shrink well. Every fault of a plan is drawn on its own, with an absolute start, so
 removing one does not move or change the others. Times are whole numbers of steps, which shrink to
-small round values. All kinds of faults begin with the same choices (kind, start, duration, host),
-so hypothesis can replace a fault by one of a simpler kind at the same time and place.
+small round values. Every fault takes the same five choices (kind, start, duration, host, variant).
+So hypothesis can replace it by one of a simpler kind at the same time and place, and can delete
+many at once: five choices are the most that it tries to delete together.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, Final
+from glob import escape
+from itertools import cycle
+from typing import Any, Final, NamedTuple, cast
 
 from hypothesis import strategies as st
 from hypothesis.errors import InvalidArgument
@@ -30,54 +33,75 @@ from kactors.faults import (
     FaultPlan,
     For,
     Isolate,
+    Kill,
     LoseDisk,
     Loss,
     Partition,
     Pause,
+    Point,
     Reboot,
     Reorder,
+    Reset,
     SlowDisk,
     StalledDisk,
     TornWrite,
+    Until,
+    When,
 )
+from kactors.faults.untested import note_draw
+from kactors.faults.when import OPERATIONS
 
-_Arguments = Callable[[st.DrawFn, str, list[str]], tuple[Any, ...]]
-"""Draws the positional arguments of a fault, given its host and all other hosts."""
+_Arguments = Callable[[Callable[[int], int], str, list[str]], tuple[Any, ...]]
+"""Returns the arguments of a fault, given its host and all other hosts.
+
+It calls the function once with the number of variants, and gets the index of one.
+"""
 
 _PROBABILITIES: Final = (0.1, 0.3, 0.5, 0.9)
 _STEPS: Final = 100
 _FAULTS_MAX: Final = 8
-_EMPTY: Final = 50
-"""About one in so many plans is empty."""
+_RARE: Final = 50
+"""About one in so many plans is a tour, and one may be empty."""
+_WEIGHT: Final = 4
+"""A plan goes on after a fault so many times as often as it ends."""
+_TURNS: Final = 1000
+"""The number of ways in which a tour can pair hosts with kinds, and order them."""
+
+
+def _rests(values: tuple[object, ...]) -> list[tuple[object, ...]]:
+    return [(value,) for value in values] if values else [()]
 
 
 def _of_host(*values: object) -> _Arguments:
     """Return the arguments of a fault of one host, with one of some values if it needs one."""
-    return lambda draw, host, _: (host, draw(st.sampled_from(values))) if values else (host,)
+    rests = _rests(values)
+    return lambda choose, host, _: (host, *rests[choose(len(rests))])
 
 
 def _of_link(*values: object) -> _Arguments:
     """Return the arguments of a fault between two hosts, with one of some values."""
+    rests = _rests(values)
 
-    def arguments(draw: st.DrawFn, host: str, others: list[str]) -> tuple[Any, ...]:
-        ends = (host, draw(st.sampled_from(others)) if others else "*")
-        return (*ends, draw(st.sampled_from(values))) if values else ends
+    def arguments(choose: Callable[[int], int], host: str, others: list[str]) -> tuple[Any, ...]:
+        variants = [(host, other, *rest) for rest in rests for other in others or ["*"]]
+        return variants[choose(len(variants))]
 
     return arguments
 
 
-def _of_partition(draw: st.DrawFn, host: str, others: list[str]) -> tuple[Any, ...]:
-    joining = draw(st.lists(st.sampled_from(others), unique=True, max_size=len(others) - 1))
-    side = (host, *(other for other in others if other in joining))
-    return ((side, tuple(other for other in others if other not in joining)),)
+def _of_partition(choose: Callable[[int], int], host: str, others: list[str]) -> tuple[Any, ...]:
+    bits = choose(2 ** len(others) - 1)  # without the last variant, in which all join the host
+    joining = [other for index, other in enumerate(others) if bits >> index & 1]
+    return (((host, *joining), tuple(other for other in others if other not in joining)),)
 
 
 _ARGUMENTS: Final[Mapping[type[Fault], _Arguments]] = {
     Isolate: _of_host(),
-    Cut: _of_link(),
+    Cut: _of_link(False, True),  # whether it is one-way
     Partition: _of_partition,
     Pause: _of_host(),
     Reboot: _of_host(),
+    Kill: _of_host(),
     Bounce: _of_host(),
     Delay: _of_link(Constant(0.01), Constant(0.1), Constant(1.0)),
     Loss: _of_link(*_PROBABILITIES),
@@ -94,13 +118,19 @@ _ARGUMENTS: Final[Mapping[type[Fault], _Arguments]] = {
     DiskWriteError: _of_host(*_PROBABILITIES),
     DiskSyncError: _of_host(*_PROBABILITIES),
     LoseDisk: _of_host(),
+    Reset: _of_link(),
 }
 
-#: The classes of all faults that the strategies can generate.
-KINDS: Final = tuple(_ARGUMENTS)
+#: The classes of the faults that can be generated and suit any simulated world. `Reset` can be
+#: generated, too, but needs TCP connections.
+KINDS: Final = tuple(kind for kind in _ARGUMENTS if kind is not Reset)
 
 #: The classes of faults that are generated by default: all but those of clocks and disks.
 DEFAULT_KINDS: Final = KINDS[: KINDS.index(Clog) + 1]
+
+_RESTARTS: Final = (Bounce, Kill, Reboot)
+#: The operations of points; None starts a fault at its time.
+_STARTS: Final = (*[None] * 9, "send", "delivery", *OPERATIONS)
 
 
 def seeds() -> st.SearchStrategy[int]:
@@ -109,17 +139,92 @@ def seeds() -> st.SearchStrategy[int]:
 
 
 def faults(
-    hosts: Iterable[str], *, kinds: Sequence[type[Fault]] = DEFAULT_KINDS, seconds: float = 10.0
+    hosts: Iterable[str],
+    *,
+    kinds: Sequence[type[Fault]] = DEFAULT_KINDS,
+    seconds: float = 10.0,
+    points: bool = False,
 ) -> st.SearchStrategy[Fault]:
     """Return a strategy for one fault, which is over after ``seconds``.
 
     A fault shrinks towards the first of ``kinds``, the first of ``hosts``, an early start and a
     short duration. Starts and durations are multiples of a hundredth of ``seconds``.
 
+    Args:
+        points: start about half of the faults that have a duration at a `kactors.faults.Point` of
+            their host, such as its third send. Only a simulated world has points.
+
     Raises:
-        InvalidArgument: there is no host or no kind, a kind is not one of `KINDS`, or ``seconds``
-            is not a positive number.
+        InvalidArgument: there is no host or no kind, a kind is neither one of `KINDS` nor `Reset`,
+            or ``seconds`` is not a positive number.
     """
+    space = _checked_space(hosts, kinds, seconds, points)
+    return cast("st.SearchStrategy[Fault]", _fault(space))
+
+
+def fault_plans(
+    hosts: Iterable[str],
+    *,
+    kinds: Sequence[type[Fault]] = DEFAULT_KINDS,
+    seconds: float = 10.0,
+    points: bool = False,
+    min_faults: int = 0,
+    max_faults: int | None = None,
+) -> st.SearchStrategy[FaultPlan]:
+    """Return a strategy for plans of several faults; see `faults` for the other arguments.
+
+    After ``seconds`` every fault has ended, and every host is up again. The first plan is a tour,
+    in which each kind of fault and each host has its turn; each host restarts if a kind does that.
+
+    Args:
+        min_faults: the least number of faults. With 0, an empty plan is rare, but a failure that
+            needs no fault shrinks to it.
+        max_faults: the largest number of faults; by default 8, or more if ``min_faults`` or the
+            tour needs that.
+
+    Raises:
+        InvalidArgument: as `faults`, or no number lies between the two bounds.
+    """
+    space = _checked_space(hosts, kinds, seconds, points)
+    if max_faults is None:
+        max_faults = max(_FAULTS_MAX, min_faults, len(_tour(space, 0)))
+    if not 0 <= min_faults <= max_faults:
+        raise InvalidArgument(
+            f"min_faults is {min_faults}: give a number from 0 to max_faults, which is {max_faults}"
+        )
+    # Only after `map` does hypothesis print a plan as the code that makes it.
+    return _plan(space, min_faults, max_faults).map(FaultPlan)
+
+
+class _Space(NamedTuple):
+    """The arguments of `faults`."""
+
+    hosts: tuple[str, ...]
+    kinds: tuple[type[Fault], ...]
+    seconds: float
+    points: bool
+
+
+class _Choices(NamedTuple):
+    """The values that a tour prescribes for a fault; None leaves one to hypothesis.
+
+    Attributes:
+        kind, host: indices into `_Space.kinds` and `_Space.hosts`.
+        start, duration: numbers of steps.
+    """
+
+    kind: int | None = None
+    host: int | None = None
+    start: int | None = None
+    duration: int | None = None
+
+
+_FREE: Final = _Choices()
+
+
+def _checked_space(
+    hosts: Iterable[str], kinds: Sequence[type[Fault]], seconds: float, points: bool
+) -> _Space:
     if isinstance(hosts, str):
         raise InvalidArgument(f"hosts is the string {hosts!r}: give a list of names")
     # The order of a set would differ from process to process, and with it the examples.
@@ -131,69 +236,99 @@ def faults(
         if kind not in _ARGUMENTS:
             raise InvalidArgument(
                 f"there is no strategy for {getattr(kind, '__name__', kind)}: choose among "
-                f"{', '.join(known.__name__ for known in KINDS)}, or build it with st.builds"
+                f"{', '.join(known.__name__ for known in _ARGUMENTS)}, or build it with st.builds"
             )
     if not 0 < seconds < float("inf"):
         raise InvalidArgument(f"seconds is {seconds!r}: give a positive number")
-    return _fault(names, possible, seconds)
+    return _Space(tuple(names), tuple(possible), seconds, points)
+
+
+def _integer(draw: st.DrawFn, low: int, high: int, prescribed: int | None = None) -> int:
+    """Draw an integer; a prescribed one is drawn, too, so that hypothesis records it."""
+    return draw(st.integers(*((low, high) if prescribed is None else (prescribed, prescribed))))
 
 
 @st.composite
-def _fault(draw: st.DrawFn, hosts: list[str], kinds: list[type[Fault]], seconds: float) -> Fault:
-    kind = draw(st.sampled_from(kinds))
-    start = draw(st.integers(0, _STEPS - 1))
+def _fault(
+    draw: st.DrawFn, space: _Space, choices: _Choices = _FREE, *, may_end: bool = False
+) -> Fault | None:
+    """Draw a fault; or None for the end of a plan, which is the simplest choice of a kind."""
+    hosts, count = space.hosts, len(space.kinds)
+    prescribed = None if choices.kind is None else count + choices.kind * _WEIGHT
+    number = _integer(draw, 0 if may_end else count, count * (_WEIGHT + 1) - 1, prescribed) - count
+    if number < 0:
+        return None
+    kind = space.kinds[number // _WEIGHT]
+    start = _integer(draw, 0, _STEPS - 1, choices.start)
     # Cut off, and not drawn from what is left, so that the start can shrink on its own.
-    duration = min(draw(st.integers(1, _STEPS)), _STEPS - start)
-    host = draw(st.sampled_from(hosts))
-    arguments = _ARGUMENTS[kind](draw, host, [other for other in hosts if other != host])
-    times: dict[str, Any] = {"start": At(round(start * seconds / _STEPS, 9))}
-    if kind.lasting:
-        times["end"] = For(round(duration * seconds / _STEPS, 9))
-    return kind(*arguments, **times)
+    duration = min(_integer(draw, 1, _STEPS, choices.duration), _STEPS - start)
+    places = len(hosts) * (len(_STARTS) if space.points else 1)
+    operation, index = divmod(_integer(draw, 0, places - 1, choices.host), len(hosts))
+    host, others = hosts[index], [*hosts[:index], *hosts[index + 1 :]]
+    options = _times(space, kind, start, duration, _STARTS[operation], host)
+    arguments = _ARGUMENTS[kind](lambda count: _integer(draw, 0, count - 1), host, others)
+    if kind is Cut:
+        arguments, options["one_way"] = arguments[:2], arguments[2]
+    fault = kind(*arguments, **options)
+    note_draw(fault, space.kinds, hosts)
+    return fault
 
 
-def fault_plans(
-    hosts: Iterable[str],
-    *,
-    kinds: Sequence[type[Fault]] = DEFAULT_KINDS,
-    seconds: float = 10.0,
-    min_faults: int = 0,
-    max_faults: int | None = None,
-) -> st.SearchStrategy[FaultPlan]:
-    """Return a strategy for plans of several faults; see `faults` for the other arguments.
+def _times(
+    space: _Space, kind: type[Fault], start: int, duration: int, operation: str | None, host: str
+) -> dict[str, Any]:
+    """Return the start and the end of a fault, given in steps, perhaps at an operation."""
 
-    After ``seconds`` every fault has ended, and every host is up again.
+    def seconds(steps: int) -> float:
+        return round(steps * space.seconds / _STEPS, 9)
 
-    Args:
-        min_faults: the least number of faults. With 0, an empty plan is rare, but a failure that
-            needs no fault shrinks to it.
-        max_faults: the largest number of faults; by default 8, or ``min_faults`` if that is more.
+    if not kind.lasting:  # at a point, nothing would keep it from striking after ``seconds``
+        return {"start": At(seconds(start))}
+    if operation is None:
+        return {"start": At(seconds(start)), "end": For(seconds(duration))}
+    occurrence = 1 + start**3 // _STEPS**2  # mostly low, because many workloads are short
+    when = When(Point(operation, escape(host)), occurrence)
+    return {"start": when, "end": Until(seconds(start + duration))}
 
-    Raises:
-        InvalidArgument: as `faults`, or no number lies between the two bounds.
-    """
-    max_faults = max(_FAULTS_MAX, min_faults) if max_faults is None else max_faults
-    if not 0 <= min_faults <= max_faults:
-        raise InvalidArgument(
-            f"min_faults is {min_faults}: give a number from 0 to max_faults, which is {max_faults}"
-        )
-    one_fault = faults(hosts, kinds=kinds, seconds=seconds)
-    some = st.lists(one_fault, min_size=min(max(1, min_faults), max_faults), max_size=max_faults)
-    return (some if min_faults else _rarely_empty(some)).map(FaultPlan)
+
+def _tour(space: _Space, turn: int) -> list[tuple[int, int]]:
+    """Return indices of kinds and hosts, so that each kind occurs and each host restarts."""
+    hosts, kinds = len(space.hosts), range(len(space.kinds))
+    restarts = [kind for kind in kinds if space.kinds[kind] in _RESTARTS] or list(kinds)
+    order = [kind for kind in kinds if kind not in restarts]
+    order += [restarts[(turn + n) % len(restarts)] for n in range(max(hosts, len(restarts)))]
+    pairs = [(kind, (turn // len(restarts) + n) % hosts) for n, kind in enumerate(order)]
+    return pairs[turn % len(pairs) :] + pairs[: turn % len(pairs)]
 
 
 @st.composite
-def _rarely_empty(draw: st.DrawFn, some: st.SearchStrategy[list[Fault]] | None) -> list[Fault]:
-    """Draw a list that can shrink to the empty one, although that is not the simplest.
+def _plan(draw: st.DrawFn, space: _Space, least: int, most: int) -> list[Fault]:
+    """Draw a tour, or a plan of free choices.
 
-    hypothesis begins with many simplest examples, so these must have a fault. But it also shrinks
-    by replacing a value with a part of it that comes from the same function. So every list ends
-    with such a part, whose simplest form stands for the empty list.
+    hypothesis begins with examples whose choices are all the simplest, so these make a tour. That
+    needs no memory of earlier examples, which would break the replay of a later one. A tour records
+    the choices of the free plan with the same faults, after five more. So hypothesis
+    deletes these as it would a fault, and goes on to shrink the free plan.
     """
-    if (
-        draw(st.integers(0, _EMPTY) if some is not None else st.integers(_EMPTY, _EMPTY + 1))
-        >= _EMPTY
-    ):
-        return []
-    assert some is not None, "the last part is always empty"
-    return draw(some) + draw(_rarely_empty(None))
+    # Also drawn for a free plan: an early example differs from the first only in its first choice.
+    turn = _integer(draw, 0, _TURNS)
+    sort = _integer(draw, 0, _RARE)
+    is_tour = sort == 0
+    least = least if sort == 1 else max(least, 1)  # so the empty plan is rare, and yet the simplest
+    prescribed = []
+    if is_tour:
+        for value in (0, 0, 0, 0, 1):
+            _integer(draw, 0, _RARE, value)
+        pairs = _tour(space, turn)
+        count = min(max(least, len(pairs)), most)
+        for number, (kind, host) in zip(range(count), cycle(pairs), strict=False):
+            start = number * _STEPS // count
+            prescribed.append(_Choices(kind, host, start, max(1, _STEPS // count - 1)))
+    drawn: list[Fault] = []
+    while len(drawn) < (len(prescribed) if is_tour else most):
+        choices = prescribed[len(drawn)] if is_tour else _FREE
+        if (fault := draw(_fault(space, choices, may_end=len(drawn) >= least))) is None:
+            return drawn
+        drawn.append(fault)
+    _integer(draw, 0, 0)  # the end of the plan, once hypothesis has deleted a fault
+    return drawn
