@@ -7,6 +7,7 @@ test imports the rest.
 
 import os
 from collections.abc import Generator, Iterator
+from functools import cache
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -85,6 +86,7 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, object, object]:
     """Offer the options of the command line to `sweep` and `simulate`, if the test calls them."""
     __tracebackhide__ = True
 
+    @cache  # it counts the sweeps of the test
     def caller() -> object:
         from kactors.pytest_plugin.caller import caller_of
 

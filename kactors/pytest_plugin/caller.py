@@ -3,6 +3,7 @@
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 
 import pytest
 
@@ -46,9 +47,12 @@ class _TestDisplay(Display):
 
 def caller_of(item: pytest.Item) -> Caller:
     """Return the caller with the options of a test's session."""
+    settings, folder = SearchSettings.of(item.config), item.config.invocation_params.dir
+    if Path.cwd() != folder:  # the test has changed it, but the user's next command runs there
+        settings = settings._replace(replays=folder / settings.replays)
     return Caller(
         test=node_id_of(item),
         replay=item.config.getoption("--kactors-replay"),
         display=_TestDisplay(item),
-        **SearchSettings.of(item.config)._asdict(),
+        **settings._asdict(),
     )

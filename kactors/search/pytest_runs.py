@@ -33,13 +33,15 @@ class Token:
 
     Attributes:
         kept: the texts of the faults or the delays that happen.
+        number: the place of the sweep among those of its test, from 1.
     """
 
     seed: int
     kept: tuple[str, ...] = ()
+    number: int = 1
 
     def __str__(self) -> str:
-        return f"{self.seed}:{','.join(self.kept)}"
+        return f"{self.number}/" * (self.number > 1) + f"{self.seed}:{','.join(self.kept)}"
 
     @classmethod
     def parse(cls, text: str) -> Self:
@@ -48,9 +50,9 @@ class Token:
         Raises:
             KactorsError: the text is malformed.
         """
-        if (parts := re.fullmatch(r"(\d+):(.*)", text)) is None:
+        if (parts := re.fullmatch(r"(?:(\d+)/)?(\d+):(.*)", text)) is None:
             raise KactorsError(f"{text!r} names no run: copy it from the report of the failure")
-        return cls(int(parts[1]), tuple(filter(None, parts[2].split(","))))
+        return cls(int(parts[2]), tuple(filter(None, parts[3].split(","))), int(parts[1] or 1))
 
 
 @attrs.frozen

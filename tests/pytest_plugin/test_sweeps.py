@@ -16,7 +16,9 @@ from functools import partial
 from kactors.testing import sweep
 from tests.testing.sweeps import ledger
 
-def test_ledger():
+def test_ledger(monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
+    {before}
     sweep(partial(ledger.setup, {bug!r}), ledger.workload, ledger.check, second_faults=False)
 """
 
@@ -32,8 +34,10 @@ def run(folder, module, *words):
     )
 
 
-def test_a_failure_has_no_frame_of_kactors_and_both_of_its_commands_repeat_it(tmp_path):
-    (tmp_path / "test_it.py").write_text(TEST.format(bug="early answer"))
+def test_a_failure_has_no_frame_of_kactors_and_both_commands_repeat_its_own_sweep(tmp_path):
+    (tmp_path / "test_it.py").write_text(
+        TEST.format(bug="early answer", before="sweep(lambda _: None, lambda: None)")
+    )
 
     output = run(tmp_path, "pytest", "-q", "--kactors-fault=kill").stdout
 
@@ -46,7 +50,7 @@ def test_a_failure_has_no_frame_of_kactors_and_both_of_its_commands_repeat_it(tm
 
 
 def test_the_summary_says_what_was_tested_and_a_strict_run_needs_all_of_it(tmp_path):
-    (tmp_path / "test_it.py").write_text(TEST.format(bug=""))
+    (tmp_path / "test_it.py").write_text(TEST.format(bug="", before=""))
 
     done = run(tmp_path, "pytest", "-q", "--kactors-runs=6", "--kactors-strict")
 

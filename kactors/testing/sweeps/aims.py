@@ -19,6 +19,8 @@ T = TypeVar("T")
 
 #: The classes of the faults that a sweep tries.
 SWEEP_KINDS: Final[tuple[type[Fault], ...]] = (Bounce, Kill, Reset, Cut, Stop, Reboot)
+#: The names of those that strike a link, and so both of its hosts.
+OF_LINKS: Final = ("reset", "cut")
 _BY_NAME: Final = {name_of(kind): kind for kind in SWEEP_KINDS}
 _DOWN_S: Final = 1.0
 _ALIKE_IN_RECOVERY: Final = 3
@@ -124,11 +126,12 @@ class Targets:
         ]
 
     def _aims_at(self, point: Event) -> Iterator[Aim]:
+        if any(name and name not in self.hosts for name in (point.host, point.peer)):
+            return  # no plan can name an address without a host, or a host that comes later
         for fault, victim in self._faults_at(point):
-            is_of_link = fault in {"reset", "cut"}
             if (
                 fault in self.kinds
-                and (victim in self.victims or (is_of_link and point.peer in self.victims))
+                and (victim in self.victims or (fault in OF_LINKS and point.peer in self.victims))
                 and (fault != "reboot" or victim in self.with_programs)
             ):
                 yield Aim(fault, victim, point.kind, point.host, point.peer, point.number)
@@ -136,7 +139,7 @@ class Targets:
     def _faults_at(self, point: Event) -> Iterator[tuple[str, str]]:
         """Yield each fault with its victim, except where another point has the same effect."""
         host, peer = point.host, point.peer
-        is_remote = peer != host and peer in self.hosts
+        is_remote = peer not in {host, ""}
         # The receiver of a send crashes at the delivery.
         for victim in (host, peer) if is_remote and point.kind != "send" else (host,):
             yield from (("bounce", victim), ("kill", victim))

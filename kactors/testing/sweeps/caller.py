@@ -9,16 +9,34 @@ from typing import TYPE_CHECKING
 
 import attrs
 
-from kactors.errors import UntestedWarning
+from kactors.errors import KactorsError, UntestedWarning
 from kactors.runtime.frames import is_users
 from kactors.safe_output import shell_command
 from kactors.search.display import Display
-from kactors.search.pytest_runs import Token, TokenSource, save_files
+from kactors.search.pytest_runs import NEVER_STRUCK, Token, TokenSource, save_files
 from kactors.search.replay_file import source_text
 from kactors.search_options import RUNNING_TEST
 
 if TYPE_CHECKING:
+    from kactors.search.runner import Runner
     from kactors.testing.sweeps.report import Report
+
+
+def never_struck() -> KactorsError:
+    """Return the error for a replay that has passed without some of its faults or delays."""
+    return KactorsError(
+        f"the run has passed, but some of its {NEVER_STRUCK}, because the code has changed or the "
+        "run is of another test: run the test without the replay"
+    )
+
+
+def with_note(error: BaseException, note: str) -> BaseException:
+    """Return a test's own error with a note, and without our outer frames."""
+    error.add_note(f"\n{note}")
+    step = error.__traceback__
+    while step is not None and not is_users(step.tb_frame):
+        step = step.tb_next
+    return error.with_traceback(step)
 
 
 @attrs.define(kw_only=True)
@@ -29,6 +47,7 @@ class Caller:
         test: the node ID of the test; empty for a script.
         runs, seed, max_time_s, faults, jobs, replays: see `kactors.search_options`.
         replay: the text of a `Token`, if only that run is wanted.
+        sweeps: the number of those that it has begun.
     """
 
     test: str = ""
@@ -40,6 +59,7 @@ class Caller:
     replays: Path = Path(".kactors")
     replay: str | None = None
     display: Display = attrs.field(factory=Display)
+    sweeps: int = 0
 
     @staticmethod
     def current() -> Caller:
@@ -49,19 +69,31 @@ class Caller:
 
     def passed(self, coverage: str, untested: Iterable[str]) -> None:
         """Show what a search without a failure has tested, and warn of the rest."""
-        self.display.say(coverage)
+        if coverage:
+            self.display.say(coverage)
         for text in untested:
             warnings.warn(text, UntestedWarning, stacklevel=4)
+
+    def conclude(self, runner: Runner, coverage: str, untested: Iterable[str]) -> None:
+        """Do the same as `passed` after a search, and raise if that has not come to its end.
+
+        Raises:
+            KeyboardInterrupt: it was interrupted.
+            KactorsError: a run has no result, because it has died or seems to be endless.
+        """
+        __tracebackhide__ = True
+        self.passed(coverage, (*untested, *runner.skipped))
+        if runner.interrupted:
+            raise KeyboardInterrupt(coverage)
+        if not runner.complete:
+            raise KactorsError(f"the test is inconclusive: {'; '.join(runner.missing())}")
 
     def annotated(
         self, error: BaseException, name: str, token: Token, report: Report
     ) -> BaseException:
-        """Return a test's own error, with its report as a note, and without our outer frames."""
-        error.add_note(f"\n{report.text(with_message=False)}\n\n{self.save(name, token, report)}")
-        step = error.__traceback__
-        while step is not None and not is_users(step.tb_frame):
-            step = step.tb_next
-        return error.with_traceback(step)
+        """Return a test's own error, with its report as a note."""
+        files = self.save(name, token, report)
+        return with_note(error, f"{report.text(with_message=False)}\n\n{files}")
 
     def save(self, name: str, token: Token, report: Report) -> str:
         """Write the files of a failure; return lines that name them, and the way to repeat it.

@@ -6,25 +6,35 @@ import asyncio
 import inspect
 import linecache
 import traceback
-from collections.abc import Callable, Iterator
+import warnings
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Self
 
-from kactors.errors import KactorsError
+from kactors.errors import KactorsError, UntestedWarning
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.frames import is_users
 from kactors.runtime.sim.unhandled import assertion_in
+from kactors.testing.sweeps.report import Failure
 
 if TYPE_CHECKING:
     from kactors.actors import System, World
+    from kactors.testing.sweeps.timeline import Event
 
 #: The host on which the functions of a test run.
 CLIENT: Final = "client"
 #: The parameters that they get by name.
 GIVEN: Final = ("world", "system")
 _WAITS_SHOWN: Final = 8
+_IN_KACTORS: Final = f" at {Path(__file__).parents[2]}/"
+
+
+def refuse_generator(part: str, function: object) -> None:
+    """Raise `KactorsError` for a generator function, whose call would run none of its code."""
+    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+        raise KactorsError(f"the {part} is a generator, and would never run: remove its `yield`")
 
 
 def wanted_parameters(function: Callable[..., object]) -> list[str]:
@@ -49,15 +59,12 @@ class Call:
 
     Args:
         part: its name in messages, such as ``workload``.
-        arguments: its further arguments, by name.
 
     Attributes:
         result, error: what it has returned or raised, once it `is_done`.
     """
 
-    def __init__(
-        self, world: World, part: str, function: Callable[..., Any], /, **arguments: Any
-    ) -> None:
+    def __init__(self, world: World, part: str, function: Callable[..., Any]) -> None:
         self.is_done = self._is_awaited = False
         self.result: Any = None
         self.error: BaseException | None = None
@@ -65,7 +72,7 @@ class Call:
         host = world.hosts[CLIENT]
         parameters = inspect.signature(function).parameters
         given = zip(GIVEN, (world, host.system), strict=True)
-        arguments |= {name: value for name, value in given if name in parameters}
+        arguments = {name: value for name, value in given if name in parameters}
         if inspect.iscoroutinefunction(function):
 
             async def run(_: System, function: Callable[..., Any]) -> None:
@@ -79,12 +86,16 @@ class Call:
             main = partial(self._call, partial(function, **arguments))
             host.run_program(main, name=part, may_exit=True)
 
-    def wait(self, timeout: float) -> Self:
-        """Run the world until the function has ended, at most for some virtual seconds."""
+    def wait(self, timeout: float, extension: float = 0.0) -> Self:
+        """Run the world until the function has ended, at most for some virtual seconds.
+
+        Args:
+            extension: further seconds, for which faults may hold it up.
+        """
         kernel = self._simulation.kernel
         self._is_awaited, self._timeout = True, timeout
         # Not `run_until`, whose condition between all events makes a run slower.
-        kernel.run(kernel.now_ns + round(timeout * NANOSECONDS))
+        kernel.run(kernel.now_ns + round((timeout + extension) * NANOSECONDS))
         self._is_awaited = False
         return self
 
@@ -93,7 +104,9 @@ class Call:
         if self.error is not None:
             raise self.error
         if not self.is_done:
-            waits = "".join(f"\n    {line}" for line in self._simulation.waiting()[:_WAITS_SHOWN])
+            lines = self._simulation.waiting()
+            lines = [line for line in lines if _IN_KACTORS not in line] or lines
+            waits = "".join(f"\n    {line}" for line in lines[:_WAITS_SHOWN])
             raise Unfinished(
                 f"the {self._part} has not ended within its `timeout` of {self._timeout:g} s of "
                 f"virtual time. These tasks wait:{waits}"
@@ -110,16 +123,57 @@ class Call:
         try:
             yield
         except BaseException as error:
-            if not is_of_test(error):
+            if not _is_of_test(error):
                 raise
             self.error = error
         self.is_done, kernel = True, self._simulation.kernel
-        kernel.call_at(kernel.now_ns, lambda _: self._is_awaited and kernel.halt(), None)
+        kernel.call_at(kernel.now_ns, self._end_wait, None)
+
+    def _end_wait(self, _: None) -> None:
+        if self._is_awaited:
+            self._simulation.kernel.halt()
 
 
-def is_of_test(error: BaseException) -> bool:
+def run_to_end(
+    world: World, test: Callable[[], object]
+) -> tuple[BaseException | None, tuple[str, ...]]:
+    """Call a test and end its world; return the error, and sentences about what was not tested."""
+    failure = None
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always", UntestedWarning)
+        try:
+            with world:
+                test()
+        except BaseException as error:
+            if not _is_of_test(error):
+                raise
+            failure = error
+    untested = []
+    for one in caught:
+        if one.category is UntestedWarning:
+            untested.append(str(one.message))
+        else:
+            warnings.warn_explicit(one.message, one.category, one.filename, one.lineno)
+    return failure, (*untested, *world.simulation.limits_met)
+
+
+def is_skip(error: BaseException | None) -> bool:
+    """Return whether an exception ends a test without a verdict, as that of `pytest.skip` does."""
+    # By name, because a program may have its own copy of pytest.
+    return type(error).__name__ in {"Skipped", "XFailed", "SkipTest"}
+
+
+def _is_of_test(error: BaseException) -> bool:
     """Return whether an exception is a test's result, unlike Ctrl-C or the end of its host."""
-    return isinstance(error, Exception) or assertion_in(error) is not None
+    is_plain = isinstance(error, Exception | SystemExit)
+    return is_plain or is_skip(error) or assertion_in(error) is not None
+
+
+def failure_of(part: str, error: BaseException, events: Sequence[Event], world: World) -> Failure:
+    """Return the description of an error that has ended a run."""
+    programs = (program for host in world.hosts.values() for program in host.programs)
+    logs = {f"{program.name} on {program.host.name}": program.output for program in programs}
+    return Failure(f"the {part} failed", origin_of(error), _message_of(error), events, logs)
 
 
 def origin_of(error: BaseException) -> str:
@@ -130,7 +184,7 @@ def origin_of(error: BaseException) -> str:
     return type(error).__name__ + "".join(places[-1:])
 
 
-def message_of(error: BaseException) -> str:
+def _message_of(error: BaseException) -> str:
     """Return the text of an error with its notes; for a bare ``assert``, its line."""
     error = assertion_in(error) or error
     text = str(error)

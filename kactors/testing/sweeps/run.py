@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
-from collections import Counter
 from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
@@ -11,7 +9,6 @@ from typing import TYPE_CHECKING, Any, Final
 import attrs
 
 from kactors.actors import World
-from kactors.errors import UntestedWarning
 from kactors.faults import FaultPlan
 from kactors.faults.points import Operation, Points
 from kactors.programs.errors import ProgramError
@@ -21,29 +18,34 @@ from kactors.search.pytest_runs import Token
 from kactors.testing.sweeps.calls import (
     CLIENT,
     Call,
-    is_of_test,
-    message_of,
+    failure_of,
+    is_skip,
     origin_of,
+    run_to_end,
     wanted_parameters,
 )
-from kactors.testing.sweeps.report import Failure
 from kactors.testing.sweeps.timeline import Event, Timeline
 
 if TYPE_CHECKING:
     from kactors.faults.injector import Injector
     from kactors.programs.lives import Lives
     from kactors.testing.sweeps.aims import Aim
+    from kactors.testing.sweeps.report import Failure
 
 _START_S: Final = 1.0
 """The time that services get to start after the setup."""
 _LOOK_S: Final = 0.5
 _FAILED_STARTS_MAX: Final = 10
-"""A program that fails at its start so often, while no fault lasts, will never run again."""
+"""A program that fails at its start so often, and for longer than a stall, will never run again."""
 
 
 @attrs.frozen
 class Test:
-    """The functions and the times of a sweep; see `kactors.testing.sweep`."""
+    """The functions and the times of a sweep; see `kactors.testing.sweep`.
+
+    Attributes:
+        number: its place among the sweeps of a pytest test, from 1.
+    """
 
     __test__ = False
 
@@ -54,6 +56,7 @@ class Test:
     stall: float
     settle: float
     timeout: float
+    number: int
 
     @property
     def name(self) -> str:
@@ -62,7 +65,7 @@ class Test:
 
     def token(self, aims: tuple[Aim, ...]) -> Token:
         """Return the name by which a run is replayed."""
-        return Token(self.seed, tuple(map(str, aims)))
+        return Token(self.seed, tuple(map(str, aims)), self.number)
 
     def new_world(self) -> World:
         """Return a world after the setup."""
@@ -84,7 +87,7 @@ class Outcome:
 
     Attributes:
         events: those before the check, if they were asked for.
-        gave_up: the error with which the workload has ended, so that nothing was checked.
+        gave_up: the error with which the workload has ended, or a skip; nothing was checked.
         missed: whether the point of a fault never came.
     """
 
@@ -99,7 +102,7 @@ class Run:
     """A run of a test with some faults, in a world that it ends.
 
     Attributes:
-        error: the exception of a failure.
+        error: the exception of a failure or a skip.
     """
 
     def __init__(self, test: Test, aims: tuple[Aim, ...], world: World) -> None:
@@ -109,51 +112,47 @@ class Run:
         self._injector: Injector | None = None
         self._struck: list[Aim] = []
         self._programs = [one for host in world.hosts.values() for one in host.programs]
-        self._failed_starts: Counter[Lives] = Counter()
+        self._struck_at = 0.0
+        self._failed_starts: dict[Lives, list[float]] = {}
         self._errors: dict[str, BaseException | None] = {}
         self._gave_up = ""
         self._checked_from: int | None = None
 
     def outcome(self) -> Outcome:
-        """Make the run, and return its result."""
-        with warnings.catch_warnings(record=True) as caught:
-            warnings.simplefilter("always", UntestedWarning)
-            try:
-                with self._world:
-                    self._run()
-            except BaseException as error:
-                if not is_of_test(error):
-                    raise
-                self.error = error
-        events = tuple(self._timeline.events)
-        texts = [str(one.message) for one in caught if one.category is UntestedWarning]
-        return Outcome(
-            None if self.error is None else self._failure(self.error, events),
-            self._gave_up,
-            len(self._struck) < len(self._aims),
-            (*texts, *self._limits()),
-            events[: self._checked_from],
-        )
+        """Make the run, and return its result.
 
-    def _limits(self) -> list[str]:
-        return [text for host in self._world.simulation.hosts.values() for text in host.limits_met]
+        Raises:
+            KactorsError: the world cannot have these faults.
+        """
+        self._inject()
+        self.error, untested = run_to_end(self._world, self._run)
+        error, events, failure = self.error, tuple(self._timeline.events), None
+        if error is not None and is_skip(error):
+            self._gave_up = origin_of(error)
+        elif error is not None:
+            part = next((part for part, its in self._errors.items() if its is error), "test")
+            failure = failure_of(part, error, events, self._world)
+        missed = len(self._struck) < len(self._aims)
+        return Outcome(failure, self._gave_up, missed, untested, events[: self._checked_from])
 
-    def _failure(self, error: BaseException, events: tuple[Event, ...]) -> Failure:
-        logs = {f"{one.name} on {one.host.name}": one.output for one in self._programs}
-        part = next((part for part, its in self._errors.items() if its is error), "test")
-        return Failure(f"the {part} failed", origin_of(error), message_of(error), events, logs)
+    def _inject(self) -> None:
+        if not self._aims:
+            return
+        Points.of(self._world).listeners.append(self._note_strike)
+        try:
+            faults = (fault for aim in self._aims for fault in aim.faults(self._test.stall))
+            self._injector = self._world.inject(FaultPlan(tuple(faults)))
+        except BaseException as error:
+            self._world.__exit__(type(error), error)
+            raise
 
     def _run(self) -> None:
-        test, world = self._test, self._world
+        test = self._test
         for program in self._programs:
             program.on_exit.append(partial(self._count_failed_start, program))
-        if self._aims:
-            Points.of(world).listeners.append(self._note_strike)
-            faults = (fault for aim in self._aims for fault in aim.faults(test.stall))
-            self._injector = world.inject(FaultPlan(tuple(faults)))
-        workload = self._call("workload", test.workload)
+        workload = self._call("workload", test.workload, test.stall * len(self._aims))
         if not workload.is_done and self._aims and self._waits_for_the_dead():
-            self._gave_up = "no timeout: it waits on a connection whose other side is gone"
+            self._gave_up = "no timeout: it seems to wait on a connection whose other side is gone"
         elif workload.error and self._aims and assertion_in(workload.error) is None:
             self._gave_up = origin_of(workload.error)
         else:
@@ -164,11 +163,14 @@ class Run:
             self._injector.heal()
         if test.check is not None and not self._gave_up:
             result = dict.fromkeys(wanted_parameters(test.check), workload.result)
-            self._call("check", test.check, **result).require_success()
+            check = self._call("check", partial(test.check, **result))
+            check.require_success()
+            if check.result is False:
+                raise AssertionError("the check has returned False")
 
-    def _call(self, part: str, function: Callable[..., Any], **arguments: Any) -> Call:
+    def _call(self, part: str, function: Callable[..., Any], extension: float = 0.0) -> Call:
         self._timeline.remark(CLIENT, f"begins the {part}")
-        call = Call(self._world, part, function, **arguments).wait(self._test.timeout)
+        call = Call(self._world, part, function).wait(self._test.timeout, extension)
         if call.is_done:
             self._timeline.remark(CLIENT, f"ends the {part}{' with an error' * bool(call.error)}")
         self._errors[part] = call.error
@@ -178,17 +180,19 @@ class Run:
         for aim in self._aims:
             if aim.is_at(self._timeline.events[-1]):
                 self._struck.append(aim)
+                self._struck_at = self._world.time
                 # Otherwise each power failure would draw the same losses of unsynced data.
                 self._world.reseed(derive_seed(self._test.seed, *map(str, self._struck)))
 
     def _count_failed_start(self, program: Lives) -> None:
-        end = program.unnoticed
-        if end is None or not end.status or not program.ended_at_start or program.may_fail:
-            self._failed_starts[program] = 0
-        elif not self._has_faults():
-            self._failed_starts[program] += 1
-            if self._failed_starts[program] >= _FAILED_STARTS_MAX:
-                self._world.simulation.kernel.call_at(0, _end_run, program)
+        if not _awaits_restart(program) or not program.ended_at_start or self._has_faults():
+            self._failed_starts.pop(program, None)
+            return
+        times = self._failed_starts.setdefault(program, [])
+        times.append(self._world.time)
+        # It may need a service that is slow to recover, or the end of a lease.
+        if len(times) >= _FAILED_STARTS_MAX and times[-1] - times[0] > self._test.stall:
+            self._world.simulation.kernel.call_at(0, _end_run, program)
 
     def _has_faults(self) -> bool:
         """Return whether a fault lasts, or a host has yet to shut down for one."""
@@ -197,14 +201,11 @@ class Run:
         )
 
     def _is_recovering(self) -> bool:
-        """Return whether TCP still repeats lost data, or a program still fails at its start."""
+        """Return whether TCP still repeats lost data, or a program has yet to start again."""
         stack = self._world.network.tcp.stack
         return any(
             endpoint.resending for host in self._world.hosts for endpoint in stack(host).endpoints
-        ) or any(
-            program.restarts and program.unnoticed and self._failed_starts[program]
-            for program in self._programs
-        )
+        ) or any(map(_awaits_restart, self._programs))
 
     def _waits_for_the_dead(self) -> bool:
         endpoints = self._world.network.tcp.stack(CLIENT).endpoints
@@ -218,6 +219,13 @@ class Run:
             world.run_for(_LOOK_S)
             if self._has_faults() or (self._struck and self._is_recovering()):
                 calm_since = world.time
+            calm_since = max(calm_since, self._struck_at)  # a reset is over before any look
+
+
+def _awaits_restart(program: Lives) -> bool:
+    """Return whether a program is down after an unexpected failure, and will start again."""
+    end = program.unnoticed
+    return program.restarts and not program.may_fail and end is not None and bool(end.status)
 
 
 def _end_run(program: Lives) -> None:

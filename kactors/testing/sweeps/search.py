@@ -12,7 +12,7 @@ from contextlib import closing
 from functools import partial
 from importlib import import_module
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, TypeVar
 
 import attrs
 
@@ -20,14 +20,17 @@ from kactors.errors import KactorsError
 from kactors.forks.forked_process import Death
 from kactors.plain_text import listed
 from kactors.search.runner import Group, Runner
-from kactors.testing.sweeps.aims import Aim, Targets, Trial, in_turns, recovery_of
-from kactors.testing.sweeps.report import strike_of
+from kactors.testing.sweeps.aims import OF_LINKS, Aim, Targets, Trial, in_turns, recovery_of
+from kactors.testing.sweeps.calls import CLIENT
+from kactors.testing.sweeps.report import Failure, strike_of
 from kactors.testing.sweeps.run import Outcome, Run, Test
 from kactors.testing.sweeps.start import Start
 
 if TYPE_CHECKING:
     from kactors.actors import World
     from kactors.testing.sweeps.timeline import Event
+
+T = TypeVar("T")
 
 _TOGETHER: Final = 8
 _TOGETHER_ON_DASK: Final = 100
@@ -60,6 +63,8 @@ class SweepResult:
     warnings: tuple[str, ...]
 
     def __str__(self) -> str:
+        if not self.faults:
+            return "tried no fault"
         kinds = f"{len(self.kinds)} kind{'s' * (len(self.kinds) != 1)} of fault"
         text = f"tried all {self.points:,} points with {kinds} in {self.faults:,} runs"
         if self.faults_tried < self.faults:
@@ -90,16 +95,18 @@ class Runs:
         """Load what all runs need."""
         self.start.warm_up(partial(self._outcome, ()))
 
-    def whole(self, aims: tuple[Aim, ...]) -> Outcome:
-        """Return the outcome of a run with all its events.
+    def calm(self, look: Callable[[World], Targets]) -> tuple[Targets, Outcome]:
+        """Return the targets that a function finds in the world, and the run without faults."""
+        return self._in_copy(lambda world: (look(world), self._outcome((), world)))
 
-        Raises:
-            KactorsError: its process has died.
-        """
-        outcome = self.start.in_copy(partial(self._outcome, aims))
-        if isinstance(outcome, Death):
-            raise KactorsError(f"the process of a run {outcome.why}")
-        return outcome
+    def whole(self, aims: tuple[Aim, ...]) -> Outcome:
+        """Return the outcome of a run with all its events."""
+        return self._in_copy(partial(self._outcome, aims))
+
+    def _in_copy(self, function: Callable[[World], T]) -> T:
+        if isinstance(result := self.start.in_copy(function), Death):
+            raise KactorsError(f"the process of a run {result.why}")
+        return result
 
     def brief(self, task: _Task, world: World) -> Outcome:
         """Make a run; leave in its outcome only the events that the search needs."""
@@ -136,6 +143,16 @@ def _run_group(
             yield outcome if isinstance(outcome, Death) else (number, outcome)
 
 
+@attrs.frozen(kw_only=True)
+class _Group(Group):
+    """Runs that messages name by the value that replays them."""
+
+    token_of: Callable[[int], object]
+
+    def run_name(self, number: int) -> str:
+        return f"the run {self.token_of(number)}"
+
+
 class Sweep:
     """The trials of a test, and what is known of them.
 
@@ -144,13 +161,13 @@ class Sweep:
         most: the largest number of runs.
 
     Attributes:
-        failed: the first trial that has failed.
+        failed: the faults and the failure of the first run that has failed.
     """
 
     def __init__(
         self, runs: Runs, runner: Runner, targets: Targets, calm: Outcome, most: int | None
     ) -> None:
-        self.failed: Trial | None = None
+        self.failed: tuple[tuple[Aim, ...], Failure] | None = None
         self._runs, self._runner, self._targets, self._most = runs, runner, targets, most
         self._points = [event for event in calm.events if event.kind]
         runs.usual = frozenset(point.likeness for point in self._points)
@@ -181,8 +198,12 @@ class Sweep:
         size = _TOGETHER if is_local else runner.group_size(len(tasks), _TOGETHER_ON_DASK)
         make_runs = (lambda: runs) if is_local else runs.for_worker()
         groups = (
-            Group(
-                "the sweep", (make_runs, part, first), tuple(range(first, first + len(part))), "run"
+            _Group(
+                "the sweep",
+                (make_runs, part, first),
+                tuple(range(first, first + len(part))),
+                "run",
+                token_of=lambda number: runs.test.token(trials[number].aims),
             )
             for first in range(0, len(tasks), size)
             for part in (tasks[first : first + size],)
@@ -199,7 +220,7 @@ class Sweep:
 
     def _add(self, trial: Trial, outcome: Outcome) -> None:
         if outcome.failure is not None:
-            self.failed = trial
+            self.failed = trial.aims, outcome.failure
         elif outcome.missed:
             self._missed.append(trial)
             return
@@ -222,16 +243,22 @@ class Sweep:
             second_faults=len(self._seconds),
             second_faults_tried=sum(len(aims) > 1 for aims in self._tried),
             unchecked=sum(map(len, self._gave_up.values())),
-            warnings=(*self._untested(left), *self._runner.missing(), *self._warnings.values()),
+            warnings=(*self._untested(left), *self._warnings.values()),
         )
 
     def _untested(self, left: list[Trial]) -> Iterator[str]:
-        if not self._singles:
+        aims = [trial.aims[0] for trial in self._singles]
+        struck = {aim.victim for aim in aims} | {aim.peer for aim in aims if aim.fault in OF_LINKS}
+        if not self._points:
             yield "no fault fits the workload: it has used neither the network nor a disk"
-        active = {name for point in self._points for name in (point.host, point.peer)}
-        if idle := [host for host in self._targets.victims if host not in active and active]:
-            yield f"{listed(idle)} had no part in the workload, and so got no fault"
-        if left:
+        elif not aims:
+            yield f"no fault fits the workload: allow more kinds, or other hosts than {CLIENT}"
+        elif idle := [host for host in self._targets.victims if host not in struck]:
+            yield f"{listed(idle)} had no part in the workload that a fault fits, and so got none"
+        if late := {point.host for point in self._points}.difference(self._targets.hosts):
+            yield f"the points of {listed(sorted(late))} got no fault: add all hosts in the setup"
+        missed = set(self._missed)
+        if left := [trial for trial in left if trial not in missed]:
             new = Counter(trial.aims[0].victim for trial in left if not trial.round)
             hosts = listed(f"{count} of {host}" for host, count in new.most_common())
             which = "each repeats one that was tried at the same place in the code"

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-import warnings
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial, wraps
@@ -13,7 +12,8 @@ from typing import Any, Final, overload
 import attrs
 
 from kactors.actors import World
-from kactors.errors import KactorsError, UntestedWarning
+from kactors.errors import KactorsError
+from kactors.faults.checks import is_number
 from kactors.plain_text import listed
 from kactors.programs.loops.loop import Handle
 from kactors.runtime.frames import awaiting, is_users
@@ -22,14 +22,27 @@ from kactors.search import Subject, items_of
 from kactors.search.pytest_runs import Token
 from kactors.search.runner import Runner
 from kactors.search.subject_hunt import shrink_in_time
-from kactors.testing.sweeps.caller import Caller
-from kactors.testing.sweeps.calls import CLIENT, GIVEN, Call, is_of_test, message_of, origin_of
+from kactors.testing.sweeps.caller import Caller, never_struck, with_note
+from kactors.testing.sweeps.calls import (
+    CLIENT,
+    GIVEN,
+    Call,
+    failure_of,
+    is_skip,
+    origin_of,
+    refuse_generator,
+    run_to_end,
+)
 from kactors.testing.sweeps.delays import TICKS, Delays
-from kactors.testing.sweeps.report import Failure, Report
+from kactors.testing.sweeps.report import Report
 from kactors.testing.sweeps.timeline import Timeline
 
 _SHRINKING_RUNS: Final = 1000
 _SHRINKING_S: Final = 20.0
+_HAS_STATE: Final = (
+    "The same seed does not always have the same result. Does the test keep state from one seed to "
+    "the next, in a fixture or in a global variable?"
+)
 _DELAYS: Final[dict[Purpose, str]] = {
     "turn": "the event loop of {host} was {milliseconds:.3g} ms late",
     "event": "the next event came before the tasks that were ready",
@@ -65,7 +78,7 @@ class _Test(Subject[Token, _Outcome]):
 
     def signature(self, outcome: _Outcome) -> str | None:
         """Return the class of the error, and its line."""
-        return outcome.violation and origin_of(outcome.violation)
+        return None if outcome.violation is None else origin_of(outcome.violation)
 
     def run(self, schedule: Token) -> _Outcome:
         """Run the test with only the decisions of a schedule."""
@@ -97,26 +110,19 @@ class _Test(Subject[Token, _Outcome]):
         tick = f"messages arrived together every {kernel.timing.tick_ns / 1e6:g} ms"
         reasons = listed((*[tick] * (TICKS in schedule.kept), *causes.values()))
         opening = f", {reasons}. Then" if reasons else " and no delay at all,"
-        logs = {one.name: one.output for host in world.hosts.values() for one in host.programs}
-        failure = Failure(
-            "the test failed", origin_of(error), message_of(error), timeline.events, logs
-        )
+        failure = failure_of("test", error, timeline.events, world)
         return outcome, Report(failure, f"With seed {schedule.seed}{opening}", causes)
 
     def _outcome(self, world: World, delays: Delays) -> _Outcome:
-        failure, seed = None, world.seed
-        with warnings.catch_warnings(record=True) as caught:
-            warnings.simplefilter("always", UntestedWarning)
-            try:
-                with world:
-                    world.add_host(CLIENT)
-                    Call(world, "test", self.function).wait(self.timeout).require_success()
-            except BaseException as error:
-                if not is_of_test(error):
-                    raise
-                failure = error
-        texts = (str(one.message) for one in caught if one.category is UntestedWarning)
-        return _Outcome(Token(seed, tuple(delays.made)), failure, tuple(texts))
+        def run() -> None:
+            world.add_host(CLIENT)
+            Call(world, "test", self.function).wait(self.timeout).require_success()
+
+        seed = world.seed
+        error, untested = run_to_end(world, run)
+        if error is not None and is_skip(error):
+            raise error
+        return _Outcome(Token(seed, tuple(delays.made)), error, untested)
 
 
 @contextmanager
@@ -124,9 +130,9 @@ def _steps_recorded(world: World, timeline: Timeline) -> Iterator[None]:
     """Add each step of an asyncio task to a timeline, with the line at which it has stopped."""
     run, kernel = Handle._run, world.simulation.kernel
 
-    def run_and_record(handle: Any) -> None:
-        task = getattr(handle._callback, "__self__", None)
-        run(handle)
+    def run_and_record(self: Any) -> None:
+        task = getattr(self._callback, "__self__", None)
+        run(self)
         if isinstance(task, asyncio.Task) and kernel.task is not None:
             frames = [*filter(is_users, awaiting(task.get_coro()))]
             if frames or task.done():
@@ -171,9 +177,11 @@ def simulate(
     """
     if test is None:
         return partial(simulate, seeds=seeds, timing=timing, timeout=timeout, replay=replay)
-    if not callable(test) or type(seeds) is not int or seeds < 1 or not timeout > 0:
+    is_positive = type(seeds) is int and is_number(timeout) and min(seeds, timeout) > 0
+    if not (callable(test) and is_positive):
         raise KactorsError("write @simulate, or give positive numbers as in @simulate(seeds=500)")
     timing_named(timing)
+    refuse_generator("test", test)
 
     @wraps(test)
     def searching(*arguments: Any, **named: Any) -> None:
@@ -181,9 +189,9 @@ def simulate(
         subject = _Test(partial(test, *arguments, **named), timing, timeout)
         caller = Caller.current()
         if text := replay or caller.replay:
-            _conclude(subject, Token.parse(text), caller, test.__name__)
+            _replay(subject, Token.parse(text), caller, test.__name__)
         elif failed := _search(subject, caller, caller.runs or seeds):
-            _conclude(subject, failed, caller, test.__name__, must_fail=True)
+            raise _reduced(subject, failed, caller, test.__name__)
 
     signature = inspect.signature(test)
     fixtures = [one for name, one in signature.parameters.items() if name not in GIVEN]
@@ -191,40 +199,47 @@ def simulate(
     return searching
 
 
-def _search(test: _Test, caller: Caller, seeds: int) -> Token | None:
-    """Run seeds until one fails; return the smallest schedule with that failure."""
-    runner, done, untested = Runner(display=caller.display, wanted=seeds), 0, {}
+def _search(test: _Test, caller: Caller, seeds: int) -> _Outcome | None:
+    """Run seeds until one fails, and return its outcome."""
+    runner, done = Runner(display=caller.display, wanted=seeds), 0
     runner.limit(caller.max_time_s)
-    outcome = None
+    untested: dict[str, str] = {}
     with runner.searching(), caller.display.progress("trying seeds", seeds) as advance:
         while done < seeds and not runner.out_of_time:
+            runner.begin(name := f"seed {caller.seed + done}")
             outcome = test.explore(caller.seed + done)
             if outcome.violation is not None:
-                break
-            untested |= {text.partition("\n")[0]: text for text in reversed(outcome.warnings)}
+                return outcome
+            runner.end(name)
+            for text in outcome.warnings:
+                untested.setdefault(text.partition("\n")[0], text)
             done, runner.out_of_time = done + 1, runner.is_late()
             advance(1, None)
-    if outcome is not None and outcome.violation is not None:
-        runner.limit(_SHRINKING_S)
-        schedule: Token = shrink_in_time(runner, test, outcome, _SHRINKING_RUNS)[0]
-        return schedule
-    caller.passed(f"{done:,} seeds have passed.", (*runner.unfinished(done), *untested.values()))
-    if runner.interrupted:
-        raise KeyboardInterrupt(f"{done:,} seeds have passed")
+    coverage = "1 seed has passed." if done == 1 else f"{done:,} seeds have passed."
+    caller.conclude(runner, coverage, (*runner.unfinished(done), *untested.values()))
     return None
 
 
-def _conclude(
-    test: _Test, schedule: Token, caller: Caller, name: str, *, must_fail: bool = False
-) -> None:
+def _reduced(test: _Test, failed: _Outcome, caller: Caller, name: str) -> BaseException:
+    """Return the error of the smallest schedule with a failure, with its report."""
+    # The first seed has passed before, unless it is the one that has failed.
+    if failed.schedule.seed == caller.seed or test.explore(caller.seed).violation is None:
+        runner = Runner(display=caller.display)
+        runner.limit(_SHRINKING_S)
+        schedule = shrink_in_time(runner, test, failed, _SHRINKING_RUNS)[0]
+        outcome, report = test.explain(schedule)
+        if outcome.violation is not None and report is not None:
+            return caller.annotated(outcome.violation, name, schedule, report)
+    assert failed.violation is not None, "it has failed"
+    return with_note(failed.violation, f"This was seed {failed.schedule.seed}. {_HAS_STATE}")
+
+
+def _replay(test: _Test, schedule: Token, caller: Caller, name: str) -> None:
     """Run one schedule, and raise its error with the report."""
     __tracebackhide__ = True
     outcome, report = test.explain(schedule)
     if outcome.violation is not None and report is not None:
         raise caller.annotated(outcome.violation, name, schedule, report)
-    if must_fail:
-        raise AssertionError(
-            f"Seed {schedule.seed} has failed once, and passed when it was repeated. Does the test "
-            "keep state from one seed to the next, in a fixture or in a global variable?"
-        )
+    if not set(schedule.kept) <= set(outcome.schedule.kept):
+        raise never_struck()
     caller.passed(f"Only the run {schedule} was made.", outcome.warnings)

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import inspect
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from kactors import platforms
@@ -11,15 +13,14 @@ from kactors.errors import KactorsError
 from kactors.faults import Fault
 from kactors.faults.checks import is_number
 from kactors.faults.names import name_of
-from kactors.forks.forked_process import Death
 from kactors.plain_text import listed
 from kactors.search.dask_workers import DaskWorkers
-from kactors.search.pytest_runs import NEVER_STRUCK, Token
+from kactors.search.pytest_runs import Token
 from kactors.search.runner import Runner
 from kactors.testing.sweeps.aims import SWEEP_KINDS, Aim, Targets
-from kactors.testing.sweeps.caller import Caller
-from kactors.testing.sweeps.calls import CLIENT, wanted_parameters
-from kactors.testing.sweeps.report import report_of
+from kactors.testing.sweeps.caller import Caller, never_struck
+from kactors.testing.sweeps.calls import CLIENT, is_skip, refuse_generator, wanted_parameters
+from kactors.testing.sweeps.report import Failure, report_of
 from kactors.testing.sweeps.run import Outcome, Run, Test
 from kactors.testing.sweeps.search import Runs, Sweep, SweepResult
 
@@ -69,7 +70,7 @@ def sweep(
 
     Raises:
         AssertionError: a run has failed; the message is its report.
-        KactorsError: an argument is invalid.
+        KactorsError: an argument is invalid, or a run has no result: it has died, or seems endless.
     """
     __tracebackhide__ = True
     caller = Caller.current()
@@ -79,10 +80,14 @@ def sweep(
             raise KactorsError(f"{name} is {seconds!r}: give a positive number of seconds")
     if not is_number(settle) or settle < 0:
         raise KactorsError(f"settle is {settle!r}: give a number of seconds from 0 on")
-    _check_parameters(workload, check)
-    test = Test(
-        setup, workload, check, token.seed if token else caller.seed, stall, settle, timeout
-    )
+    _check_functions(setup, workload, check)
+    caller.sweeps += 1
+    if token is not None and not replay and token.number != caller.sweeps:
+        caller.passed("", [f"sweep {caller.sweeps} was left out of the replay of {token}"])
+        return None
+    seed, number = (token.seed, token.number) if token else (caller.seed, caller.sweeps)
+    test = Test(setup, workload, check, seed, stall, settle, timeout, number)
+    aims = tuple(map(Aim.parse, token.kept)) if token else ()
     names = _names_of(kinds, caller.faults)
     runner = Runner(
         jobs=caller.jobs or platforms.usable_cores(), display=caller.display, forks=True
@@ -92,27 +97,32 @@ def sweep(
     runner.limit(caller.max_time_s or max_time)
     runs = Runs(test)
     with closing(runs.start):
-        if token is not None:
-            _replay(runs, tuple(map(Aim.parse, token.kept)), caller)
-            return None
         runs.warm_up()
-        calm = runs.whole(())
+        if token is not None:
+            _replay(runs, aims, caller)
+            return None
+        targets, calm = runs.calm(partial(_targets, hosts, names))
         if calm.failure is not None:
-            raise AssertionError(_saved(test, (), calm, caller))
-        search = Sweep(runs, runner, _targets(runs, hosts, names), calm, caller.runs)
+            raise AssertionError(_saved(test, (), calm.failure, caller))
+        if calm.gave_up:
+            _replay(runs, (), caller)  # which raises the test's own skip
+            return None
+        search = Sweep(runs, runner, targets, calm, caller.runs)
         search.run(second_faults=second_faults)
         if search.failed is not None:
-            # Again, for all events, and for the assertions of pytest, which Dask's workers lack.
-            aims = search.failed.aims
-            raise AssertionError(_saved(test, aims, runs.whole(aims), caller))
+            raise AssertionError(_repeated(runs, *search.failed, caller))
     result = search.result()
-    caller.passed(f"The sweep {result}.", result.warnings)
-    if runner.interrupted:
-        raise KeyboardInterrupt(f"the sweep {result}")
+    caller.conclude(runner, f"The sweep {result}.", result.warnings)
     return result
 
 
-def _check_parameters(workload: Callable[..., Any], check: Callable[..., Any] | None) -> None:
+def _check_functions(
+    setup: object, workload: Callable[..., Any], check: Callable[..., Any] | None
+) -> None:
+    for part, function in {"setup": setup, "workload": workload, "check": check}.items():
+        refuse_generator(part, function)
+    if inspect.iscoroutinefunction(setup):
+        raise KactorsError("the setup runs outside of the hosts: remove its `async`")
     if wanted := wanted_parameters(workload):
         raise KactorsError(
             f"the workload has the parameter {wanted[0]!r}: it can get only `world` and `system`"
@@ -134,30 +144,31 @@ def _names_of(kinds: Sequence[type[Fault]], chosen: Sequence[str]) -> list[str]:
     return names
 
 
-def _targets(runs: Runs, hosts: Iterable[str] | None, kinds: list[str]) -> Targets:
-    wanted = [hosts] if isinstance(hosts, str) else None if hosts is None else sorted(hosts)
-
-    def look(world: World) -> Targets:
-        others = [name for name in world.hosts if name != CLIENT]
-        victims = others if wanted is None else [*map(world.host_name, wanted)]
-        if unknown := [name for name in victims if name not in others]:
-            raise KactorsError(f"{listed(unknown)} cannot get faults: name {listed(others, 10)}")
-        with_programs = [name for name, host in world.hosts.items() if host.programs]
-        return Targets(kinds, list(world.hosts), victims, with_programs)
-
-    targets = runs.start.in_copy(look)
-    assert not isinstance(targets, Death), "the same world has just been run"
-    return targets
+def _targets(hosts: Iterable[str] | None, kinds: list[str], world: World) -> Targets:
+    victims = others = [name for name in world.hosts if name != CLIENT]
+    if hosts is not None:
+        victims = [*map(world.host_name, [hosts] if isinstance(hosts, str) else sorted(hosts))]
+    if unknown := [name for name in victims if name not in others]:
+        raise KactorsError(f"{listed(unknown)} cannot get faults: name {listed(others, 10)}")
+    if odd := [name for name in world.hosts if set(name) & set("*?[/")]:
+        raise KactorsError(f"faults take {listed(odd)} for a pattern: use no * ? [ / in host names")
+    with_programs = [name for name, host in world.hosts.items() if host.programs]
+    return Targets(kinds, list(world.hosts), victims, with_programs)
 
 
-def _saved(test: Test, aims: tuple[Aim, ...], outcome: Outcome, caller: Caller) -> str:
+def _repeated(runs: Runs, aims: tuple[Aim, ...], first: Failure, caller: Caller) -> str:
+    """Repeat a failed run, for its events and for pytest's assertions; return its report."""
+    if (failure := runs.whole(aims).failure) is not None:
+        return _saved(runs.test, aims, failure, caller)
+    return (
+        f"The run {runs.test.token(aims)} has passed when it was repeated: `check_repeatable` finds"
+        f" what makes runs differ. At first {first.what}, with {first.origin}:\n{first.message}"
+    )
+
+
+def _saved(test: Test, aims: tuple[Aim, ...], failure: Failure, caller: Caller) -> str:
     """Save the files of a failure, and return its report."""
-    if outcome.failure is None:
-        return (
-            f"The run {test.token(aims)} has failed once, and passed when it was repeated: "
-            "`check_repeatable` finds what makes runs differ."
-        )
-    report = report_of(outcome.failure, aims, test.stall)
+    report = report_of(failure, aims, test.stall)
     return f"{report.text()}\n\n{caller.save(test.name, test.token(aims), report)}"
 
 
@@ -165,21 +176,19 @@ def _replay(runs: Runs, aims: tuple[Aim, ...], caller: Caller) -> None:
     """Make one run in this process, and raise its own exception, for a debugger."""
     __tracebackhide__ = True
     test = runs.test
-    runs.warm_up()
 
     def run_here(world: World) -> tuple[Outcome, BaseException | None]:
         run = Run(test, aims, world)
         return run.outcome(), run.error
 
     outcome, error = runs.start.in_place(run_here)
+    if error is not None and is_skip(error):
+        raise error
     if error is not None and outcome.failure is not None:
         report = report_of(outcome.failure, aims, test.stall)
         raise caller.annotated(error, test.name, test.token(aims), report)
     if outcome.missed:
-        raise KactorsError(
-            f"the run has passed, but some of its {NEVER_STRUCK}, because the test or the "
-            "services have changed: run the whole sweep"
-        )
+        raise never_struck()
     gave_up = [f"the workload gave up ({outcome.gave_up}), so the check was not made"]
     untested = (*gave_up * bool(outcome.gave_up), *outcome.warnings)
     caller.passed(f"Only the run {test.token(aims)} was made.", untested)

@@ -7,7 +7,6 @@ import re
 import sys
 from collections import Counter
 from collections.abc import Hashable, Iterable, Sequence
-from functools import partial
 from pathlib import Path
 from types import FrameType
 from typing import TYPE_CHECKING, Final, NamedTuple
@@ -18,7 +17,7 @@ from kactors.runtime.frames import calling, is_users
 from kactors.transport.envelope import Envelope, Kind
 
 if TYPE_CHECKING:
-    from kactors.actors import World
+    from kactors.actors import World, WorldHost
 
 _SUBJECT_LENGTH: Final = 48
 _TLS_RECORD: Final = re.compile(rb"[\x14-\x17]\x03[\x01-\x04]")
@@ -103,8 +102,9 @@ class Timeline:
         self._numbers: Counter[tuple[str, str, str]] = Counter()
         self._senders: dict[tuple[str, str, str], tuple[Line, ...]] = {}
         Points.of(world).listeners.append(self._add)
-        for name, host in world.hosts.items():
-            host.machine.on_change.append(partial(self._add_change, name))
+        world.on_host.append(self._observe)
+        for host in world.hosts.values():
+            self._observe(host)
 
     def remark(self, host: str, text: str) -> None:
         """Add an event that is no point."""
@@ -118,8 +118,8 @@ class Timeline:
             Event(self._kernel.now_ns, host, f"{task} up to {end}", "step", lines=lines)
         )
 
-    def _add_change(self, host: str, change: str) -> None:
-        self.remark(host, _CHANGES[change])
+    def _observe(self, host: WorldHost) -> None:
+        host.machine.on_change.append(lambda change: self.remark(host.name, _CHANGES[change]))
 
     def _add(self, operation: Operation) -> None:
         kind, host, peer, _, channel = operation

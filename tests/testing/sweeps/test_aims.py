@@ -26,6 +26,7 @@ points = st.lists(
 )
 
 
+@pytest.mark.slow
 @given(points)
 def test_no_fault_is_repeated_at_a_like_point_before_all_others_had_a_try(points):
     trials = TARGETS.trials(points)
@@ -47,6 +48,10 @@ def test_the_client_only_loses_connections(points):
     aims = [trial.aims[0] for trial in TARGETS.trials(points)]
 
     assert {aim.fault for aim in aims if aim.victim == "client"} <= {"cut", "reset"}
+
+
+def test_no_fault_aims_at_an_address_without_a_host():
+    assert not TARGETS.trials([Event(0, "api", "", "connect", "10.9.9.9", "tcp", 1)])
 
 
 @given(st.text(), st.text())

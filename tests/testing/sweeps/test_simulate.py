@@ -3,6 +3,7 @@
 import asyncio
 import inspect
 import re
+import warnings
 
 import pytest
 
@@ -52,8 +53,10 @@ def test_a_race_is_reduced_to_one_delay_and_shown_among_the_steps_of_tasks():
     report = raised.value.__notes__[-1]
     assert re.search(r"With seed \d+, [^,]* of client [^,]*\. Then the test failed", report)
     assert report.count("***") == 1
-    assert re.search(r"ran the test up to `await asyncio.sleep\(0.0105\)` +\(test_simulate.py", report)
-    assert [entry.name for entry in raised.traceback][-2:] == ["_conclude", "trust_a_sleep"]
+    assert re.search(
+        r"ran the test up to `await asyncio.sleep\(0.0105\)` +\(test_simulate.py", report
+    )
+    assert [entry.name for entry in raised.traceback][-2:] == ["searching", "trust_a_sleep"]
 
 
 def test_a_replay_fails_in_the_same_way_and_passes_without_its_delay():
@@ -62,6 +65,20 @@ def test_a_replay_fails_in_the_same_way_and_passes_without_its_delay():
 
     assert failure_of(trust_a_sleep, replay=token).value.__notes__[-1] == report
     simulate(replay=token.partition(":")[0] + ":")(trust_a_sleep)()
+
+
+def test_a_replay_whose_delay_never_comes_does_not_pass():
+    raised = failure_of(trust_a_sleep, KactorsError, replay="0:turn999")
+
+    assert "faults never struck" in str(raised.value)
+
+
+def test_the_warnings_of_a_test_reach_its_caller():
+    async def test():
+        warnings.warn("outdated", DeprecationWarning, stacklevel=1)
+
+    with pytest.warns(DeprecationWarning, match="outdated"):
+        simulate(seeds=1)(test)()
 
 
 def test_ideal_timing_has_no_such_race():
@@ -79,7 +96,9 @@ def test_a_deadlock_names_the_waiting_line():
     async def test():
         await asyncio.Event().wait()
 
-    assert "await asyncio.Event().wait()" in str(failure_of(test, KactorsError).value)
+    [_, waiting] = str(failure_of(test, KactorsError).value).splitlines()
+
+    assert waiting.endswith("await asyncio.Event().wait()")
 
 
 def test_a_cancellation_that_leaves_the_test_is_a_failure():
@@ -104,14 +123,15 @@ def test_an_assertion_in_the_background_fails_and_another_error_warns():
         simulate(seeds=2)(in_background)(KeyError())
 
 
-def test_a_failure_that_depends_on_earlier_seeds_is_named():
+@pytest.mark.parametrize("failing", [[2], range(2, 1000)])
+def test_a_failure_that_depends_on_earlier_seeds_is_named(failing):
     runs = []
 
     async def test():
         runs.append(None)
-        assert len(runs) != 2
+        assert len(runs) not in failing
 
-    assert "keep state from one seed to the next" in str(failure_of(test).value)
+    assert "keep state from one seed to the next" in failure_of(test).value.__notes__[-1]
 
 
 def test_a_test_can_skip_itself():
@@ -121,7 +141,9 @@ def test_a_test_can_skip_itself():
     failure_of(test, pytest.skip.Exception)
 
 
-@pytest.mark.parametrize("options", [{"seeds": 0}, {"seeds": "5"}, {"timeout": -1}])
+@pytest.mark.parametrize(
+    "options", [{"seeds": 0}, {"seeds": "5"}, {"timeout": -1}, {"timeout": "1s"}]
+)
 def test_an_invalid_argument_is_refused(options):
     with pytest.raises(KactorsError, match="give positive numbers"):
         simulate(**options)(trust_a_sleep)

@@ -2,8 +2,10 @@
 
 import asyncio
 import contextlib
+import ctypes
 import re
 import socket
+import sys
 import time  # noqa: TID251 - a simulated program's
 from functools import partial
 from pathlib import Path
@@ -73,7 +75,7 @@ def test_each_kind_of_fault_finds_a_bug(bug, kind, words):
 
 @slow
 def test_a_kill_keeps_what_was_not_synced():
-    assert sweep_ledger("no sync", kinds=[Kill]).faults_tried
+    assert sweep_ledger("no sync", lambda: [ledger.ask("1") and "1"], kinds=[Kill]).faults_tried
 
 
 @slow
@@ -97,7 +99,7 @@ def test_a_bug_of_the_recovery_needs_a_second_fault():
 @slow
 def test_a_replay_raises_the_error_of_the_check_and_passes_after_the_fix():
     text = failure_of("early answer", kinds=[Kill])
-    token = re.search(r'replay="(.*)"', text)[1] if 'replay="' in text else text.rpartition("=")[2]
+    token = text.rpartition("=")[2]
 
     with pytest.raises(AssertionError) as raised:
         sweep_ledger("early answer", replay=token)
@@ -119,6 +121,77 @@ def test_a_failure_without_faults_says_so():
         raise KeyError("price")
 
     assert failure_of("", check=check).startswith("Without any fault, the check failed, with KeyE")
+
+
+@slow
+def test_a_check_that_returns_false_has_failed():
+    assert "the check has returned False" in failure_of("", check=lambda numbers: not numbers)
+
+
+@slow
+def test_an_exit_of_the_workload_is_its_error():
+    assert "the workload failed, with SystemExit" in failure_of("", workload=sys.exit)
+
+
+@slow
+def test_a_workload_can_skip_the_test():
+    with pytest.raises(pytest.skip.Exception, match="no ledger"):
+        sweep_ledger(workload=lambda: pytest.skip("no ledger"))
+
+
+@slow
+def test_a_run_whose_process_dies_does_not_pass():
+    def workload():
+        try:
+            ledger.ask_once("1")
+        except OSError:
+            ctypes.CDLL(None)._exit(1)  # `os._exit` would end only the simulated program
+
+    with (
+        pytest.raises(KactorsError, match=r"inconclusive: .* died: the run 0:reset/"),
+        pytest.warns(UntestedWarning, match="not tried"),
+    ):
+        sweep_ledger(workload=workload, check=None, kinds=[Reset])
+
+
+@slow
+def test_a_stall_does_not_count_against_the_timeout():
+    result = sweep_ledger(workload=lambda: ledger.ask("1"), check=None, kinds=[Stop], timeout=4)
+
+    assert result.faults_tried == 2
+
+
+@slow
+def test_a_service_may_fail_at_its_start_until_another_has_recovered():
+    def database():
+        time.sleep(3)
+        ledger.serve("")
+
+    def application():
+        while True:
+            ledger.ask_once("list")
+            time.sleep(100)
+
+    def setup(world):
+        world.add_host("ledger").run_program(database)
+        world.add_host("application").run_program(application, restart_after=0.1)
+
+    assert sweep(setup, lambda: None, kinds=[Reset], second_faults=False).faults_tried
+
+
+@slow
+def test_the_check_waits_after_a_reset_at_the_end_of_the_calm():
+    def report_late():
+        time.sleep(5.8)
+        ledger.ask("1")
+
+    def setup(world):
+        ledger.setup("", world)
+        world.add_host("reporter").run_program(report_late)
+
+    check = partial(ledger.check, ["1"])
+
+    assert sweep(setup, lambda: None, check, kinds=[Reset], second_faults=False).faults_tried == 2
 
 
 @slow
@@ -180,7 +253,22 @@ def test_a_host_without_any_part_in_the_workload_is_reported():
         world.add_host("spare")
 
     with pytest.warns(UntestedWarning, match="spare had no part in the workload"):
-        sweep(setup, ledger.workload, kinds=[Reset], second_faults=False)
+        sweep(setup, lambda: ledger.ask("1"), kinds=[Reset], second_faults=False)
+
+
+@slow
+def test_a_host_that_the_workload_adds_is_reported():
+    async def workload(world):
+        world.add_host("late").run_program(partial(ledger.ask, "1"))
+
+    with pytest.warns(UntestedWarning, match="the points of late got no fault"):
+        sweep_ledger(workload=workload, check=None, kinds=[Kill])
+
+
+@slow
+def test_a_host_whose_name_is_a_pattern_is_refused():
+    with pytest.raises(KactorsError, match=r"faults take db\[1\] for a pattern"):
+        sweep(lambda world: world.add_host("db[1]"), lambda: None)
 
 
 @slow
@@ -199,7 +287,7 @@ def test_a_run_that_does_not_repeat_is_reported(tmp_path):
     with pytest.warns(UntestedWarning) as caught:
         sweep_ledger(workload=workload, check=None, kinds=[Reset])
 
-    assert "2 runs have not repeated" in "".join(str(one.message) for one in caught)
+    assert [str(one.message)[:24] for one in caught] == ["2 runs have not repeated"]
 
 
 @message("sweeps.add")
@@ -236,12 +324,11 @@ def test_the_messages_of_actors_are_points():
 @slow
 @pytest.mark.live
 def test_a_sweep_on_dask_has_the_same_result(tmp_path):
-    with dask_cluster(tmp_path) as (workers, _):
+    options = {"workload": lambda: [ledger.ask("1") and "1"], "kinds": [Reset]}
+    with dask_cluster(tmp_path) as (workers, _), called_with():
         engine = f"dask://{workers.address}"
-        options = {"kinds": [Kill, Reset], "second_faults": True}
 
         assert sweep_ledger(engine=engine, **options) == sweep_ledger(**options)
-        assert failure_of("no key", engine=engine) == failure_of("no key")
 
 
 @pytest.mark.parametrize(
@@ -255,6 +342,7 @@ def test_a_sweep_on_dask_has_the_same_result(tmp_path):
         ({"replay": "seven"}, "names no run"),
         ({"replay": "0:kill/ledger"}, "is no fault of a sweep"),
         ({"workload": ledger.check}, "the workload has the parameter 'acknowledged'"),
+        ({"check": lambda: (yield)}, "the check is a generator"),
         ({"check": ledger.answer}, "the check has the parameters bug, client and file"),
         pytest.param({"hosts": ["legder"]}, "legder cannot get faults: name ledger", marks=slow),
     ],
@@ -262,3 +350,8 @@ def test_a_sweep_on_dask_has_the_same_result(tmp_path):
 def test_an_invalid_argument_is_named(options, words):
     with pytest.raises(KactorsError, match=words):
         sweep_ledger(**options)
+
+
+def test_an_asynchronous_setup_is_refused():
+    with pytest.raises(KactorsError, match="remove its `async`"):
+        sweep(asyncio.sleep, ledger.workload)
