@@ -46,6 +46,7 @@ _ON_DEMAND: Final = {
     """,
     "checking": "checking.history checking.linearizability",
     "faults": "faults.text",
+    "testing.sweeps": "faults.injector",
 }
 
 

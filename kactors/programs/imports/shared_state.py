@@ -100,7 +100,7 @@ class _Package:
         if kind is count:
             return repr(value)
         if kind is Random:
-            return pickle.dumps(value.getstate())
+            return hash(value.getstate())
         if self._owns(kind) and "get_state" in vars(kind):
             with suppress(Exception):
                 return pickle.dumps(value.get_state())

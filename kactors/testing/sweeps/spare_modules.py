@@ -11,6 +11,7 @@ from __future__ import annotations
 import contextvars
 import os
 import sys
+import sysconfig
 import time  # noqa: TID251 - within a simulated program
 import warnings
 from collections.abc import Iterable, Iterator, Sequence
@@ -33,8 +34,10 @@ if TYPE_CHECKING:
 Spares = dict[object, list[Spare]]
 
 _OF_INSTALLATION: Final = (".dist-info", ".egg-info", ".zip")
-_OF_SYSTEM: Final = tuple(
-    f"{prefix}/{part}" for prefix in (sys.base_prefix, "/usr") for part in ("lib", "share")
+_OF_SYSTEM: Final = (
+    *(f"{prefix}/{part}" for prefix in (sys.base_prefix, "/usr") for part in ("lib", "share")),
+    # The command `pytest` searches its own folder first, where `uvicorn` may be a package.
+    sysconfig.get_path("scripts"),
 )
 
 

@@ -42,6 +42,8 @@ T = TypeVar("T")
 
 _RESTARTS: Final = 2
 """The restarts of each program in a run that find their modules imported."""
+_ABANDONED: Final[list[object]] = []
+"""Keeps tasks from being finalized."""
 _AUTHORITIES: Final = ("kactors.programs.patches.authorities", "VALID")
 _CACHES: Final = (_AUTHORITIES, ("kactors.programs.native.prepared_disks", "PREPARED"))
 """The modules and the names of caches; most worlds never import the second one."""
@@ -111,7 +113,7 @@ class Start:
 
         def run() -> T:
             _go_unseen()
-            return self._run(function)
+            return self._run(lambda world: function(_abandoned_at_end(world)))
 
         self._prepare()
         return in_copy(run)
@@ -190,6 +192,18 @@ def _go_unseen() -> None:
     sys.settrace(None)
     sys.breakpointhook = lambda *_, **__: None
     sys.stdout = sys.stderr = open(os.devnull, "w")  # noqa: PTH123, SIM115 - until the fork ends
+
+
+def _abandoned_at_end(world: World) -> World:
+    """Let a world's end skip the unwinding of its programs, which end with this fork anyway."""
+
+    def abandon(_failed: bool) -> None:
+        for host in world.simulation.hosts.values():
+            _ABANDONED.append(host.tasks)
+            host.tasks = {}
+
+    world.on_end.append(abandon)
+    return world
 
 
 def _collected_at_end(world: World) -> World:

@@ -7,6 +7,7 @@ import gc
 import os
 import sqlite3
 import sys
+import sysconfig
 import tempfile
 import time  # noqa: TID251 - within simulated programs
 from contextlib import closing
@@ -20,6 +21,7 @@ from kactors.errors import KactorsError
 from kactors.faults import At, Crash
 from kactors.programs.native import NativeUnavailable, check_available
 from kactors.testing.sweeps.start import Start
+from tests.guides.programs import GUIDES
 
 pytestmark = pytest.mark.slow
 
@@ -115,6 +117,17 @@ def test_an_import_with_effects_is_made_by_each_life(service, extra):
 
     assert output.splitlines()[1].split()[3] == "True"
     assert not any("extra" in spare.modules for spare in spares)
+
+
+def test_uvicorn_has_spares_although_the_command_pytest_searches_the_folder_of_scripts(monkeypatch):
+    monkeypatch.syspath_prepend(sysconfig.get_path("scripts"))
+    monkeypatch.chdir(GUIDES / "services")
+
+    with closing(Start(partial(world_of, "uvicorn wallet:app"))) as start:
+        start.in_copy(id)
+        (spares,) = start._spares.values()
+
+    assert [{"fastapi", "uvicorn"} <= {*spare.modules} for spare in spares] == [True, True]
 
 
 def with_log():
