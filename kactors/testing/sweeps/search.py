@@ -68,8 +68,8 @@ class SweepResult:
         kinds = f"{len(self.kinds)} kind{'s' * (len(self.kinds) != 1)} of fault"
         text = f"tried all {self.points:,} points with {kinds} in {self.faults:,} runs"
         if self.faults_tried < self.faults:
-            share = f"{self.faults_tried:,} of {self.faults:,}"
-            text = f"tried {share} faults at {self.points:,} points, with {kinds}"
+            share = f"{self.faults_tried:,} of the {self.faults:,} faults"
+            text = f"tried {share} that fit {self.points:,} points"
         if self.second_faults:
             text += f", and {self.second_faults_tried:,} of {self.second_faults:,} second faults"
         return text + f"; {self.unchecked:,} runs were not checked" * bool(self.unchecked)

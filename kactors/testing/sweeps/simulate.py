@@ -177,8 +177,8 @@ def simulate(
     """
     if test is None:
         return partial(simulate, seeds=seeds, timing=timing, timeout=timeout, replay=replay)
-    is_positive = type(seeds) is int and is_number(timeout) and min(seeds, timeout) > 0
-    if not (callable(test) and is_positive):
+    is_positive = all(is_number(limit) and limit > 0 for limit in (seeds, timeout))
+    if not callable(test) or not is_positive or seeds % 1:
         raise KactorsError("write @simulate, or give positive numbers as in @simulate(seeds=500)")
     timing_named(timing)
     refuse_generator("test", test)

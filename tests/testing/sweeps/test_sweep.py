@@ -223,8 +223,10 @@ def test_a_workload_without_a_timeout_is_no_failure_either():
             with contextlib.suppress(OSError):
                 connection.recv(100)
 
-    with pytest.warns(UntestedWarning, match=r"gave up \(no timeout"):
+    with pytest.warns(UntestedWarning) as caught:
         sweep_ledger(workload=workload, check=None, kinds=[Bounce])
+
+    assert any("gave up (no timeout" in str(one.message) for one in caught)
 
 
 @slow
@@ -243,7 +245,7 @@ def test_a_limit_is_reported_with_what_it_has_left(runs, words):
     with called_with(runs=runs), pytest.warns(UntestedWarning, match=f"not tried; {words}"):
         result = sweep_ledger(kinds=[Kill])
 
-    assert str(result).startswith(f"tried {runs} of 12 faults at 12 points")
+    assert str(result) == f"tried {runs} of the 12 faults that fit 12 points"
 
 
 @slow
