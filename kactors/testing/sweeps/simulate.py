@@ -178,7 +178,7 @@ def simulate(
     if test is None:
         return partial(simulate, seeds=seeds, timing=timing, timeout=timeout, replay=replay)
     is_positive = all(is_number(limit) and limit > 0 for limit in (seeds, timeout))
-    if not callable(test) or not is_positive or seeds % 1:
+    if not is_positive or seeds % 1 or not callable(test):
         raise KactorsError("write @simulate, or give positive numbers as in @simulate(seeds=500)")
     timing_named(timing)
     refuse_generator("test", test)
