@@ -28,12 +28,12 @@ def bundle(tmp_path):
     return file
 
 
-def shake_hands(context, authority, then=None):
+def shake_hands(context, authority, then=lambda _client: None):
     serving = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     authority.issue_cert("server").configure_cert(serving)
     up, down = ssl.MemoryBIO(), ssl.MemoryBIO()
     client = context.wrap_bio(down, up, server_hostname="server")
-    client.context = then or context
+    then(client)
     for end in (client, serving.wrap_bio(up, down, server_side=True)):
         with pytest.raises(ssl.SSLWantReadError):
             end.do_handshake()
@@ -62,7 +62,25 @@ def test_a_context_trusts_what_the_file_had_when_it_was_loaded(bundle):
 def test_a_connection_that_changes_its_context_gets_the_authorities(bundle):
     context = in_program(lambda: ssl.create_default_context(cafile=bundle))
 
-    assert shake_hands(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), TRUSTED, then=context)
+    def switch(client):
+        client.context = context
+
+    assert shake_hands(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), TRUSTED, switch)
+
+
+def test_a_connection_trusts_authorities_that_are_loaded_before_its_handshake(bundle):
+    def connect():
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        return shake_hands(context, TRUSTED, lambda _: context.load_verify_locations(bundle))
+
+    assert in_program(connect)
+
+
+def test_a_context_has_its_authorities_after_a_library_has_replaced_the_class(bundle, monkeypatch):
+    context = in_program(lambda: ssl.create_default_context(cafile=bundle))
+    monkeypatch.setattr(ssl, "SSLContext", type("Injected", (ssl.SSLContext,), {}))
+
+    assert len(context.get_ca_certs()) == 1
 
 
 def test_a_context_lists_its_authorities(bundle):

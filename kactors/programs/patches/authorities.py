@@ -14,7 +14,7 @@ from functools import wraps
 from pathlib import Path
 from tempfile import NamedTemporaryFile
 from typing import TYPE_CHECKING, Any, Final
-from weakref import WeakKeyDictionary
+from weakref import WeakKeyDictionary, WeakSet
 
 from kactors.programs.files.open_files import on_machine
 from kactors.programs.patches.replacing import Replacement, replacements_in
@@ -29,8 +29,11 @@ _BUNDLE_BYTES: Final = 20_000
 _READING: Final = ("_wrap_bio", "_wrap_socket", "cert_store_stats", "get_ca_certs")
 """The methods of a context that need its authorities."""
 
-_load: Final[Any] = ssl.SSLContext.load_verify_locations
+_Context: Final = ssl.SSLContext  # truststore and gevent put another class under that name
+_load: Final[Any] = _Context.load_verify_locations
 _postponed: Final[WeakKeyDictionary[ssl.SSLContext, bytes]] = WeakKeyDictionary()
+_in_use: Final[WeakSet[ssl.SSLContext]] = WeakSet()
+"""The contexts that may have connections, whose handshakes need later authorities at once."""
 
 
 def _load_defaults(_: "ProgramThread", context: ssl.SSLContext) -> None:
@@ -55,7 +58,7 @@ def _load_locations(
     real = thread.process.files.real(cafile)
     _catch_up(context)  # which keeps the order of the certificates
     content = _bundle_at(real) if capath is cadata is None else b""
-    if content in VALID:
+    if content in VALID and context not in _in_use:
         _postponed[context] = content
     else:
         _load(context, real, capath, cadata)
@@ -71,18 +74,24 @@ def _bundle_at(path: Any) -> bytes:
     return b""
 
 
-def _catch_up(context: object) -> None:
-    if isinstance(context, ssl.SSLContext) and (content := _postponed.pop(context, None)):
+def _catch_up(context: ssl.SSLContext) -> None:
+    if content := _postponed.pop(context, None):
         # The file may have changed since, and `cadata` would skip its lists of revocations.
         with on_machine(), NamedTemporaryFile(buffering=0) as copy:
             copy.write(content)
             _load(context, copy.name)
 
 
+def _use(context: object) -> None:
+    if isinstance(context, _Context):
+        _catch_up(context)
+        _in_use.add(context)
+
+
 def _reading(method: Callable[..., Any]) -> Callable[..., Any]:
     @wraps(method)
     def load_and_call(context: ssl.SSLContext, /, *arguments: Any, **options: Any) -> Any:
-        _catch_up(context)
+        _use(context)
         return method(context, *arguments, **options)
 
     return load_and_call
@@ -92,7 +101,7 @@ def _switching(attribute: Any) -> Any:
     """Return a replacement for the property by which a connection gets another context."""
 
     def load_and_set(connection: object, context: ssl.SSLContext) -> None:
-        _catch_up(context)
+        _use(context)
         attribute.fset(connection, context)
 
     return attribute.setter(load_and_set)
