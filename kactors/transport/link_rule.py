@@ -35,6 +35,11 @@ def _check_throughput(_: "LinkRule", field: Any, value: float | None) -> None:
         )
 
 
+def _check_size(_: "LinkRule", field: Any, value: float) -> None:
+    if not (type(value) in {int, float} and value >= 0):
+        raise InvalidRuleError(f"LinkRule.{field.name} is {value!r}: give bytes, 0 or more")
+
+
 @classes.frozen(kw_only=True)
 class LinkRule:
     """A rule for the messages of a link, set by one owner.
@@ -59,7 +64,7 @@ class LinkRule:
     reorder: float = attrs.field(default=0.0, validator=check_probability)
     spread: float = attrs.field(default=0.01, validator=check_seconds)
     throughput: float | None = attrs.field(default=None, validator=_check_throughput)
-    backlog_bytes: int = 1 << 24
+    backlog_bytes: int = attrs.field(default=1 << 24, validator=_check_size)
 
 
 class Felt:

@@ -225,6 +225,7 @@ def test_links_have_streams_of_their_own() -> None:
     ("options", "says"),
     [
         ({"latency": 0.1}, r"LinkRule\.latency is 0\.1: give a distribution"),
+        ({"backlog_bytes": -1}, r"LinkRule\.backlog_bytes is -1: give bytes"),
         ({"loss": 1.5}, r"LinkRule\.loss is 1\.5: give a probability"),
         ({"duplicate": -0.1}, r"LinkRule\.duplicate is -0\.1"),
         ({"reorder": "often"}, r"LinkRule\.reorder is 'often'"),
