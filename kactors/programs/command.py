@@ -101,6 +101,8 @@ def parse(line: str) -> Command:
         if not Path(name).is_file():
             raise ProgramError(f"there is no file {name!r}: give its path")
         return Command(tuple(words), lambda: _run_script(name))
+    if name not in console_scripts():
+        _console_scripts_on.cache_clear()  # it may have been installed since
     if (command := console_scripts().get(name)) is None:
         raise ProgramError(
             f"{name!r} is neither a command of an installed Python package nor an executable: "

@@ -56,6 +56,9 @@ def statuses() -> dict[Path, tuple[int, int]]:
 def test_a_console_script_is_imported_on_its_host(
     world: World, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.syspath_prepend(tmp_path)
+    with pytest.raises(ProgramError, match="install it"):  # which is not remembered
+        world.hosts["a"].run_program("greeter")
     (about := tmp_path / "greeter-1.dist-info").mkdir()
     (about / "METADATA").write_text("Name: greeter\nVersion: 1\n")
     (about / "entry_points.txt").write_text("[console_scripts]\ngreeter = greeter:main\n")
@@ -64,7 +67,6 @@ def test_a_console_script_is_imported_on_its_host(
         "pathlib.Path('seen').write_text(os.environ['HOSTNAME'] + sys.argv[1])\n"
         "def main(): pass\n"
     )
-    monkeypatch.syspath_prepend(tmp_path)
     for host in world.hosts.values():
         host.run_program("greeter --loud")
     world.run_for(1)

@@ -7,9 +7,10 @@ is the same whether or not it was the first to ask.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
-from contextlib import closing
+from collections.abc import Iterator, Mapping
+from contextlib import closing, suppress
 from pathlib import Path
+from stat import S_ISREG
 from types import SimpleNamespace
 from typing import Any, Final
 
@@ -17,7 +18,7 @@ from kactors.programs.command import is_python
 from kactors.programs.errors import ProgramError
 from kactors.programs.lives import ProgramHost
 from kactors.programs.native.disk_copy import DiskCopy
-from kactors.programs.native.machine_disk import MachineDisk
+from kactors.programs.native.machine_disk import HOME, MachineDisk
 from kactors.programs.native.program import NativeProgram
 from kactors.runtime.sim import SimHost, Simulation
 from kactors.storage.sim_disk import SimDisk
@@ -44,14 +45,21 @@ def prepare_disk(host: ProgramHost, line: str, environment: Mapping[str, str]) -
         raise ProgramError(
             f"{host.name} has its files already: call prepare_disk before its first executable runs"
         )
-    files = filter(Path.is_file, (Path(word[:255]) for word in _WORD.findall(line)))
-    versions = tuple((file.stat().st_mtime_ns, file.stat().st_size) for file in files)
+    versions = tuple(_versions(" ".join((line, *environment.values())), disk.start))
     key = (disk.prepared_by, host.name, disk.start, line, *environment.items(), versions)
     if key not in PREPARED:
         PREPARED[key] = _run_alone(host.name, disk, line, environment)
     disk.prepared_by, (disk.prepared, limits) = key, PREPARED[key]
     for text in limits:
         host.machine.report_limit(text)
+
+
+def _versions(text: str, start: Path) -> Iterator[tuple[int, int]]:
+    """Yield the time and the size of each file of the machine that a text names."""
+    for word in _WORD.findall(text):
+        with suppress(OSError):  # most words name no file
+            if S_ISREG((about := (start / word.removeprefix(f"{HOME}/")).stat()).st_mode):
+                yield about.st_mtime_ns, about.st_size
 
 
 def _run_alone(

@@ -65,10 +65,11 @@ def test_the_host_has_its_own_address():
     )
 
 
-def test_a_changed_script_runs_again(tmp_path):
+@pytest.mark.parametrize("script", ["init.sh", "/home/program/init.sh"])
+def test_a_changed_script_runs_again(tmp_path, script):
     for text in ("one", "three"):
         (tmp_path / "init.sh").write_text(f"echo {text} > /srv/x")
-        assert run_after(["sh init.sh"], "cat /srv/x")[0] == f"{text}\n"
+        assert run_after([f"sh {script}"], "cat /srv/x")[0] == f"{text}\n"
 
 
 @pytest.mark.parametrize(
