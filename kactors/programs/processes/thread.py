@@ -110,14 +110,13 @@ class ProgramThread:
         self.gives_up = False
         self._running: Running = (None, None)
         self._hooks = _NO_HOOKS
-        self._timing = process.host.kernel.timing
         self._seconds: float | None = 0.0  # the limit of its latest wait
         self._since_ns = 0
         self._is_ahead = False  # another task has run it up to that wait
 
     def _run_function(self) -> None:
         try:
-            if self._timing.intensity and self.process.preemption.has_threads:
+            if self.process.preemption.has_threads:
                 self.process.preemption.consider()
             self.result = self._function()
             if not self.process.dead:
@@ -204,7 +203,7 @@ class ProgramThread:
         """Run the code until it waits; return for how many seconds, or ``None`` for no limit."""
         if not self._is_ahead:
             self._switch()
-            if self._timing.intensity and self.process.preemption.has_threads:
+            if self.process.preemption.has_threads:
                 self.process.preemption.finish_round(self)
         self._is_ahead = False
         return self._seconds
@@ -328,7 +327,7 @@ class ProgramThread:
             self.show()
             if seconds is not None:
                 seconds = max(seconds, process.observer.timer_slack)
-        if self._timing.intensity and process.preemption.has_threads:
+        if process.preemption.has_threads:
             process.preemption.waits(self)
         self._suspend(seconds, deaf=deaf)
 
@@ -353,7 +352,7 @@ class ProgramThread:
         if process.host.clock.monotonic_ns() != before_ns:
             self._asked = self._busy_rounds = 0
         process.signals.handle(self)
-        if self._timing.intensity and process.preemption.has_threads:
+        if process.preemption.has_threads:
             process.preemption.consider()
 
     def ask_time(self) -> None:
@@ -380,5 +379,5 @@ class ProgramThread:
         self._woken = True
         if self._waiter is not None and not self._deaf:
             self._waiter.wake(None)
-        if self._timing.intensity and self.process.preemption.has_threads:
+        if self.process.preemption.has_threads:
             self.process.preemption.woken(self)
