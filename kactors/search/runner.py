@@ -79,6 +79,7 @@ class Runner(Limits):
     Attributes:
         resume: the file with finished runs; None if none is kept.
         forks: whether local workers are forks of this process, which can run closures.
+        names_uncounted: whether a message names the ordinary runs that a limit has cut off.
         strict: whether warnings make the search inconclusive.
         wanted: the number of runs that the user has asked for; None if only the time is limited.
         interrupted, out_of_time: why it has ended early, if it has.
@@ -91,6 +92,7 @@ class Runner(Limits):
     jobs: Workers = 1
     resume: Path | None = None
     forks: bool = False
+    names_uncounted: bool = True
     strict: bool = False
     wanted: int | None = None
     display: Display = attrs.field(factory=Display)
@@ -143,7 +145,7 @@ class Runner(Limits):
                 texts.append(f"the time limit cut off {name} after {wall_s:.0f} s{place}")
             else:
                 usual.append(name)
-        if usual:
+        if usual and self.names_uncounted:
             self.display.say(f"Not counted, because the time limit came first: {listed(usual, 3)}")
 
     def _overdue_s(self, name: str) -> float:

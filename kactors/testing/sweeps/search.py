@@ -181,16 +181,16 @@ class Sweep:
 
     def run(self, *, second_faults: bool) -> None:
         """Run trials until one fails, all are done, or a limit is met."""
-        self._try(self._singles, "trying single faults", wants_recovery=second_faults)
+        self._try(self._singles, "single faults", wants_recovery=second_faults)
         if self.failed is None and self._runner.complete and not self._runner.out_of_time:
             self._seconds = list(
                 in_turns(
                     self._targets.trials(points, first.aims) for first, points in self._recoveries
                 )
             )
-            self._try(self._seconds, "trying second faults", wants_recovery=False)
+            self._try(self._seconds, "second faults", wants_recovery=False)
 
-    def _try(self, trials: list[Trial], activity: str, *, wants_recovery: bool) -> None:
+    def _try(self, trials: list[Trial], faults: str, *, wants_recovery: bool) -> None:
         runner, runs = self._runner, self._runs
         trials = trials[: None if self._most is None else self._most - len(self._tried)]
         tasks = [(trial.aims, wants_recovery and not trial.round) for trial in trials]
@@ -215,7 +215,12 @@ class Sweep:
 
         if tasks:
             runner.make_runs(
-                _run_group, groups, add, kind=tuple, activity=activity, total=len(tasks)
+                _run_group,
+                groups,
+                add,
+                kind=tuple,
+                activity=f"trying {len(tasks):,} {faults}",
+                total=len(tasks),
             )
 
     def _add(self, trial: Trial, outcome: Outcome) -> None:

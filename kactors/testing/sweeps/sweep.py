@@ -89,11 +89,8 @@ def sweep(
     test = Test(setup, workload, check, seed, stall, settle, timeout, number)
     aims = tuple(map(Aim.parse, token.kept)) if token else ()
     names = _names_of(kinds, caller.faults)
-    runner = Runner(
-        jobs=caller.jobs or platforms.usable_cores(), display=caller.display, forks=True
-    )
-    if engine:
-        runner.jobs = DaskWorkers.at(engine)
+    jobs = DaskWorkers.at(engine) if engine else caller.jobs or platforms.usable_cores()
+    runner = Runner(jobs=jobs, display=caller.display, forks=True, names_uncounted=False)
     runner.limit(caller.max_time_s or max_time)
     runs = Runs(test)
     with closing(runs.start):
