@@ -11,7 +11,6 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kactors.programs.current import current
-from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.errors import BrokenResourceError
 from kactors.storage.disk_faults import DiskOperation
 from kactors.storage.sim_disk import SimDisk
@@ -21,7 +20,6 @@ from kactors.transport.hooks import Verdict
 if TYPE_CHECKING:
     from kactors.actors.world import World
     from kactors.actors.world_host import WorldHost
-    from kactors.programs.processes.thread import ProgramThread
     from kactors.transport.streams.sim.tcp_stack import TcpStack
 
 _OF_DISKS: Final = {
@@ -122,33 +120,12 @@ class Points:
         thread = current.thread
         if thread is None or operation.channel == "actor":
             self._act()
-        elif thread.is_running_in(thread.process):
-            self._act_outside(thread)
-        else:  # in a greenlet of its own, which cannot sleep
+        else:  # a thread cannot be killed from within, and would go on with its next writes
             self._kernel.call_at(self._kernel.now_ns, lambda _: self._act(), None)
+            if not (thread.ended or thread.process.dead):
+                thread.hold_process()
         return True
 
     def _act(self) -> None:
         while self.due:
             self.due.pop(0)()
-
-    def _act_outside(self, thread: ProgramThread) -> None:
-        """Let the kernel act while a thread sleeps for the shortest time.
-
-        A thread cannot be killed from within, and would go on with its next writes. Its process is
-        stopped meanwhile, because other threads would overtake it, perhaps in the same buffer.
-        """
-        process = thread.process
-
-        def act(was_stopped: bool) -> None:
-            process.signals.stopped = was_stopped
-            self._act()
-
-        self._kernel.call_at(self._kernel.now_ns, act, process.signals.stopped)
-        process.signals.stopped = True
-        try:
-            thread.sleep(1 / NANOSECONDS)
-        finally:
-            for other in process.threads:
-                if other is not thread:
-                    other.interrupt()  # as SIGCONT does

@@ -9,6 +9,8 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
+from greenlet import greenlet
+
 from kactors.actors import Actor, Address, World, handles
 from kactors.faults.points import Points
 from kactors.runtime import sleep
@@ -52,6 +54,22 @@ async def with_asyncio():
     writer.write(b"2")
     change_files()
     writer.write(b"3")
+    writer.close()
+
+
+async def with_greenlet():
+    """Make most operations in a greenlet of the program, as SQLAlchemy's asyncio layer does."""
+
+    def go_on():
+        writer.write(b"2")
+        change_files()
+        writer.write(b"3")
+
+    await asyncio.sleep(1)
+    reader, writer = await asyncio.open_connection("b", PORT)
+    greenlet(writer.write).switch(b"1")
+    await reader.read(1)
+    greenlet(go_on).switch()
     writer.close()
 
 
@@ -122,6 +140,7 @@ class Listener(Actor):
 
 PROGRAMS = {
     "asyncio": with_asyncio,
+    "greenlet": with_greenlet,
     "threads": blocking,
     "udp": partial(blocking, socket.SOCK_DGRAM),
     "executable": SCRIPT,

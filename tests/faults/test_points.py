@@ -2,15 +2,18 @@
 
 import asyncio
 import os
+import signal
 import socket
 import threading  # noqa: TID251 - for simulated programs
 import time  # noqa: TID251 - for simulated programs
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
 import pytest
+from greenlet import greenlet
 
 from kactors.actors import World
 from kactors.actors.live_world import LiveWorld
@@ -25,6 +28,7 @@ from kactors.faults import (
     InvalidFaultError,
     Kill,
     Point,
+    Reboot,
     Reset,
     Stop,
     UnknownHostError,
@@ -53,7 +57,7 @@ STORY = (
 END = ("123", {"final": "xy"})
 
 
-@pytest.fixture(params=["actor", "asyncio", "threads", "udp", "executable"])
+@pytest.fixture(params=["actor", "asyncio", "greenlet", "threads", "udp", "executable"])
 def sort(request):
     if request.param == "executable":
         try:
@@ -173,8 +177,9 @@ def test_other_threads_write_nothing_after_the_point_of_a_crash(seed):
 def test_threads_can_share_a_buffered_file_at_a_point(kind, seed):
     def append(file, together):
         together.wait()
-        file.write(b"x")
-        file.flush()
+        for _ in range(5):
+            file.write(b"x")
+            file.flush()
 
     def main():
         with Path("log").open("wb") as file:
@@ -190,7 +195,67 @@ def test_threads_can_share_a_buffered_file_at_a_point(kind, seed):
         world.inject(kind("a", start=When(Point("write", "a"), 2), end=For(1)))
         world.run_for(3)
 
+        assert files_of(world, "threads") == {"log": "x" * 15}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("timing", ["varied", "stalls"])
+@for_seeds(range(usually(3, nightly=20)))
+def test_the_thread_at_a_point_is_the_first_to_go_on_after_a_stop(seed, timing):
+    def append(file, seconds):
+        time.sleep(seconds)
+        file.write(b"x")
+        file.flush()
+
+    def main():
+        with Path("log").open("wb") as file, ThreadPoolExecutor() as pool:
+            list(pool.map(partial(append, file), [0.1, 0.3, 0.5]))
+
+    with World(seed, timing=timing) as world:
+        world.add_host("a").run_program(main)
+        world.inject(Stop("a", start=When(Point("write", "a"), 2), end=For(1)))
+        world.run_for(30)
+
         assert files_of(world, "threads") == {"log": "xxx"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", [Kill, Reboot])
+def test_the_caller_of_a_greenlet_does_not_go_on_after_the_end_of_its_process(kind):
+    def touch():
+        try:
+            Path("log").touch()
+        finally:
+            steps.append("unwound")
+
+    def main():
+        greenlet(touch).switch()
+        steps.append("went on")
+
+    steps = []
+    with World() as world:
+        world.add_host("a").run_program(main)
+        world.inject(kind("a", start=When(Point("write", "a")), forever=True))
+        world.run_for(1)
+
+        assert steps == ["unwound"]
+
+
+@pytest.mark.slow
+def test_a_handler_of_sigterm_at_a_point_can_wait_for_other_threads():
+    def main():
+        stopping = threading.Event()
+        worker = threading.Thread(target=stopping.wait)
+        worker.start()
+        signal.signal(signal.SIGTERM, lambda *_: (stopping.set(), worker.join()))
+        Path("log").write_text("x")
+
+    with World() as world:
+        world.add_host("a").run_program(main)
+        world.inject(Reboot("a", start=When(Point("write", "a")), forever=True))
+        world.run_for(1)
+
+        assert files_of(world, "threads") == {"log": "x"}
 
 
 @pytest.mark.slow

@@ -224,7 +224,7 @@ class Preemption:
         process = self._process
         try:
             while not (process.dead or process.signals.stopped or Interrupter.pending):
-                if (thread := self._next_after(latest)) is None:
+                if process.holder is not None or (thread := self._next_after(latest)) is None:
                     break
                 for line in (self._parked, self._deferred):
                     if thread in line:
@@ -329,7 +329,10 @@ def _has_loop_without_calls(code: CodeType) -> bool:
 def _is_uninterrupted(frame: FrameType) -> bool:
     """Return whether no switch may happen within a call, however deep."""
     code = frame.f_code
-    if code.co_name in {"readinto", "write"}:  # the buffer around a raw stream holds a lock in C
+    # The buffer around a raw stream holds a lock in C; `_observe` patches the streams of files.
+    if code.co_qualname.startswith("_observe.<locals>."):
+        return True
+    if code.co_name in {"readinto", "write"}:
         owner: Any = frame.f_globals.get(code.co_qualname.partition(".")[0])
         return io.RawIOBase in getattr(owner, "__mro__", ())
     return code.co_name in _UNINTERRUPTED or code.co_qualname in _UNINTERRUPTED

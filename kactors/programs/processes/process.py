@@ -128,6 +128,7 @@ class Process:
 
     Attributes:
         dead: True if it was killed; then nothing that its code does has an effect.
+        holder: the only thread that may run, during its `ProgramThread.hold_process`.
         loops: the event loops that it has created.
         random: the stream of chance from which all its random numbers come.
         seeds: the stream for the seeds of generators that its code creates; `random` by default.
@@ -152,6 +153,7 @@ class Process:
         self.life = life
         self.globals = own
         self.dead = False
+        self.holder: ProgramThread | None = None
         self.loops: list[ProgramLoop] = []
         self.random = self.seeds = host.random("program", name, life)
         self.signals = Signals(self)

@@ -99,6 +99,7 @@ class ProgramThread:
         self.error: BaseException | None = None
         self._function = function
         self._greenlet = greenlet(self._run_function)
+        self._innermost = self._greenlet  # or one of the program's own, while that one waits
         self._waiter: Waiter[None] | None = None
         self._woken = self._deaf = False
         self._asked = self._busy_rounds = self._interruptions = self.handled = 0
@@ -171,17 +172,21 @@ class ProgramThread:
 
     async def run(self) -> None:
         """Run the code until it returns; kill it if this coroutine is cancelled or closed."""
-        preemption = self.process.preemption
+        process, preemption = self.process, self.process.preemption
         try:
             while not self._has_ended():
-                if self.process.signals.stopped or (preemption.has_ended and not self.process.dead):
+                if (
+                    process.signals.stopped
+                    or process.holder not in (None, self)
+                    or (preemption.has_ended and not process.dead)
+                ):
                     self._waiter = waiter()
                     await self._waiter.wait()
                     continue
                 seconds = self._next_wait()
                 if Interrupter.pending is not None:  # a thread or a future may have kept it
                     raise Interrupter.pending
-                if self._has_ended() or self.process.dead:
+                if self._has_ended() or process.dead:
                     break
                 if self._deaf and not seconds:
                     await sleep(0.0)
@@ -195,7 +200,7 @@ class ProgramThread:
         finally:
             self._waiter = None
             if not self._has_ended():
-                self.process.kill()
+                process.kill()
         if self.error is not None and self.ends_the_run(self.error):
             raise self.error
 
@@ -227,7 +232,8 @@ class ProgramThread:
 
     def kill(self) -> None:
         """Unwind the thread by raising an exception where it waits, after its process has died."""
-        while not self._has_ended():
+        # The outer one first, which would take the end of the inner one for a normal return.
+        while not (self._has_ended() and self._innermost.dead):
             self._switch(GreenletExit())
         self.interrupt()
 
@@ -246,9 +252,9 @@ class ProgramThread:
         self._greenlet.parent = getcurrent()
         try:
             if error is None:
-                self._greenlet.switch()
+                self._innermost.switch()
             else:
-                self._greenlet.throw(error)
+                (self._innermost if self._has_ended() else self._greenlet).throw(error)
         finally:
             self._running = swap_running(*running)
             self._hooks = sys.get_asyncgen_hooks()
@@ -259,7 +265,7 @@ class ProgramThread:
     @property
     def frame(self) -> FrameType | None:
         """The innermost frame of the code, while it waits."""
-        frame: FrameType | None = self._greenlet.gr_frame
+        frame: FrameType | None = self._innermost.gr_frame
         return frame
 
     def waiting_stacks(self, name: str) -> Iterator[tuple[str, list[FrameType]]]:
@@ -306,9 +312,9 @@ class ProgramThread:
 
     def halt(self) -> None:
         """Wait to be unwound with the other threads, after this one has ended the process."""
-        if (parent := self._greenlet.parent) is not None and self._greenlet is getcurrent():
+        if current.thread is self and not self._has_ended():
             self.process.preemption.stop()
-            parent.switch()
+            self._switch_out()
 
     def show(self) -> None:
         """Let the observer look at the process, unless it would see a thread's work half done."""
@@ -318,6 +324,34 @@ class ProgramThread:
     def give_way(self) -> None:
         """Let other threads run, for no time; a call of `wake` is kept for the next wait."""
         self._suspend(0.0, deaf=True)
+
+    def hold_process(self) -> None:
+        """Wait for the shortest time, and let no other thread of the process run before this one.
+
+        The caller may hold a lock in C, such as that of a buffered file, which would take another
+        simulated thread for the same one. The hold ends before signal handlers run, which may wait.
+        """
+        process = self.process
+        process.preemption.stop()
+        process.holder, self._seconds, self._deaf = self, 1 / NANOSECONDS, True
+        try:
+            self._switch_out()
+        finally:
+            process.holder = None
+            for other in process.threads:
+                if other is not self:
+                    other.interrupt()  # as SIGCONT does
+        if process.dead:
+            raise GreenletExit
+        process.signals.handle(self)
+
+    def _switch_out(self) -> None:
+        """Return to the task, also from a greenlet of the program, as SQLAlchemy makes them."""
+        parent = self._greenlet.parent
+        assert parent is not None, "a greenlet that runs was switched to from another one"
+        self._innermost = getcurrent()
+        parent.switch()
+        self._innermost = self._greenlet
 
     def _switch_to_scheduler(self, seconds: float | None, *, deaf: bool) -> None:
         process = self.process
@@ -333,8 +367,6 @@ class ProgramThread:
 
     def _suspend(self, seconds: float | None, *, deaf: bool) -> None:
         process = self.process
-        parent = self._greenlet.parent
-        assert parent is not None, "a greenlet that runs was switched to from another one"
         self._seconds, self._deaf = seconds, deaf
         self._since_ns = before_ns = process.host.clock.monotonic_ns()
         if (
@@ -345,7 +377,7 @@ class ProgramThread:
         ):
             current.turn += 1
         else:
-            parent.switch()
+            self._switch_out()
         if process.dead:
             raise GreenletExit
         # Threads that hand work to each other until a deadline wait often, but for no time at all.
