@@ -48,6 +48,7 @@ from kactors.faults import (
     Until,
     When,
 )
+from kactors.faults.fault import SYMBOL
 from kactors.faults.untested import note_draw
 from kactors.faults.when import OPERATIONS
 
@@ -66,9 +67,12 @@ _WEIGHT: Final = 4
 """A plan goes on after a fault so many times as often as it ends."""
 _TURNS: Final = 1000
 """The number of ways in which a tour can pair hosts with kinds, and order them."""
+_TOUR_MAX: Final = 200
+"""A much longer tour would fail hypothesis's health check of the simplest example."""
 
 
 def _rests(values: tuple[object, ...]) -> list[tuple[object, ...]]:
+    """Return each value as the last argument of a fault; without values, no such argument."""
     return [(value,) for value in values] if values else [()]
 
 
@@ -284,7 +288,7 @@ def _times(
 
     if not kind.lasting:  # at a point, nothing would keep it from striking after ``seconds``
         return {"start": At(seconds(start))}
-    if operation is None:
+    if operation is None or host.startswith(SYMBOL):  # a role has no points
         return {"start": At(seconds(start)), "end": For(seconds(duration))}
     occurrence = 1 + start**3 // _STEPS**2  # mostly low, because many workloads are short
     when = When(Point(operation, escape(host)), occurrence)
@@ -298,7 +302,7 @@ def _tour(space: _Space, turn: int) -> list[tuple[int, int]]:
     order = [kind for kind in kinds if kind not in restarts]
     order += [restarts[(turn + n) % len(restarts)] for n in range(max(hosts, len(restarts)))]
     pairs = [(kind, (turn // len(restarts) + n) % hosts) for n, kind in enumerate(order)]
-    return pairs[turn % len(pairs) :] + pairs[: turn % len(pairs)]
+    return (pairs[turn % len(pairs) :] + pairs[: turn % len(pairs)])[:_TOUR_MAX]
 
 
 @st.composite

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
-from hypothesis import Phase, find, given, seed, settings
+from hypothesis import HealthCheck, Phase, find, given, seed, settings
 from hypothesis.database import InMemoryExampleDatabase
 from hypothesis.errors import InvalidArgument
 
@@ -163,7 +163,7 @@ def drawn_plans(strategy: Any, examples: int, use: Any = len) -> list[FaultPlan]
     return plans
 
 
-@pytest.mark.parametrize("count", [2, 4, 120])
+@pytest.mark.parametrize("count", [2, 4, pytest.param(120, marks=pytest.mark.slow)])
 def test_the_first_plan_has_every_kind_and_restarts_every_host(count: int) -> None:
     hosts = [f"h{number}" for number in range(count)]
 
@@ -171,6 +171,20 @@ def test_the_first_plan_has_every_kind_and_restarts_every_host(count: int) -> No
 
     assert {type(fault) for fault in plan} == set(DEFAULT_KINDS)
     assert {one.host for one in plan if type(one) in {Bounce, Kill, Reboot}} == set(hosts)
+
+
+@pytest.mark.slow
+@given(fault_plans([f"h{number}" for number in range(1000)]))
+@settings(max_examples=1, suppress_health_check=[HealthCheck.too_slow])
+def test_the_tour_of_very_many_hosts_is_cut_off_to_pass_the_health_check(plan: FaultPlan) -> None:
+    assert len(plan) <= 200
+
+
+@pytest.mark.slow
+def test_a_fault_of_a_role_does_not_start_at_a_point() -> None:
+    plans = drawn_plans(fault_plans(["@leader", "b"], kinds=[Kill], points=True), 30)
+
+    assert {fault.host for plan in plans for fault in plan if fault.triggers()} == {"b"}
 
 
 @pytest.mark.slow
