@@ -45,6 +45,7 @@ class OpenFiles:
         databases: its connections to SQLite.
         databases_opened: the number of those that it has ever made.
         has_locked: whether it has ever called `fcntl.flock`.
+        changed_shared: the latest path that it has changed in a folder of `HostFiles.shared`.
         lost: True once the process has ended.
         elsewhere: real paths of files that the process finds at other paths, by those paths.
     """
@@ -55,6 +56,7 @@ class OpenFiles:
         self.descriptors: dict[int, tuple[str, os.stat_result]] = {}
         self.databases: WeakSet[Any] = WeakSet()
         self.databases_opened = 0
+        self.changed_shared = ""
         self.has_locked = self.lost = False
         self.elsewhere: Mapping[str, str] = {}
         self._files: WeakSet[Any] = WeakSet()

@@ -89,12 +89,13 @@ Names = dict[str, ModuleType]
 
 
 class Spare(NamedTuple):
-    """The modules of a process, with the logging, filters and exit functions of their import."""
+    """The modules of a process, with all that their import has set up or stored."""
 
     modules: Names
     loggers: Any
     warnings: list[Any]
     at_exit: list[Any]
+    output: Any
 
 
 class _Table:
@@ -272,7 +273,7 @@ class ModuleSpace:
         if not _TABLE.crowded:
             _remember_shared()
         if spare is not None:
-            self._modules, self._loggers, self._warnings, _ = spare
+            self._modules, self._loggers, self._warnings, *_ = spare
         elif _TABLE.stocked:
             self._modules = _TABLE.stocked.pop()
         self._modules[_MAIN] = ModuleType(_MAIN)
@@ -333,11 +334,11 @@ class ModuleSpace:
             if type(module) is ModuleType and not is_users_module(vars(module))
         )
 
-    def give_away(self, at_exit: list[Any]) -> Spare:
+    def give_away(self, at_exit: list[Any], output: Any) -> Spare:
         """Take the modules from a process that will not run again, for a later one."""
         leave()
         modules, self._modules = self._modules, {}
-        return Spare(modules, self._loggers, self._warnings, at_exit)
+        return Spare(modules, self._loggers, self._warnings, at_exit, output)
 
     def end(self) -> None:
         """Discard the modules of an ended process."""

@@ -60,6 +60,7 @@ class Call(NamedTuple):
         name, host = self.locate(path, dir_fd, follow=follow), self.host
         if name and not host.owns(name):
             if self.spelled(path, dir_fd).startswith("/") and host.shares(name):
+                self.files.changed_shared = name
                 return ""
             with on_machine(), suppress(OSError):
                 if stat.S_ISFIFO(os.stat(name).st_mode):

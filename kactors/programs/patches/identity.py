@@ -7,6 +7,7 @@ import ssl
 from collections.abc import Iterator
 from types import ModuleType
 from typing import TYPE_CHECKING, Any, Final
+from weakref import WeakSet
 
 from kactors.programs.files.open_files import on_machine
 from kactors.programs.network.resolver import addresses_of, resolve
@@ -17,8 +18,12 @@ from kactors.programs.patches.replacing import Replacement, for_programs, replac
 if TYPE_CHECKING:
     from kactors.programs.processes.thread import ProgramThread
 
+knowing_number: Final[WeakSet[object]] = WeakSet()
+"""The processes that have called `os.getpid`."""
+
 
 def _getpid(thread: "ProgramThread") -> int:
+    knowing_number.add(thread.process)
     note_callers(thread.process.host)
     return thread.process.number
 

@@ -29,6 +29,12 @@ class Output:
         """Return a place for the latest output of all lives of a program."""
         return deque(maxlen=_WRITES_KEPT)
 
+    def moved_to(self, kept: deque[str]) -> "Output":
+        """Give the streams to another process, for the sake of modules that have stored them."""
+        for copier in self._copiers:
+            copier.kept = kept
+        return self
+
     def enter(self) -> None:
         """Install the streams of the process."""
         self._outside.append(outside := (sys.stdout, sys.stderr))
@@ -56,13 +62,13 @@ class _Copier:
 
     def __init__(self, target: Any, kept: deque[str]) -> None:
         self.target = target
-        self._kept = kept
+        self.kept = kept
 
     def write(self, text: str) -> Any:
         if ending.files is not None or (current.thread and current.thread.process.dead):
             return len(text)  # a killed process would not have come so far
         count = self.target.write(text)
-        self._kept.append(text)
+        self.kept.append(text)
         return count
 
     def writelines(self, lines: Iterable[str]) -> None:

@@ -9,6 +9,7 @@ one of the host's files: each life has to do that itself.
 from __future__ import annotations
 
 import contextvars
+import logging
 import os
 import sys
 import sysconfig
@@ -17,19 +18,17 @@ import warnings
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from importlib import import_module
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from kactors.actors import World
 from kactors.programs import patches
 from kactors.programs.files.host_files import HostFiles
 from kactors.programs.imports import shared_state
 from kactors.programs.imports.module_space import Spare
+from kactors.programs.patches import chance, identity
 from kactors.programs.patches import files as file_patches
 from kactors.programs.program import ENVIRONMENT, SPARES, Program
 from kactors.runtime.frames import is_users_module
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.process import Process
 
 Spares = dict[object, list[Spare]]
 
@@ -46,6 +45,7 @@ class Imports(NamedTuple):
 
     key: object
     host: str
+    name: str
     arguments: list[str]
     environment: dict[str, str]
     lives: int
@@ -61,7 +61,8 @@ def imports_of(programs: Iterable[Program]) -> Iterator[Imports]:
         environment = {**ENVIRONMENT, "HOSTNAME": host, **program._environment}
         present = {os.fsdecode(k): os.fsdecode(v) for k, v in process.globals.environ.items()}
         if present == environment and (names := process.globals.space.installed_names()):
-            yield Imports(program.key, host, program._arguments, environment, process.life, names)
+            command = program.name, program._arguments, environment
+            yield Imports(program.key, host, *command, process.life, names)
 
 
 def spares_for(imports: Imports, restarts: int) -> list[Spare]:
@@ -94,14 +95,13 @@ def _import_in_world(imports: Imports, names: Sequence[str], seed: int) -> tuple
 
     def import_names() -> None:
         nonlocal count
-        process: Any = program.process
-        before = _state_of(process)
+        before = _state_of(program)
         paths.clear()
         with suppress(Exception, SystemExit):  # each life will meet it
             for name in names:
                 if name not in sys.modules:
                     import_module(name)
-                    if _state_of(process) != before or not all(map(_is_installed, paths)):
+                    if _state_of(program) != before or not all(map(_is_installed, paths)):
                         break
                     paths.clear()
                 count += 1
@@ -115,9 +115,8 @@ def _import_in_world(imports: Imports, names: Sequence[str], seed: int) -> tuple
     with warnings.catch_warnings(action="ignore"), World(seed, timing="ideal") as world:
         host = world.add_host(imports.host)
         vars(host.files)["resolve"] = resolve
-        program = Program(
-            host, "imports", import_names, imports.arguments, imports.environment, None, script=True
-        )
+        command = imports.name, import_names, imports.arguments, imports.environment
+        program = Program(host, *command, None, script=True)
         program.may_fail = True
         host.machine.spawn(program.live)
         world.run_for(0.001)
@@ -125,11 +124,13 @@ def _import_in_world(imports: Imports, names: Sequence[str], seed: int) -> tuple
         # The end of this process takes its code out of shared packages.
         kept = 0 if shared_state.has_code_of(set(names)) else count
         _of_logging, *at_exit = program.process.interpreter.at_exit
-        return kept, program.process.globals.space.give_away(at_exit)
+        own = program.process.globals
+        return kept, own.space.give_away(at_exit, own.output)
 
 
-def _state_of(process: Process) -> tuple[object, ...]:
+def _state_of(program: Program) -> tuple[object, ...]:
     """Return everything of the running process that is not handed on with its modules."""
+    process: Any = program.process
     interpreter, files = process.interpreter, process.files
     return (
         (process.monotonic(), len(process.threads), len(process.loops)),
@@ -139,6 +140,8 @@ def _state_of(process: Process) -> tuple[object, ...]:
         [getattr(owner, name) for owner, name, _ in process.globals.variables],
         (vars(sys.modules["asyncio.events"])["_event_loop_policy"], sys.stdout, sys.stderr),
         len(contextvars.copy_context()),
+        (process in identity.knowing_number, process in chance._seeded),
+        (program.output, list(logging.root.handlers)),  # which would disable `basicConfig`
     )
 
 

@@ -24,10 +24,11 @@ import threading  # noqa: TID251 - it only counts the real threads
 import warnings
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 
-from kactors.errors import KactorsError
+from kactors.errors import KactorsError, UntestedWarning
 from kactors.forks.forked_process import Death, in_copy
 from kactors.preloading import import_all, installed_modules
 from kactors.programs import patches
@@ -127,6 +128,7 @@ class Start:
         world, self._world, self._is_used_up = self._world, None, True
         with offering(self._spares):
             world = world or self._new_world()
+            world.on_end.append(partial(_warn_of_shared_files, world))
             if not gc.isenabled():  # programs are running, and the end of each one collects
                 gc.freeze()
             return function(world)
@@ -185,6 +187,18 @@ def _open_files() -> set[int]:
             if stat.S_ISREG(os.fstat(number).st_mode):
                 numbers.add(number)
     return numbers
+
+
+def _warn_of_shared_files(world: World, _failed: bool) -> None:
+    for program in (program for host in world.hosts.values() for program in host.programs):
+        process = program.process if isinstance(program, Program) else None
+        if process is not None and (path := process.files.changed_shared):
+            text = (
+                f"{program.name} on {program.host.name} changes a real file, so each run meets "
+                "what the others have left: give it a path of its host, as in /var/lib, instead "
+                f"of\n    {path}"
+            )
+            warnings.warn(text, UntestedWarning, stacklevel=1)
 
 
 def _go_unseen() -> None:

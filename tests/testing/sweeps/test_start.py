@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from kactors.actors import World
-from kactors.errors import KactorsError
+from kactors.errors import KactorsError, UntestedWarning
 from kactors.faults import At, Crash
 from kactors.programs.native import NativeUnavailable, check_available
 from kactors.testing.sweeps.start import Start
@@ -108,6 +108,10 @@ def test_two_restarts_find_fresh_modules_and_all_ways_give_the_same_run(service)
         "import os; SEEN = os.path.exists('/var/lib/state')",
         "import threading; SEEN = threading.Timer(99, print); SEEN.start(); SEEN = True",
         "import os; os.environ['X'] = '1'; SEEN = True",
+        "import os; SEEN = os.getpid() > 200",
+        "import random; random.seed(1); SEEN = True",
+        "import logging; logging.basicConfig(); SEEN = True",
+        "print(end='>'); SEEN = True",
     ],
 )
 def test_an_import_with_effects_is_made_by_each_life(service, extra):
@@ -128,6 +132,12 @@ def test_uvicorn_has_spares_although_the_command_pytest_searches_the_folder_of_s
         (spares,) = start._spares.values()
 
     assert [{"fastapi", "uvicorn"} <= {*spare.modules} for spare in spares] == [True, True]
+
+
+def test_a_stream_that_a_spare_module_has_stored_leads_to_the_output(service):
+    extra = "import sys; OUT = sys.stdout\ndef __getattr__(name): OUT.write(f'{name} ')"
+    with service(extra) as start:
+        assert start.in_copy(partial(output_after, restarts=1)).count("SEEN True") == 2
 
 
 def with_log():
@@ -167,6 +177,15 @@ def test_runs_share_no_open_files(program):
     with closing(Start(partial(world_of, program))) as start:
         assert [start.in_copy(output_after) for _ in range(2)] == ["1\n", "1\n"]
         assert (start._world is not None) == (program is with_log)
+
+
+def test_a_real_file_that_runs_share_is_a_warning(tmp_path):
+    def store():
+        sqlite3.connect(tmp_path / "x.db").close()
+
+    with closing(Start(partial(world_of, store))) as start:  # noqa: SIM117 - only the run warns
+        with pytest.warns(UntestedWarning, match=r"store on a changes a real file(.|\n)*x\.db"):
+            start.in_place(output_after)
 
 
 def test_each_run_has_executables_of_its_own():

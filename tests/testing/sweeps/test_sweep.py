@@ -289,7 +289,7 @@ def test_a_run_that_does_not_repeat_is_reported(tmp_path):
     with pytest.warns(UntestedWarning) as caught:
         sweep_ledger(workload=workload, check=None, kinds=[Reset])
 
-    assert [str(one.message)[:24] for one in caught] == ["2 runs have not repeated"]
+    assert [str(one.message)[:18] for one in caught] == ["2 runs have not re", "workload on client"]
 
 
 @message("sweeps.add")
