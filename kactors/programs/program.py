@@ -148,7 +148,7 @@ class Program(Lives):
         space = ModuleSpace(shared=not self._script, report=report, spare=spare)
         own = ProcessGlobals(environment, list(self._arguments), ProgramPolicy(), modules, space)
         own.output = spare.output.moved_to(self._output) if spare else Output(self._output)
-        own.variables = own_variables()
+        own.variables = own_variables(environment)
         stack = machine.network.stack
         process = self.process = Process(machine, stack, self.name, self._lives, own)
         process.is_command, process.errors.expected = self._script, self.may_fail

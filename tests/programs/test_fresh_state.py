@@ -1,8 +1,11 @@
 """Each life of a command begins with fresh state, also in packages with extensions in C."""
 
 import importlib
+import os
 import shutil
 import sys
+import tempfile
+import time
 import warnings
 from collections.abc import Iterator
 from importlib.machinery import EXTENSION_SUFFIXES
@@ -205,3 +208,25 @@ def test_a_module_draws_from_its_program_while_it_is_imported(tmp_path: Path) ->
 
     assert lines[:3] == lines[3:]
     assert len(set(lines)) == 3
+
+
+def test_a_umask_and_a_folder_for_temporary_files_belong_to_one_life() -> None:
+    def settings() -> tuple[int, str]:
+        os.umask(mask := os.umask(0))
+        return mask, tempfile.gettempdir()
+
+    def main() -> None:
+        seen.append(settings())
+        os.umask(0o123)
+        tempfile.tempdir = "/var/log"
+        time.sleep(1)
+        with tempfile.NamedTemporaryFile() as file:
+            seen.append((0o666 & ~settings()[0], str(Path(file.name).parent)))
+
+    seen, before = [], settings()
+    with World() as world:
+        world.add_host("a").run_program(main, environment={"TMPDIR": "/run"}, restart_after=1)
+        world.run_for(2.5)
+
+        assert seen == [(before[0], "/run"), (0o644, "/var/log"), (before[0], "/run")]
+        assert settings() == before

@@ -74,7 +74,8 @@ class HostFiles:
 
     def __init__(self, host: SimHost) -> None:
         listed = os.environ.get(SHARED_VARIABLE, "").split(os.pathsep)
-        of_test = _OF_PYTEST, os.path.join(tempfile.gettempdir(), _IN_MKDTEMP)
+        self._temporary = tempfile.gettempdir()  # the machine's; a program may have another
+        of_test = _OF_PYTEST, os.path.join(self._temporary, _IN_MKDTEMP)
         self.shared: list[str | os.PathLike[str]] = [*of_test, *filter(None, listed)]
         self.limits: dict[str, None] = {}
         self.readers: dict[int, tuple[str, Callable[[], bool]]] = {}
@@ -390,7 +391,7 @@ class HostFiles:
     def _new_root(self) -> dict[Content, str]:
         """Build a root from the mirror; return a real path of each file."""
         if not os.path.isdir(self._base):
-            self._base = tempfile.mkdtemp(prefix="kactors-files-")
+            self._base = tempfile.mkdtemp(prefix="kactors-files-", dir=self._temporary)
             self._host.on_close.append(self._close)
             self._remove: Callable[[], Any] = weakref.finalize(
                 self, _remove, self._base, os.getpid()

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import wraps
 from pathlib import Path
-from tempfile import NamedTemporaryFile
+from tempfile import NamedTemporaryFile, gettempdir
 from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakKeyDictionary, WeakSet
 
@@ -26,6 +26,7 @@ VALID: Final[set[bytes]] = set()
 """The contents of the bundles that have been loaded without an error."""
 
 _BUNDLE_BYTES: Final = 20_000
+_TEMPORARY: Final = gettempdir()  # the machine's; a program may have another
 _READING: Final = ("_wrap_bio", "_wrap_socket", "cert_store_stats", "get_ca_certs")
 """The methods of a context that need its authorities."""
 
@@ -77,7 +78,7 @@ def _bundle_at(path: Any) -> bytes:
 def _catch_up(context: ssl.SSLContext) -> None:
     if content := _postponed.pop(context, None):
         # The file may have changed since, and `cadata` would skip its lists of revocations.
-        with on_machine(), NamedTemporaryFile(buffering=0) as copy:
+        with on_machine(), NamedTemporaryFile(buffering=0, dir=_TEMPORARY) as copy:
             copy.write(content)
             _load(context, copy.name)
 

@@ -100,6 +100,29 @@ def _temporary_name(thread: ProgramThread, names: Any) -> Any:
     return _next_name(names)
 
 
+class _Umask:
+    """The real process's umask, as a variable that is exchanged with a program's own."""
+
+    @property
+    def value(self) -> int:
+        _real_umask(mask := _real_umask(0o077))
+        return mask
+
+    @value.setter
+    def value(self, mask: int) -> None:
+        _real_umask(mask)
+
+
+_real_umask: Final = copy_of(os.umask)
+
+
+def _umask(thread: ProgramThread, mask: int) -> int:
+    variables, before = thread.process.globals.variables, _real_umask(mask)
+    if not any(isinstance(owner, _Umask) for owner, _, _ in variables):
+        variables.append((_Umask(), "value", before))
+    return int(before)
+
+
 def replacements() -> Iterator[Replacement]:
     """Yield replacements for the functions that take paths or descriptors."""
     of_os = {name: function for function, names in _OF_OS.items() for name in names.split()}
@@ -108,6 +131,7 @@ def replacements() -> Iterator[Replacement]:
         *replacements_in(os, of_os, _for_programs),
         *replacements_in(ssl.SSLContext, {**of_ssl}, _for_programs),
         *replacements_in(SourceFileLoader, {"_cache_bytecode": _cache_bytecode}, _for_programs),
+        *replacements_in(os, {"umask": _umask}),
         *replacements_in(_NAMES, {"__next__": _temporary_name}),
     )
     with suppress(ImportError):

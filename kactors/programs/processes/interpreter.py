@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import logging
 import sys
+import tempfile
 import threading
 import weakref
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import thread as executors
 from contextlib import contextmanager, suppress
 from enum import IntEnum
@@ -148,13 +149,14 @@ class Interpreter:
             thread.join(main, -1)
 
 
-def own_variables() -> list[tuple[Any, str, Any]]:
-    """Return the hooks and the handlers of logs that a program begins with, with their places."""
+def own_variables(environment: Mapping[str, str]) -> list[tuple[Any, str, Any]]:
+    """Return the hooks and settings that a program begins with, with their places."""
     handlers: list[Any] = []
     return [
         (sys, "excepthook", sys.__excepthook__),
         (sys, "unraisablehook", unraisable_hook()),
         (threading, "excepthook", threading.excepthook),
+        (tempfile, "tempdir", environment.get("TMPDIR") or tempfile.gettempdir()),
         (logging, "_handlerList", handlers),
         (logging.shutdown, "__defaults__", (handlers,)),
     ]
