@@ -107,7 +107,11 @@ def name_of(fault_class: type) -> str:
         >>> name_of(ClockJump)
         'clock-jump'
     """
-    return re.sub(r"(?<=.)(?=[A-Z])", "-", fault_class.__name__).lower()
+    return _with_hyphens(fault_class.__name__)
+
+
+def _with_hyphens(name: str) -> str:
+    return re.sub(r"(?<=[a-z])(?=[A-Z])", "-", name).lower()
 
 
 def present_name(name: str) -> str:
@@ -128,7 +132,7 @@ def choose_faults(names: Iterable[str], offered: Collection[str], subject: str) 
     """
     chosen = []
     for given in names:
-        name = given if given in offered else present_name(given)
+        name = given if given in offered else present_name(_with_hyphens(given))
         name = name if name in offered else _TWINS.get(name, name)
         if name not in offered:
             near = _NEAREST.get(name) or (

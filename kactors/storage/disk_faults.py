@@ -51,6 +51,8 @@ class DiskFaults:
         stalled: every operation hangs until this is False again; "stalled".
         torn_writes: a power failure may keep some sectors of a write and not others;
             else each file keeps a prefix of its unsynced writes; "torn_write".
+        loses_all_unsynced: a power failure keeps nothing that was not synced, instead of a random
+            part.
     """
 
     read_error_per_million: int = attrs.field(default=0, validator=_per_million)
@@ -63,6 +65,7 @@ class DiskFaults:
     slowdown: int = attrs.field(default=1, validator=attrs.validators.ge(1))
     stalled: bool = attrs.field(default=False, on_setattr=_wake_after_stall)
     torn_writes: bool = True
+    loses_all_unsynced: bool = False
     _resumed: Event = attrs.field(factory=Event, init=False, repr=False)
 
     @property

@@ -188,7 +188,7 @@ class Mirror:
     def before_power_failure(self) -> None:
         """Add to the disk's own model what matters if one name is replaced again and again."""
         self.write_back()
-        disk, chance = self._disk, self._disk._random_for("journal")
+        disk, chance = self._disk, self._disk._survival("journal")
         # A journal commits now and then. The disk would hardly ever keep the last of many renames.
         changes = [(path, number) for _, path, number in self._unsynced if isinstance(path, str)]
         for path, number in dict(changes[: chance.below(len(changes) + 1)]).items():

@@ -28,6 +28,14 @@ Observer = Callable[[DiskOperation, str], None]
 """Called with each operation and its path before it takes effect; an exception fails it."""
 
 
+class _Zeros:
+    """A `Chance` with which nothing survives a power failure."""
+
+    def below(self, bound: int) -> int:
+        del bound
+        return 0
+
+
 class SimDisk:
     """A host's files in the simulated world. See `kactors.runtime.Disk` for the operations.
 
@@ -98,10 +106,15 @@ class SimDisk:
             return
         for hook in self.on_power_failure:
             hook()
+        chance = self._survival("crash")
         for content in self._names.contents():
-            if content.crash(self._random_for("crash"), torn=self.faults.torn_writes):
+            if content.crash(chance, torn=self.faults.torn_writes):
                 self.felt["torn_write"] += 1
-        self._names.crash(self._random_for("crash"))
+        self._names.crash(chance)
+
+    def _survival(self, kind: str) -> Chance:
+        """Return the stream that decides which unsynced changes a power failure keeps."""
+        return _Zeros() if self.faults.loses_all_unsynced else self._random_for(kind)
 
     def wipe(self) -> None:
         """Replace the disk by an empty one, which invalidates all open files."""

@@ -32,7 +32,7 @@ def test_earlier_kinds_of_raft_keep_their_meaning_and_their_value():
 
 
 def test_a_crash_is_a_power_loss_also_where_hosts_always_come_back():
-    assert choose_faults(["crash", "power-loss", "drift"], VOCABULARY, "a store") == (
+    assert choose_faults(["crash", "power-loss", "drift", "ClockDrift"], VOCABULARY, "a store") == (
         "bounce",
         "clock-drift",
     )

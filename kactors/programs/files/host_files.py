@@ -366,9 +366,9 @@ class HostFiles:
         if self._unobserved:
             name = os.path.basename(next(iter(self._unobserved)))
             self.report(
-                f"The power failure of {self._host.name} has spared {name}, which was written by "
-                "code in C, such as SQLite, or through mmap. That can hide a missing sync: to test "
-                "it, run the program as an executable, as in `env python3 service.py`."
+                f"The power failure of {self._host.name} has spared {name}, which code in C "
+                "(SQLite, ctypes or mmap) has written or moved. That can hide a missing sync: run "
+                "the program as an executable, as in `env python3 service.py`."
             )
 
     @on_machine()

@@ -21,16 +21,18 @@ T = TypeVar("T")
 SWEEP_KINDS: Final[tuple[type[Fault], ...]] = (Bounce, Kill, Reset, Cut, Stop, Reboot)
 #: The names of those that strike a link, and so both of its hosts.
 OF_LINKS: Final = ("reset", "cut")
-_BY_NAME: Final = {name_of(kind): kind for kind in SWEEP_KINDS}
+#: A power failure that keeps a random part of what was not synced; ``bounce`` keeps nothing.
+PARTIAL: Final = "bounce-partly"
 _DOWN_S: Final = 1.0
 _ALIKE_IN_RECOVERY: Final = 3
+_BY_NAME: Final = {name_of(kind): kind for kind in SWEEP_KINDS} | {PARTIAL: Bounce}
 
 
 class Aim(NamedTuple):
     """One fault at one point.
 
     Attributes:
-        fault: the name of its class.
+        fault: the name of its class, or `PARTIAL`.
         victim: the host that it strikes; for a link, the sender.
         kind, host, peer, number: those of the point's `Event`.
     """
@@ -56,6 +58,11 @@ class Aim(NamedTuple):
             case [fault, victim, kind, host, peer, n] if fault in _BY_NAME and n.isdecimal():
                 return cls(fault, victim, kind, host, peer, int(n))
         raise KactorsError(f"{text!r} is no fault of a sweep: copy it from the sweep's failure")
+
+    @property
+    def class_name(self) -> str:
+        """The name by which options choose the fault."""
+        return name_of(_BY_NAME[self.fault])
 
     def is_at(self, event: Event) -> bool:
         """Return whether an event is the point."""
@@ -105,14 +112,18 @@ class Targets:
     victims: Collection[str]
     with_programs: Collection[str]
 
-    def trials(self, points: Iterable[Event], earlier: tuple[Aim, ...] = ()) -> list[Trial]:
+    def trials(self, points: Sequence[Event], earlier: tuple[Aim, ...] = ()) -> list[Trial]:
         """Return a trial for each fault that fits each point.
 
         Any beginning of the list is as varied as it can be: the kinds of faults and their victims
         take turns, and points that are alike are repeated only when all others had a try.
         """
+        writers = {point.host for point in points if point.channel == "disk"}
         fitting = [
-            Trial((*earlier, aim), point) for point in points for aim in self._aims_at(point)
+            Trial((*earlier, aim), point)
+            for point in points
+            for aim in self._aims_at(point)
+            if aim.fault != PARTIAL or aim.victim in writers
         ]
         fitting.sort(
             key=lambda trial: ([*_BY_NAME].index(trial.aims[-1].fault), not trial.point.lines)
@@ -129,12 +140,13 @@ class Targets:
         if any(name and name not in self.hosts for name in (point.host, point.peer)):
             return  # no plan can name an address without a host, or a host that comes later
         for fault, victim in self._faults_at(point):
+            aim = Aim(fault, victim, point.kind, point.host, point.peer, point.number)
             if (
-                fault in self.kinds
+                aim.class_name in self.kinds
                 and (victim in self.victims or (fault in OF_LINKS and point.peer in self.victims))
                 and (fault != "reboot" or victim in self.with_programs)
             ):
-                yield Aim(fault, victim, point.kind, point.host, point.peer, point.number)
+                yield aim
 
     def _faults_at(self, point: Event) -> Iterator[tuple[str, str]]:
         """Yield each fault with its victim, except where another point has the same effect."""
@@ -143,6 +155,8 @@ class Targets:
         # The receiver of a send crashes at the delivery.
         for victim in (host, peer) if is_remote and point.kind != "send" else (host,):
             yield from (("bounce", victim), ("kill", victim))
+        if point.channel == "disk" or point.kind == "send":
+            yield PARTIAL, host
         if point.kind in {"send", "delivery"}:
             yield from (("stop", host), ("reboot", host))
         if is_remote and point.kind in {"send", "connect"}:

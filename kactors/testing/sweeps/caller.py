@@ -31,12 +31,18 @@ def never_struck() -> KactorsError:
 
 
 def with_note(error: BaseException, note: str) -> BaseException:
-    """Return a test's own error with a note, and without our outer frames."""
+    """Return a test's own error with a note, and without the frames of the simulation."""
     error.add_note(f"\n{note}")
-    step = error.__traceback__
-    while step is not None and not is_users(step.tb_frame):
-        step = step.tb_next
-    return error.with_traceback(step)
+    first = error.__traceback__
+    while first is not None and not is_users(first.tb_frame):
+        first = first.tb_next
+    step = first
+    while step is not None and (inner := step.tb_next) is not None:
+        if str(inner.tb_frame.f_globals.get("__name__")).startswith("kactors."):
+            step.tb_next = inner.tb_next
+        else:
+            step = inner
+    return error.with_traceback(first)
 
 
 @attrs.define(kw_only=True)

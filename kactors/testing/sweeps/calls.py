@@ -5,13 +5,14 @@ from __future__ import annotations
 import asyncio
 import inspect
 import linecache
+import os
 import traceback
 import warnings
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, Self
+from typing import TYPE_CHECKING, Any, Final, Self, cast
 
 from kactors.errors import KactorsError, UntestedWarning
 from kactors.runtime.clock import NANOSECONDS
@@ -53,9 +54,10 @@ class Unfinished(KactorsError):
 
 
 class Call:
-    """Starts a function on the host `CLIENT`: a coroutine function as a task, another as a program.
+    """Starts a function on the host `CLIENT`, as a program with the test's environment.
 
     The function gets the world and the host's actor system if it has parameters with these names.
+    With the system, it is a task beside the actors instead, as in `World.call`.
 
     Args:
         part: its name in messages, such as ``workload``.
@@ -73,7 +75,7 @@ class Call:
         parameters = inspect.signature(function).parameters
         given = zip(GIVEN, (world, host.system), strict=True)
         arguments = {name: value for name, value in given if name in parameters}
-        if inspect.iscoroutinefunction(function):
+        if "system" in arguments and inspect.iscoroutinefunction(function):
 
             async def run(_: System, function: Callable[..., Any]) -> None:
                 with self._recorded():
@@ -84,7 +86,9 @@ class Call:
             host.spawn(run, function)
         else:
             main = partial(self._call, partial(function, **arguments))
-            host.run_program(main, name=part, may_exit=True)
+            # Python's own variables have had their effect on this interpreter.
+            own = {name: text for name, text in os.environ.items() if not name.startswith("PYTHON")}
+            host.run_program(main, name=part, environment=own, may_exit=True)
 
     def wait(self, timeout: float, extension: float = 0.0) -> Self:
         """Run the world until the function has ended, at most for some virtual seconds.
@@ -115,8 +119,12 @@ class Call:
     def _call(self, function: Callable[[], Any]) -> None:
         with self._recorded():
             self.result = function()
-            if inspect.iscoroutine(self.result):  # as of a lambda
-                self.result = asyncio.run(self.result)
+            if inspect.iscoroutine(self.result):
+                self.result = asyncio.run(self._named(self.result))
+
+    async def _named(self, coroutine: Awaitable[object]) -> object:
+        cast("asyncio.Task[object]", asyncio.current_task()).set_name(f"the {self._part}")
+        return await coroutine
 
     @contextmanager
     def _recorded(self) -> Iterator[None]:

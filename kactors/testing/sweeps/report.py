@@ -24,6 +24,7 @@ _ROWS_MAX: Final = 1000
 _LOG_LENGTH: Final = 20_000
 _FAULTS: Final = {
     "bounce": "{victim} lost power",
+    "bounce-partly": "{victim} lost power, and a part of its unsynced changes,",
     "kill": "{victim} was killed",
     "reboot": "{victim} got SIGTERM",
     "stop": "{victim} stalled for {stall:g} s",
@@ -78,7 +79,11 @@ class Report:
 
     def text(self, *, with_message: bool = True) -> str:
         """Return the headline, the error's message, and the events around each cause."""
-        rows = [row for row, _ in groupby(self._rows_near_causes())]
+        rows = [
+            (time, host, text + f"  ({count} times)" * (count > 1 and bool(text)))
+            for (time, host, text), equal in groupby(self._rows_near_causes())
+            for count in (len([*equal]),)
+        ]
         width = max((len(host) for _, host, _ in rows), default=0)
         lines = (f"{time:>12}  {host:{width}}  {text}".rstrip() for time, host, text in rows)
         message = f":\n{indent(self.failure.message, '    ')}" if with_message else "."

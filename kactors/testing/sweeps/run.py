@@ -15,6 +15,7 @@ from kactors.programs.errors import ProgramError
 from kactors.runtime.random import derive_seed
 from kactors.runtime.sim.unhandled import assertion_in
 from kactors.search.pytest_runs import Token
+from kactors.storage.sim_disk import SimDisk
 from kactors.testing.sweeps.calls import (
     CLIENT,
     Call,
@@ -181,6 +182,8 @@ class Run:
             if aim.is_at(self._timeline.events[-1]):
                 self._struck.append(aim)
                 self._struck_at = self._world.time
+                if isinstance(disk := self._world.hosts[aim.victim].machine.disk, SimDisk):
+                    disk.faults.loses_all_unsynced = aim.fault == "bounce"
                 # Otherwise each power failure would draw the same losses of unsynced data.
                 self._world.reseed(derive_seed(self._test.seed, *map(str, self._struck)))
 

@@ -242,7 +242,7 @@ class Sweep:
         left = [trial for trial in self._singles if trial.aims not in self._tried]
         return SweepResult(
             points=len({trial.point for trial in self._singles}),
-            kinds=tuple(dict.fromkeys(trial.aims[0].fault for trial in self._singles)),
+            kinds=tuple(dict.fromkeys(trial.aims[0].class_name for trial in self._singles)),
             faults=len(self._singles),
             faults_tried=len(self._singles) - len(left),
             second_faults=len(self._seconds),

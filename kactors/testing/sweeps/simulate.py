@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial, wraps
+from types import FrameType
 from typing import Any, Final, overload
+from unittest import mock
 
 import attrs
 
@@ -39,6 +41,7 @@ from kactors.testing.sweeps.timeline import Timeline
 
 _SHRINKING_RUNS: Final = 1000
 _SHRINKING_S: Final = 20.0
+_DELAYS_NAMED: Final = 2
 _HAS_STATE: Final = (
     "The same seed does not always have the same result. Does the test keep state from one seed to "
     "the next, in a fixture or in a global variable?"
@@ -108,7 +111,9 @@ class _Test(Subject[Token, _Outcome]):
         if (error := outcome.violation) is None:
             return outcome, None
         tick = f"messages arrived together every {kernel.timing.tick_ns / 1e6:g} ms"
-        reasons = listed((*[tick] * (TICKS in schedule.kept), *causes.values()))
+        many = [f"there were the {len(causes)} delays that the timeline marks"]
+        delays = many if len(causes) > _DELAYS_NAMED else causes.values()
+        reasons = listed((*[tick] * (TICKS in schedule.kept), *delays))
         opening = f", {reasons}. Then" if reasons else " and no delay at all,"
         failure = failure_of("test", error, timeline.events, world)
         return outcome, Report(failure, f"With seed {schedule.seed}{opening}", causes)
@@ -129,20 +134,37 @@ class _Test(Subject[Token, _Outcome]):
 def _steps_recorded(world: World, timeline: Timeline) -> Iterator[None]:
     """Add each step of an asyncio task to a timeline, with the line at which it has stopped."""
     run, kernel = Handle._run, world.simulation.kernel
+    expire = vars(asyncio.Timeout)["_on_timeout"]
 
     def run_and_record(self: Any) -> None:
         task = getattr(self._callback, "__self__", None)
         run(self)
-        if isinstance(task, asyncio.Task) and kernel.task is not None:
-            frames = [*filter(is_users, awaiting(task.get_coro()))]
-            if frames or task.done():
-                timeline.add_step(kernel.task.host.name, task.get_name(), frames)
+        if isinstance(task, asyncio.Task):
+            if frames := [*filter(is_users, awaiting(task.get_coro()))]:
+                record(task.get_name(), frames)
+            elif task.done():
+                record(f"{task.get_name()} {_ending_of(task)}")
 
-    Handle._run = run_and_record  # type: ignore[method-assign]  # a hook would cost each callback
-    try:
+    def expire_and_record(self: Any) -> None:
+        record(f"the timeout of {self._task.get_name()}")
+        expire(self)
+
+    def record(subject: str, frames: Sequence[FrameType] = ()) -> None:
+        timeline.add_step(kernel.running().host.name, subject, frames)
+
+    # Only for this run: a hook would cost each callback of all others.
+    with (
+        mock.patch.object(Handle, "_run", run_and_record),
+        mock.patch.object(asyncio.Timeout, "_on_timeout", expire_and_record),
+    ):
         yield
-    finally:
-        Handle._run = run  # type: ignore[method-assign]  # as before
+
+
+def _ending_of(task: Any) -> str:
+    if task.cancelled():
+        return "up to its cancellation"
+    error = task._exception  # `exception` would mark it as read
+    return "up to its end" if error is None else f"until it raised {type(error).__name__}"
 
 
 @overload

@@ -23,6 +23,7 @@ _SUBJECT_LENGTH: Final = 48
 _TLS_RECORD: Final = re.compile(rb"[\x14-\x17]\x03[\x01-\x04]")
 #: The headers of HTTP say little, and may have credentials.
 _HTTP_LINE: Final = re.compile(rb"HTTP/1\.\d [^\r]*|[A-Z]+ \S+(?= HTTP/1)")
+_HEADER: Final = re.compile(rb"(?:^|\r\n)[\w-]+: [^\r]*\r\n")
 _BINARY: Final = re.compile(rb"(?:[^!-~]|(?<=\n)\$\d+(?=\r)|^\*\d+(?=\r))+")  # and Redis' lengths
 _WORD: Final = re.compile(r"\b[A-Za-z_]{2,}\b")
 #: For each kind of operation, the verb in the past tense, and the preposition of the peer.
@@ -110,13 +111,11 @@ class Timeline:
         """Add an event that is no point."""
         self.events.append(Event(self._kernel.now_ns, host, text))
 
-    def add_step(self, host: str, task: str, frames: Sequence[FrameType]) -> None:
-        """Add a step of a task, with the user's frames in which it waits; none if it has ended."""
+    def add_step(self, host: str, subject: str, frames: Sequence[FrameType] = ()) -> None:
+        """Add a step of a task, with the user's frames in which it now waits."""
         lines = _lines_of(frames)
-        end = f"`{linecache.getline(*lines[-1]).strip()}`" if lines else "its end"
-        self.events.append(
-            Event(self._kernel.now_ns, host, f"{task} up to {end}", "step", lines=lines)
-        )
+        subject += f" up to `{linecache.getline(*lines[-1]).strip()}`" if lines else ""
+        self.events.append(Event(self._kernel.now_ns, host, subject, "step", lines=lines))
 
     def _observe(self, host: WorldHost) -> None:
         host.machine.on_change.append(lambda change: self.remark(host.name, _CHANGES[change]))
@@ -151,6 +150,8 @@ def _subject_of(operation: Operation) -> str:
     if _TLS_RECORD.match(subject):
         return "encrypted data"
     line = _HTTP_LINE.match(subject)
+    if line is None and _HEADER.search(subject, 0, 4096):
+        return "headers"
     text = _BINARY.sub(b" ", line[0] if line else subject[:1024]).strip().decode()
     if len(text) > _SUBJECT_LENGTH:
         text = f"{text[:_SUBJECT_LENGTH]}..."

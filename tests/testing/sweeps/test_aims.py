@@ -66,6 +66,7 @@ def test_a_token_gives_back_hosts_of_any_name(host, peer):
     [
         (b"PUT /a HTTP/1.1\r\nAuthorization: secret\r\n", "`PUT /a`"),
         (b"HTTP/1.1 200 OK\r\nSet-Cookie: secret\r\n", "`HTTP/1.1 200 OK`"),
+        (b"Date: today\r\nSet-Cookie: secret\r\n\r\n", "headers"),
         (b"*2\r\n$3\r\nGET\r\n$1\r\nk\r\n", "`GET k`"),
         (b"Q\0\0\0\x0cCOMMIT;\0", "`Q COMMIT;`"),
         (b"\x17\x03\x03\0\x20abc", "encrypted data"),

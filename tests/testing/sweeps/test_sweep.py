@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import ctypes
+import os
 import re
 import socket
 import sys
@@ -18,11 +19,25 @@ from kactors.faults import Bounce, Cut, Kill, Pause, Reboot, Reset, Stop, Untest
 from kactors.programs import ProgramError
 from kactors.search_options import RUNNING_TEST
 from kactors.testing import sweep
+from kactors.testing.maelstrom.process import why_no_tracer
 from kactors.testing.sweeps.caller import Caller
 from tests.search.test_dask_workers import dask_cluster
+from tests.seeds import usually
 from tests.testing.sweeps import ledger
 
 slow = pytest.mark.slow
+needs_tracer = pytest.mark.skipif(bool(why_no_tracer()), reason="needs Linux and a C compiler")
+
+ONCE = """
+import pathlib, socket
+file = pathlib.Path("/var/lib/value")
+with socket.create_server(("0.0.0.0", 7000)) as listener:
+    while True:
+        with listener.accept()[0] as client:
+            if client.recv(9) == b"put":
+                file.write_text("put")
+            client.sendall(file.exists() and file.read_bytes() or b"nothing")
+"""
 
 
 def sweep_ledger(bug="", workload=ledger.workload, check=ledger.check, **options):
@@ -71,6 +86,51 @@ def test_a_failure_names_the_fault_the_lines_around_it_and_what_the_check_saw():
 )
 def test_each_kind_of_fault_finds_a_bug(bug, kind, words):
     assert failure_of(bug, kinds=[kind]).startswith(words)
+
+
+@slow
+@pytest.mark.parametrize("seed", range(usually(2, nightly=6)))
+@pytest.mark.parametrize("prefix", ["", pytest.param("env ", marks=needs_tracer)])
+def test_a_single_write_without_a_sync_is_lost_with_every_seed(seed, prefix):
+    Path("once.py").write_text(ONCE)
+
+    def setup(world):
+        world.add_host("ledger").run_program(f"{prefix}python3 once.py")
+
+    def check():
+        assert ledger.ask("get") == "put"
+
+    with called_with(seed=seed), pytest.raises(AssertionError, match=r"^ledger lost power after"):
+        sweep(setup, partial(ledger.ask, "put"), check, kinds=[Bounce], second_faults=False)
+
+
+@slow
+def test_a_rename_may_reach_the_disk_before_the_data():
+    def main():
+        time.sleep(2)
+        for _ in range(5):
+            Path("/var/lib/new").write_text("whole")
+            Path("/var/lib/new").rename("/var/lib/file")
+
+    def setup(world):
+        world.add_host("a").files.write("/var/lib/file", "whole")
+        world.hosts["a"].run_program(lambda: world.time < 1 and main())
+
+    def check(world):
+        assert world.hosts["a"].files.read("/var/lib/file") == b"whole"
+
+    with pytest.raises(AssertionError, match=r"^a lost power, and a part of its unsynced changes"):
+        sweep(setup, lambda: None, check, second_faults=False)
+
+
+@slow
+def test_a_coroutine_may_block_and_has_the_environment_of_the_test(monkeypatch):
+    async def workload():
+        assert ledger.ask(os.environ["NUMBER"]) == "ok"
+
+    monkeypatch.setenv("NUMBER", "1")
+
+    assert sweep_ledger(workload=workload, check=None, kinds=[Reset]).faults_tried == 2
 
 
 @slow

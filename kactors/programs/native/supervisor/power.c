@@ -378,7 +378,7 @@ static void undo_change(struct change *change) {
 /* Takes back the last writes of each file, and the last changes of names; the seed says how many.
  * Returns whether a part of a write is left. */
 bool take_back(uint64_t seed, int64_t now, bool tears) {
-  uint64_t chance = seed * 0x9E3779B97F4A7C15ULL | 1;
+  uint64_t chance = seed ? seed * 0x9E3779B97F4A7C15ULL | 1 : 0; /* 0 draws only zeros, and so keeps nothing */
   if (!files) return false;
   forget_saved(written_back_before(now));
   for (struct file *file = files; file; file = file->next) { inherit(file); undo_writes(file, &chance, tears); }
