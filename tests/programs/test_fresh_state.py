@@ -230,3 +230,18 @@ def test_a_umask_and_a_folder_for_temporary_files_belong_to_one_life() -> None:
 
         assert seen == [(before[0], "/run"), (0o644, "/var/log"), (before[0], "/run")]
         assert settings() == before
+
+
+@pytest.mark.parametrize(("named", "used"), [("/var/new/", "/var/new"), ("/missing", "/tmp")])
+def test_the_folder_for_temporary_files_has_to_exist_at_its_first_use(named, used):
+    def main():
+        Path("/var/new").mkdir()
+        with tempfile.TemporaryFile():
+            seen.append(tempfile.gettempdir())
+
+    seen = []
+    with World() as world:
+        world.add_host("a").run_program(main, environment={"TMPDIR": named})
+        world.run_for(1)
+
+    assert seen == [used]

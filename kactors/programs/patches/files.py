@@ -15,6 +15,7 @@ from contextlib import suppress
 from functools import cache, wraps
 from importlib import import_module
 from importlib.machinery import SourceFileLoader
+from pathlib import Path
 from typing import Any, Final
 
 from kactors.programs.current import current
@@ -100,6 +101,13 @@ def _temporary_name(thread: ProgramThread, names: Any) -> Any:
     return _next_name(names)
 
 
+def _temporary_folder(_thread: ProgramThread) -> str:
+    """Choose the folder as Python does, but without its trial file, whose write may wait."""
+    if (named := os.environ.get("TMPDIR")) and Path(named).is_dir():
+        return str(Path(named).absolute())
+    return "/tmp"  # noqa: S108 - the host's
+
+
 class _Umask:
     """The real process's umask, as a variable that is exchanged with a program's own."""
 
@@ -132,6 +140,7 @@ def replacements() -> Iterator[Replacement]:
         *replacements_in(ssl.SSLContext, {**of_ssl}, _for_programs),
         *replacements_in(SourceFileLoader, {"_cache_bytecode": _cache_bytecode}, _for_programs),
         *replacements_in(os, {"umask": _umask}),
+        *replacements_in(tempfile, {"_get_default_tempdir": _temporary_folder}),
         *replacements_in(_NAMES, {"__next__": _temporary_name}),
     )
     with suppress(ImportError):

@@ -156,7 +156,7 @@ def own_variables(environment: Mapping[str, str]) -> list[tuple[Any, str, Any]]:
         (sys, "excepthook", sys.__excepthook__),
         (sys, "unraisablehook", unraisable_hook()),
         (threading, "excepthook", threading.excepthook),
-        (tempfile, "tempdir", environment.get("TMPDIR") or tempfile.gettempdir()),
+        (tempfile, "tempdir", None if environment.get("TMPDIR") else tempfile.gettempdir()),
         (logging, "_handlerList", handlers),
         (logging.shutdown, "__defaults__", (handlers,)),
     ]
