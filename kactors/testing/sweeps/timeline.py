@@ -23,7 +23,8 @@ _SUBJECT_LENGTH: Final = 48
 _TLS_RECORD: Final = re.compile(rb"[\x14-\x17]\x03[\x01-\x04]")
 #: The headers of HTTP say little, and may have credentials.
 _HTTP_LINE: Final = re.compile(rb"HTTP/1\.\d [^\r]*|[A-Z]+ \S+(?= HTTP/1)")
-_HEADER: Final = re.compile(rb"(?:^|\r\n)[\w-]+: [^\r]*\r\n")
+#: A header, perhaps after the rest of a line, but not in the values of Redis.
+_HEADER: Final = re.compile(rb"(?![*$]\d+\r)(?:[^\r]*\r\n)?[\w-]+: [^\r\n]*\r\n")
 _BINARY: Final = re.compile(rb"(?:[^!-~]|(?<=\n)\$\d+(?=\r)|^\*\d+(?=\r))+")  # and Redis' lengths
 _WORD: Final = re.compile(r"\b[A-Za-z_]{2,}\b")
 #: For each kind of operation, the verb in the past tense, and the preposition of the peer.
@@ -150,7 +151,7 @@ def _subject_of(operation: Operation) -> str:
     if _TLS_RECORD.match(subject):
         return "encrypted data"
     line = _HTTP_LINE.match(subject)
-    if line is None and _HEADER.search(subject, 0, 4096):
+    if line is None and _HEADER.match(subject, 0, 4096):
         return "headers"
     text = _BINARY.sub(b" ", line[0] if line else subject[:1024]).strip().decode()
     if len(text) > _SUBJECT_LENGTH:
