@@ -37,8 +37,9 @@ Case = tuple[Callable[[World], None], Callable[[World, str], None], tuple[str, .
 
 def _cpu_seconds() -> float:
     """Return the CPU time of this process and of all that it has ever started."""
-    me = psutil.Process()
-    return float(sum(sum(one.cpu_times()[:4]) for one in (me, *me.children(recursive=True))))
+    this = psutil.Process()
+    processes = this, *this.children(recursive=True)
+    return float(sum(sum(process.cpu_times()[:4]) for process in processes))
 
 
 def _bounce(world: World, host: str) -> None:

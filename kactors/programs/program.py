@@ -144,8 +144,8 @@ class Program(Lives):
         environment = {**ENVIRONMENT, "HOSTNAME": machine.name, **self._environment}
         modules = ModuleGlobals(environment, script=self._script)
         spare = spares.pop() if (spares := SPARES.get(self.key)) else None
-        report = HostFiles.of(machine).report
-        space = ModuleSpace(shared=not self._script, report=report, spare=spare)
+        files = HostFiles.of(machine)
+        space = ModuleSpace(shared=not self._script, report=files.report, spare=spare)
         own = ProcessGlobals(environment, list(self._arguments), ProgramPolicy(), modules, space)
         own.output = spare.output.moved_to(self._output) if spare else Output(self._output)
         own.variables = own_variables(environment)
@@ -154,8 +154,8 @@ class Program(Lives):
         process.is_command, process.errors.expected = self._script, self.may_fail
         process.interpreter.at_exit += spare.at_exit if spare else ()
         process.files.elsewhere = self._files
-        process.files.host = HostFiles.of(machine)
-        process.files.host.refresh()
+        process.files.host = files
+        files.refresh()
         with own_garbage():
             try:
                 thread = await process.run(lambda: self._run(process))

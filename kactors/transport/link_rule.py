@@ -5,6 +5,7 @@ from typing import Any, Final
 import attrs
 
 from kactors import classes
+from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.random import Random, stream
 from kactors.transport.latency import (
     InvalidRuleError,
@@ -16,8 +17,6 @@ from kactors.transport.latency import (
 
 OVERHEAD_BYTES: Final = 64
 """The size of a message on a link besides its payload."""
-
-_NS: Final = 1_000_000_000
 
 
 def _check_latency(_: "LinkRule", field: Any, value: object) -> None:
@@ -200,9 +199,9 @@ class AppliedRule:
     def _queue_ns(self, throughput: float, now_ns: int, size: int) -> int | None:
         """Return the time for queueing and transfer of a message; None if the queue is full."""
         begin_ns = max(now_ns, self._free_ns)
-        if (begin_ns - now_ns) * throughput > self.setting.rule.backlog_bytes * _NS:
+        if (begin_ns - now_ns) * throughput > self.setting.rule.backlog_bytes * NANOSECONDS:
             return None
-        self._free_ns = begin_ns + round((size + OVERHEAD_BYTES) * _NS / throughput)
+        self._free_ns = begin_ns + round((size + OVERHEAD_BYTES) * NANOSECONDS / throughput)
         return self._free_ns - now_ns
 
     def _later_ns(self, purpose: str, kind: int, probability: float) -> int:
@@ -212,5 +211,5 @@ class AppliedRule:
         chance = self._random_for(purpose, kind)
         hit = chance.chance(probability)
         # Drawn also without a hit, so that a changed probability does not shift later delays.
-        later_ns = 1 + int(chance.random() * self.setting.rule.spread * _NS)
+        later_ns = 1 + int(chance.random() * self.setting.rule.spread * NANOSECONDS)
         return later_ns if hit else 0

@@ -256,7 +256,8 @@ def has_code_of(own: Collection[str]) -> bool:
     """Return whether programs with some modules have left code in a shared package."""
     for package in _packages.values():
         package.collect()
-    return any(_is_code(change, own) for one in _packages.values() for change in one.changes)
+    changes = (change for package in _packages.values() for change in package.changes)
+    return any(_is_code(change, own) for change in changes)
 
 
 def _lasts(change: _Change, own: Collection[str], is_alone: bool) -> bool:

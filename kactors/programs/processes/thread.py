@@ -9,8 +9,8 @@ switches back. So asyncio's own loop, `asyncio.run` and blocking functions work 
 whatever affects a task of the host affects them, too: a crash, a pause, a clock that drifts. For
 switches at other places, see `kactors.programs.processes.preemption`.
 
-Global state of Python that belongs to a process or a thread is replaced at each switch. That is
-saved if nothing else in the world happens during a wait: then the thread advances the time itself.
+Global state of Python that belongs to a process or a thread is replaced at each switch. If
+nothing else in the world happens during a wait, the thread advances the time without a switch.
 """
 
 from __future__ import annotations

@@ -176,8 +176,9 @@ def recovery_of(events: Sequence[Event], aim: Aim, usual: Collection[Hashable]) 
     """
     struck = next((index for index, event in enumerate(events) if aim.is_at(event)), len(events))
     later = [event for event in events[struck + 1 :] if event.kind]
-    unusual = _groups((one for one in later if one.likeness not in usual), attrgetter("likeness"))
-    points = [event for alike in unusual for event in alike[:_ALIKE_IN_RECOVERY]]
+    unusual = (event for event in later if event.likeness not in usual)
+    sorts = _groups(unusual, attrgetter("likeness"))
+    points = [event for alike in sorts for event in alike[:_ALIKE_IN_RECOVERY]]
     last = [event for event in later if event.host == aim.victim][-1:]
     return list(dict.fromkeys((*points, *last)))
 

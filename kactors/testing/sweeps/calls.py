@@ -22,6 +22,7 @@ from kactors.testing.sweeps.report import Failure
 
 if TYPE_CHECKING:
     from kactors.actors import System, World
+    from kactors.programs.lives import Lives
     from kactors.testing.sweeps.timeline import Event
 
 #: The host on which the functions of a test run.
@@ -87,8 +88,8 @@ class Call:
         else:
             main = partial(self._call, partial(function, **arguments))
             # Python's own variables have had their effect on this interpreter.
-            own = {name: text for name, text in os.environ.items() if not name.startswith("PYTHON")}
-            host.run_program(main, name=part, environment=own, may_exit=True)
+            variables = {k: v for k, v in os.environ.items() if not k.startswith("PYTHON")}
+            host.run_program(main, name=part, environment=variables, may_exit=True)
 
     def wait(self, timeout: float, extension: float = 0.0) -> Self:
         """Run the world until the function has ended, at most for some virtual seconds.
@@ -157,11 +158,11 @@ def run_to_end(
                 raise
             failure = error
     untested = []
-    for one in caught:
-        if one.category is UntestedWarning:
-            untested.append(str(one.message))
+    for entry in caught:
+        if entry.category is UntestedWarning:
+            untested.append(str(entry.message))
         else:
-            warnings.warn_explicit(one.message, one.category, one.filename, one.lineno)
+            warnings.warn_explicit(entry.message, entry.category, entry.filename, entry.lineno)
     return failure, (*untested, *world.simulation.limits_met)
 
 
@@ -177,9 +178,14 @@ def _is_of_test(error: BaseException) -> bool:
     return is_plain or is_skip(error) or assertion_in(error) is not None
 
 
+def programs_of(world: World) -> list[Lives]:
+    """Return the programs of all hosts."""
+    return [program for host in world.hosts.values() for program in host.programs]
+
+
 def failure_of(part: str, error: BaseException, events: Sequence[Event], world: World) -> Failure:
     """Return the description of an error that has ended a run."""
-    programs = (program for host in world.hosts.values() for program in host.programs)
+    programs = programs_of(world)
     logs = {f"{program.name} on {program.host.name}": program.output for program in programs}
     return Failure(f"the {part} failed", origin_of(error), _message_of(error), events, logs)
 
@@ -196,6 +202,7 @@ def _message_of(error: BaseException) -> str:
     """Return the text of an error with its notes; for a bare ``assert``, its line."""
     error = assertion_in(error) or error
     text = str(error)
-    for frame, line in [*traceback.walk_tb(error.__traceback__)][-1:] if not text else ():
+    if not text and error.__traceback__ is not None:
+        *_, (frame, line) = traceback.walk_tb(error.__traceback__)
         text = linecache.getline(frame.f_code.co_filename, line).strip()
     return "\n".join((text, *getattr(error, "__notes__", ()))).strip()

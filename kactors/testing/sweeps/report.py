@@ -142,7 +142,7 @@ def report_of(failure: Failure, aims: Sequence[Aim], stall: float) -> Report:
     for aim in aims:
         for index in (index for index, event in enumerate(events) if aim.is_at(event)):
             causes[index] = strike_of(aim, events[index], stall)
-            earlier = [one for one in events[:index] if one.host == aim.victim and one.kind]
+            earlier = [event for event in events[:index] if event.host == aim.victim and event.kind]
             sentences.append(f"{strike_of(aim, events[index], stall, *earlier[-1:])}. Then")
     return Report(failure, " ".join(sentences) or "Without any fault,", causes)
 

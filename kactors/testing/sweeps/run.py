@@ -22,6 +22,7 @@ from kactors.testing.sweeps.calls import (
     failure_of,
     is_skip,
     origin_of,
+    programs_of,
     run_to_end,
     wanted_parameters,
 )
@@ -112,7 +113,7 @@ class Run:
         self._timeline = Timeline(world)
         self._injector: Injector | None = None
         self._struck: list[Aim] = []
-        self._programs = [one for host in world.hosts.values() for one in host.programs]
+        self._programs = programs_of(world)
         self._struck_at = 0.0
         self._failed_starts: dict[Lives, list[float]] = {}
         self._errors: dict[str, BaseException | None] = {}
@@ -131,7 +132,7 @@ class Run:
         if error is not None and is_skip(error):
             self._gave_up = origin_of(error)
         elif error is not None:
-            part = next((part for part, its in self._errors.items() if its is error), "test")
+            part = next((part for part, raised in self._errors.items() if raised is error), "test")
             failure = failure_of(part, error, events, self._world)
         missed = len(self._struck) < len(self._aims)
         return Outcome(failure, self._gave_up, missed, untested, events[: self._checked_from])

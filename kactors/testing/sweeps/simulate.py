@@ -216,7 +216,7 @@ def simulate(
             raise _reduced(subject, failed, caller, test.__name__)
 
     signature = inspect.signature(test)
-    fixtures = [one for name, one in signature.parameters.items() if name not in GIVEN]
+    fixtures = [parameter for name, parameter in signature.parameters.items() if name not in GIVEN]
     searching.__signature__ = signature.replace(parameters=fixtures)  # type: ignore[attr-defined]  # for pytest
     return searching
 

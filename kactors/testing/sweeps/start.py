@@ -34,6 +34,7 @@ from kactors.preloading import import_all, installed_modules
 from kactors.programs import patches
 from kactors.programs.command import console_scripts
 from kactors.programs.program import Program
+from kactors.testing.sweeps.calls import programs_of
 from kactors.testing.sweeps.spare_modules import Imports, Spares, imports_of, offering, spares_for
 
 if TYPE_CHECKING:
@@ -147,7 +148,7 @@ class Start:
         trial = in_copy(self._try_setup)
         if isinstance(trial, _Trial):
             trial.loaded.adopt()
-            self._spares = {one.key: spares_for(one, _RESTARTS) for one in trial.imports}
+            self._spares = {wanted.key: spares_for(wanted, _RESTARTS) for wanted in trial.imports}
             gc.collect()
             if trial.is_forkable:
                 with offering(self._spares):
@@ -164,7 +165,7 @@ class Start:
             world = self._new_world()
         except BaseException:  # noqa: BLE001 - raised again in the caller's process
             return None
-        everything = [program for host in world.hosts.values() for program in host.programs]
+        everything = programs_of(world)
         programs = [program for program in everything if isinstance(program, Program)]
         for program in programs:
             files.update(program.process.files.forkable() if program.process else ())
@@ -190,7 +191,7 @@ def _open_files() -> set[int]:
 
 
 def _warn_of_shared_files(world: World, _failed: bool) -> None:
-    for program in (program for host in world.hosts.values() for program in host.programs):
+    for program in programs_of(world):
         process = program.process if isinstance(program, Program) else None
         if process is not None and (path := process.files.changed_shared):
             text = (
