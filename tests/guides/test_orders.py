@@ -1,8 +1,9 @@
-"""The recipes for PostgreSQL and Redis start servers that keep their data in a power failure."""
+"""The recipes for PostgreSQL and Redis keep data in a power failure, and the shop has its bug."""
 
 import asyncio
 import runpy
 import shutil
+import sys
 
 import httpx
 import pytest
@@ -10,6 +11,7 @@ import pytest
 from kactors.actors import World
 from kactors.programs.native import NativeUnavailable, check_available
 from tests.guides.programs import GUIDES
+from tests.testing.sweeps.test_sweep import called_with
 
 pytestmark = pytest.mark.slow
 
@@ -46,3 +48,17 @@ def test_an_order_and_its_job_survive_a_power_failure_of_all_servers(shop):
             world.run_for(1)
 
         assert world.call("client", ask, "GET", "/orders") == {"7": True}
+
+
+@pytest.mark.usefixtures("shop")
+def test_a_sweep_finds_an_order_that_never_ships(monkeypatch, tmp_path):
+    monkeypatch.syspath_prepend(GUIDES / "orders")
+    monkeypatch.delenv("FIXED", raising=False)
+    test = runpy.run_path("test_orders.py")["test_every_order_ships"]
+    del sys.modules["shop"]
+
+    with (
+        called_with(replays=tmp_path, max_time_s=3600),
+        pytest.raises(AssertionError, match="the check failed, with AssertionError at test_orders"),
+    ):
+        test()

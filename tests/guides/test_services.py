@@ -9,8 +9,11 @@ from typing import Any
 import pytest
 
 from kactors import faults
+from kactors.faults import UntestedWarning
 from kactors.programs import ProgramError
 from tests.guides.programs import GUIDES
+from tests.seeds import usually
+from tests.testing.sweeps.test_sweep import called_with
 
 TEXT = (GUIDES / "services.md").read_text()
 EMPTYING_SEED = 3
@@ -44,6 +47,17 @@ def test_both_bugs_are_found(examples: tuple[Any, Any]) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("examples")
+def test_the_sweep_fails_as_the_guide_shows() -> None:
+    with pytest.raises(AssertionError) as raised:
+        runpy.run_path("test_sweep.py")["test_each_ticket_is_charged_once"]()
+
+    sentence = blocks("text")[0].removeprefix("AssertionError: ").partition(":\n")[0]
+    assert str(raised.value).startswith(sentence.replace("\n", " "))
+    assert str(raised.value).endswith(re.findall(r"--kactors-replay=\S+", TEXT)[0])
+
+
+@pytest.mark.slow
 def test_the_fixes_work(examples: tuple[Any, Any]) -> None:
     source = Path("wallet.py").read_text()
     for diff in blocks("diff"):
@@ -57,6 +71,11 @@ def test_the_fixes_work(examples: tuple[Any, Any]) -> None:
 
     for example in examples:
         example()
+    with (
+        called_with(runs=usually(20, nightly=200)),
+        pytest.warns(UntestedWarning, match="not tried"),
+    ):
+        runpy.run_path("test_sweep.py")["test_each_ticket_is_charged_once"]()
 
 
 def test_the_example_of_files_runs() -> None:

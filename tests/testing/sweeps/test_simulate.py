@@ -3,13 +3,16 @@
 import asyncio
 import inspect
 import re
+import runpy
 import warnings
+from pathlib import Path
 
 import pytest
 
 from kactors.errors import KactorsError
 from kactors.faults import UntestedWarning
 from kactors.testing import simulate
+from tests.guides.programs import GUIDES
 
 
 async def trust_a_sleep():
@@ -79,6 +82,17 @@ def test_the_warnings_of_a_test_reach_its_caller():
 
     with pytest.warns(DeprecationWarning, match="outdated"):
         simulate(seeds=1)(test)()
+
+
+def test_the_example_of_the_manual_fails_as_it_shows():
+    page = (GUIDES.parent / "races.md").read_text()
+    code, report = re.findall(r"```(?:py|text)\n(.*?)```", page, re.DOTALL)[:2]
+    Path("test_cache.py").write_text(code)
+
+    with pytest.raises(AssertionError) as raised:
+        runpy.run_path("test_cache.py")["test_the_cache_is_loaded_in_time"]()
+
+    assert report.partition("Report:")[0] in raised.value.__notes__[-1]
 
 
 def test_ideal_timing_has_no_such_race():
