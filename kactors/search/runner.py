@@ -257,9 +257,7 @@ class Runner(Limits):
                     self.searching(),
                     self.display.progress(activity, total) as advance,
                     closing(
-                        run_series(
-                            function, runs.series(), self.jobs, preload, locate, forks=self.forks
-                        )
+                        run_series(function, runs.series(), self.jobs, preload, locate, self.forks)
                     ) as outcomes,
                 ):
                     for done in outcomes:

@@ -59,7 +59,6 @@ def run_series(
     processes: Workers,
     preload: Sequence[str] = (),
     on_unfinished: OnUnfinished = lambda _number, _place: None,
-    *,
     forks: bool = False,
 ) -> Generator[JobResult[T], None, None]:
     """Run series of jobs, each series in a process of its own; yield each result when it is known.

@@ -142,7 +142,7 @@ def _steps_recorded(world: World, timeline: Timeline) -> Iterator[None]:
         if isinstance(task, asyncio.Task):
             if frames := [*filter(is_users, awaiting(task.get_coro()))]:
                 record(task.get_name(), frames)
-            elif task.done():
+            elif task.done() and not _is_of_loop(task):
                 record(f"{task.get_name()} {_ending_of(task)}")
 
     def expire_and_record(self: Any) -> None:
@@ -158,6 +158,11 @@ def _steps_recorded(world: World, timeline: Timeline) -> Iterator[None]:
         mock.patch.object(asyncio.Timeout, "_on_timeout", expire_and_record),
     ):
         yield
+
+
+def _is_of_loop(task: Any) -> bool:
+    """Return whether a task is one with which `asyncio.run` shuts its loop down."""
+    return getattr(task.get_coro(), "__qualname__", "").startswith("BaseEventLoop.")
 
 
 def _ending_of(task: Any) -> str:
