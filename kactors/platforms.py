@@ -397,6 +397,19 @@ def sync_file(descriptor: int) -> None:
         os.fsync(descriptor)
 
 
+def extended_attributes(path: Path) -> dict[str, bytes]:
+    """Return the extended attributes of a file on Linux; elsewhere none."""
+    if sys.platform == "linux":
+        return {key: os.getxattr(path, key) for key in os.listxattr(path)}
+    return {}
+
+
+def set_extended_attribute(path: str, key: str, value: bytes) -> None:
+    """Set one of the `extended_attributes`."""
+    if sys.platform == "linux":
+        os.setxattr(path, key, value)
+
+
 def takes_extended_attributes(descriptor: int) -> bool:
     """Return whether an extended attribute of Linux can be set on a file."""
     if sys.platform == "linux":

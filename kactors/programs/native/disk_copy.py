@@ -80,8 +80,8 @@ def _entries_of(top: Path, folder: str, names: dict[int, str]) -> Iterator[_Entr
         else:
             with suppress(OSError):  # the file system has none
                 attributes = {
-                    key: os.getxattr(path, key)
-                    for key in os.listxattr(path)
+                    key: value
+                    for key, value in platforms.extended_attributes(path).items()
                     if not key.startswith(_OVERLAY) or key == f"{_OVERLAY}opaque"
                 }
         if stat.S_ISREG(about.st_mode):
@@ -112,6 +112,6 @@ def _create(top: int, entry: _Entry) -> None:
         os.mknod(name, mode, dir_fd=top)
     os.chown(name, *owner, dir_fd=top, follow_symlinks=False)
     for key, value in attributes.items():
-        os.setxattr(f"/proc/self/fd/{top}/{name}", key, value)
+        platforms.set_extended_attribute(f"/proc/self/fd/{top}/{name}", key, value)
     if not stat.S_ISLNK(mode):
         os.chmod(name, stat.S_IMODE(mode), dir_fd=top)
