@@ -401,7 +401,8 @@ def extended_attributes(path: Path) -> dict[str, bytes]:
     """Return the extended attributes of a file on Linux; elsewhere none."""
     if sys.platform == "linux":
         return {key: os.getxattr(path, key) for key in os.listxattr(path)}
-    return {}
+    else:  # noqa: RET505 - mypy would call the line unreachable for Linux
+        return {}
 
 
 def set_extended_attribute(path: str, key: str, value: bytes) -> None:
