@@ -21,9 +21,9 @@ import attrs
 from benchmarks.report import Row, alone, command, compare
 from kactors.checking.raft_invariants import RaftObserver
 from kactors.testing.raft import Kind, Knobs, RaftFault, Schedule, Target, nth_schedule
-from kactors.testing.raft.injector import Injector
-from kactors.testing.raft.ours import OURS
-from kactors.testing.raft.world import World
+from kactors.testing.raft.adapters.ours import OURS
+from kactors.testing.raft.simulation.injector import Injector
+from kactors.testing.raft.simulation.world import World
 
 MEMBERS: Final = 5
 VIRTUAL_S: Final = 30

@@ -14,9 +14,10 @@ from kactors.testing.etcd.truth import Truth
 from kactors.testing.etcd.violation import Promise
 from kactors.testing.etcd.watching import watch_violations
 from kactors.testing.etcd.workers import KeptAlive, lease_violations
-from kactors.testing.raft import OURS, Calm, Knobs, Members, recovery_phase
-from kactors.testing.raft.recovery_phase import Goal, RecoveryPhase, run_recovery_phase
-from kactors.testing.raft.world import Broken, World
+from kactors.testing.raft import OURS, Calm, Knobs, Members
+from kactors.testing.raft.checks import recovery_phase
+from kactors.testing.raft.checks.recovery_phase import Goal, RecoveryPhase, run_recovery_phase
+from kactors.testing.raft.simulation.world import Broken, World
 from tests.checking.test_raft_invariants import Cluster
 from tests.testing.etcd.replicas import Replica
 from tests.testing.etcd.test_answers import LIES

@@ -17,7 +17,7 @@ from kactors.faults.vocabulary import VOCABULARY
 from kactors.scenario.storms.storm import storm_fault_names
 from kactors.search_options import SEARCH_OPTIONS
 from kactors.testing.maelstrom.nemesis import FAULTS as MAELSTROM_FAULTS
-from kactors.testing.raft.fault_choice import NAMES as RAFT_FAULTS
+from kactors.testing.raft.schedules.fault_choice import NAMES as RAFT_FAULTS
 
 #: Words of a help text that are code: options, and names with characters that Markdown would take.
 _CODE = re.compile(r"`[^`]*`|(?<![\w-])--?[a-z](?:[\w-]*\w)?|[^\s,(]*[<>*_$@]\S*[^\s.,;:)]")

@@ -28,7 +28,7 @@ from kactors.search_options import MAX_TIME, RUNS
 if TYPE_CHECKING:
     from kactors.raft.trace import TraceEvent
     from kactors.search.subject_hunt import FailedSchedule
-    from kactors.testing.raft.protocol import Implementation
+    from kactors.testing.raft.adapters.protocol import Implementation
     from kactors.testing.raft.subject import Scope
 
 CommandT = TypeVar("CommandT", bound=Callable[..., Any])
@@ -56,7 +56,7 @@ def _with_fixed_hashes(_context: click.Context, _parameter: click.Parameter, val
 
 def _load(value: str) -> Implementation:
     """Return the implementation of ``--implementation``, if there is one."""
-    from kactors.testing.raft.load import NoImplementation, load_implementation
+    from kactors.testing.raft.adapters.load import NoImplementation, load_implementation
 
     import_from()
     if value and ":" not in value and sys.stderr.isatty():
@@ -93,7 +93,7 @@ def _known(
     context: click.Context, parameter: click.Parameter, value: tuple[str, ...]
 ) -> tuple[str, ...]:
     """Return the texts of known failures, if none is empty."""
-    from kactors.testing.raft.schedule import known_texts
+    from kactors.testing.raft.schedules.schedule import known_texts
 
     try:
         return known_texts(value)
@@ -204,8 +204,8 @@ def hunt_command(
     from kactors.search.campaign import cpu_s
     from kactors.search.overruns import in_time
     from kactors.search.subject_hunt import UNLIMITED, SubjectHunt, failures_text
-    from kactors.testing.raft import hunt_report
-    from kactors.testing.raft.adapter_check import BrokenImplementation
+    from kactors.testing.raft.checks.adapter_check import BrokenImplementation
+    from kactors.testing.raft.report import hunt_report
     from kactors.testing.raft.source import RaftSource
 
     runner, runs = search.runner, search.runs_wanted
@@ -263,7 +263,7 @@ def _scope(
     aimed: bool,
 ) -> Scope:
     """Return the restrictions that the options give."""
-    from kactors.testing.raft.fault_choice import kinds_named
+    from kactors.testing.raft.schedules.fault_choice import kinds_named
     from kactors.testing.raft.subject import Scope
 
     kinds = kinds_named(faults, _load(implementation))
@@ -331,10 +331,10 @@ def replay(
     from kactors.raft.trace import ndjson
     from kactors.search.runner import Runner
     from kactors.search.subject_hunt import shrink_in_time
-    from kactors.testing.raft.adapter_check import first_checks, working_sizes
+    from kactors.testing.raft.checks.adapter_check import first_checks, working_sizes
+    from kactors.testing.raft.checks.specification import unknown_to_the_specification
     from kactors.testing.raft.run import run
     from kactors.testing.raft.source import RaftSource
-    from kactors.testing.raft.specification import unknown_to_the_specification
     from kactors.testing.raft.subject import RaftSubject
 
     with search_errors():

@@ -53,7 +53,7 @@ def saved_failure_in(path: Path, subject: str) -> SavedFailure | None:
     """Return the failure in a file; None if the file is a scenario, or does not exist."""
     saved = SavedFailure.read(path)
     if is_raft_text(path):
-        from kactors.testing.raft.failure_text import read_failure_text
+        from kactors.testing.raft.report.failure_text import read_failure_text
 
         try:
             saved = read_failure_text(path)

@@ -94,6 +94,11 @@ class _Aliasing(SourceFileLoader):
         for class_name, attributes in _of_module(name, ATTRIBUTES):
             for old, new in attributes.items():
                 setattr(getattr(module, class_name), old, _forward(new))
+        # The first import of a moved module would replace a function of the same name.
+        for old, new in MODULES.items():
+            package, _, last = old.rpartition(".")
+            if package == name and last in module.__dict__:
+                sys.modules[_ROOT + old] = import_module(_ROOT + new)
 
 
 def _of_module(

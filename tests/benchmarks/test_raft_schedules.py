@@ -9,8 +9,8 @@ from click.testing import CliRunner
 from benchmarks.raft_schedules import BUDGET, MEMBERS, VIRTUAL_S, Blind, drawn, main, plain, play
 from kactors.checking.raft_invariants import RaftObserver
 from kactors.testing.raft import nth_schedule
-from kactors.testing.raft.machine import StateMachine
-from kactors.testing.raft.world import Broken, World
+from kactors.testing.raft.simulation.machine import StateMachine
+from kactors.testing.raft.simulation.world import Broken, World
 from tests.seeds import usually
 
 

@@ -24,8 +24,8 @@ from kactors.search.saved_runs import Replayed, Smaller
 from kactors.testing.history_files import outcome_json
 from kactors.testing.maelstrom.report import as_json as maelstrom_json
 from kactors.testing.mutants.report import as_json as mutants_json
-from kactors.testing.raft.hunt_report import as_json as raft_json
-from kactors.testing.raft.hunt_report import states_json
+from kactors.testing.raft.report.hunt_report import as_json as raft_json
+from kactors.testing.raft.report.hunt_report import states_json
 from kactors.testing.stores.report import as_json as store_json
 from tests.resilience.releases import Web
 from tests.scenario.tiny import quick

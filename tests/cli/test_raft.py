@@ -20,7 +20,7 @@ from kactors.search import runner
 from kactors.search.workers import JobResult
 from kactors.testing.mutants.corpus import load_corpus
 from kactors.testing.raft import hunt
-from kactors.testing.raft.schedule import Calm, Kind
+from kactors.testing.raft.schedules.schedule import Calm, Kind
 from kactors.testing.raft.source import RaftSource
 from kactors.testing.raft.subject import RaftSubject, Scope, nth_schedule
 from tests.cli.test_mutants import INTERRUPTIBLE

@@ -15,7 +15,7 @@ from kactors.pytest_plugin.search_settings import OFFERED, SearchSettings
 from kactors.scenario.storms.storm import storm_fault_names
 from kactors.search_options import FAULT, JUNIT, MAX_TIME, REPORT, RESUME, RUNS, SEARCH_OPTIONS
 from kactors.testing.raft import OURS, Kind
-from kactors.testing.raft.fault_choice import NAMES, OPERATIONS, kinds_named
+from kactors.testing.raft.schedules.fault_choice import NAMES, OPERATIONS, kinds_named
 from kactors.testing.raft.subject import AIMED, RaftSubject
 from tests.cli.test_help import commands
 from tests.cli.test_run import FAILING

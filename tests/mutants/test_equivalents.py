@@ -9,7 +9,7 @@ import pytest
 from kactors.testing.mutants import Edit, edited
 from kactors.testing.mutants.corpus import load_corpus
 from kactors.testing.raft import AIMED, Fault, Kind, Knobs, Schedule, Target, hunt, survives
-from kactors.testing.raft.rules import Rule
+from kactors.testing.raft.checks.rules import Rule
 from tests.seeds import usually
 
 pytestmark = pytest.mark.slow

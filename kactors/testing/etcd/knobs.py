@@ -3,7 +3,7 @@
 import attrs
 
 from kactors.errors import KactorsError
-from kactors.testing.raft.knobs import short_repr
+from kactors.testing.raft.schedules.knobs import short_repr
 
 
 class InvalidSchedule(KactorsError, ValueError):

@@ -14,7 +14,7 @@ import attrs
 from kactors.faults import FaultPlan, UnknownHostError
 from kactors.runtime.sim.timing import TimingName
 from kactors.testing.etcd.knobs import InvalidSchedule, Knobs
-from kactors.testing.raft.knobs import short_repr
+from kactors.testing.raft.schedules.knobs import short_repr
 
 #: The host of the clients; members are on ``m1``, ``m2``, ...
 CLIENT_HOST = "c"

@@ -51,7 +51,7 @@ from kactors.faults.fault import Fault
 from kactors.faults.shapes import flapping_link, rolling_bounce, swizzle_clog
 from kactors.testing.etcd.knobs import Knobs
 from kactors.testing.etcd.schedule import Schedule, Work, Worker
-from kactors.testing.raft.protocol import Rng
+from kactors.testing.raft.adapters.protocol import Rng
 
 _T = TypeVar("_T")
 _LENGTHS: Final = (0, 2, 4, 8, 8, 16)

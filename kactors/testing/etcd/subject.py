@@ -12,7 +12,7 @@ from kactors.search.subject import with_ideal_timing
 from kactors.testing.etcd.run import EtcdOutcome, run
 from kactors.testing.etcd.schedule import Schedule
 from kactors.testing.etcd.storm import storm
-from kactors.testing.raft.dice import Dice
+from kactors.testing.raft.schedules.dice import Dice
 
 _KEY = 0xE7CD
 

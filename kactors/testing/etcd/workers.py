@@ -22,7 +22,7 @@ from kactors.testing.etcd.model import Model
 from kactors.testing.etcd.schedule import Work, Worker
 from kactors.testing.etcd.violation import Promise, Violation
 from kactors.testing.etcd.watching import Watching
-from kactors.testing.raft.dice import Dice
+from kactors.testing.raft.schedules.dice import Dice
 
 _TIMEOUT = 3.0
 _ATTEMPT_TIMEOUT = 0.7

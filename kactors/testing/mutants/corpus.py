@@ -11,7 +11,7 @@ import attrs
 from kactors.search import Subject
 from kactors.search.planting_modules import planting_modules
 from kactors.testing.mutants.mutant import Mutant, MutantError
-from kactors.testing.raft.schedule import Schedule
+from kactors.testing.raft.schedules.schedule import Schedule
 from kactors.testing.raft.subject import AIMED, RaftSubject, Scope, nth_schedule
 
 _COMPARED: Final = Scope(specification=True)

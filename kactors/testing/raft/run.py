@@ -9,16 +9,16 @@ import attrs
 from kactors.checking.operation import Operation
 from kactors.checking.raft_invariants import Violation
 from kactors.faults.injector import Counts
-from kactors.testing.raft.injector import Injector
-from kactors.testing.raft.load import implementation_of
-from kactors.testing.raft.ours import OURS
-from kactors.testing.raft.progress_phase import run_progress_phase
-from kactors.testing.raft.protocol import Testable
-from kactors.testing.raft.recorder import Recorder
-from kactors.testing.raft.recovery_phase import run_recovery_phase
-from kactors.testing.raft.schedule import Calm, Schedule, Tally
-from kactors.testing.raft.specification import compared
-from kactors.testing.raft.world import Broken, Ignored, World
+from kactors.testing.raft.adapters.load import implementation_of
+from kactors.testing.raft.adapters.ours import OURS
+from kactors.testing.raft.adapters.protocol import Testable
+from kactors.testing.raft.checks.progress_phase import run_progress_phase
+from kactors.testing.raft.checks.recovery_phase import run_recovery_phase
+from kactors.testing.raft.checks.specification import compared
+from kactors.testing.raft.schedules.schedule import Calm, Schedule, Tally
+from kactors.testing.raft.simulation.injector import Injector
+from kactors.testing.raft.simulation.recorder import Recorder
+from kactors.testing.raft.simulation.world import Broken, Ignored, World
 
 _MS = 1_000_000
 #: Election timeouts for which a fault waits for its moment.

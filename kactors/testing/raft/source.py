@@ -16,17 +16,17 @@ from kactors.search.replay_file import Explanation, SavedFailure, SubjectSource
 from kactors.search.runner import Runner
 from kactors.search.subject_hunt import FailedSchedule
 from kactors.search.user_code import import_from
-from kactors.testing.raft.adapter_check import (
+from kactors.testing.raft.adapters.class_adapter import ClassRaft
+from kactors.testing.raft.adapters.load import load_implementation
+from kactors.testing.raft.checks.adapter_check import (
     NOT_REPEATABLE,
     BrokenImplementation,
     check_adapter,
     first_checks,
     working_sizes,
 )
-from kactors.testing.raft.class_adapter import ClassRaft
-from kactors.testing.raft.load import load_implementation
 from kactors.testing.raft.run import RaftOutcome
-from kactors.testing.raft.schedule import Kind, Schedule
+from kactors.testing.raft.schedules.schedule import Kind, Schedule
 from kactors.testing.raft.subject import EVERYTHING, RaftSubject, Scope
 from kactors.testing.raft.survive import NoViolation, explain
 

@@ -17,17 +17,17 @@ import attrs
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule
 
-from kactors.testing.raft.adapter_check import untested_sizes
-from kactors.testing.raft.injector import Injector
-from kactors.testing.raft.knobs import Knobs
-from kactors.testing.raft.load import implementation_of
-from kactors.testing.raft.ours import OURS
-from kactors.testing.raft.protocol import Capability, Testable
+from kactors.testing.raft.adapters.load import implementation_of
+from kactors.testing.raft.adapters.ours import OURS
+from kactors.testing.raft.adapters.protocol import Capability, Testable
+from kactors.testing.raft.checks.adapter_check import untested_sizes
 from kactors.testing.raft.run import recover
-from kactors.testing.raft.schedule import Calm, Kind, RaftFault, Schedule, Target, fitted
+from kactors.testing.raft.schedules.knobs import Knobs
+from kactors.testing.raft.schedules.schedule import Calm, Kind, RaftFault, Schedule, Target, fitted
+from kactors.testing.raft.simulation.injector import Injector
+from kactors.testing.raft.simulation.world import Broken, Ignored, World
 from kactors.testing.raft.subject import Scope
 from kactors.testing.raft.survive import NoViolation, explain, warn_of
-from kactors.testing.raft.world import Broken, Ignored, World
 
 _MS = 1_000_000
 _TIMEOUT_MS = 1000

@@ -13,17 +13,19 @@ from kactors.search import Hunt as AnyHunt
 from kactors.search import Subject, explore
 from kactors.search.signatures import refined
 from kactors.search.subject import with_ideal_timing
-from kactors.testing.raft.adapter_check import first_checks, untested_sizes, working_sizes
-from kactors.testing.raft.aimed_storm import aimed_storm
-from kactors.testing.raft.dice import Dice
+from kactors.testing.raft.adapters.load import implementation_of, load_implementation
+from kactors.testing.raft.adapters.ours import OURS
+from kactors.testing.raft.adapters.protocol import Implementation, Testable
+from kactors.testing.raft.adapters.traits import traits_of
+from kactors.testing.raft.checks.adapter_check import first_checks, untested_sizes, working_sizes
+from kactors.testing.raft.checks.specification import with_specification
 from kactors.testing.raft.errors import InvalidSchedule
-from kactors.testing.raft.fault_choice import kinds_named, with_only_kinds
-from kactors.testing.raft.knobs import Knobs
-from kactors.testing.raft.load import implementation_of, load_implementation
-from kactors.testing.raft.ours import OURS
-from kactors.testing.raft.protocol import Implementation, Testable
 from kactors.testing.raft.run import RaftOutcome, run
-from kactors.testing.raft.schedule import (
+from kactors.testing.raft.schedules.aimed_storm import aimed_storm
+from kactors.testing.raft.schedules.dice import Dice
+from kactors.testing.raft.schedules.fault_choice import kinds_named, with_only_kinds
+from kactors.testing.raft.schedules.knobs import Knobs
+from kactors.testing.raft.schedules.schedule import (
     Calm,
     Kind,
     RaftFault,
@@ -33,10 +35,8 @@ from kactors.testing.raft.schedule import (
     fitted,
     known_texts,
 )
-from kactors.testing.raft.specification import with_specification
-from kactors.testing.raft.storm import storm
+from kactors.testing.raft.schedules.storm import storm
 from kactors.testing.raft.survive import warn_of
-from kactors.testing.raft.traits import traits_of
 
 _MILD: Final = Knobs()
 
@@ -52,7 +52,7 @@ class Scope:
             left out of the schedules.
         aimed: odd numbers are aimed storms, as in ``kactors raft hunt``. This is not the default,
             so that the numbers in users' tests and replay commands keep their schedules.
-        faults: the only kinds of faults; empty for all. See `kactors.testing.raft.fault_choice`.
+        faults: the only kinds of faults; empty for all. See `schedules.fault_choice`.
         known: texts of failures to ignore; see `Schedule.known`.
     """
 

@@ -12,18 +12,18 @@ import attrs
 from kactors.checking.raft_invariants import Violation
 from kactors.safe_output import replace_file
 from kactors.search.signatures import refined
-from kactors.testing.raft.adapter_check import NOT_REPEATABLE
-from kactors.testing.raft.diagnosis import hint, repetitions
-from kactors.testing.raft.diagram import draw
+from kactors.testing.raft.adapters.load import implementation_of
+from kactors.testing.raft.adapters.ours import OURS
+from kactors.testing.raft.adapters.protocol import Implementation, Testable
+from kactors.testing.raft.checks.adapter_check import NOT_REPEATABLE
 from kactors.testing.raft.errors import HarnessError, NotChecked
-from kactors.testing.raft.load import implementation_of
-from kactors.testing.raft.ours import OURS
-from kactors.testing.raft.protocol import Implementation, Testable
-from kactors.testing.raft.recorder import Recorder
+from kactors.testing.raft.report.diagnosis import hint, repetitions
+from kactors.testing.raft.report.diagram import draw
+from kactors.testing.raft.report.transcript import transcript
 from kactors.testing.raft.run import RaftOutcome, run
-from kactors.testing.raft.schedule import Schedule, known_texts
-from kactors.testing.raft.transcript import transcript
-from kactors.testing.raft.world import STOPPED, STORM, is_stuck
+from kactors.testing.raft.schedules.schedule import Schedule, known_texts
+from kactors.testing.raft.simulation.recorder import Recorder
+from kactors.testing.raft.simulation.world import STOPPED, STORM, is_stuck
 
 
 class PropertyBroken(AssertionError):

@@ -1,9 +1,9 @@
 """The first checks for tests that go through many variations of one Raft."""
 
 from kactors.testing.raft import Implementation
-from kactors.testing.raft.adapter_check import check_adapter, first_checks
+from kactors.testing.raft.checks.adapter_check import check_adapter, first_checks
 from kactors.testing.raft.run import RaftOutcome
-from kactors.testing.raft.schedule import fitted
+from kactors.testing.raft.schedules.schedule import fitted
 from tests.seeds import usually
 
 

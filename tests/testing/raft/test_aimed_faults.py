@@ -15,10 +15,10 @@ from kactors.testing.raft import (
     nth_schedule,
     run,
 )
-from kactors.testing.raft.coverage import possible_states
-from kactors.testing.raft.injector import Injector
-from kactors.testing.raft.recorder import Recorder
-from kactors.testing.raft.world import World
+from kactors.testing.raft.checks.coverage import possible_states
+from kactors.testing.raft.simulation.injector import Injector
+from kactors.testing.raft.simulation.recorder import Recorder
+from kactors.testing.raft.simulation.world import World
 
 MS = 1_000_000
 

@@ -8,9 +8,9 @@ import pytest
 from kactors.checking.raft_invariants import Invariant
 from kactors.programs.processes.garbage import own_garbage
 from kactors.testing.raft import ClassRaft, CommandRefused, Fault, Kind, Knobs, Schedule, run
-from kactors.testing.raft.clients import Guarantee
-from kactors.testing.raft.machine import REGISTERS
-from kactors.testing.raft.world import Broken, World
+from kactors.testing.raft.simulation.clients import Guarantee
+from kactors.testing.raft.simulation.machine import REGISTERS
+from kactors.testing.raft.simulation.world import Broken, World
 from tests.testing.raft import serving_rafts as serving
 from tests.testing.raft.legal_rafts import Forwarding
 from tests.testing.raft.serving_rafts import Node, Plain, adapter

@@ -12,11 +12,15 @@ import pytest
 
 from kactors.search.cpu_limit import EndlessLoop, endless_loops_end
 from kactors.testing.raft import explain, hunt
-from kactors.testing.raft.adapter_check import BrokenImplementation, check_adapter, elects_alone
-from kactors.testing.raft.class_adapter import ClassRaft, UnknownShape
-from kactors.testing.raft.class_adapter.disk import ClassStorage, Disk, LogReader
-from kactors.testing.raft.class_adapter.names import role_of
-from kactors.testing.raft.load import load_implementation
+from kactors.testing.raft.adapters.class_adapter import ClassRaft, UnknownShape
+from kactors.testing.raft.adapters.class_adapter.disk import ClassStorage, Disk, LogReader
+from kactors.testing.raft.adapters.class_adapter.names import role_of
+from kactors.testing.raft.adapters.load import load_implementation
+from kactors.testing.raft.checks.adapter_check import (
+    BrokenImplementation,
+    check_adapter,
+    elects_alone,
+)
 from tests.guides.programs import load
 
 Plain: Any = load("plain_raft").Raft

@@ -8,7 +8,7 @@ import pytest
 
 from kactors.programs.patches.replacing import install
 from kactors.testing.raft import PropertyBroken, explain, hunt, survives
-from kactors.testing.raft.class_adapter import ClassRaft, UnknownShape
+from kactors.testing.raft.adapters.class_adapter import ClassRaft, UnknownShape
 from tests.testing.raft import student_raft
 from tests.testing.raft.few_checks import failed_check
 from tests.testing.raft.student_raft import RaftServer

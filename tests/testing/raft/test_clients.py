@@ -3,8 +3,8 @@
 from kactors.checking import Verdict, check
 from kactors.checking.actions import Get, Put
 from kactors.testing.raft import OURS, Knobs
-from kactors.testing.raft.machine import REGISTERS, StateMachine, command
-from kactors.testing.raft.world import World
+from kactors.testing.raft.simulation.machine import REGISTERS, StateMachine, command
+from kactors.testing.raft.simulation.world import World
 
 MS = 1_000_000
 

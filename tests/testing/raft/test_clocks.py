@@ -6,8 +6,8 @@ import pytest
 
 from kactors.checking.raft_invariants import Invariant
 from kactors.testing.raft import AIMED, Fault, Kind, Knobs, Schedule, hunt, run
-from kactors.testing.raft.injector import Injector
-from kactors.testing.raft.world import World
+from kactors.testing.raft.simulation.injector import Injector
+from kactors.testing.raft.simulation.world import World
 from tests.testing.raft.serving_rafts import READS, Leasing, MonotonicLease, adapter
 
 pytestmark = pytest.mark.slow

@@ -4,8 +4,8 @@ import re
 
 from kactors.checking.raft_view import MemberView, Role
 from kactors.testing.raft import Implementation
-from kactors.testing.raft.diagram import draw
-from kactors.testing.raft.recorder import Recorder
+from kactors.testing.raft.report.diagram import draw
+from kactors.testing.raft.simulation.recorder import Recorder
 from tests.guides.programs import load
 
 FOREIGN: Implementation = load("minimal_raft").MinimalRaft()

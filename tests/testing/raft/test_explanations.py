@@ -32,11 +32,11 @@ from kactors.testing.raft import (
     run,
     shrink,
     survives,
-    world,
 )
-from kactors.testing.raft.class_adapter import ClassRaft
-from kactors.testing.raft.descriptions import describe_message
-from kactors.testing.raft.recovery_phase import RecoveryPhase
+from kactors.testing.raft.adapters.class_adapter import ClassRaft
+from kactors.testing.raft.adapters.descriptions import describe_message
+from kactors.testing.raft.checks.recovery_phase import RecoveryPhase
+from kactors.testing.raft.simulation import world
 from tests.guides.programs import load
 
 Plain: Any = load("plain_raft").Raft

@@ -6,8 +6,8 @@ Each schedule holds today, and breaks the same property when the bug is planted 
 import pytest
 
 from kactors.testing.raft import Fault, Kind, Knobs, Schedule, Target, run
-from kactors.testing.raft.recovery_phase import Goal
-from kactors.testing.raft.rules import Rule
+from kactors.testing.raft.checks.recovery_phase import Goal
+from kactors.testing.raft.checks.rules import Rule
 from tests.mutants.planted import raft_mutant
 
 pytestmark = pytest.mark.slow

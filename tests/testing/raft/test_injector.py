@@ -3,10 +3,10 @@
 import pytest
 
 from kactors.testing.raft import OURS, Fault, Kind, Knobs, Target
-from kactors.testing.raft.injector import Injector
-from kactors.testing.raft.recovery_phase import run_recovery_phase
-from kactors.testing.raft.schedule import Calm
-from kactors.testing.raft.world import World
+from kactors.testing.raft.checks.recovery_phase import run_recovery_phase
+from kactors.testing.raft.schedules.schedule import Calm
+from kactors.testing.raft.simulation.injector import Injector
+from kactors.testing.raft.simulation.world import World
 
 pytestmark = pytest.mark.slow
 

@@ -16,10 +16,10 @@ from kactors.testing.raft import (
     nth_schedule,
     run,
 )
-from kactors.testing.raft.adapter_check import check_adapter
-from kactors.testing.raft.class_adapter import UnknownShape
-from kactors.testing.raft.clients import Guarantee
-from kactors.testing.raft.load import implementation_of
+from kactors.testing.raft.adapters.class_adapter import UnknownShape
+from kactors.testing.raft.adapters.load import implementation_of
+from kactors.testing.raft.checks.adapter_check import check_adapter
+from kactors.testing.raft.simulation.clients import Guarantee
 from tests.testing.raft import legal_rafts as legal
 from tests.testing.raft.few_checks import failed_check
 from tests.testing.raft.serving_rafts import Plain, WallTimeouts

@@ -6,8 +6,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kactors.testing.raft import Kind, Knobs
-from kactors.testing.raft.network import Network
-from kactors.testing.raft.schedule import Effect
+from kactors.testing.raft.schedules.schedule import Effect
+from kactors.testing.raft.simulation.network import Network
 
 MS = 1_000_000
 

@@ -3,9 +3,9 @@
 import pytest
 
 from kactors.testing.raft import OURS, Capability, Change, Knobs
-from kactors.testing.raft.operator import Operator
-from kactors.testing.raft.process import Process
-from kactors.testing.raft.world import World
+from kactors.testing.raft.simulation.operator import Operator
+from kactors.testing.raft.simulation.process import Process
+from kactors.testing.raft.simulation.world import World
 
 MS = 1_000_000
 #: The kinds of change, by the remainder of a pick.

@@ -7,9 +7,9 @@ import pytest
 
 from kactors.checking.raft_view import Ack, MemberView, Role
 from kactors.testing.raft import OURS, Command, Knobs, Output
-from kactors.testing.raft.process import Process
-from kactors.testing.raft.schedule import Effect, Kind
-from kactors.testing.raft.world import Broken, World
+from kactors.testing.raft.schedules.schedule import Effect, Kind
+from kactors.testing.raft.simulation.process import Process
+from kactors.testing.raft.simulation.world import Broken, World
 
 MS = 1_000_000
 

@@ -3,11 +3,17 @@
 import pytest
 
 from kactors.raft import Raft
-from kactors.testing.raft import OURS, Calm, Capability, Change, Knobs, requests
-from kactors.testing.raft.configurations import has_quorum
-from kactors.testing.raft.ours import OurMember, Ours
-from kactors.testing.raft.progress_phase import Outage, Progress, ProgressPhase, run_progress_phase
-from kactors.testing.raft.world import Broken, World
+from kactors.testing.raft import OURS, Calm, Capability, Change, Knobs
+from kactors.testing.raft.adapters.ours import OurMember, Ours
+from kactors.testing.raft.checks.configurations import has_quorum
+from kactors.testing.raft.checks.progress_phase import (
+    Outage,
+    Progress,
+    ProgressPhase,
+    run_progress_phase,
+)
+from kactors.testing.raft.simulation import requests
+from kactors.testing.raft.simulation.world import Broken, World
 
 MS = 1_000_000
 

@@ -9,8 +9,8 @@ from hypothesis.stateful import run_state_machine_as_test
 
 from kactors.testing.mutants import Edit, edited
 from kactors.testing.raft import OURS, Implementation, PropertyBroken, Schedule, hunt, survives
+from kactors.testing.raft.schedules.strategies import PROFILES, raft_schedules
 from kactors.testing.raft.stateful import RaftMachine
-from kactors.testing.raft.strategies import PROFILES, raft_schedules
 from tests.guides.programs import load
 from tests.seeds import usually
 

@@ -1,7 +1,7 @@
 """The recorder keeps what happened, as long as it may."""
 
 from kactors.testing.raft import Fault, Kind, Schedule, run
-from kactors.testing.raft.recorder import Recorder
+from kactors.testing.raft.simulation.recorder import Recorder
 
 
 def test_a_recorder_forgets_the_oldest() -> None:

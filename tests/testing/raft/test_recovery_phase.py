@@ -3,9 +3,9 @@
 import pytest
 
 from kactors.testing.raft import OURS, Calm, Capability, Kind, Knobs
-from kactors.testing.raft.recovery_phase import Goal, RecoveryPhase, run_recovery_phase
-from kactors.testing.raft.schedule import Effect
-from kactors.testing.raft.world import Broken, World
+from kactors.testing.raft.checks.recovery_phase import Goal, RecoveryPhase, run_recovery_phase
+from kactors.testing.raft.schedules.schedule import Effect
+from kactors.testing.raft.simulation.world import Broken, World
 
 MS = 1_000_000
 
@@ -26,7 +26,7 @@ def no(*_: object) -> bool:
 
 def missed(world: World, monkeypatch: pytest.MonkeyPatch, calm: Calm = Calm.ALL) -> str:
     """The goal that a calm does not reach, with less patience than usual."""
-    monkeypatch.setattr("kactors.testing.raft.recovery_phase._PATIENCE", 10)
+    monkeypatch.setattr("kactors.testing.raft.checks.recovery_phase._PATIENCE", 10)
     with pytest.raises(Broken) as caught:
         run_recovery_phase(world, calm)
     return caught.value.violation.invariant
@@ -161,7 +161,7 @@ def test_who_campaigns_on_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     world = world_of()
     terms = iter(range(100))
     monkeypatch.setattr(
-        "kactors.testing.raft.recovery_phase.RecoveryPhase.terms", lambda _: [next(terms)]
+        "kactors.testing.raft.checks.recovery_phase.RecoveryPhase.terms", lambda _: [next(terms)]
     )
 
     assert missed(world, monkeypatch) == Goal.RESTS
@@ -171,7 +171,7 @@ def test_a_goal_says_how_things_are(monkeypatch: pytest.MonkeyPatch) -> None:
     """The violation of a liveness property describes every member."""
     world = world_of()
     monkeypatch.setattr(world.clients, "is_served", no)
-    monkeypatch.setattr("kactors.testing.raft.recovery_phase._PATIENCE", 10)
+    monkeypatch.setattr("kactors.testing.raft.checks.recovery_phase._PATIENCE", 10)
 
     with pytest.raises(Broken, match=r"member 1: .*member 2: .*member 3: ") as caught:
         run_recovery_phase(world, Calm.ALL)

@@ -9,7 +9,7 @@ from kactors.raft import Role, check_quorum, election, membership, snapshot
 from kactors.raft.configuration import changed
 from kactors.raft.log import RaftLog
 from kactors.testing.raft import AIMED, nth_schedule, run
-from kactors.testing.raft.rules import Rule
+from kactors.testing.raft.checks.rules import Rule
 
 
 def snapshot_keeps_a_dead_change(patch):

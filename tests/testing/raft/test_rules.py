@@ -7,9 +7,9 @@ import pytest
 
 from kactors.testing.mutants import Edit, edited
 from kactors.testing.raft import AIMED, OURS, Calm, HarnessError, Schedule, Trait, nth_schedule, run
-from kactors.testing.raft.adapter_check import check_adapter, elects_alone
-from kactors.testing.raft.ours import Ours
-from kactors.testing.raft.rules import Rule
+from kactors.testing.raft.adapters.ours import Ours
+from kactors.testing.raft.checks.adapter_check import check_adapter, elects_alone
+from kactors.testing.raft.checks.rules import Rule
 
 #: For each rule: the module, the function, its text and the wrong text.
 MISTAKES = {

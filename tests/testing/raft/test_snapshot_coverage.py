@@ -18,9 +18,9 @@ from kactors.testing.raft import (
     nth_schedule,
     run,
 )
-from kactors.testing.raft.coverage import possible_states
-from kactors.testing.raft.injector import Injector
-from kactors.testing.raft.world import World
+from kactors.testing.raft.checks.coverage import possible_states
+from kactors.testing.raft.simulation.injector import Injector
+from kactors.testing.raft.simulation.world import World
 
 MS = 1_000_000
 PARTS = ("name", "capabilities", "bootstrap", "empty", "start", "promises", "describe")
@@ -65,7 +65,7 @@ def test_the_moment_of_a_snapshot_comes_during_its_transfer(implementation):
 
 
 def test_a_snapshot_in_messages_of_unknown_names_shows_at_its_installation(monkeypatch):
-    monkeypatch.setattr("kactors.testing.raft.coverage._kind_of", lambda _message: "Part")
+    monkeypatch.setattr("kactors.testing.raft.checks.coverage._kind_of", lambda _message: "Part")
     world, behind = world_that_needs_a_snapshot(WITHOUT_TRAITS)
 
     world.run_until(Moment.SNAPSHOT, 3000 * MS)

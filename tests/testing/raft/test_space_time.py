@@ -1,8 +1,8 @@
 """Layouts: lanes, stretches, arrows, and a time that is not to scale."""
 
 from kactors.checking.raft_view import MemberView, Role
-from kactors.testing.raft.diagram import LANE, Mark, lay_out
-from kactors.testing.raft.recorder import Recorder
+from kactors.testing.raft.report.diagram import LANE, Mark, lay_out
+from kactors.testing.raft.simulation.recorder import Recorder
 
 MS = 1_000_000
 

@@ -4,7 +4,7 @@ import pytest
 
 from kactors.testing.mutants import Edit, edited
 from kactors.testing.raft import Fault, Kind, Knobs, Schedule, Target, nth_schedule, run
-from kactors.testing.raft.specification import DEVIATION
+from kactors.testing.raft.checks.specification import DEVIATION
 from kactors.testing.raft.subject import Scope, hunt
 
 

@@ -3,8 +3,8 @@
 import pytest
 
 from kactors.testing.raft import Kind, PropertyBroken, Target
+from kactors.testing.raft.simulation.world import Broken
 from kactors.testing.raft.stateful import RaftMachine
-from kactors.testing.raft.world import Broken
 from tests.mutants.planted import raft_mutant
 
 MUTANT = raft_mutant("vote-forgotten-at-restart")

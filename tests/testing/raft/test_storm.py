@@ -18,9 +18,9 @@ from kactors.testing.raft import (
     nth_schedule,
     storm,
 )
-from kactors.testing.raft.dice import Dice
-from kactors.testing.raft.fault_scripts import FAULT_SCRIPTS
-from kactors.testing.raft.strategies import raft_schedules
+from kactors.testing.raft.schedules.dice import Dice
+from kactors.testing.raft.schedules.fault_scripts import FAULT_SCRIPTS
+from kactors.testing.raft.schedules.strategies import raft_schedules
 
 
 @attrs.frozen

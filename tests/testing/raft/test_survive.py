@@ -15,7 +15,7 @@ from kactors.testing.raft import (
     run,
     survives,
 )
-from kactors.testing.raft.recorder import Recorder
+from kactors.testing.raft.simulation.recorder import Recorder
 from tests.mutants.planted import raft_mutant
 
 FAULTY = Schedule(

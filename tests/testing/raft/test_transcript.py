@@ -2,8 +2,8 @@
 
 from kactors.checking.raft_view import MemberView, Role
 from kactors.testing.raft import OURS, Fault, Implementation, Kind, Schedule, Target, run
-from kactors.testing.raft.recorder import Recorder
-from kactors.testing.raft.transcript import describe_view, transcript
+from kactors.testing.raft.report.transcript import describe_view, transcript
+from kactors.testing.raft.simulation.recorder import Recorder
 from tests.guides.programs import load
 
 FOREIGN: Implementation = load("minimal_raft").MinimalRaft()

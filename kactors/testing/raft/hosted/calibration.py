@@ -17,7 +17,7 @@ import attrs
 from kactors.checking.raft_view import Role
 from kactors.programs.errors import NotSimulated
 from kactors.search.user_code import located
-from kactors.testing.raft.descriptions import describe_exception
+from kactors.testing.raft.adapters.descriptions import describe_exception
 from kactors.testing.raft.hosted.glue import BadGlue, Glue, commands_in
 from kactors.testing.raft.hosted.member import HostedProcess, Life
 from kactors.testing.raft.hosted.state import (
@@ -32,9 +32,9 @@ from kactors.testing.raft.hosted.state import (
     vote_key,
 )
 from kactors.testing.raft.hosted.world import HostedWorld, reason_of
-from kactors.testing.raft.knobs import Knobs
-from kactors.testing.raft.schedule import Effect, Kind
-from kactors.testing.raft.world import Broken
+from kactors.testing.raft.schedules.knobs import Knobs
+from kactors.testing.raft.schedules.schedule import Effect, Kind
+from kactors.testing.raft.simulation.world import Broken
 
 if TYPE_CHECKING:
     from kactors.testing.raft.hosted.implementation import HostedRaft

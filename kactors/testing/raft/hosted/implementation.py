@@ -5,14 +5,14 @@ from typing import Any, Final
 
 import attrs
 
-from kactors.testing.raft.fault_choice import NAMES
+from kactors.testing.raft.adapters.protocol import Adapter, Capability
 from kactors.testing.raft.hosted.calibration import Survey, failover_ms, survey
 from kactors.testing.raft.hosted.glue import BadGlue
 from kactors.testing.raft.hosted.state import Layout
 from kactors.testing.raft.hosted.world import DID_WITHOUT, HostedWorld
-from kactors.testing.raft.knobs import Knobs
-from kactors.testing.raft.protocol import Adapter, Capability
-from kactors.testing.raft.schedule import Kind, Schedule
+from kactors.testing.raft.schedules.fault_choice import NAMES
+from kactors.testing.raft.schedules.knobs import Knobs
+from kactors.testing.raft.schedules.schedule import Kind, Schedule
 
 #: The faults after which a member starts again with what it has saved, or that need a disk.
 _OF_DISKS: Final = frozenset(

@@ -17,7 +17,6 @@ from kactors.programs.program import make_program
 from kactors.runtime.frames import calling, place
 from kactors.search.user_code import located, location_of
 from kactors.storage.disk_faults import Chance, DiskOperation
-from kactors.testing.raft.clocks import Clocks
 from kactors.testing.raft.hosted.glue import (
     FOLDER,
     Address,
@@ -30,9 +29,10 @@ from kactors.testing.raft.hosted.glue import (
 from kactors.testing.raft.hosted.network import Packet
 from kactors.testing.raft.hosted.rpc import rpc
 from kactors.testing.raft.hosted.watch import Watch
-from kactors.testing.raft.machine import REGISTERS, number_of
-from kactors.testing.raft.process import Process
-from kactors.testing.raft.schedule import Effect, Kind
+from kactors.testing.raft.schedules.schedule import Effect, Kind
+from kactors.testing.raft.simulation.clocks import Clocks
+from kactors.testing.raft.simulation.machine import REGISTERS, number_of
+from kactors.testing.raft.simulation.process import Process
 
 if TYPE_CHECKING:
     from kactors.testing.raft.hosted.world import HostedWorld

@@ -18,8 +18,8 @@ import msgpack
 
 from kactors.programs.network.datagrams import Datagram, Datagrams
 from kactors.testing.raft.hosted.glue import Address
-from kactors.testing.raft.network import Network
-from kactors.testing.raft.schedule import Effect
+from kactors.testing.raft.schedules.schedule import Effect
+from kactors.testing.raft.simulation.network import Network
 from kactors.transport.latency import Bimodal
 from kactors.transport.link import ANY, LinkRule
 from kactors.transport.streams.sim.ports import is_loopback

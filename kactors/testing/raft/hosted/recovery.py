@@ -8,10 +8,10 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
 from kactors.checking.raft_view import members_text
-from kactors.testing.raft.machine import REGISTERS
-from kactors.testing.raft.protocol import Capability
-from kactors.testing.raft.recovery_phase import Goal, RecoveryPhase, report
-from kactors.testing.raft.schedule import Calm
+from kactors.testing.raft.adapters.protocol import Capability
+from kactors.testing.raft.checks.recovery_phase import Goal, RecoveryPhase, report
+from kactors.testing.raft.schedules.schedule import Calm
+from kactors.testing.raft.simulation.machine import REGISTERS
 
 if TYPE_CHECKING:
     from kactors.testing.raft.hosted.member import HostedProcess

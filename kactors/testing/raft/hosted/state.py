@@ -14,7 +14,7 @@ from typing import Any, Final, NamedTuple
 import attrs
 
 from kactors.checking.raft_view import Role
-from kactors.testing.raft.class_adapter import names
+from kactors.testing.raft.adapters.class_adapter import names
 from kactors.testing.raft.hosted.glue import command_text, commands_in, fields_of
 
 #: The attributes or keys that lead from a member to a part of its state.

@@ -16,7 +16,7 @@ from kactors.runtime.frames import calling
 from kactors.runtime.sim.errors import LivelockError, NeverAwaitsError
 from kactors.runtime.sim.timing import TimingName
 from kactors.storage.sim_disk import SimDisk
-from kactors.testing.raft.coverage import ENDED_EARLY
+from kactors.testing.raft.checks.coverage import ENDED_EARLY
 from kactors.testing.raft.errors import HarnessError
 from kactors.testing.raft.hosted.busy_loops import preempting
 from kactors.testing.raft.hosted.glue import Address, BadGlue, commands_in
@@ -24,10 +24,10 @@ from kactors.testing.raft.hosted.member import HostedProcess, Life
 from kactors.testing.raft.hosted.network import HostedNetwork, Packet
 from kactors.testing.raft.hosted.recovery import recover
 from kactors.testing.raft.hosted.state import Entry
-from kactors.testing.raft.knobs import Knobs
-from kactors.testing.raft.machine import command
-from kactors.testing.raft.schedule import Calm, Moment
-from kactors.testing.raft.world import World
+from kactors.testing.raft.schedules.knobs import Knobs
+from kactors.testing.raft.schedules.schedule import Calm, Moment
+from kactors.testing.raft.simulation.machine import command
+from kactors.testing.raft.simulation.world import World
 
 if TYPE_CHECKING:
     from kactors.testing.raft.hosted.implementation import HostedRaft

@@ -15,15 +15,15 @@ from hypothesis.stateful import run_state_machine_as_test
 from kactors.search.campaign import Campaign, run_of
 from kactors.search.runner import Runner
 from kactors.testing.raft import PROFILES, Calm, Fault, Kind, Knobs, RaftMachine, Schedule, run
+from kactors.testing.raft.adapters.load import NoImplementation
 from kactors.testing.raft.hosted.glue import command_text, commands_in
 from kactors.testing.raft.hosted.network import readable
 from kactors.testing.raft.hosted.state import Layout, LogShape, StateReader
-from kactors.testing.raft.hunt_report import conclude
-from kactors.testing.raft.load import NoImplementation
-from kactors.testing.raft.recorder import Recorder
+from kactors.testing.raft.report.hunt_report import conclude
+from kactors.testing.raft.report.transcript import transcript
+from kactors.testing.raft.simulation.recorder import Recorder
 from kactors.testing.raft.source import RaftSource
 from kactors.testing.raft.subject import RaftSubject, Scope
-from kactors.testing.raft.transcript import transcript
 from tests.seeds import usually
 from tests.testing.raft.hosted.variants import GUIDES, MISTAKES, STYLES, load_variant, write_variant
 

@@ -3,7 +3,7 @@
 import zlib
 from pathlib import Path
 
-from kactors.testing.raft.load import load_implementation
+from kactors.testing.raft.adapters.load import load_implementation
 
 GUIDES = Path(__file__).parents[4] / "docs" / "guides"
 #: Spares a test the run that measures this.

@@ -1,0 +1,1 @@
+"""How an implementation is put under test: its interface, its promises, and adapters for it."""

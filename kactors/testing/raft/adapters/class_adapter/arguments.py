@@ -1,0 +1,191 @@
+"""Finds the arguments for the constructor and methods of a class by their names."""
+
+import inspect
+from collections.abc import Callable, Mapping
+from typing import Any, Final
+
+from kactors.testing.raft.adapters.class_adapter.disk import ImmediateResult
+from kactors.testing.raft.adapters.class_adapter.names import (
+    CLIENT_PARAMETERS,
+    METHODS,
+    READ,
+    UnknownShape,
+    members_of,
+    snake_case,
+)
+
+Known = Mapping[str, Any]
+
+#: The arguments available to a constructor, each with the parameter names that select it.
+_PARAMETERS: Final[Mapping[str, tuple[str, ...]]] = {
+    "member": (
+        "id", "me", "my_id", "node_id", "member", "self_id", "server_id", "name", "node", "uid",
+        "number", "nid", "ident", "pid", "server", "this_id", "own_id", "member_id", "raft_id",
+        "peer_id",
+    ),
+    "peers": (
+        "peers", "others", "other_nodes", "neighbours", "neighbors", "peer_ids", "other_servers",
+        "other_ids", "other_members",
+    ),
+    "members": (
+        "members", "nodes", "cluster", "servers", "voters", "ids", "all_nodes", "node_ids",
+        "server_ids", "all_servers", "cluster_members", "member_ids", "membership",
+    ),
+    "config": ("config", "conf", "cfg", "configuration", "options", "settings"),
+    "disk": (
+        "disk", "storage", "store", "persister", "stable", "stable_storage", "persistence", "wal",
+        "file", "db", "stable_store", "persistent", "persistent_storage", "persistent_store",
+    ),
+    "state": (
+        "saved", "state", "hard_state", "saved_state", "persisted", "restored", "initial_state",
+        "persistent_state",
+    ),
+    "rng": ("rng", "random", "rand", "rnd", "chance", "prng"),
+    "seed": ("seed",),
+    "now": ("now", "start_time", "time", "current_time"),
+    "send": (
+        "send", "send_message", "transport", "network", "net", "on_send", "sender", "send_fn",
+        "send_msg", "messenger", "rpc", "send_rpc",
+    ),
+    "apply": (
+        "apply", "on_apply", "on_commit", "state_machine", "fsm", "apply_fn", "apply_command",
+        "apply_callback", "sm", "apply_cb", "apply_func",
+    ),
+    "election": ("election_timeout", "election", "election_ticks", "election_tick"),
+    "heartbeat": (
+        "heartbeat", "heartbeat_ticks", "heartbeat_interval", "heartbeat_timeout", "heartbeat_tick",
+    ),
+}  # fmt: skip
+_MEANING: Final = {name: meaning for meaning, names in _PARAMETERS.items() for name in names}
+#: Settings that a class may have defaults for in units of its own.
+_SETTINGS: Final = ("election", "heartbeat", "now")
+_SENDERS: Final = (
+    "sender", "source", "src", "from", "frm", "peer", "from_id", "origin", "node", "sender_id",
+    "from_node", "peer_id",
+)  # fmt: skip
+#: The allowed numbers of required arguments of each method.
+_COUNTS: Final = {"tick": (0, 1), "receive": (1, 2), "propose": (1, 1), "read": (0, 0)}
+_SIGNATURES: Final = {
+    "tick": "()",
+    "receive": "(sender, message)",
+    "propose": "(command)",
+    "read": "() or (callback)",
+}
+
+
+class Config(list[int]):
+    """The configuration of a member, with many possible names for each attribute."""
+
+    def __init__(self, known: Known) -> None:
+        super().__init__(known["members"])
+        self._known = known
+
+    def __getattr__(self, name: str) -> Any:
+        meaning = _MEANING.get(snake_case(name))
+        if meaning is None or meaning not in self._known:
+            raise AttributeError(f"kactors gives no setting {name!r}: use a default for it")
+        return self._known[meaning]
+
+
+class Sender:
+    """A callback for outgoing messages, which accepts ``(to, message)``."""
+
+    def __init__(self, keep: Callable[..., None]) -> None:
+        self._keep = keep
+
+    def __call__(self, *message: Any) -> ImmediateResult:
+        """Send a message."""
+        self._keep(message)
+        return ImmediateResult()
+
+    send = send_message = send_to = __call__
+
+
+class Ignored:
+    """A callback without effect, because the harness applies committed entries itself."""
+
+    def __call__(self, *_: Any) -> None:
+        """Do nothing."""
+
+    apply = __call__
+
+
+def known_arguments(function: Callable[..., Any], known: Known, owner: str) -> dict[str, Any]:
+    """Return the arguments for a constructor.
+
+    Raises:
+        UnknownShape: parameters without a default have unknown names.
+    """
+    arguments: dict[str, Any] = {}
+    unknown = []
+    for name, parameter in inspect.signature(function).parameters.items():
+        if parameter.kind in {parameter.VAR_KEYWORD, parameter.VAR_POSITIONAL}:
+            continue
+        has_default = parameter.default is not parameter.empty
+        meaning = _MEANING.get(snake_case(name))
+        if meaning is None or meaning not in known:
+            if not has_default:
+                unknown.append(repr(name))
+            continue
+        if meaning in _SETTINGS and has_default and type(parameter.default) is not int:
+            continue
+        arguments[name] = known[meaning]
+    if unknown:
+        noun = "the argument" if len(unknown) == 1 else "the arguments"
+        offered = ", ".join(names[0] for names in _PARAMETERS.values())
+        raise UnknownShape(
+            f"{owner} needs {noun} {' and '.join(unknown)}, which kactors does not know: give it a "
+            f"default, or use one of these names: {offered}"
+        )
+    return arguments
+
+
+def find_method(raft: Any, kind: str) -> Callable[..., Any] | None:
+    """Return the method for ticks, messages, commands or reads; None if there is none.
+
+    If several known names exist, the one with matching parameters is returned.
+
+    Raises:
+        UnknownShape: no arrangement of the arguments fits the method.
+    """
+    members = members_of(type(raft))
+    least, most = _COUNTS[kind]
+    misfit = None
+    for name in METHODS.get(kind, READ):
+        method = getattr(raft, members[name], None) if name in members else None
+        if not callable(method):
+            continue
+        names = required(method)
+        if kind in {"propose", "read"}:
+            names = [name for name in names if snake_case(name) not in CLIENT_PARAMETERS]
+        count = len(names)
+        if least <= count <= most:
+            return method  # type: ignore[no-any-return]
+        misfit = misfit or f"{method.__qualname__} takes {count} arguments"
+    if misfit:
+        raise UnknownShape(f"{misfit}: use {_SIGNATURES[kind]}")
+    return None
+
+
+def takes_sender_first(method: Callable[..., Any]) -> bool | None:
+    """Return whether a method takes (sender, message) in this order; None for one argument.
+
+    Raises:
+        UnknownShape: the method has another number of parameters.
+    """
+    names = required(method)
+    if len(names) == 1:
+        return None
+    if len(names) == 2:
+        return snake_case(names[1]) not in _SENDERS
+    raise UnknownShape(f"{method.__qualname__} takes {len(names)} arguments: use (sender, message)")
+
+
+def required(method: Callable[..., Any]) -> list[str]:
+    """Return the names of a method's positional parameters without a default."""
+    return [
+        name
+        for name, parameter in inspect.signature(method).parameters.items()
+        if parameter.default is parameter.empty
+        and parameter.kind in {parameter.POSITIONAL_ONLY, parameter.POSITIONAL_OR_KEYWORD}
+    ]

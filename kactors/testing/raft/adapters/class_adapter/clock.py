@@ -1,0 +1,179 @@
+"""The clock of a class under test: how it learns the time, and in which unit.
+
+A class either counts the calls of ``tick()``, or gets the time or the elapsed time as an argument,
+or reads the machine's clock, which is replaced in its module. The unit of time is unknown: it is
+derived from the time that a follower waits for its leader; see `calibration`.
+"""
+
+import sys
+import threading  # noqa: TID251 - replaced in the module under test
+import time  # noqa: TID251 - replaced in the module under test
+from collections.abc import Callable
+from enum import StrEnum
+from math import floor, log10
+from types import ModuleType
+from typing import Any, Final, Protocol
+
+import attrs
+
+from kactors.runtime.user_modules import resolved
+from kactors.testing.raft.adapters.class_adapter.arguments import required
+from kactors.testing.raft.adapters.class_adapter.names import UnknownShape, snake_case
+from kactors.testing.raft.schedules.knobs import Knobs
+
+#: Ticks of the harness that an average class waits before it stands for election.
+_WAIT_TICKS: Final = 1.5 * Knobs().election_ticks
+_ELAPSED: Final = (
+    "dt", "delta", "elapsed", "delta_time", "delta_ms", "elapsed_ms", "delta_t", "time_delta",
+    "interval", "duration", "passed", "ms", "milliseconds", "seconds", "time_passed", "ticks", "n",
+)  # fmt: skip
+
+
+class TimeSource(StrEnum):
+    """The way in which a class reads the time."""
+
+    CALLS = "it counts the calls of tick()"
+    NOW = "tick() is given the time"
+    ELAPSED = "tick() is given the time since the last call"
+    CLOCK = "it reads the clock of its machine"
+
+
+@attrs.frozen
+class TickStep:
+    """The time step of a class.
+
+    Attributes:
+        source: the way in which the class receives the time.
+        step: the time between two calls of ``tick``, in the unit of the class.
+        calls: calls in one tick of the harness.
+    """
+
+    source: TimeSource = TimeSource.CALLS
+    step: float = 1
+    calls: int = 1
+
+    @classmethod
+    def of(cls, source: TimeSource, wait: float) -> "TickStep":
+        """Return the time step for a class with this election timeout.
+
+        Steps are round numbers, because some classes send heartbeats when the time is a multiple of
+        50.
+        """
+        if source is TimeSource.CALLS:
+            return cls(source, 1, max(1, round(wait / _WAIT_TICKS)))
+        finest = wait / (2 * _WAIT_TICKS)
+        power = 10.0 ** floor(log10(finest))
+        step = max(digit * power for digit in (1, 2, 5) if digit * power <= finest)
+        step = round(step) if step >= 1 else step
+        return cls(source, step, max(1, round(wait / _WAIT_TICKS / step)))
+
+    def time_after(self, calls: int) -> float:
+        """Return the time of the class after a number of calls."""
+        return calls * self.step if self.step >= 1 else round(calls * self.step, 12)
+
+
+class _Running(Protocol):
+    """A member, as its clocks see it."""
+
+    def time_s(self, *, is_wall: bool) -> float:
+        """Return the time of the wall clock or of the monotonic one."""
+
+
+class _Clock:
+    """The clocks that classes read: virtual time within a run, real time otherwise.
+
+    Attributes:
+        member: the member that runs, if any.
+    """
+
+    def __init__(self) -> None:
+        self.member: _Running | None = None
+        self.was_read = False
+
+    def read(self, real: Callable[[], Any]) -> Callable[[], Any]:
+        """Return a replacement for a function that returns the time."""
+        in_ns, is_wall = real.__name__.endswith("_ns"), real.__name__.startswith("time")
+
+        def read() -> Any:
+            if self.member is None:
+                return real()
+            self.was_read = True
+            now_s = self.member.time_s(is_wall=is_wall)
+            return int(now_s * 1e9) if in_ns else now_s
+
+        return read
+
+    def refuse(self, real: Any, sentence: str) -> Callable[..., Any]:
+        """Return a replacement that raises an error, for a function that members cannot use."""
+
+        def refuse(*arguments: Any, **named: Any) -> Any:
+            if self.member is None:
+                return real(*arguments, **named)
+            raise UnknownShape(sentence)
+
+        return refuse
+
+
+#: One for all members: only one of them runs at a time.
+CLOCK: Final = _Clock()
+_THREADS: Final = (
+    "a member cannot start threads or timers: send heartbeats and begin elections in tick(), "
+    "which is called at regular intervals"
+)
+
+
+def _original(function: Any) -> Any:
+    """Return the original function of the standard library, if it was replaced."""
+    return getattr(function, "__wrapped__", function)
+
+
+# By identity, because the hash of a function changes when it is patched for simulations.
+_REPLACED: Final[dict[int, Any]] = {
+    **{
+        id(_original(function)): CLOCK.read(function)
+        for function in (
+            time.time, time.monotonic, time.perf_counter,
+            time.time_ns, time.monotonic_ns, time.perf_counter_ns,
+        )
+    },
+    id(_original(time.sleep)): CLOCK.refuse(
+        time.sleep, "a member cannot sleep: return from each method at once, and continue in tick()"
+    ),
+    id(threading.Thread): CLOCK.refuse(threading.Thread, _THREADS),
+    id(threading.Timer): CLOCK.refuse(threading.Timer, _THREADS),
+}  # fmt: skip
+
+
+def replace_clocks(owner: Any) -> None:
+    """Replace the clocks in the modules of a class by virtual time."""
+    for kind in getattr(owner, "__mro__", (owner,)):
+        module = sys.modules.get(getattr(kind, "__module__", ""))
+        if module is None or module.__name__.partition(".")[0] in sys.stdlib_module_names:
+            continue
+        for name, variable in list(vars(module).items()):
+            value = resolved(variable)
+            if value is time or value is threading:
+                setattr(module, name, _copy_of(value))
+            else:
+                setattr(module, name, _replacement(value))
+
+
+def _replacement(value: Any) -> Any:
+    """Return the replacement for a module's attribute, mostly itself."""
+    return _REPLACED.get(id(_original(value)), value) if callable(value) else value
+
+
+def _copy_of(module: ModuleType) -> ModuleType:
+    """Return a copy of a module with replacements for its clocks."""
+    copy = ModuleType(module.__name__, module.__doc__)
+    for name, value in vars(module).items():
+        setattr(copy, name, _replacement(value))
+    return copy
+
+
+def time_source(tick: Callable[..., Any]) -> TimeSource:
+    """Detect how a class reads the time, from a method's parameters and calls."""
+    names = required(tick)
+    if names:
+        return TimeSource.ELAPSED if snake_case(names[0]) in _ELAPSED else TimeSource.NOW
+    return TimeSource.CLOCK if CLOCK.was_read else TimeSource.CALLS

@@ -1,0 +1,273 @@
+"""The disk for the state of a class under test, and a reader for its log.
+
+Everything is durable when the method that saves it returns. Any value that can be pickled may be
+saved; the test harness reads the term, the vote and the log in it.
+"""
+
+import pickle
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any, Final
+
+import attrs
+
+from kactors.testing.raft.adapters.class_adapter.names import (
+    LOG,
+    TERM,
+    VOTE,
+    UnknownShape,
+    field,
+    is_sequence,
+    members_of,
+    snake_case,
+)
+
+_TERM: Final = ("term", "t")
+#: The numbers of clients and requests begin here, so that none is taken for a term or a member.
+FIRST_TICKET: Final = 1 << 40
+
+
+@attrs.frozen
+class LogReader:
+    """Reads a log in the form of a list.
+
+    Attributes:
+        first: the place of the first real entry: 1 if the list begins with a placeholder.
+    """
+
+    first: int = 0
+
+    @classmethod
+    def of_new(cls, length: int) -> "LogReader":
+        """Return the reader for a class whose new members have ``length`` entries, 0 or 1."""
+        return cls(min(length, 1))
+
+    def last_index(self, log: Any) -> int:
+        """Return the index of the last entry, counted from 1."""
+        return len(log) - self.first
+
+    def term(self, log: Any, index: int) -> int:
+        """Return the term of an entry; 0 before the first one."""
+        return _term_of(log[index - 1 + self.first], index) if index > 0 else 0
+
+    def entry(self, log: Any, index: int) -> tuple[int, bytes] | None:
+        """Return the term and the command of an entry, None if it is not there."""
+        if not 0 < index <= self.last_index(log):
+            return None
+        entry = log[index - 1 + self.first]
+        return _term_of(entry, index), command_of(entry)
+
+
+def _term_of(entry: Any, index: int) -> int:
+    """Return the term of an entry, which may also contain its index.
+
+    Raises:
+        UnknownShape: the entry has no term.
+    """
+    if type(entry) is tuple and len(entry) == 2 and type(entry[0]) is int:
+        return entry[0]  # the usual form, without a look at the others
+    term = field(entry, _TERM, None)
+    if isinstance(term, int):
+        return term
+    if is_sequence(entry):
+        numbers = [part for part in entry if isinstance(part, int) and part < FIRST_TICKET]
+        has_client = any(type(part) is int and part >= FIRST_TICKET for part in entry)
+        if len(numbers) == 2 and numbers[0] == index and not has_client:
+            return numbers[1]
+        if numbers:
+            return numbers[0]
+    raise UnknownShape(f"the log entry {entry!r} has no term: use (term, command)")
+
+
+def command_of(entry: Any) -> bytes:
+    """Return the command of an entry; empty for a new leader's entry."""
+    if isinstance(entry, bytes):
+        return entry
+    if isinstance(entry, Mapping):
+        parts: Any = entry.values()
+    elif is_sequence(entry):
+        parts = entry
+    elif hasattr(entry, "__dict__"):
+        parts = vars(entry).values()
+    else:
+        parts = [getattr(entry, name, None) for name in getattr(type(entry), "__slots__", ())]
+    return next((command for part in parts if (command := command_of(part))), b"")
+
+
+_INITIAL: Final[Mapping[str, Any]] = {"term": 0, "vote": None, "log": ()}
+_KEYS: Final = {name: key for key, names in (("term", TERM), ("vote", VOTE), ("log", LOG))
+                for name in names}  # fmt: skip
+
+
+def vote_of(vote: Any) -> int | None:
+    """Return the member in a vote; None for any notation of no vote."""
+    if isinstance(vote, str) and vote.isdecimal():
+        vote = int(vote)
+    return vote if isinstance(vote, int) and vote > 0 else None
+
+
+class ImmediateResult:
+    """A result that can also be awaited by ``async`` methods."""
+
+    def __await__(self) -> Iterator[None]:
+        return iter(())
+
+
+class ClassStorage:
+    """The contents of one member's disk.
+
+    Attributes:
+        saved: the value that the last call has saved; None if there is none.
+        values: the term, the vote and the log in what was saved.
+        named: those of them that were ever recognized in a saved value.
+        version: the number of saved values.
+    """
+
+    snapshot = None
+    commit_index = 0
+
+    def __init__(self, reader: LogReader, first_term: int = 0) -> None:
+        self.reader = reader
+        self._first_term = first_term
+        self.saved: Any = None
+        self.values: dict[str, Any] = {}
+        self.named: set[str] = set()
+        self.version = 0
+
+    @property
+    def term(self) -> int:
+        """The term on disk."""
+        term = self.values.get("term")
+        return self._first_term if term is None else int(term)
+
+    @property
+    def vote(self) -> int | None:
+        """The vote on disk."""
+        return vote_of(self.values.get("vote"))
+
+    @property
+    def last_index(self) -> int:
+        """The last entry on disk."""
+        return max(0, self.reader.last_index(self.values.get("log", ())))
+
+    def entry(self, index: int) -> tuple[int, Any] | None:
+        """Return the term and the command of an entry, None if it is not there."""
+        return self.reader.entry(self.values.get("log", ()), index)
+
+    def write(self, record: Any) -> None:
+        """Do nothing, because everything was saved before."""
+
+
+class Disk:
+    """The disk that the class under test receives.
+
+    It accepts ``save(term, vote, log)``, ``save(state)``, ``save(term=...)``, ``disk["term"] =
+    ...`` and ``disk.term = ...``, and returns the same data by ``load()``, by keys and by
+    attributes.
+
+    Args:
+        storage: the contents, which survive the member.
+        power: called before each write, where the power may fail.
+        present: returns the member's term, vote and log in memory.
+    """
+
+    def __init__(
+        self,
+        storage: ClassStorage,
+        power: Callable[[], None],
+        present: Callable[[], dict[str, Any]],
+    ) -> None:
+        vars(self).update(_storage=storage, _power=power, _present=present)
+
+    def save(self, *state: Any, **named: Any) -> ImmediateResult:
+        """Save a state, replacing the previous one."""
+        self._power()
+        storage: ClassStorage = self._storage
+        whole: Any = named if named and not state else state[0] if len(state) == 1 else state
+        storage.saved = _copied(whole)
+        parts = _term_vote_and_log(whole)
+        storage.named.update(parts)
+        if unnamed := _INITIAL.keys() - storage.named:
+            # It is in a form of the class's own: then it is what the class has in memory.
+            parts |= {key: value for key, value in self._present().items() if key in unnamed}
+        if "log" in parts:
+            parts["log"] = list(parts["log"])
+        storage.values.update(parts)
+        storage.version += 1
+        return ImmediateResult()
+
+    write = store = persist = save
+
+    def load(self) -> Any:
+        """Return the saved state; None if there is none."""
+        return pickle.loads(pickle.dumps(self._storage.saved))  # noqa: S301 - pickled here
+
+    read = restore = load
+
+    def put(self, key: str, value: Any) -> ImmediateResult:
+        """Save one value under a name."""
+        state = self.load()
+        return self.save({**(state if isinstance(state, dict) else {}), key: value})
+
+    def get(self, key: str, default: Any = None) -> Any:
+        """Return the value saved under a name, or the default."""
+        state = self.load()
+        return state.get(key, default) if isinstance(state, dict) else default
+
+    __setitem__ = put
+
+    def __getitem__(self, key: str) -> Any:
+        state = self.load()
+        if not isinstance(state, dict):
+            raise KeyError(key)
+        return state[key]
+
+    def __contains__(self, key: str) -> bool:
+        state = self.load()
+        return isinstance(state, dict) and key in state
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        self.put(name, value)
+
+    def __getattr__(self, name: str) -> Any:
+        key = _KEYS.get(snake_case(name))
+        if key is None or name.startswith("__"):
+            raise AttributeError(
+                f"the disk of kactors has no {name!r}: use save(term, vote, log) and load()"
+            )
+        value = self._storage.values.get(key, _INITIAL[key])
+        return list(value) if key == "log" else value
+
+
+def _copied(state: Any) -> Any:
+    """Return a deep copy of a state.
+
+    Only the list of entries is copied, not the entries themselves, because there may be thousands
+    of them, and no class changes them.
+    """
+    if type(state) is dict:
+        return {key: _copied(value) for key, value in state.items()}
+    if type(state) is tuple:
+        return tuple(map(_copied, state))
+    if type(state) is list:
+        return list(state)
+    if isinstance(state, bytes | str | int | None):
+        return state
+    return pickle.loads(pickle.dumps(state))  # noqa: S301 - pickled here
+
+
+def _term_vote_and_log(state: Any) -> dict[str, Any]:
+    """Return the term, vote and log in a state, as far as they can be identified."""
+    if isinstance(state, Mapping):
+        return {
+            _KEYS[key]: value
+            for name, value in state.items()
+            if (key := snake_case(str(name))) in _KEYS
+        }
+    if is_sequence(state) and not hasattr(state, "_fields"):
+        logs = [part for part in state if is_sequence(part)]
+        others = [part for part in state if not is_sequence(part)]
+        if len(state) == 3 and len(logs) == 1 and isinstance(others[0], int):
+            return {"term": others[0], "vote": others[1], "log": logs[0]}
+        return {}
+    names = members_of(state)
+    return {_KEYS[name]: getattr(state, names[name]) for name in _KEYS if name in names}

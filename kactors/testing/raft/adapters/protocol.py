@@ -1,0 +1,330 @@
+"""The interfaces of a Raft implementation under test: factory, member and disk.
+
+Theory of operation
+===================
+
+The harness owns time, the network, the disks and the state machines; a member is driven
+by calls and does nothing by itself. After each call the harness takes every `Output` that
+the member has, and does for each, in this order:
+
+0. send ``messages_now``;
+1. write ``records`` to the member's `Storage`, one after the other; if ``sync``, that takes
+   time, and a crash keeps only the first few of them (what was not synced may be lost, too);
+   then call ``persisted(number)``;
+2. send ``messages``;
+3. restore ``snapshot`` if there is one, apply ``committed``, answer ``reads``, call
+   ``applied(index)``, and pass ``answers`` on to the clients.
+
+A member may have several outputs under way; each step is done in the order of the outputs.
+After a crash the harness calls `Implementation.start` with the same storage. Nothing but the
+storage survives.
+
+Messages may be any values; they are not changed once they are sent. What is not offered
+(`Capability`) is not used.
+
+An implementation that declares `kactors.testing.raft.adapters.traits.Trait` is held to more; see
+`DeclaringImplementation`. With ``Trait.APPLIES_EARLY``, step 3 may come before step 1.
+"""
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Sequence
+from enum import StrEnum
+from types import ModuleType
+from typing import Any, NamedTuple, Protocol, TypeAlias
+
+import attrs
+
+from kactors.checking.raft_view import DurableState, LogView, MemberView, Promise
+from kactors.testing.raft.adapters.descriptions import describe_message
+from kactors.testing.raft.adapters.meanings import Meaning
+from kactors.testing.raft.adapters.traits import Trait
+from kactors.testing.raft.schedules.knobs import Knobs
+
+
+class Rng(Protocol):
+    """A random number generator, the only source of randomness in a test of Raft."""
+
+    def below(self, bound: int) -> int:
+        """Draw an integer in ``[0, bound)``."""
+
+
+class Capability(StrEnum):
+    """The capabilities of an implementation beyond elections and replication."""
+
+    #: `Member.read`.
+    READS = "reads"
+    #: `Member.compact`, and snapshots from leaders.
+    SNAPSHOTS = "snapshots"
+    #: `Member.change`.
+    MEMBERSHIP = "membership"
+    #: `Member.transfer`.
+    TRANSFER = "transfer"
+    #: A member that lost its disk may come back with an empty one, and promises nothing.
+    REJOIN = "rejoin"
+    #: Pre-vote and check-quorum: a member without a quorum disturbs no other.
+    UNDISTURBED = "undisturbed"
+
+
+class Command(NamedTuple):
+    """A committed entry to apply; empty ``data`` does not change the state machine."""
+
+    index: int  # type: ignore[assignment]  # hides a method of tuple that is not needed
+    term: int
+    data: bytes
+
+
+class Output(NamedTuple):
+    """The output of a member; the module describes the order of its parts.
+
+    Attributes:
+        records: the records to write; each is written atomically by `Storage.write`.
+        sync: whether ``messages``, ``snapshot`` and ``committed`` wait until it is durable.
+        messages_now, messages: ``(member, message)``.
+        snapshot: ``(index, data)``: the new state of the state machine.
+        reads: ``(context, index)``: reads that may be answered once ``index`` is applied.
+        reads_dropped: the contexts of reads that will not be answered; for ``Trait.READ_INDEX``.
+        answers: ``(command, result)``: what the client of a command is told. True confirms it,
+            `Refused` promises that it is never committed, and False leaves that open. For a read,
+            ``(context, result)``, with the index or the last command of the state that was read.
+    """
+
+    number: int
+    records: tuple[Any, ...] = ()
+    sync: bool = False
+    messages_now: tuple[tuple[int, Any], ...] = ()
+    messages: tuple[tuple[int, Any], ...] = ()
+    snapshot: tuple[int, bytes] | None = None
+    committed: tuple[Command, ...] = ()
+    reads: tuple[tuple[Any, int], ...] = ()
+    reads_dropped: tuple[Any, ...] = ()
+    answers: tuple[tuple[Any, Any], ...] = ()
+
+
+@attrs.frozen
+class Change:
+    """A membership change; an empty one leaves a joint configuration.
+
+    Attributes:
+        voters: the members that become voters.
+        learners: the members that become learners, whatever their role was.
+        style: 0 for a simple change where possible, 1 for a joint configuration that is left
+            automatically, 2 for one that must be left explicitly.
+    """
+
+    voters: tuple[int, ...] = ()
+    learners: tuple[int, ...] = ()
+    removed: tuple[int, ...] = ()
+    style: int = 0
+
+
+class Members(NamedTuple):
+    """A configuration; each group is sorted.
+
+    Attributes:
+        outgoing: the old voters of a joint configuration.
+        demoted: the old voters that become learners when it is left.
+        auto_leave: whether the leader leaves it by itself.
+    """
+
+    voters: tuple[int, ...]
+    outgoing: tuple[int, ...] = ()
+    learners: tuple[int, ...] = ()
+    demoted: tuple[int, ...] = ()
+    auto_leave: bool = False
+
+
+class Storage(DurableState, Protocol):
+    """The contents of a disk, as found after a restart.
+
+    Two further methods are optional. ``snapshot_metadata()`` returns the term and the `Members` of
+    the latest snapshot, which are then compared with the log. ``corrupt()`` damages a part that the
+    member can do without, and returns whether there was one.
+    """
+
+    def write(self, record: Any) -> None:
+        """Write one record of an `Output`."""
+
+    @property
+    def snapshot(self) -> tuple[int, bytes] | None:
+        """The latest snapshot, as ``(index, data)``."""
+
+
+@attrs.frozen(kw_only=True)
+class Seat:
+    """The arguments that a member is started with.
+
+    Attributes:
+        boot: counts the starts of this member, from 1.
+        chance: ``chance(term, attempt)`` returns the random number generator for one election
+            timeout. Use it instead of your own generator, because schedules then shrink better.
+        applied_index: the last log index that the state machine contains.
+        joining: whether the member joins an existing cluster, so that its storage may be empty.
+        observe: called with each trace event, by implementations that write traces.
+        power: called by members that write to their disk themselves, before each write, with the
+            messages that were sent before it; the harness may cut the power at that point.
+        monotonic_ns: returns the time since this start. It may drift, but never jumps.
+        wall_ns: returns the time since 1970, which faults set ahead and back.
+    """
+
+    member: int
+    storage: Any
+    knobs: Knobs
+    boot: int
+    chance: Callable[[int, int], Rng]
+    applied_index: int = 0
+    joining: bool = False
+    observe: Callable[[Any], None] | None = None
+    power: Callable[[Sequence[tuple[int, Any]]], None] | None = None
+    monotonic_ns: Callable[[], int] = int
+    wall_ns: Callable[[], int] = int
+
+
+class Member(LogView, Protocol):
+    """A running member. Any exception is reported as a bug."""
+
+    def tick(self) -> None:
+        """Process one tick."""
+
+    def receive(self, sender: int, message: Any) -> None:
+        """Process a message, which may be delayed, repeated, or from before a restart."""
+
+    def propose(self, data: bytes) -> Any:
+        """Propose a command; return whether it was accepted. Accepted ones may still be lost.
+
+        It may also return `Refused`, or a future for a result as in `Output.answers`.
+        """
+
+    def output(self) -> Output | None:
+        """Return the next output, ``None`` if there is none."""
+
+    def persisted(self, number: int) -> None:
+        """Record that all outputs up to ``number`` are durable."""
+
+    def applied(self, index: int) -> None:
+        """Record that the state machine has applied all entries up to ``index``."""
+
+    def view(self) -> MemberView:
+        """Return the member's present state; called after every step."""
+
+
+class FullMember(Member, Protocol):
+    """A member with all optional capabilities."""
+
+    def read(self, context: Any) -> bool:
+        """Request a linearizable read, which is answered in `Output.reads`."""
+
+    def change(self, change: Change) -> bool:
+        """Propose a membership change as leader; return whether it was accepted."""
+
+    def transfer(self, to: int) -> bool:
+        """Transfer leadership, or request that from the leader; return whether it was accepted."""
+
+    def compact(self, index: int, data: bytes, keep: int) -> None:
+        """Store ``data`` as the state machine's snapshot at ``index``.
+
+        Write it with the next output; then drop the log before it, except ``keep`` entries.
+        """
+
+
+class HintedMember(Member, Protocol):
+    """A member that takes the hints of a driver, as in etcd/raft; see ``Trait.HINTS``."""
+
+    def campaign(self) -> None:
+        """Campaign now, as after an election timeout."""
+
+    def forget_leader(self) -> None:
+        """Stop protecting the leader, unless leases depend on that."""
+
+    def report_unreachable(self, member: int) -> None:
+        """Record that messages to ``member`` are probably lost."""
+
+    def propose_many(self, commands: Sequence[bytes]) -> bool:
+        """Propose all commands or none; return whether they were accepted."""
+
+
+class Implementation(Protocol):
+    """A Raft implementation under test."""
+
+    @property
+    def name(self) -> str:
+        """The name of the implementation in messages."""
+
+    @property
+    def capabilities(self) -> frozenset[Capability]:
+        """The capabilities of the implementation."""
+
+    def bootstrap(self, member: int, voters: tuple[int, ...]) -> Storage:
+        """Return the disk of an initial member."""
+
+    def empty(self, member: int) -> Storage:
+        """Return the disk of a new or wiped member."""
+
+    def start(self, seat: Seat) -> Member:
+        """Start a member with its disk."""
+
+    def promises(self, sender: int, to: int, message: Any) -> tuple[Promise, ...]:
+        """Return what ``message`` implies about its sender's disk; empty if unknown."""
+
+    def describe(self, message: Any) -> str:
+        """Return ``message`` in one line."""
+
+
+#: An adapter, a plain class, or a module that starts members with their own I/O.
+Testable: TypeAlias = Implementation | type[Any] | ModuleType
+
+
+class DeclaringImplementation(Implementation, Protocol):
+    """An implementation that declares its choices, so that each of its steps can be checked."""
+
+    @property
+    def traits(self) -> frozenset[Trait]:
+        """What it promises beyond the safety of Raft."""
+
+    def meaning(self, message: Any) -> Meaning:
+        """Return the meaning of one of its messages."""
+
+    def change_in(self, payload: Any) -> Change | None:
+        """Return the change in an entry's payload, or None; for ``Trait.CHANGES_AT_COMMIT``."""
+
+
+class Adapter(ABC):
+    """Base of implementations; subclasses define `new_disk` and `start`.
+
+    Attributes:
+        name: the name of the implementation in failures.
+        capabilities: the features that it supports in addition to elections and replication.
+        always_leases: whether reads may rely on a lease even without ``Knobs.lease_reads``.
+        monotonic_leases: whether leases are measured by `Seat.monotonic_ns`. Unlike a count of
+            ticks, they then have to hold when the process is stopped for a while.
+    """
+
+    name: str = "the Raft under test"
+    capabilities: frozenset[Capability] = frozenset()
+    always_leases: bool = False
+    monotonic_leases: bool = False
+
+    @abstractmethod
+    def new_disk(self, member: int) -> Storage:
+        """Return the disk of a new member."""
+
+    @abstractmethod
+    def start(self, seat: Seat) -> Member:
+        """Start a member with its storage."""
+
+    def bootstrap(self, member: int, voters: tuple[int, ...]) -> Storage:
+        """Return the disk of an initial member, from `new_disk`."""
+        del voters
+        return self.new_disk(member)
+
+    def empty(self, member: int) -> Storage:
+        """Return the disk of a new or wiped member, from `new_disk`."""
+        return self.new_disk(member)
+
+    def promises(self, sender: int, to: int, message: Any) -> tuple[Promise, ...]:
+        """Return no promises, so that messages are not checked against the sender's disk."""
+        del sender, to, message
+        return ()
+
+    def describe(self, message: Any) -> str:
+        """Return a message by its ``__str__`` or ``__repr__``, or else by its fields."""
+        return describe_message(message)

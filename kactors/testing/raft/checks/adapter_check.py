@@ -1,0 +1,131 @@
+"""The first checks of an implementation: ordinary schedules with no faults, or with one restart.
+
+They come before a hunt, because a mistake in an adapter or in the basic protocol is easiest to
+understand in them.
+"""
+
+from collections.abc import Iterable
+from itertools import zip_longest
+from typing import Final
+
+from kactors.errors import KactorsError
+from kactors.testing.raft.adapters.class_adapter import UnknownShape
+from kactors.testing.raft.adapters.ours import OURS
+from kactors.testing.raft.adapters.protocol import Implementation
+from kactors.testing.raft.checks.recovery_phase import Goal
+from kactors.testing.raft.errors import HarnessError
+from kactors.testing.raft.report.transcript import describe_step
+from kactors.testing.raft.run import RaftOutcome, run
+from kactors.testing.raft.schedules.knobs import Knobs
+from kactors.testing.raft.schedules.schedule import Calm, Kind, RaftFault, Schedule, Target, fitted
+from kactors.testing.raft.simulation.recorder import Recorder
+from kactors.testing.raft.simulation.world import STOPPED
+
+_SIZES: Final = tuple(range(1, 8))
+#: The harness raises these in a member's step if it does not know how to drive that member.
+_NOT_DRIVEN: Final = tuple(STOPPED + error.__name__ for error in (HarnessError, UnknownShape))
+#: By the identity of each implementation, which is kept so that no other one gets that identity.
+_ALONE: Final[dict[int, tuple[Implementation, bool]]] = {}
+NOT_REPEATABLE: Final = (
+    "two runs with the same seed differ, so no failure could be replayed: take the time and random "
+    "numbers only from the harness, keep no state outside of a member, and do not iterate over sets"
+)
+
+
+class BrokenImplementation(KactorsError):
+    """An implementation cannot be driven at all, or not repeatably."""
+
+
+def first_checks(sizes: tuple[int, ...] = ()) -> tuple[Schedule, ...]:
+    """Return the schedules of the checks, in clusters of the given sizes; by default of any."""
+    usual, *others = (
+        Knobs(members=min(sizes or _SIZES, key=lambda size: abs(size - wanted)))
+        for wanted in (3, 2, 5)
+    )
+    restarts = (
+        RaftFault(Kind.BOUNCE, Target.MOST_BEHIND),
+        RaftFault(Kind.BOUNCE),
+        RaftFault(Kind.BOUNCE_ALL),
+    )
+    schedules = (
+        Schedule(usual, seed=1),
+        *(Schedule(usual, (fault,), seed=1) for fault in restarts),
+        Schedule(usual, calm=Calm.MAJORITY, seed=1),
+        *(Schedule(knobs, seed=1) for knobs in others),
+    )
+    return tuple(dict.fromkeys(schedules))
+
+
+def check_adapter(
+    implementation: Implementation, schedules: Iterable[Schedule] | None = None
+) -> RaftOutcome | None:
+    """Run the first checks; return the outcome of the first that fails, or None.
+
+    Args:
+        schedules: the checks, as they were drawn for a hunt; by default `first_checks`.
+
+    Raises:
+        BrokenImplementation: the implementation cannot be driven, or its runs do not repeat.
+    """
+    if schedules is None:
+        schedules = (fitted(schedule, implementation) for schedule in first_checks())
+    for index, schedule in enumerate(schedules):
+        outcome = run(schedule, implementation, recorder=(first := Recorder()))
+        violation = outcome.violation
+        if violation is not None and violation.invariant in _NOT_DRIVEN:
+            raise BrokenImplementation(f"{implementation.name} cannot be tested: {violation.text}")
+        if index == 0 or violation is not None:
+            again = run(schedule, implementation, recorder=(second := Recorder()))
+            if again.digest != outcome.digest:
+                problem = NOT_REPEATABLE + _first_difference(implementation, first, second)
+                raise BrokenImplementation(f"{implementation.name} cannot be tested: {problem}")
+        if violation is not None:
+            return outcome
+    return None
+
+
+def _first_difference(implementation: Implementation, *recorders: Recorder) -> str:
+    """Return the first events in which two runs differ; empty if the records do not show it."""
+    runs = (
+        (
+            f"{step.at_ns / 1e9:.6f} s  {text}"
+            for step in recorder.happenings
+            if step.kind != "send" and (text := describe_step(step, implementation))
+        )
+        for recorder in recorders
+    )
+    for first, second in zip_longest(*runs, fillvalue="the end"):
+        if first != second:
+            return f". The first difference is:\n  first run:  {first}\n  second run: {second}"
+    return ""
+
+
+def elects_alone(implementation: Implementation) -> bool:
+    """Return whether a cluster of one member commits writes; some implementations need two."""
+    if id(implementation) not in _ALONE:
+        schedule = fitted(Schedule(Knobs(members=1), seed=1), implementation)
+        violation = run(schedule, implementation).violation
+        # Any other violation is a bug, which a hunt has to report.
+        fails = violation is not None and violation.invariant.startswith((STOPPED, Goal.SERVES))
+        _ALONE[id(implementation)] = implementation, not fails
+    return _ALONE[id(implementation)][1]
+
+
+def working_sizes(implementation: Implementation, sizes: tuple[int, ...] = ()) -> tuple[int, ...]:
+    """Return the cluster sizes without 1, if the implementation cannot work alone.
+
+    Args:
+        sizes: the sizes to test; empty for all. If that is only 1, its failure is the result.
+    """
+    wanted = sizes or _SIZES
+    if implementation is OURS or 1 not in wanted or len(wanted) == 1:
+        return sizes
+    return sizes if elects_alone(implementation) else tuple(size for size in wanted if size > 1)
+
+
+def untested_sizes(implementation: Implementation, sizes: tuple[int, ...] = ()) -> list[str]:
+    """Return a warning if `working_sizes` leaves out a size."""
+    if working_sizes(implementation, sizes) == sizes:
+        return []
+    name = implementation.name
+    return [f"{name} does not work as a cluster of one member, so only larger clusters are tested"]

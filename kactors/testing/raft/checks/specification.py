@@ -1,0 +1,66 @@
+"""Compares the steps of members with etcd/raft's TLA+ specification."""
+
+from collections.abc import Callable
+from typing import Any, Final
+
+import attrs
+
+from kactors.checking.raft_invariants import Violation
+from kactors.checking.raft_specification import Deviation, Specification
+from kactors.raft.trace import TraceEvent, fields_of
+from kactors.testing.raft.schedules.schedule import Kind, Schedule
+from kactors.testing.raft.simulation.world import Broken
+
+#: The invariant that a step breaks if the specification does not allow it.
+DEVIATION: Final = "every step is one of the TLA+ specification"
+#: The features that the specification lacks, or treats as atomic.
+_UNKNOWN: Final = {
+    Kind.CHANGE: "joint configurations",
+    Kind.ANY_CHANGE: "joint configurations",
+    Kind.BIT_ROT: "member that loses its disk",
+    Kind.DISK_ERROR: "partly written disk",
+    Kind.BOUNCE_MAJORITY: "partly written disk",
+    Kind.LOSE_DISK: "member that loses its disk",
+    Kind.BOUNCE_AT_STEP: "partly written disk",
+    Kind.LONG_BOUNCE: "partly written disk",
+    Kind.TORN_WRITE: "partly written disk",
+}
+
+
+def compared(also: Callable[[Any], None] | None) -> Callable[[TraceEvent], None]:
+    """Return an observer that ends a run at the first deviation.
+
+    Args:
+        also: another observer, which is called first.
+    """
+    specification = Specification()
+
+    def check_event(event: TraceEvent) -> None:
+        if also is not None:
+            also(event)
+        try:
+            specification.step(fields_of(event))
+        except Deviation as deviation:
+            raise Broken(Violation(DEVIATION, str(deviation), event.member)) from deviation
+
+    return check_event
+
+
+def with_specification(schedule: Schedule) -> Schedule:
+    """Return the schedule without features that the specification lacks."""
+    return attrs.evolve(
+        schedule,
+        knobs=attrs.evolve(schedule.knobs, pre_vote=False, check_quorum=False, lease_reads=False),
+        faults=tuple(fault for fault in schedule.faults if fault.kind not in _UNKNOWN),
+        specification=True,
+    )
+
+
+def unknown_to_the_specification(schedule: Schedule) -> list[str]:
+    """Return the features of ``schedule`` that ``Traceetcdraft.tla`` does not cover."""
+    kinds = {fault.kind for fault in schedule.faults}
+    features = ["pre-vote"] if schedule.knobs.pre_vote else []
+    features += ["check-quorum"] if schedule.knobs.check_quorum else []
+    return list(
+        dict.fromkeys([*features, *(why for kind, why in _UNKNOWN.items() if kind in kinds)])
+    )

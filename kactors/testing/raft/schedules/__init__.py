@@ -1,0 +1,1 @@
+"""Schedules of faults as data, and the generators of random ones."""

@@ -1,0 +1,1 @@
+"""The simulated world in which a schedule runs: members, network, clients and faults."""
