@@ -12,6 +12,7 @@ on any particular actor. In the order of reading:
   their messages are sent and received;
 * `cell`, `supervision`, `life`, `mailbox`, `dispatch`, `pending_reply`: the supervised actor, and
   each of its lives;
+* `turns`: serial actors, and cycles of requests between them;
 * `stream_writer`, `stream_reader`, `stream_table`: streams;
 * `large_messages`: messages that are too large for one envelope;
 * `system_messages`: questions about a host's actors, and reports on those that have ended;
@@ -43,6 +44,7 @@ from kactors.actors.errors import NotRunningError as NotRunningError
 from kactors.actors.errors import OverloadedError as OverloadedError
 from kactors.actors.errors import PolicyError as PolicyError
 from kactors.actors.errors import ReplyTypeWarning as ReplyTypeWarning
+from kactors.actors.errors import RequestCycleError as RequestCycleError
 from kactors.actors.errors import RequestError as RequestError
 from kactors.actors.errors import StreamBrokenError as StreamBrokenError
 from kactors.actors.errors import UnhandledError as UnhandledError

@@ -36,12 +36,15 @@ class Actor(AsyncioUser):
 
     Attributes:
         mailbox: the capacity of the mailbox, and what happens when it is full.
+        serial: whether the handlers of requests and messages run one after another, in the order of
+            arrival. A request that would wait in a cycle gets `RequestCycleError`.
         restart_policy: how it is restarted, unless `deploy` or `spawn` names a policy.
         uses_asyncio: whether the actor needs an asyncio loop in the simulated world and in a guest
             run. By default kactors finds that out from the actor's code.
     """
 
     mailbox: ClassVar[MailboxPolicy] = MailboxPolicy()
+    serial: ClassVar[bool] = False
     restart_policy: ClassVar[RestartPolicy | None] = None
 
     #: Set before `on_start`; the life that this instance is.

@@ -14,12 +14,13 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.actors.actor import Actor
-from kactors.actors.errors import StreamBrokenError
+from kactors.actors.errors import OverloadedError, StreamBrokenError
 from kactors.actors.handlers import Handler, HandlerKind, is_handler
 from kactors.actors.peers import Peer
 from kactors.actors.pending_reply import DirectReply, PendingReply, encode_failure, encode_stopped
 from kactors.actors.stream_writer import StreamKey, StreamWriter
 from kactors.actors.system_messages import SYSTEM
+from kactors.actors.turns import outside_of_turn, run_in_turn
 from kactors.runtime import CancelScope
 from kactors.runtime.clock import NANOSECONDS
 from kactors.transport.envelope import Address, Envelope
@@ -202,18 +203,33 @@ class AsyncRequests(BoundHandler):
     def take(self, message: object, envelope: Envelope, peer: Peer | None, /) -> None:
         """Serve the request until it is cancelled, unless too many are being served."""
         assert peer is not None, "a request has a requester"
+        if (scope := self.accept(message, envelope, peer)) is not None:
+            serve = self._serve_in_turn if envelope.number else self.serve
+            self.life.nursery.start_soon(serve, message, envelope, peer, scope, name=self.name)
+
+    def accept(self, message: object, envelope: Envelope, peer: Peer) -> CancelScope | None:
+        """Return the scope in which to `serve` a request; None if it was refused."""
         life = self.life
         if self._admit is not None and not self.admitted(message, envelope):
-            return
+            return None
         if not life.begin_serving(envelope):
-            return
+            return None
         left_ns = envelope.deadline_ns
         deadline = math.inf if left_ns < 0 else life.system.now() + left_ns / NANOSECONDS
         scope = life.runtime.cancel_scope(deadline=deadline, shield=False)
         peer.serving[envelope.id] = scope
-        life.nursery.start_soon(self._serve, message, envelope, peer, scope, name=self.name)
+        return scope
 
-    async def _serve(
+    async def _serve_in_turn(
+        self, message: object, envelope: Envelope, peer: Peer, scope: CancelScope
+    ) -> None:
+        turn = peer.turns[envelope.id] = {}
+        try:
+            await run_in_turn(turn, self.serve, message, envelope, peer, scope)
+        finally:
+            del peer.turns[envelope.id]
+
+    async def serve(
         self, message: object, envelope: Envelope, peer: Peer, scope: CancelScope
     ) -> None:
         """Run the handler of a request and send its answer."""
@@ -288,44 +304,76 @@ class Streams(BoundHandler):
 
 
 class Wrapped(BoundHandler):
-    """A handler of any kind in an actor with an ordered mailbox, or on a host with an observer."""
+    """A handler of any kind in a serial or ordered actor, or on a host with an observer."""
 
-    __slots__ = ("_inner", "_is_ordered")
+    __slots__ = ("_inner", "_is_ordered", "_takes_turn")
 
     def __init__(self, life: Life, handler: Handler) -> None:
         super().__init__(life, handler)
         self._inner = _CLASSES[handler.kind, handler.is_async](life, handler)
-        self._is_ordered = life.actor.mailbox.ordered and self.kind is not HandlerKind.HANDLES
+        actor = life.actor
+        self._is_ordered = _keeps_order(actor) and self.kind is not HandlerKind.HANDLES
+        self._takes_turn = actor.serial is True and type(self._inner) is AsyncRequests
 
     def take(self, message: object, envelope: Envelope, peer: Peer | None, /) -> None:
         """Pass the message on, or let a request wait behind the messages in the mailbox."""
         inner, life = self._inner, self.life
         if life.system.observation is not None:
             inner = life.system.observation.observed(inner, message, envelope)
-        if self._is_ordered and peer is not None and not life.mailbox.idle:
+        if self._is_ordered and peer is not None and (self._takes_turn or not life.mailbox.idle):
             peer.early[envelope.id] = None
-            life.queue(QueuedRequest(inner, envelope), message, envelope)
+            life.queue(QueuedRequest(inner, envelope, peer), message, envelope)
+            if life.turn:
+                life.system.receiver.look_for_cycle(envelope)
         else:
             inner.take(message, envelope, peer)
 
 
 class QueuedRequest:
-    """A request in an ordered mailbox."""
+    """A request in an ordered mailbox, or in that of a serial actor."""
 
-    def __init__(self, bound: BoundHandler, envelope: Envelope) -> None:
+    __slots__ = ("_bound", "_envelope", "_peer", "_since_ns", "_system")
+
+    def __init__(self, bound: BoundHandler, envelope: Envelope, peer: Peer) -> None:
+        self._peer = peer
         self._bound = bound
         self._envelope = envelope
         self._system = bound.life.system
         self._since_ns = self._system.host.clock.monotonic_ns()
+
+    @property
+    def is_abandoned(self) -> bool:
+        """True if the sender has stopped waiting."""
+        waited_ns = self._system.host.clock.monotonic_ns() - self._since_ns
+        envelope = self._envelope
+        return envelope.id not in self._peer.early or 0 <= envelope.deadline_ns <= waited_ns
 
     def handle(self, message: object, _sender: Address) -> None:
         """Begin to serve the request, unless its sender has stopped waiting."""
         if request := self._system.receiver.after_waiting(self._envelope, self._since_ns):
             self._bound.take(message, *request)
 
+    async def serve(self, message: object, sender: Address) -> None:
+        """Do the same as `handle`, and wait until an async handler of requests has answered."""
+        bound = self._bound
+        if not isinstance(bound, AsyncRequests):
+            outside_of_turn(bound.life.call, self.handle, message, sender)
+            return
+        request = self._system.receiver.after_waiting(self._envelope, self._since_ns)
+        if request and (scope := bound.accept(message, *request)) is not None:
+            await bound.serve(message, *request, scope)
+
     def refuse(self, state: str) -> None:
         """Tell the sender that the request is not executed."""
-        self._system.receiver.refuse_early(self._envelope, state)
+        actor, error = self._bound.life.actor, None
+        if state == "overloaded" and actor.serial is True:
+            error = OverloadedError(str(self._envelope.target), actor.mailbox.capacity)
+        self._system.receiver.refuse_early(self._envelope, state, error)
+
+
+def _keeps_order(actor: Actor) -> bool:
+    # Not any true value: an actor may have an attribute of this name for a serial number.
+    return actor.serial is True or actor.mailbox.ordered
 
 
 _CLASSES: Final[Mapping[tuple[HandlerKind, bool], type[BoundHandler]]] = {
@@ -341,7 +389,7 @@ _CLASSES: Final[Mapping[tuple[HandlerKind, bool], type[BoundHandler]]] = {
 def bind(life: Life, handlers: Mapping[type, Handler]) -> dict[type, BoundHandler]:
     """Bind an actor class's handlers to the instance of one life."""
     is_observed = life.system.observation is not None and life.address.name != SYSTEM
-    if is_observed or life.actor.mailbox.ordered:
+    if is_observed or _keeps_order(life.actor):
         return {message_type: Wrapped(life, handler) for message_type, handler in handlers.items()}
     return {
         message_type: _CLASSES[handler.kind, handler.is_async](life, handler)

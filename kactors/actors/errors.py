@@ -200,6 +200,25 @@ class OverloadedError(RequestError):
         return f"{self.address} is serving {self.limit} requests already: try again later"
 
 
+@remote_error("kactors.request-cycle")
+class RequestCycleError(RequestError):
+    """Serial actors wait for each other, so the request that has closed the cycle was refused.
+
+    Like `DeadlineExceededError`, it is returned to the client of an actor that does not catch it.
+
+    Attributes:
+        cycle: the addresses of the actors; each waits for the next, and the last is the first.
+    """
+
+    cycle: tuple[str, ...]
+
+    def __str__(self) -> str:
+        return (
+            f"requests wait for each other in a cycle, {' -> '.join(self.cycle)}: a serial actor "
+            "handles nothing else while it waits, so use `send` or `start_soon` for one of them"
+        )
+
+
 @remote_error("kactors.actor-failed")
 class ActorFailedError(RequestError):
     """The actor failed while it served the request, or a request of its own was refused."""

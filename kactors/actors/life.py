@@ -13,6 +13,7 @@ from kactors.actors.handlers import handlers_of, is_handler
 from kactors.actors.mailbox import Mailbox
 from kactors.actors.pending_reply import PendingReply
 from kactors.actors.system_messages import SYSTEM, WatchActor
+from kactors.actors.turns import Turn, outside_of_turn, run_in_turn
 from kactors.runtime import (
     CancelScope,
     Nursery,
@@ -68,6 +69,7 @@ class Life:
         self.stop_children: AsyncFunction | None = None
         #: The world that this life runs in, also for code that acts on it from outside of a run.
         self.runtime: Runtime = current.resolve()
+        self.turn: Turn | None = None
         self._requests_max = actor.mailbox.requests_max
         self._nursery: Nursery | None = None
         self._started = False
@@ -126,7 +128,10 @@ class Life:
     async def _main(self) -> None:
         """Start the actor, handle its messages, and stop it."""
         try:
-            await self.actor.on_start()
+            if self.actor.serial is True:
+                await self._take_turn(self.actor.on_start)
+            else:
+                await self.actor.on_start()
             self._started = True
             self.cell.begin_running()
             await self._handle_messages()
@@ -149,10 +154,20 @@ class Life:
     async def _handle_messages(self) -> None:
         while (item := await self.mailbox.take()) is not None:
             bound, message, sender = item
-            if isinstance(bound, AsyncMessages):
+            if self.actor.serial is True and not isinstance(bound, PlainMessages):
+                handle = bound.serve if isinstance(bound, QueuedRequest) else bound.handle
+                await self._take_turn(handle, message, sender)
+            elif isinstance(bound, AsyncMessages):
                 await bound.handle(message, sender)
             else:
                 self.call(bound.handle, message, sender)
+
+    async def _take_turn(self, async_fn: AsyncFunction, *args: Any) -> None:
+        self.turn = {}
+        try:
+            await run_in_turn(self.turn, async_fn, *args)
+        finally:
+            self.turn = None
 
     async def _run_on_stop(self) -> None:
         self._stopping = True
@@ -199,6 +214,9 @@ class Life:
 
     def queue(self, bound: Message, message: object, envelope: Envelope) -> None:
         """Append a one-way message to the mailbox."""
+        if self.mailbox.is_full:
+            for request, its_message, sender in self.mailbox.discard_oldest(_is_abandoned):
+                request.handle(its_message, sender)  # which only records the dead letter
         dropped = self.mailbox.put((bound, message, envelope.source))
         if dropped is not None:
             its_handler, its_message, _ = dropped
@@ -230,13 +248,13 @@ class Life:
 
     def start_soon(self, async_fn: AsyncFunction, *args: Any, name: str | None = None) -> None:
         """Run a task that ends with this life."""
-        self.nursery.start_soon(async_fn, *args, name=name)
+        outside_of_turn(self.nursery.start_soon, async_fn, *args, name=name)
 
     def after(self, seconds: float, function: Callable[..., None], *args: Any) -> Timer:
         """Call a plain function later, unless cancelled before."""
         scope = self.runtime.cancel_scope(deadline=math.inf, shield=False)
         timer = Timer(seconds, function, args, scope)
-        self.nursery.start_soon(timer.run, name=f"timer of {self.address}")
+        self.start_soon(timer.run, name=f"timer of {self.address}")
         return timer
 
     def spawn(
@@ -252,7 +270,7 @@ class Life:
         if target not in self._watching:
             scope = self.runtime.cancel_scope(deadline=math.inf, shield=False)
             self._watching[target] = scope
-            self.nursery.start_soon(self._watch, target, scope, name=f"watch {target}")
+            self.start_soon(self._watch, target, scope, name=f"watch {target}")
 
     def unwatch(self, target: Address) -> None:
         """Stop calling `on_down` for ``target``."""
@@ -293,6 +311,10 @@ class Life:
     def waiting_at(self) -> tuple[str, ...]:
         """Return the source lines at which this life's tasks are suspended."""
         return () if self._nursery is None else self.runtime.waiting(self._nursery)
+
+
+def _is_abandoned(item: tuple[Message, object, Address]) -> bool:
+    return isinstance(item[0], QueuedRequest) and item[0].is_abandoned
 
 
 class Timer:

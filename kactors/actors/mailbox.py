@@ -1,6 +1,7 @@
 """The mailbox of an actor: a bounded queue of one-way messages."""
 
 from collections import deque
+from collections.abc import Callable
 from enum import Enum
 from typing import Any, Final, Generic, TypeVar
 
@@ -109,6 +110,13 @@ class Mailbox(Generic[T]):
         self._items.append(item)
         self._wake_reader()
         return dropped
+
+    def discard_oldest(self, is_obsolete: Callable[[T], bool]) -> list[T]:
+        """Remove and return the oldest items, up to the first that is not obsolete."""
+        obsolete = []
+        while self._items and is_obsolete(self._items[0]):
+            obsolete.append(self._items.popleft())
+        return obsolete
 
     def close(self) -> None:
         """Make `take` return None from now on, even if messages are queued."""

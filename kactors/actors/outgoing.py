@@ -16,6 +16,7 @@ from kactors.actors.errors import (
 from kactors.actors.large_messages import LARGE_LIMITS, FetchAnswer, LargeAnswer
 from kactors.actors.pending_reply import DirectReply, ServingLife
 from kactors.actors.system_messages import SYSTEM, Enqueue
+from kactors.actors.turns import IN_TURN, TURN
 from kactors.errors import KactorsError
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.interface import current
@@ -173,7 +174,11 @@ class Outgoing:
         self._numbers = number = self._numbers + 1
         waiting = runtime.waiter()
         self.pending[number] = (waiting, target)
-        self._sender.ask(source, target, number, deadline_ns, payload)
+        if (turn := TURN.get()) is None:
+            self._sender.ask(source, target, number, deadline_ns, payload)
+        else:
+            turn[number] = (source, target)
+            self._sender.ask(source, target, number, deadline_ns, payload, IN_TURN)
         try:
             # A deadline of the work around is left to cancel it: that is whose it is.
             answer = await (
@@ -184,6 +189,8 @@ class Outgoing:
             raise
         finally:
             del self.pending[number]
+            if turn is not None:
+                del turn[number]
         if answer is None:
             raise DeadlineExceededError(str(target), tag_of(kind), seconds)
         result = decode_answer(answer, answer.payload, DEFAULT_LIMITS)

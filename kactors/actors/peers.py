@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterator
 from typing import Final
 
+from kactors.actors.turns import Turn
 from kactors.runtime import CancelScope
 
 
@@ -13,16 +14,18 @@ class Peer:
         seen: the numbers of its requests.
         serving: its requests that are being served by handlers that wait, by number; to be
             cancelled with their requesters.
-        early: the numbers of its requests that wait for their actor to start.
+        early: the numbers of its requests that wait for their actor to start, or in a mailbox.
+        turns: the turns of those that a serial actor waits for and another kind of actor serves.
     """
 
-    __slots__ = ("early", "incarnation", "seen", "serving")
+    __slots__ = ("early", "incarnation", "seen", "serving", "turns")
 
     def __init__(self, incarnation: int) -> None:
         self.incarnation = incarnation
         self.seen = Deduplicator()
         self.serving: dict[int, CancelScope] = {}
         self.early: dict[int, None] = {}
+        self.turns: dict[int, Turn] = {}
 
 
 class Peers:

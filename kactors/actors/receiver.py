@@ -9,12 +9,16 @@ from kactors.actors.cell import Cell, CellState
 from kactors.actors.errors import (
     NoSuchActorError,
     NotRunningError,
+    RequestCycleError,
     RequestError,
     UnhandledError,
     UnreadableError,
 )
 from kactors.actors.handlers import HandlerKind
 from kactors.actors.peers import Peer, Peers
+from kactors.actors.reference import parse_address
+from kactors.actors.system_messages import CycleProbe
+from kactors.actors.turns import IN_TURN, first_probe, next_probes
 from kactors.transport.envelope import Envelope, Kind
 from kactors.wire import WireError, encode, tag_of
 from kactors.wire.sharing import decode_shared
@@ -177,6 +181,7 @@ class Receiver:
             return self._refuse(envelope, problem, NotRunningError(str(cell.address), problem))
         if peer is not None:
             peer.early[envelope.id] = None
+            self.look_for_cycle(envelope)
         return None
 
     def deliver_early(self, envelope: Envelope, since_ns: int) -> None:
@@ -200,10 +205,37 @@ class Receiver:
             envelope = envelope._replace(deadline_ns=envelope.deadline_ns - waited_ns)
         return envelope, peer
 
-    def refuse_early(self, envelope: Envelope, problem: str) -> None:
+    def refuse_early(
+        self, envelope: Envelope, problem: str, error: RequestError | None = None
+    ) -> None:
         """Refuse a message that has waited in vain for an actor in the state ``problem``."""
         if envelope.kind == Kind.SEND or self._still_wanted(envelope) is not None:
-            self._refuse(envelope, problem, NotRunningError(str(envelope.target), problem))
+            self._refuse(envelope, problem, error or NotRunningError(str(envelope.target), problem))
+
+    def look_for_cycle(self, envelope: Envelope) -> None:
+        """Find out whether a message that waits for a busy actor closes a cycle of requests."""
+        if envelope.kind == Kind.REQUEST and envelope.number == IN_TURN:
+            self.follow_probe(first_probe(envelope))
+
+    def follow_probe(self, probe: CycleProbe) -> None:
+        """Refuse the last request of a probe if it is also the first, or else pass the probe on."""
+        *earlier, last = probe.path
+        source, target, number = parse_address(last.source), parse_address(last.target), last.number
+        peer = self._find_peer(source.host, last.incarnation)
+        cell = self._cells.get(target.name)
+        if peer is None or cell is None or cell.life is None:
+            return
+        if earlier and earlier[0] == last:
+            if number in peer.early:
+                cycle = RequestCycleError(tuple(request.target for request in probe.path))
+                request = Envelope(
+                    Kind.REQUEST, source, last.incarnation, target, 0, number, 0, -1, b""
+                )
+                self.refuse_early(request, "cycle of requests", cycle)
+        elif number in peer.early or number in peer.serving:
+            turn = peer.turns.get(number) or cell.life.turn or {}
+            for guard, longer in next_probes(probe, turn, self._incarnation):
+                self._system.outgoing.send(target, guard, longer)
 
     def _still_wanted(self, envelope: Envelope) -> Peer | None:
         """Return the requester's host; None if the request was cancelled or the host is gone."""

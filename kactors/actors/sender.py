@@ -87,12 +87,18 @@ class Sender:
         self.put(_new(Envelope, (_SEND, source, self._incarnation, target, 0, 0, 0, -1, payload)))
 
     def ask(
-        self, source: Address, target: Address, number: int, deadline_ns: int, payload: bytes
+        self,
+        source: Address,
+        target: Address,
+        number: int,
+        deadline_ns: int,
+        payload: bytes,
+        mark: int = 0,
     ) -> None:
-        """Send a request."""
-        own_life = self._incarnation
+        """Send a request; for the ``mark`` see `kactors.actors.turns.IN_TURN`."""
+        life = self._incarnation
         self.put(
-            _new(Envelope, (_REQUEST, source, own_life, target, 0, number, 0, deadline_ns, payload))
+            _new(Envelope, (_REQUEST, source, life, target, 0, number, mark, deadline_ns, payload))
         )
 
     def ask_at_once(self, source: Address, target: Address, number: int, payload: bytes) -> None:

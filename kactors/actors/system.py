@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Set
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.actors.actor import Actor
@@ -24,6 +25,7 @@ from kactors.actors.supervision import RestartPolicy
 from kactors.actors.system_messages import (
     SYSTEM,
     ActorReport,
+    CycleProbe,
     Down,
     Enqueue,
     Enqueued,
@@ -32,6 +34,7 @@ from kactors.actors.system_messages import (
     SystemReport,
     WatchActor,
 )
+from kactors.actors.turns import outside_of_turn
 from kactors.evidence.trace import Recorder
 from kactors.runtime import Host, Nursery, cancel_scope, open_nursery, sleep, sleep_forever
 from kactors.runtime.clock import NANOSECONDS
@@ -225,7 +228,7 @@ class System:
         lives = self._lives.get(name, 0)
         cell = self.cells[name] = Cell(self, address, factory, policy, lives)
         supervise = with_loop_if_needed(self.host, cell.supervise, factory)
-        nursery.start_soon(supervise, name=f"actor {name}")
+        outside_of_turn(nursery.start_soon, supervise, name=f"actor {name}")
         return address
 
     def _start_soon(self, async_fn: AsyncFunction, *args: Any, name: str) -> None:
@@ -370,6 +373,12 @@ class SystemActor(Actor):
         """Keep the headers of a request for this host's observer, if it has one."""
         if self._system.observation is not None:
             self._system.observation.keep(headers, sender)
+
+    @handles
+    def follow_probe(self, probe: CycleProbe) -> None:
+        """Take the next step in the search for a cycle of requests."""
+        with suppress(ValueError):  # a malformed probe must not crash this actor
+            self._system.receiver.follow_probe(probe)
 
     @serves
     def inspect(self, request: Inspect) -> SystemReport:

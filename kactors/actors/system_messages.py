@@ -109,5 +109,22 @@ class Headers:
     values: dict[str, str]
 
 
+@message("kactors.waiting-request")
+class WaitingRequest:
+    """An unanswered request, identified by its source, that host's incarnation and its number."""
+
+    source: str
+    incarnation: int
+    number: int
+    target: str
+
+
+@message("kactors.cycle-probe")
+class CycleProbe:
+    """Requests of which each cannot be answered before the next; see `kactors.actors.turns`."""
+
+    path: tuple[WaitingRequest, ...]
+
+
 SYSTEM = "system"
 """The name of the actor that reports on its host."""

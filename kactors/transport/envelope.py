@@ -50,7 +50,8 @@ class Envelope(NamedTuple):
         target: the receiver's address.
         target_incarnation: the intended incarnation of the receiver, or 0 for any.
         id: correlates a request with its answer, a stream with its events; 0 for a send.
-        number: the sequence number of a stream's event, or the credit granted; else 0.
+        number: the sequence number of a stream's event, or the credit granted; 1 for a request that
+            a serial actor waits for; else 0.
         deadline_ns: the remaining time of the request at its sending; -1 for no limit.
         payload: an encoded message (`kactors.wire`), or nothing.
     """

@@ -14,6 +14,7 @@ from kactors.actors.outgoing import REQUEST_TIMEOUT, Outgoing, decode_answer
 from kactors.actors.peers import Peer
 from kactors.actors.pending_reply import PendingReply, encode_failure, encode_stopped
 from kactors.actors.shortcuts.ways import ALWAYS, FITNESS, NEVER, SWEEP_NS, Shortcuts, Way, sealed
+from kactors.actors.turns import TURN
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.contexts import OWNER
 from kactors.runtime.interface import current
@@ -269,6 +270,7 @@ class ShortOutgoing(Outgoing):
             or not allowed >= _SECONDS_MIN
             or not way.is_open()
             or self._sender.silent
+            or TURN.get() is not None
             or len(getattr(message, "body", b"")) > _BODY_BYTES_MAX
         ):
             return await super().request(source, target, message, timeout=timeout)
