@@ -48,7 +48,7 @@ def _tasks_in_order(_: "ProgramThread", loop: Any = None) -> Any:
     return _Ordered(_all_tasks(loop))
 
 
-class _WeakList(WeakKeyDictionary[Any, None]):
+class WeakList(WeakKeyDictionary[Any, None]):
     """A `WeakSet` that iterates in the order of insertion."""
 
     def add(self, item: object) -> None:
@@ -61,7 +61,7 @@ class _WeakList(WeakKeyDictionary[Any, None]):
 def _note_generator_in_order(_: "ProgramThread", loop: Any, generator: object) -> None:
     """Let a loop close its asynchronous generators, which cannot be given hashes, in order."""
     if isinstance(loop._asyncgens, WeakSet):
-        loop._asyncgens = _WeakList()
+        loop._asyncgens = WeakList()
     _note_generator(loop, generator)
 
 

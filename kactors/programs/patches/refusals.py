@@ -90,12 +90,9 @@ def replacements() -> Iterator[Replacement]:
         yield from _refuse_functions(owner, prefix, functions, NEEDS_LOOP, for_plain_code)
 
 
-_CHANNELS: Final = ("insecure_channel", "secure_channel", "server")
 _INSTEAD: Final = {
     "psycopg2": (("connect",), "asyncpg or pg8000"),
     "psycopg.generators": (("connect", "connect_start"), "asyncpg or pg8000"),
-    "grpc": (_CHANNELS, "grpclib"),
-    "grpc.aio": (_CHANNELS, "grpclib"),
     "confluent_kafka": (("Producer", "Consumer"), "aiokafka"),
     "gevent.monkey": (("patch_all",), "threads or asyncio"),
 }
@@ -140,10 +137,18 @@ def _refuse_interpreters(module: ModuleType) -> None:
         _refuse_method("Interpreter", method, _INTERPRETERS, for_all_code, module)
 
 
+def _replace_core_of_grpcio(module: ModuleType) -> None:
+    if hasattr(module, "_cygrpc"):  # or else it is a user's module of that name
+        from kactors.programs.grpcio.replacements import install
+
+        install()
+
+
 def refuse_in_libraries() -> None:
     """Change the modules that would leave the simulation: now, or when they are imported."""
     for name in _INSTEAD:
         when_imported(name, _refuse_connections)
+    when_imported("grpc", _replace_core_of_grpcio)
     when_imported("concurrent.interpreters", _refuse_interpreters)
     # The workers of a pool that was created outside of the simulation may be running already.
     for name, kind, method, instead, dispatch in (

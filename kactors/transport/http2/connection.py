@@ -312,10 +312,8 @@ class Http2Connection:
         ended = bool(flags & f.END_STREAM)
         if ended:
             stream.remote_ended = True
-        elif stream.credit < limits.stream_window // 2:
-            more = limits.stream_window - stream.credit
-            stream.credit = limits.stream_window
-            self.write(frame(f.WINDOW_UPDATE, 0, number, f.U32.pack(more)))
+        else:
+            stream.give_credit()
         stream.owner.on_data(payload, ended=ended)
         if ended and stream.local_ended and not stream.waiting_bytes:
             self.forget(stream)

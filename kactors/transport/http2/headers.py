@@ -32,13 +32,15 @@ class HeaderBlock(dict[str, str]):
     """The headers of a decoded block, kept to recognise equal blocks.
 
     Attributes:
+        pairs: the names and values in their order, with repeated names apart.
         serve: takes requests that have these headers and arrive whole, if there is such a shortcut.
     """
 
-    __slots__ = ("serve",)
+    __slots__ = ("pairs", "serve")
 
     def __init__(self) -> None:
         super().__init__()
+        self.pairs: list[tuple[str, str]] = []
         self.serve: Callable[[Stream, HeaderBlock, bytes], None] | None = None
 
 
@@ -134,6 +136,7 @@ class HeaderDecoder:
             listed += len(name) + len(value) + _ENTRY_BYTES
             if listed > HEADER_LIST_BYTES_MAX:
                 raise ConnectionFault(ErrorCode.ENHANCE_YOUR_CALM, "the headers are too long")
+            headers.pairs.append((name, value))
             headers[name] = f"{headers[name]},{value}" if name in headers else value
         return headers
 

@@ -12,6 +12,7 @@ from kactors.transport.http2.frames import (
     HEAD,
     RST_STREAM,
     U32,
+    WINDOW_UPDATE,
     ConnectionClosed,
     ErrorCode,
     frame,
@@ -77,16 +78,19 @@ class Stream:
         waiting_bytes: the number of bytes that wait for the peer's windows.
         window: the number of bytes that this stream may still send.
         credit: the number of bytes that the peer may still send.
+        is_paused: whether the peer gets no more credit, because the owner has unread data.
         local_ended: whether the sending side ends after the waiting data.
         remote_ended: whether the peer has ended its side.
     """
 
     __slots__ = (
         "_connection",
+        "_full_credit",
         "_last",
         "_waiting",
         "credit",
         "id",
+        "is_paused",
         "local_ended",
         "owner",
         "remote_ended",
@@ -100,7 +104,8 @@ class Stream:
         self._connection = connection
         self.id = number
         self.window = window
-        self.credit = credit
+        self.credit = self._full_credit = credit
+        self.is_paused = False
         self.waiting_bytes = 0
         self.local_ended = False
         self.remote_ended = False
@@ -147,6 +152,14 @@ class Stream:
             self.send_headers(template.head)
             self.send_data(body)
             self.end(template.trailers)
+
+    def give_credit(self) -> None:
+        """Restore the peer's window if it has used half of it, unless the stream is paused."""
+        full = self._full_credit
+        is_due = self.credit < full // 2 and not (self.is_paused or self.remote_ended)
+        if is_due and self._connection.has(self):
+            more, self.credit = full - self.credit, full
+            self._connection.write(frame(WINDOW_UPDATE, 0, self.id, U32.pack(more)))
 
     def reset(self, code: ErrorCode = ErrorCode.CANCEL) -> None:
         """End the stream at once, in both directions; harmless if it has ended."""

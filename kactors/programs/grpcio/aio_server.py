@@ -1,0 +1,335 @@
+"""The server of `grpc.aio` and the contexts of its handlers, which the original has in its core.
+
+The names and the arguments are those of ``grpc._cython.cygrpc``.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import logging
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator
+from contextvars import copy_context
+from functools import partial
+from typing import Any, Final, NoReturn
+
+import grpc
+from grpc._cython import cygrpc
+from grpc._server import _HandlerCallDetails
+
+from kactors.programs.grpcio.aio_channel import Loop, on_loop, receive, until
+from kactors.programs.grpcio.calls import ServerCall
+from kactors.programs.grpcio.engine import Engine
+from kactors.programs.grpcio.servers import Server
+from kactors.transport.grpc.status import StatusCode
+
+_LOGGER: Final = logging.getLogger(cygrpc.__name__)
+_KINDS: Final = (("unary_unary", "unary_stream"), ("stream_unary", "stream_stream"))
+
+
+def auth_context() -> dict[str, list[bytes]]:
+    """Return the properties of a connection without TLS."""
+    return {"transport_security_type": [b"insecure"], "security_level": [b"TSI_SECURITY_NONE"]}
+
+
+def _number(code: Any) -> int:
+    if isinstance(code, grpc.StatusCode):
+        return int(code.value[0])
+    return code if isinstance(code, int) and 0 <= code < len(StatusCode) else StatusCode.UNKNOWN
+
+
+class _ServicerContext:
+    """The context of an asynchronous handler; see `grpc.aio.ServicerContext`."""
+
+    def __init__(self, loop: Loop, call: ServerCall) -> None:
+        self._loop, self._call = loop, call
+        self._handler: Any = None
+        self._code: Any = None
+        self._details = ""
+        self._trailers: Any = ()
+        self._abortion: BaseException | None = None
+        self._callbacks: list[Callable[[Any], None]] = []
+
+    def _check_running(self) -> None:
+        if self._abortion is not None:
+            raise self._abortion
+        if self.done():
+            raise cygrpc.UsageError("RPC already finished.")
+
+    def _send(self, response: Any) -> None:
+        serialize = self._handler.response_serializer
+        message = serialize(response) if serialize else response
+        message = cygrpc.SendMessageOperation(message, 0)._message  # checks its type
+        self._call.send_metadata()
+        self._call.send(message)
+
+    def _finish(self, code: Any, details: str) -> None:
+        self._call.finish(_number(code), details, self._trailers)
+        self._call.engine.flush()
+
+    async def read(self) -> Any:
+        self._check_running()
+        message = await receive(self._loop, self._call)
+        self._check_running()
+        if message is None:
+            return cygrpc.EOF
+        deserialize = self._handler.request_deserializer
+        return deserialize(message) if deserialize else message
+
+    async def write(self, message: Any) -> None:
+        self._check_running()
+        self._send(message)
+        await until(self._loop, self._call.watch, self._call.is_sent)
+
+    async def send_initial_metadata(self, metadata: Any) -> None:
+        self._check_running()
+        if self._call.has_sent_metadata:
+            raise cygrpc.UsageError("Send initial metadata failed: already sent")
+        self._call.send_metadata(metadata)
+        await until(self._loop, self._call.watch, self._call.is_sent)
+
+    async def abort(self, code: Any, details: str = "", trailing_metadata: Any = ()) -> NoReturn:
+        if self._abortion is not None:
+            raise cygrpc.UsageError("Abort already called!")
+        self._abortion = cygrpc.AbortError("Locally aborted.")
+        self._code, self._details = code, details or self._details
+        self._trailers = trailing_metadata or self._trailers
+        self._finish(code, self._details)
+        raise self._abortion
+
+    async def abort_with_status(self, status: Any) -> NoReturn:
+        await self.abort(status.code, status.details, status.trailing_metadata)
+
+    def set_trailing_metadata(self, metadata: Any) -> None:
+        self._trailers = tuple(metadata)
+
+    def trailing_metadata(self) -> Any:
+        return self._trailers
+
+    def invocation_metadata(self) -> Any:
+        return self._call.metadata
+
+    def set_code(self, code: Any) -> None:
+        self._code = code
+
+    def code(self) -> Any:
+        return self._code
+
+    def set_details(self, details: str) -> None:
+        self._details = details
+
+    def details(self) -> str:
+        return self._details
+
+    def set_compression(self, compression: Any) -> None:
+        if compression:
+            self._call.engine.warn("gRPC's compression")
+
+    def disable_next_message_compression(self) -> None:
+        """Do nothing, because no message is compressed."""
+
+    def peer(self) -> str:
+        return self._call.peer
+
+    def peer_identities(self) -> None:
+        """Return nothing, because there is no TLS."""
+
+    peer_identity_key = peer_identities
+    auth_context = staticmethod(auth_context)
+
+    def time_remaining(self) -> float | None:
+        deadline = self._call.deadline
+        return None if deadline is None else max(0, deadline - self._call.engine.wall_time())
+
+    def add_done_callback(self, callback: Callable[[Any], None]) -> None:
+        self._callbacks.append(callback)
+
+    def done(self) -> bool:
+        return self._call.is_over() and not self._call.is_cancelled
+
+    def cancelled(self) -> bool:
+        return self._code is not None and _number(self._code) == StatusCode.CANCELLED
+
+
+class _SyncServicerContext:
+    """The context of a handler that runs in the server's pool of threads."""
+
+    def __init__(self, context: _ServicerContext) -> None:
+        self._context = context
+        self._callbacks: list[Callable[[], None]] = []
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._context, name)
+
+    def _run(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
+        return asyncio.run_coroutine_threadsafe(coroutine, self._context._loop)
+
+    def abort(self, code: Any, details: str = "", trailing_metadata: Any = ()) -> None:
+        """End the call; as in the original, the handler goes on."""
+        self._run(self._context.abort(code, details, trailing_metadata)).exception()
+
+    def send_initial_metadata(self, metadata: Any) -> None:
+        self._run(self._context.send_initial_metadata(metadata)).result()
+
+    def add_callback(self, callback: Callable[[], None]) -> None:
+        self._callbacks.append(callback)
+
+    def _requests(self) -> Iterator[Any]:
+        while (request := self._run(self._context.read()).result()) is not cygrpc.EOF:
+            yield request
+
+
+class _Requests(AsyncIterator[Any]):
+    """The requests of a call."""
+
+    def __init__(self, context: _ServicerContext) -> None:
+        self._context = context
+
+    async def __anext__(self) -> Any:
+        if (request := await self._context.read()) is cygrpc.EOF:
+            raise StopAsyncIteration
+        return request
+
+
+class AioServer:
+    """A server that runs a task for each call."""
+
+    def __init__(self, engine: Engine, loop: Loop, *arguments: Any) -> None:
+        self._pool, handlers, interceptors, options, self._calls_max = arguments
+        self._server = Server(engine, options, self._on_call)
+        self._loop = loop
+        self._generic = list(handlers)
+        self._registered: dict[str, Any] = {}
+        self._interceptors = tuple(interceptors or ())
+        self._tasks: dict[asyncio.Task[None], None] = {}
+        self._variables = copy_context()
+        self._has_started = self._is_stopping = False
+        self._stopped = loop.create_future()
+        self.add_insecure_port = self.add_secure_port = self._server.add_port
+
+    def add_generic_rpc_handlers(self, handlers: Iterable[Any]) -> None:
+        """Add objects that find the handler for a call."""
+        self._generic += handlers
+
+    def add_registered_method_handlers(self, handlers: dict[str, Any]) -> None:
+        """Add handlers by the names of their methods."""
+        self._registered |= handlers
+
+    def is_running(self) -> bool:
+        """Return whether the server has started, and neither it nor its process has ended."""
+        return self._has_started and not (self._is_stopping or self._server.engine.process.dead)
+
+    async def start(self) -> None:
+        """Begin to take calls."""
+        if self._is_stopping:
+            raise cygrpc.UsageError("Server not in ready state")
+        if not self._has_started:
+            self._has_started, self._variables = True, copy_context()
+            self._server.start()
+            await asyncio.sleep(0)
+
+    async def shutdown(self, grace: float | None) -> None:
+        """Take no more calls, and cancel those that are not over after some seconds."""
+        if not self._has_started:
+            return
+        if not self._is_stopping:
+            self._is_stopping = True
+            self._server.stop(partial(self._soon, self._stopped.set_result, None))
+        if grace is None or await self.wait_for_termination(grace):
+            self._server.cancel_calls()
+            await self.wait_for_termination(None)
+
+    async def wait_for_termination(self, timeout: float | None) -> bool:
+        """Wait until the server has stopped; return whether the time has run out first."""
+        return not (await asyncio.wait([self._stopped], timeout=timeout))[0]
+
+    def _soon(self, function: Callable[..., None], argument: object) -> None:
+        if not self._loop.is_closed():
+            self._loop.call_soon_threadsafe(function, argument, context=self._variables)
+
+    def _on_call(self, call: ServerCall) -> None:
+        self._soon(self._start_task, call)
+
+    def _start_task(self, call: ServerCall) -> None:
+        context = _ServicerContext(self._loop, call)
+        if self._calls_max is not None and len(self._tasks) >= self._calls_max:
+            context._finish(StatusCode.RESOURCE_EXHAUSTED, "Concurrent RPC limit exceeded!")
+            return
+        task = self._loop.create_task(self._serve(context))
+        self._tasks[task] = None
+        task.add_done_callback(partial(self._end_task, context))
+
+        def cancel_task() -> None:
+            task.cancel()
+
+        cancel_if_cancelled = on_loop(self._loop, lambda: call.is_cancelled, cancel_task)
+        call.watch(lambda: cancel_if_cancelled() or call.is_over())
+
+    def _end_task(self, context: _ServicerContext, task: asyncio.Task[None]) -> None:
+        del self._tasks[task]
+        try:
+            while context._callbacks:
+                context._callbacks.pop(0)(context)
+        except Exception:
+            _LOGGER.exception("Error in callback for method [%s]", context._call.method)
+
+    async def _serve(self, context: _ServicerContext) -> None:
+        call = context._call
+        try:
+            details = _HandlerCallDetails(call.method, call.metadata)
+            context._handler = await self._find_handler(0, details)
+            if context._handler is None:
+                context._finish(StatusCode.UNIMPLEMENTED, "Method not found!")
+            else:
+                await self._run_handler(context)
+        except cygrpc.AbortError:
+            pass
+        except Exception as error:
+            kind = type(error)
+            _LOGGER.exception(
+                "Unexpected [%s] raised by servicer method [%s]", kind.__name__, call.method
+            )
+            code = _number(context._code or StatusCode.OK) or StatusCode.UNKNOWN
+            context._finish(code, f"Unexpected {kind}: {error}")
+
+    async def _find_handler(self, position: int, details: Any) -> Any:
+        if position < len(self._interceptors):
+            proceed = partial(self._find_handler, position + 1)
+            return await self._interceptors[position].intercept_service(proceed, details)
+        if details.method in self._registered:
+            return self._registered[details.method]
+        return next(filter(None, (generic.service(details) for generic in self._generic)), None)
+
+    async def _run_handler(self, context: _ServicerContext) -> None:
+        handler = context._handler
+        streams = bool(handler.response_streaming)
+        function = getattr(handler, _KINDS[bool(handler.request_streaming)][streams])
+        request = _Requests(context) if handler.request_streaming else await context.read()
+        if request is cygrpc.EOF:
+            return
+        response = None
+        if inspect.iscoroutinefunction(function):
+            response = await function(request, context)
+        elif inspect.isasyncgenfunction(function):
+            async for message in function(request, context):
+                await context.write(message)
+        else:
+            response = await self._run_in_pool(function, request, context)
+        context._check_running()
+        code = _number(context._code or StatusCode.OK)
+        if not streams and code == StatusCode.OK:
+            context._send(response)
+        context._finish(code, context._details)
+
+    async def _run_in_pool(self, function: Any, request: Any, context: _ServicerContext) -> Any:
+        blocking = _SyncServicerContext(context)
+        in_pool = partial(self._loop.run_in_executor, self._pool)
+        requests = blocking._requests() if isinstance(request, _Requests) else request
+        response = await in_pool(function, requests, blocking)
+        if context._handler.response_streaming:
+            messages = iter(response)
+            while (message := await in_pool(next, messages, cygrpc.EOF)) is not cygrpc.EOF:
+                await context.write(message)
+        for callback in blocking._callbacks:
+            callback()
+        return response
