@@ -7,7 +7,7 @@ The setup is first tried in a fork, which tells what its programs import, and wh
 world would be a complete copy. If so, the world is built once, and each run continues it in a fork.
 Executables, real threads and files that code in C holds open are not copied by a fork, so such a
 world is built again in each run's fork. Either way, programs find their packages imported: see
-`spare_modules`.
+`kactors.testing.spare_modules`.
 
 Spare modules depend on that trial alone, so that every `Start` of a setup gives the same runs.
 `warm_up` only loads what all worlds of a process share anyway.
@@ -34,8 +34,8 @@ from kactors.preloading import import_all, installed_modules
 from kactors.programs import patches
 from kactors.programs.command import console_scripts
 from kactors.programs.program import Program
+from kactors.testing.spare_modules import Imports, Spares, imports_of, offering, spares_for
 from kactors.testing.sweeps.calls import programs_of
-from kactors.testing.sweeps.spare_modules import Imports, Spares, imports_of, offering, spares_for
 
 if TYPE_CHECKING:
     from kactors.actors import World
