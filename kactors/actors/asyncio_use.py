@@ -164,7 +164,7 @@ def _references(thing: Any) -> Iterable[object]:
         return (_use_of_package(thing.__name__) or Use.NOTHING,)
     if kind is partial:
         if str(getattr(thing.func, "__module__", "")).startswith("kactors."):
-            return ()
+            return (thing.keywords.get("factory"),)  # an actor of ours that runs a user's object
         return (thing.func, *thing.args, *thing.keywords.values())
     if kind is MethodType:
         return (thing.__func__, thing.__self__)

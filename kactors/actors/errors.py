@@ -251,7 +251,7 @@ class StreamBrokenError(RequestError):
         return f"the stream from {self.address} broke: {self.problem}"
 
 
-_NOT_EXECUTED: Final = (
+NOT_EXECUTED: Final = (
     NoSuchActorError,
     NotRunningError,
     UnhandledError,
@@ -267,7 +267,7 @@ def as_own_error(address: str, error: Exception) -> Exception:
     The refusal of a request that the handler has made would tell its own client that nothing was
     executed, although the handler has run. A refusal that the actor raises itself is left alone.
     """
-    if not isinstance(error, _NOT_EXECUTED):
+    if not isinstance(error, NOT_EXECUTED):
         return error
     module = raising_module(error)  # none if a callback has passed it to `PendingReply.refuse`
     was_received = module.startswith("kactors.actors.") if module else error.address != address

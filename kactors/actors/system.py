@@ -95,7 +95,7 @@ class System:
         self.failures = 0
         self.dead_letters = DeadLetters(host, recorder, expected=expect_crashes)
         codec = encode_shared if loopback or self.mostly_local else encode
-        self.large_answers = LargeAnswers(self._start_soon, codec)
+        self.large_answers = LargeAnswers(self.start_soon, codec)
         self.sender = Sender(
             host, transport, self.dead_letters, self.large_answers.encode, codec, loopback=loopback
         )
@@ -103,7 +103,7 @@ class System:
             self.sender.emit, self.now, timing or StreamTiming(), codec
         )
         self.outgoing = self._new_outgoing(
-            self.sender, self.streams, self.now, self._start_soon, self._find_server
+            self.sender, self.streams, self.now, self.start_soon, self._find_server
         )
         self.receiver = Receiver(self)
         self.observation = None if observer is None else Observation(observer, self.outgoing)
@@ -231,7 +231,7 @@ class System:
         outside_of_turn(nursery.start_soon, supervise, name=f"actor {name}")
         return address
 
-    def _start_soon(self, async_fn: AsyncFunction, *args: Any, name: str) -> None:
+    def start_soon(self, async_fn: AsyncFunction, *args: Any, name: str) -> None:
         """Run a task for as long as there are actors."""
         if self._nursery is not None:
             self._nursery.start_soon(async_fn, *args, name=name)

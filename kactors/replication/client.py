@@ -6,13 +6,7 @@ from typing import Any, Final, TypeVar, overload
 import attrs
 
 from kactors.actors.actor import Actor
-from kactors.actors.errors import (
-    NoSuchActorError,
-    NotRunningError,
-    OverloadedError,
-    RequestError,
-    UnhandledError,
-)
+from kactors.actors.errors import NOT_EXECUTED, RequestError
 from kactors.actors.request import Request
 from kactors.actors.requester import HostRequester, Requester
 from kactors.actors.system import System
@@ -51,7 +45,6 @@ _PAUSE_SECONDS: Final = 0.05
 _SMALL_CALLS_MAX: Final = 256
 _LARGE_CALLS_MAX: Final = 8
 _SMALL_BYTES_MAX: Final = 16 << 10
-_NOT_EXECUTED: Final = (NoSuchActorError, NotRunningError, OverloadedError, UnhandledError)
 
 
 @attrs.define
@@ -301,7 +294,7 @@ class ReplicaClient:
                 raise OutcomeUnknown(f"{refusal}. Another leader may have it.") from refusal
             except (RequestError, LeadershipLost) as error:
                 call.problems[host] = str(error)
-                call.in_doubt |= writes and not isinstance(error, _NOT_EXECUTED)
+                call.in_doubt |= writes and not isinstance(error, NOT_EXECUTED)
             else:
                 self._hosts = _hosts_in(answer)
                 self._learn(addresses_of(answer) if isinstance(answer, Group) else answer.addresses)
