@@ -12,4 +12,9 @@ ACCEPTED = [
         ),
         "after a TLS socket has failed, the alerts that OpenSSL tries to send cannot be counted",
     ),
+    (
+        "grpcio",
+        r"\('stream_\w+'.*: expected .*Locally cancelled.*, got .*!AioRpcError[^\n]*$",
+        "grpc.aio may cancel a call that fails while its iterator of requests is read",
+    ),
 ]

@@ -195,15 +195,9 @@ class _AioCall:
         self._call.end_output()
         await self._until(self._call.is_sent)
 
-    def _start(self, metadata: Any) -> None:
-        try:
-            self._call.start(metadata, wait_for_ready=self._waits)
-        except ValueError as error:
-            raise cygrpc.ExecuteBatchError(f"Failed grpc_call_start_batch: {error}") from None
-
     def _start_with(self, request: bytes, metadata: Any) -> None:
         message = _checked(request)
-        self._start(metadata)
+        self._call.start(metadata, wait_for_ready=self._waits)
         self._call.send(message)
         self._call.end_output()
 
@@ -214,7 +208,7 @@ class _AioCall:
         return response
 
     async def _open_requests(self, metadata: Any, on_sent: Action) -> None:
-        self._start(metadata)
+        self._call.start(metadata, wait_for_ready=self._waits)
         await self._until(self._call.is_sent)
         self._take_status()
         on_sent()

@@ -7,7 +7,7 @@ from a queue. The names and the arguments are those of ``grpc._cython.cygrpc``.
 from __future__ import annotations
 
 from collections import defaultdict, deque
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Any, Final, NamedTuple
 
 from grpc._cython import cygrpc
@@ -224,9 +224,14 @@ class _ServerCall:
 
     def __init__(self, call: ServerCall, queue: Queue) -> None:
         self._call, self._queue = call, queue
+        self._has_status = False
 
-    def start_server_batch(self, operations: Iterable[Any], tag: object) -> None:
-        """Start a batch."""
+    def start_server_batch(self, operations: Sequence[Any], tag: object) -> None:
+        """Start a batch, unless it has a second status, as after a request that is unreadable."""
+        if any(operation.type() == _KINDS.send_status_from_server for operation in operations):
+            if self._has_status:
+                return
+            self._has_status = True
         _start_batch(self._call, operations, self._queue, tag)
 
     def cancel(self) -> None:

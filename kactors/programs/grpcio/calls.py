@@ -11,7 +11,6 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
-from urllib.parse import unquote
 
 from kactors.programs.grpcio.engine import Engine, Link, Queue, Timer
 from kactors.programs.grpcio.settings import Metadatum, decode_metadata, encode_metadata
@@ -121,6 +120,14 @@ class Call:
             if self._stream is not None and not self._link_has_stream():
                 del self._stream.owner  # or the cycle would keep the call until a collection
             self._changed()
+
+    def _encode(self, metadata: Any) -> bytes:
+        """Return metadata as headers; end the call if they have a character that is not allowed."""
+        try:
+            return encode_metadata(self.engine, metadata)
+        except ValueError:
+            self.cancel(StatusCode.INTERNAL, "Invalid metadata")
+            return b""
 
     def _link_has_stream(self) -> bool:
         return bool(self._link and self._stream and self._link.http.has(self._stream))
@@ -236,7 +243,7 @@ class ClientCall(Call):
 
     def start(self, metadata: Any, *, wait_for_ready: bool) -> None:
         """Send the headers as soon as the channel has a connection."""
-        self._headers = encode_metadata(self.engine, metadata)
+        self._headers = self._encode(metadata)
         self.waits_for_ready = wait_for_ready
         if (seconds := self._due - self.engine.process.monotonic()) <= 1e-6:
             self._expire()
@@ -312,8 +319,7 @@ class ClientCall(Call):
             code = _CODES_OF_HTTP.get(http, StatusCode.UNKNOWN)
             self.cancel(code, f"Received http2 header with status: {http}")
         elif ended:
-            code = error.code if (error := error_in(headers)) else StatusCode.OK
-            details = unquote(headers.get("grpc-message", ""))
+            code, details = (error.code, error.text) if (error := error_in(headers)) else (0, "")
             self._conclude(Status(int(code), details, decode_metadata(headers)))
         else:
             self.metadata = decode_metadata(headers)
@@ -366,7 +372,7 @@ class ServerCall(Call):
     def send_metadata(self, metadata: Any = None) -> None:
         """Send the initial metadata, unless that was done before."""
         if not self.has_sent_metadata:
-            headers = _RESPONSE + encode_metadata(self.engine, metadata)
+            headers = _RESPONSE + self._encode(metadata)
             self.has_sent_metadata = True
             if self._stream is not None and self._stream.is_open:
                 self._stream.send_headers(headers)
@@ -374,8 +380,8 @@ class ServerCall(Call):
     def finish(self, code: int, details: str | bytes, metadata: Any = None) -> None:
         """End the call with a status."""
         text = details.decode(errors="replace") if isinstance(details, bytes) else details
-        trailers = encode_headers(trailers_of(code, text)) if code or text else OK_TRAILERS
-        trailers += encode_metadata(self.engine, metadata)
+        trailers = encode_headers(trailers_of(code, text)) if code else OK_TRAILERS
+        trailers += self._encode(metadata)
         self.send_metadata()
         if self._stream is not None and self._stream.is_open:
             self._stream.end(trailers)

@@ -52,9 +52,11 @@ class WeakList(WeakKeyDictionary[Any, None]):
     """A `WeakSet` that iterates in the order of insertion."""
 
     def add(self, item: object) -> None:
+        """Add an item."""
         self[item] = None
 
     def discard(self, item: object) -> None:
+        """Remove an item if it is there."""
         self.pop(item, None)
 
 
