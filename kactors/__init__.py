@@ -12,6 +12,7 @@ PUBLIC_MODULES = (
     "kactors.transport",
     "kactors.faults",
     "kactors.replication",
+    "kactors.entities",
     "kactors.cluster",
     "kactors.client",
     "kactors.scenario",

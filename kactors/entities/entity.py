@@ -1,0 +1,178 @@
+"""The base of users' entities, and the encoding of their states."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+from functools import partial
+from typing import (
+    TYPE_CHECKING,
+    Any,
+    ClassVar,
+    Final,
+    Generic,
+    NamedTuple,
+    TypeVar,
+    get_args,
+    get_origin,
+)
+
+from kactors.actors.actor import Actor
+from kactors.actors.errors import UnhandledError, text_of
+from kactors.actors.handlers import Handler, HandlerKind, handlers_of
+from kactors.entities.messages import EntityConfigError
+from kactors.entities.record import VALUE_LIMITS, Reminder
+from kactors.wire import REGISTRY, encode, tag_of
+
+if TYPE_CHECKING:
+    from kactors.entities.client import EntityClient, EntityRef
+
+StateT = TypeVar("StateT")
+
+#: Code that does not know a stored field must not drop it with its next write.
+_STRICT: Final = REGISTRY.exact(strict=True)
+_SECONDS_MAX: Final = 1e12
+
+
+class Entity(Actor, Generic[StateT]):
+    """An actor that exists for every id, with a durable state of the type ``StateT``.
+
+    Mark its handlers with `kactors.actors.serves` or `kactors.actors.handles`. They run one at a
+    time, and what they change in `state` is stored before the answer is sent. `on_start` runs
+    before the first message of each activation, and `on_stop` when the entity leaves memory.
+
+    Attributes:
+        kind: the name under which the entities of this class are stored; by default that of the
+            class. Set it before you rename the class.
+        id: the id of this entity.
+        state: the stored state; ``StateT()`` at first.
+    """
+
+    kind: ClassVar[str] = ""
+
+    id: str
+    state: StateT
+
+    # The activation sets these two. Their names are long to keep clear of those of subclasses.
+    _entity_client: EntityClient
+    _entity_reminders: dict[str, Reminder]
+
+    def entity(self, kind: type[Entity[Any]] | str, entity_id: str) -> EntityRef:
+        """Return a reference to another entity."""
+        return self._entity_client.ref(kind, entity_id, sender=self)
+
+    def remind(
+        self, name: str, message: object, after: float, *, every: float | None = None
+    ) -> None:
+        """Have this entity handle a message later, even if it has moved or left memory by then.
+
+        Call this in a handler: the reminder is stored with the state, or not at all.
+
+        Args:
+            name: identifies the reminder; an earlier one with this name is replaced.
+            after: the seconds until it is due, by the wall clock.
+            every: the seconds after which it is due again, until it is cancelled.
+
+        Raises:
+            ValueError: a time is out of range.
+            UnhandledError: the entity has no handler for the message.
+        """
+        if not (0 <= after < _SECONDS_MAX and (every is None or 0 < every < _SECONDS_MAX)):
+            raise ValueError(
+                f"after is {after!r} and every is {every!r}: give finite numbers of seconds, with "
+                "after from 0 on and every above 0"
+            )
+        handler_for(self, message)
+        due_ms = math.ceil(self.host.clock.wall_ns() / 1e6 + after * 1000)
+        reminder = Reminder(due_ms, math.ceil((every or 0) * 1000), encode(message))
+        self._entity_reminders = {**self._entity_reminders, name: reminder}
+
+    def cancel_reminder(self, name: str) -> None:
+        """Remove a reminder, if it exists. Call this in a handler."""
+        reminders = self._entity_reminders
+        self._entity_reminders = {key: reminders[key] for key in reminders if key != name}
+
+
+def handler_for(entity: Entity[Any], message: object) -> Handler:
+    """Return an entity's handler of a message; raise `UnhandledError` if it has none."""
+    handler = handlers_of(type(entity)).get(type(message))
+    if handler is None:
+        raise UnhandledError(type(entity).__qualname__, tag_of(type(message)))
+    return handler
+
+
+def name_of(kind: type[Entity[Any]] | str) -> str:
+    """Return the name of a kind of entities, given its class or its name.
+
+    Raises:
+        EntityConfigError: it is neither.
+    """
+    is_class = isinstance(kind, type) and issubclass(kind, Entity)
+    name: object = (kind.kind or kind.__name__) if is_class else kind  # type: ignore[union-attr] # it is the class
+    if not (isinstance(name, str) and name.isidentifier()):
+        raise EntityConfigError(
+            f"{name!r} is not a kind of entities: give a subclass of Entity, or its `kind`, which "
+            "consists of letters, digits and underscores"
+        )
+    return name
+
+
+class Kind:
+    """A class of entities that a host runs.
+
+    Args:
+        factory: the class, or a `functools.partial` of it with the arguments of its constructor.
+
+    Attributes:
+        initial: the encoded state of an entity that was never stored.
+
+    Raises:
+        EntityConfigError: the class cannot be used.
+    """
+
+    def __init__(self, factory: Callable[[], Entity[Any]]) -> None:
+        cls: Any = factory.func if isinstance(factory, partial) else factory
+        if not (isinstance(cls, type) and issubclass(cls, Entity)):
+            raise EntityConfigError(
+                f"{factory!r} is not a class of entities: give a subclass of Entity, or a "
+                "functools.partial of one"
+            )
+        self.factory = factory
+        self.name = name_of(cls)
+        for handler in handlers_of(cls).values():
+            if handler.kind not in (HandlerKind.SERVES, HandlerKind.HANDLES):
+                raise EntityConfigError(
+                    f"{cls.__qualname__}.{handler.method} would outlast the commit of its changes: "
+                    "mark the handlers of an entity with @serves or @handles"
+                )
+        self.new_state = _state_type(cls)
+        # With the declared type the data needs no names of classes, so these can be moved.
+        self._holder: Any = NamedTuple(cls.__name__, [("state", self.new_state)])  # type: ignore[misc] # its name is for errors
+        try:
+            self.initial = self.encode(self.new_state())
+        except Exception as error:
+            raise EntityConfigError(
+                f"{cls.__qualname__} has no usable first state ({text_of(error)}): derive it from "
+                "Entity[State], where State() needs no arguments and could be a field of a message"
+            ) from error
+
+    def encode(self, state: object) -> bytes:
+        """Return the stored form of a state; raises `WireError` if it has another type."""
+        return _STRICT.encode_record(self._holder(state), VALUE_LIMITS)
+
+    def decode(self, data: bytes) -> Any:
+        """Return a new state from its stored form; raises `WireError` if it does not fit."""
+        return _STRICT.decode_record(data, self._holder, VALUE_LIMITS).state
+
+
+def _state_type(cls: type) -> Any:
+    """Return the argument that a class gives to ``Entity``, also through a generic base."""
+    for base in vars(cls).get("__orig_bases__", cls.__bases__):
+        origin = get_origin(base) or base
+        if origin is Entity:
+            return next(iter(get_args(base)), Any)
+        if isinstance(origin, type) and issubclass(origin, Entity):
+            state = _state_type(origin)
+            arguments = zip(origin.__parameters__, get_args(base), strict=False)  # type: ignore[attr-defined] # it is generic
+            return next((given for variable, given in arguments if variable is state), state)
+    return Any

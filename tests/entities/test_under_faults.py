@@ -1,0 +1,199 @@
+"""The histories of entities are linearizable under any faults, and not without the safeguards."""
+
+import warnings
+from contextlib import contextmanager
+from functools import partial
+
+import attrs
+import pytest
+from hypothesis import Phase, given, settings
+
+from kactors.actors import Actor, World
+from kactors.checking.object_models import AppendStore, Call
+from kactors.checking.operation import Operation
+from kactors.entities import ClusterUnavailable, EntityClient, OutcomeUnknown
+from kactors.faults import FaultPlan, LoseDisk, SlowDisk, UntestedWarning
+from kactors.faults.untested import report_pending
+from kactors.replication import ReplicaConfig, SnapshotPolicy
+from kactors.runtime import open_nursery, sleep
+from kactors.testing import KINDS, check, fault_plans, seeds, sweep
+from kactors.testing.mutants import Edit, edited
+from tests.entities.notebooks import HOSTS, MEMBERS, Append, Notebook, Read, Schedule, deploy
+from tests.seeds import usually
+
+pytestmark = pytest.mark.slow
+
+SECONDS = 10
+IDS = ("1", "2", "3")
+SMALL = {
+    "idle_seconds": 3,
+    "active_max": 2,
+    "replicas": ReplicaConfig(snapshots=SnapshotPolicy(entries=30)),
+}
+
+
+@pytest.fixture(autouse=True)
+def _faults_may_miss():
+    """Keep faults that missed, or came after a planted bug, out of a later test's report."""
+    yield
+    with warnings.catch_warnings(action="ignore", category=UntestedWarning):
+        report_pending()
+
+
+class History:
+    """The operations of all clients, in the world's true time."""
+
+    def __init__(self, world):
+        self.world, self.operations = world, []
+
+    async def perform(self, client, entity_id, text=None, **options):
+        """Append a text or read; a request that never returns stays in the history."""
+        position, now = len(self.operations), lambda: round(self.world.time * 1e9)
+        action = Call("get", key=entity_id) if text is None else Call("append", text, entity_id)
+        begun = Operation(client=str(position), action=action, call_ns=now(), return_ns=None)
+        self.operations.append(begun)
+        request = Read() if text is None else Append(text)
+        try:
+            result = await client.ref(Notebook, entity_id).request(request, **options)
+        except ClusterUnavailable:
+            self.operations[position] = attrs.evolve(begun, return_ns=now(), error="unavailable")
+        except OutcomeUnknown:
+            pass
+        else:
+            self.operations[position] = ended = attrs.evolve(begun, return_ns=now(), result=result)
+            # The answer to an append is also a read.
+            self.operations.append(attrs.evolve(ended, action=Call("get", key=entity_id)))
+
+    async def check(self, system):
+        client = EntityClient(system, MEMBERS, timeout=120)
+        for entity_id in IDS:
+            await self.perform(client, entity_id)
+            assert self.operations[-1].result is not None, "the entities have recovered"
+        verdict = check(self.operations, AppendStore())
+        assert verdict, f"not linearizable: {verdict.failure}"
+
+
+class User(Actor):
+    """Reads and appends until the faults are over, also after a restart of its host."""
+
+    def __init__(self, history, until):
+        self.history, self.until = history, until
+        self.client = EntityClient(self, MEMBERS, timeout=6)
+
+    async def on_start(self):
+        self.start_soon(self.work)
+
+    async def work(self):
+        random, history = self.random("user"), self.history
+        while history.world.time < self.until:
+            text = f"{self.host.name}{history.world.time:.6f} " if random.chance(0.5) else None
+            self.start_soon(history.perform, self.client, random.choice(IDS), text)
+            await sleep(random.uniform(0.1, 0.9))
+
+
+def survivable(plan):
+    """Keep one fault of each kind of which two stop a Raft group for good, or for many minutes."""
+    last = {type(fault): fault for fault in plan.faults}
+    rare = (LoseDisk, SlowDisk)
+    return FaultPlan([f for f in plan.faults if type(f) not in rare or f is last[type(f)]])
+
+
+PLANS = fault_plans([*HOSTS, "client"], kinds=KINDS, seconds=SECONDS, min_faults=2).map(survivable)
+
+
+def check_plan(seed, plan):
+    with World(seed) as world:
+        deploy(world, **SMALL)
+        client = world.add_host("client")
+
+        async def remind(system):
+            alarm = EntityClient(system, MEMBERS).ref(Notebook, "alarm")
+            for second in (1, 4, 7):
+                await alarm.request(Schedule(str(second), second))
+
+        async def read_alarm(system):
+            return await EntityClient(system, MEMBERS).ref(Notebook, "alarm").request(Read())
+
+        world.call("client", remind)
+        history = History(world)
+        for host in world.hosts.values():
+            host.deploy(partial(User, history, world.time + SECONDS), "user")
+        world.inject(plan)
+        world.run_for(SECONDS + 2)
+        world.call(client.name, history.check)
+        for host in world.hosts.values():  # a reminder waits for a clock that was set back
+            host.machine.clock.jump(max(0, -host.machine.clock.jumped_ns) + 60 * 10**9)
+        for _ in range(30):
+            if len(rung := world.call("client", read_alarm)) >= 3:
+                break
+            world.run_for(1)
+        assert sorted(rung) == ["1", "4", "7"], "each reminder takes effect once"
+        assert not world.given_up
+
+
+@settings(max_examples=usually(15, nightly=1000))
+@given(seeds(), PLANS)
+def test_histories_are_linearizable_under_all_kinds_of_faults(seed, plan):
+    check_plan(seed, plan)
+
+
+def sweep_two_requests(**options):
+    """Sweep an append and a read, beside which a second client uses the same entity."""
+    histories = []
+
+    def setup(world):
+        deploy(world)
+        histories[:] = [History(world)]
+        world.run_for(4)
+
+    async def workload(system):
+        async def use(text):
+            client = EntityClient(system, MEMBERS)
+            await histories[0].perform(client, "1", text)
+            await histories[0].perform(client, "1")
+
+        async with open_nursery() as nursery:
+            nursery.start_soon(use, "x")
+            nursery.start_soon(use, "y")
+
+    async def check_history(system):
+        await histories[0].check(system)
+
+    return sweep(setup, workload, check_history, stall=8, settle=1, second_faults=False, **options)
+
+
+@pytest.mark.nightly
+def test_histories_are_linearizable_in_a_complete_sweep():
+    result = sweep_two_requests(max_time=1000)
+    assert result.faults_tried == result.faults > 100
+    assert not result.unchecked
+
+
+SAFEGUARDS = {
+    "the fencing of writes": (
+        "replicated_store", "EntityTables._save", "row.version != ", "False and row.version != "
+    ),
+    "the fencing of reads": (
+        "activation", "Activation._commit", "await self._store.versions.submit(key)", "version"
+    ),
+    "deduplication": ("activation", "Activation.handle", "before.outcome_of(request)", "None"),
+}  # fmt: skip
+
+
+@contextmanager
+def without(safeguard):
+    module, *edit = SAFEGUARDS[safeguard]
+    with edited(Edit(f"kactors.entities.{module}", *edit))():
+        yield
+
+
+@pytest.mark.parametrize("safeguard", SAFEGUARDS)
+@pytest.mark.filterwarnings("ignore::kactors.faults.UntestedWarning")  # the bug ends it early
+def test_random_plans_object_without_a_safeguard(safeguard):
+    @settings(max_examples=500, phases=[Phase.generate], derandomize=True, report_multiple_bugs=False)
+    @given(seeds(), PLANS)
+    def search(seed, plan):
+        check_plan(seed, plan)
+
+    with without(safeguard), pytest.raises(AssertionError, match="not linearizable"):
+        search()
