@@ -5,9 +5,11 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Callable
+from functools import cache
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, Final, TypeVar
 
+import attrs
 import click
 
 from kactors.cli.options import seed_option
@@ -27,8 +29,9 @@ from kactors.search_options import MAX_TIME, RUNS
 
 if TYPE_CHECKING:
     from kactors.raft.trace import TraceEvent
-    from kactors.search.subject_hunt import FailedSchedule
     from kactors.testing.raft.adapters.protocol import Implementation
+    from kactors.testing.raft.run import RaftOutcome
+    from kactors.testing.raft.schedules.schedule import Schedule
     from kactors.testing.raft.subject import Scope
 
 CommandT = TypeVar("CommandT", bound=Callable[..., Any])
@@ -59,7 +62,7 @@ def _load(value: str) -> Implementation:
     from kactors.testing.raft.adapters.load import NoImplementation, load_implementation
 
     import_from()
-    if value and ":" not in value and sys.stderr.isatty():
+    if value and ":" not in value:
         echo(f"Running {value} without faults, to find its state and its timeout ...", err=True)
     try:
         tested = load_implementation(value)
@@ -199,11 +202,11 @@ def hunt_command(
       0  every run passed
       1  a run violated a property
       2  usage error
-      3  inconclusive: nothing was tested, runs are missing, or the hunt was interrupted
+      3  inconclusive: nothing was tested, runs are missing or unfinished, or it was interrupted
     """
     from kactors.search.campaign import cpu_s
     from kactors.search.overruns import in_time
-    from kactors.search.subject_hunt import UNLIMITED, SubjectHunt, failures_text
+    from kactors.search.subject_hunt import UNLIMITED, FailedSchedule, SubjectHunt, failures_text
     from kactors.testing.raft.checks.adapter_check import BrokenImplementation
     from kactors.testing.raft.report import hunt_report
     from kactors.testing.raft.source import RaftSource
@@ -217,30 +220,44 @@ def hunt_command(
     pages = search.replays if is_given("replays") and not is_given("pages") else pages
     source = RaftSource(implementation, scope, pages)
     began_s = cpu_s()
+    checks: list[RaftOutcome] = []
+
+    def note_check(outcome: RaftOutcome) -> None:
+        checks.append(outcome)
+        if outcome.violation is not None:
+            runner.display.say(outcome.violation.text)
+
     try:
-        failed_check = source.failed_check(runner) if implementation else None
+        failed_check = source.failed_check(runner, note_check) if implementation else None
     except BrokenImplementation as problem:
         raise click.UsageError(str(problem)) from None
     checks_s = cpu_s() - began_s
 
-    def document(failed: FailedSchedule) -> str:
+    @cache  # a failure that is not shrunk is explained only once
+    def document(number: int, schedule: Schedule, outcome: RaftOutcome, file: Path | None) -> str:
+        failed = FailedSchedule(number, schedule, outcome, file)
         text = f"{failed.outcome.violation}" + f"\nAgain: {failed.command}" * bool(failed.command)
         with in_time(runner, "the explanation of the failure"):
             text = source.document(failed, search.seed)
         return text  # noqa: RET504 - the limit may skip the assignment
 
     def announce(failed: FailedSchedule) -> None:
-        document(failed)
-        saved = f" Saved in {failed.file}" if failed.file else ""
-        runner.display.say(f"{failed.outcome.violation.text}{saved}")
+        news = [failed.outcome.violation.text] * (failed.number >= 0)
+        if news := news + [f"Saved in {failed.file}"] * bool(failed.file):
+            runner.display.say(" ".join(news))
+        cause = document(*attrs.astuple(failed, recurse=False)).partition("\n\n")[0]
+        if shrink and not cause.startswith(failed.outcome.violation.text):
+            runner.display.say(cause)
 
     campaign, failed = SubjectHunt(
         source=source, runner=runner, files=search.files, seed=search.seed, shrinks=shrink,
         keep_going=keep_going, on_found=announce,
     ).run(runs, failed_check)  # fmt: skip
     campaign.sums["cpu_s"] = campaign.sums.get("cpu_s", 0.0) + checks_s
-    explanation = "" if failed is None else document(failed)
-    body, judgement = hunt_report.conclude(source, campaign, runner, runs or UNLIMITED, explanation)
+    explanation = "" if failed is None else document(*attrs.astuple(failed, recurse=False))
+    body, judgement = hunt_report.conclude(
+        source, campaign, runner, runs or UNLIMITED, explanation, source.doubt(checks)
+    )
     if failed is None:
         text = hunt_report.as_text(body, explanation, judgement)
     else:
@@ -327,11 +344,12 @@ def replay(
       0  the run passed
       1  the run violated a property
       2  usage error
+      3  inconclusive: the run was ended early
     """
     from kactors.raft.trace import ndjson
     from kactors.search.runner import Runner
     from kactors.search.subject_hunt import shrink_in_time
-    from kactors.testing.raft.checks.adapter_check import first_checks, working_sizes
+    from kactors.testing.raft.checks.adapter_check import checks_of
     from kactors.testing.raft.checks.specification import unknown_to_the_specification
     from kactors.testing.raft.run import run
     from kactors.testing.raft.source import RaftSource
@@ -341,7 +359,7 @@ def replay(
         scope = _scope(implementation, members, only, faults, specification, known, aimed=aimed)
     subject = RaftSubject(implementation, scope)
     if check:
-        checks = len(first_checks(working_sizes(subject.implementation, members)))
+        checks = len(checks_of(subject.implementation, members))
         if not 1 <= number <= checks:
             raise click.UsageError(f"--check: the first checks have the numbers 1 to {checks}")
     schedule = subject.draw(seed, -number if check else number)
@@ -362,4 +380,4 @@ def replay(
     echo(RaftSource(implementation, scope, pages).explain(schedule, outcome).text)
     for sentence in outcome.limits:
         echo(f"warning: {sentence}", err=True)
-    context.exit(0 if outcome.violation is None else 1)
+    context.exit(1 if outcome.violation is not None else 3 if outcome.unfinished else 0)

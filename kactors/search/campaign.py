@@ -144,6 +144,7 @@ def run_of(
         faults_listed=sum(counts.armed for counts in faults.values()),
         faults_started=sum(counts.fired for counts in faults.values()),
         random_faults=True,
+        idle=getattr(outcome, "unfinished", ""),
         limits=tuple(getattr(outcome, "limits", ())),
         ended_early=failed,
     )

@@ -24,7 +24,8 @@ class SubjectOutcome(Protocol):
     the plans that the run has injected; and ``limits``, sentences that become warnings, such as
     those of `Simulation.limits_met`. An outcome that knows more about what it has tested gives a
     whole `kactors.evidence.verdict.Coverage` as ``coverage``.
-    Its ``probes`` count the states that it has reached, by name.
+    Its ``probes`` count the states that it has reached, by name. If a limit has ended the run,
+    ``unfinished`` gives the reason, and the run tests nothing.
     """
 
     @property

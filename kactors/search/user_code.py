@@ -1,11 +1,15 @@
 """Loads classes of users by name, and locates errors in their code."""
 
+import linecache
 import re
 import sys
 import traceback
+from collections.abc import Iterable, Sequence
 from difflib import get_close_matches
+from functools import lru_cache
 from importlib import import_module
 from pathlib import Path
+from types import FrameType
 from typing import Any, Final
 
 from kactors.errors import KactorsError
@@ -14,6 +18,10 @@ from kactors.errors import KactorsError
 ADDRESS: Final = re.compile(r" at 0x[0-9a-fA-F]+(?=>)")
 _INTERRUPTING: Final = ("/search/cpu_limit.py", "/search/limits.py", "/sim/watchdog.py")
 _STANDARD_LIBRARY: Final = f"{Path(traceback.__file__).parent}/"
+_KACTORS: Final = f"{Path(__file__).parents[1]}/"
+
+#: A file of source code, and the number of a line in it.
+Line = tuple[str, int]
 
 
 class CannotLoad(KactorsError):
@@ -60,6 +68,32 @@ def is_standard(file: str) -> bool:
     """Return whether a file of source code belongs to Python's standard library."""
     is_installed = "site-packages" in Path(file).parts  # that may be within the standard library
     return file.startswith(("<frozen ", _STANDARD_LIBRARY)) and not is_installed
+
+
+def is_foreign(frame: FrameType) -> bool:
+    """Return whether a frame runs code of the user or of a library, not of Python or kactors."""
+    return _is_foreign_file(frame.f_code.co_filename)
+
+
+@lru_cache(maxsize=4096)
+def _is_foreign_file(file: str) -> bool:
+    return not (file.startswith((_KACTORS, "<")) or is_standard(file))
+
+
+def lines_of(frames: Iterable[FrameType]) -> tuple[Line, ...]:
+    """Return the lines at which frames are."""
+    return tuple((frame.f_code.co_filename, frame.f_lineno) for frame in frames)
+
+
+def lines_text(lines: Sequence[Line], *, with_source: bool = False) -> str:
+    """Return the two innermost lines of a call, which are the last; empty if there are none.
+
+    Args:
+        with_source: whether to add the code of the innermost one, on a line of its own.
+    """
+    text = ", from ".join(f"{Path(file).name}:{line}" for file, line in lines[:-3:-1])
+    source = linecache.getline(*lines[-1]).strip() if lines and with_source else ""
+    return f"{text}:\n    {source}" if source else text
 
 
 def located(problem: BaseException) -> str:

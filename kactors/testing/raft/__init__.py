@@ -31,6 +31,7 @@ from kactors.testing.raft.adapters.protocol import Seat as Seat
 from kactors.testing.raft.adapters.protocol import Storage as Storage
 from kactors.testing.raft.adapters.traits import Trait as Trait
 from kactors.testing.raft.errors import HarnessError as HarnessError
+from kactors.testing.raft.errors import Inconclusive as Inconclusive
 from kactors.testing.raft.errors import InvalidSchedule as InvalidSchedule
 from kactors.testing.raft.errors import NotChecked as NotChecked
 from kactors.testing.raft.run import RaftOutcome as RaftOutcome

@@ -11,6 +11,10 @@ class NotChecked(UserWarning):
     """A test has passed, but something was not checked or was ignored."""
 
 
+class Inconclusive(HarnessError):
+    """A run has ended at a limit before its cluster had recovered, so it has not passed."""
+
+
 class InvalidSchedule(HarnessError, ValueError):
     """A schedule has invalid settings."""
 

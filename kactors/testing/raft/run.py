@@ -25,6 +25,8 @@ _MS = 1_000_000
 _WAIT_TIMEOUTS = 3
 #: The prefix of the probes by which a campaign counts the runs with each known failure.
 KNOWN = "known failure: "
+#: The same for the runs that have ended early, by their reason.
+ENDED_EARLY = "ended early: "
 
 
 @attrs.frozen(eq=False)
@@ -42,6 +44,8 @@ class RaftOutcome:
         history: the history of the clients, if requested.
         limits: sentences about what the run could not check.
         ignored: 1 for each text of `Schedule.known` that has matched a failure.
+        unfinished: the reason why the run has ended early; it has then not passed, even without a
+            violation. Empty if it has come to its end.
     """
 
     schedule: Schedule
@@ -57,6 +61,7 @@ class RaftOutcome:
     probes: dict[str, int] = attrs.field(factory=dict)
     limits: tuple[str, ...] = ()
     ignored: dict[str, int] = attrs.field(factory=dict)
+    unfinished: str = ""
 
     @property
     def virtual_s(self) -> float:
@@ -115,6 +120,8 @@ def run(
             world.note(violation.member, "violation", str(violation))
     world.count_effects()
     clients = world.clients
+    probes = [KNOWN + text for text in world.ignored]
+    probes += [ENDED_EARLY + world.unfinished] * bool(world.unfinished)
     return RaftOutcome(
         schedule=schedule,
         violation=violation,
@@ -126,9 +133,10 @@ def run(
         served=clients.served,
         terms=max(world.observer.leaders, default=0),
         history=tuple(clients.history()) if with_history else (),
-        probes=world.coverage.states | {KNOWN + text: 1 for text in world.ignored},
+        probes=world.coverage.states | dict.fromkeys(probes, 1),
         limits=tuple(world.limits),
         ignored=world.ignored,
+        unfinished=world.unfinished,
     )
 
 

@@ -1,7 +1,7 @@
 """A Raft implementation by its name: its checks before a hunt, and the files of its failures."""
 
 import sys
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Sequence
 from contextlib import closing, suppress
 from pathlib import Path
 from shlex import join
@@ -22,19 +22,18 @@ from kactors.testing.raft.checks.adapter_check import (
     NOT_REPEATABLE,
     BrokenImplementation,
     check_adapter,
-    first_checks,
-    working_sizes,
+    checks_of,
+    purpose_of,
 )
 from kactors.testing.raft.run import RaftOutcome
 from kactors.testing.raft.schedules.schedule import Kind, Schedule
+from kactors.testing.raft.simulation.world import matching
 from kactors.testing.raft.subject import EVERYTHING, RaftSubject, Scope
 from kactors.testing.raft.survive import NoViolation, explain
 
-#: CPU seconds for the first checks, which usually take less than one.
-_CHECK_LIMIT_S: Final = 60.0
 _NOT_REPEATED: Final = f"This failure did not happen again: {NOT_REPEATABLE}."
 _CHECK_FAILED: Final = (
-    "This is one of the first checks, which have no fault but a restart, so the mistake is "
+    "This is one of the first checks, which have only the simplest faults, so the mistake is "
     "probably in the basic protocol, in how it syncs its state, or in how it is connected."
 )
 
@@ -92,11 +91,14 @@ class RaftSource(SubjectSource):
         scope = Scope(members=converter.structure(saved.fields.get("members", ()), tuple[int, ...]))
         return cls(implementation, scope, saved.path.parent), schedule
 
-    def failed_check(self, runner: Runner) -> tuple[int, RaftOutcome] | None:
+    def failed_check(
+        self, runner: Runner, on_outcome: Callable[[RaftOutcome], object] = lambda _: None
+    ) -> tuple[int, RaftOutcome] | None:
         """Run the first checks; return the negative number and the outcome of one that fails.
 
         Args:
             runner: shows the progress, and ends the checks when its time is over.
+            on_outcome: called after each check, before a failure is repeated.
 
         Raises:
             BrokenImplementation: the implementation cannot be driven, or its runs do not repeat.
@@ -113,25 +115,36 @@ class RaftSource(SubjectSource):
                         )
                         runner.skipped.append(text)
                         return
+                    advance(0, purpose_of(check))
                     yield check
-                    advance(1, "")
+                    advance(1, None)
 
         try:
-            # Programs are slower, and their world has its own limits.
-            limit_s = _CHECK_LIMIT_S * (10 if hasattr(tested, "world_class") else 1)
-            with runner.enforced(), endless_loops_end(limit_s):
-                count = len(first_checks(working_sizes(tested, self.scope.members)))
+            with runner.enforced(), endless_loops_end(subject.limit_s):
+                count = len(checks_of(tested, self.scope.members))
                 checks = [subject.draw(0, -1 - index) for index in range(count)]
                 with closing(in_time(list(dict.fromkeys(checks)))) as timely:
-                    outcome = check_adapter(tested, timely)
+                    outcome = check_adapter(tested, timely, on_outcome)
         except EndlessLoop as endless:
             raise BrokenImplementation(f"{tested.name} cannot be tested: {endless}") from None
         return None if outcome is None else (-1 - checks.index(outcome.schedule), outcome)
+
+    def doubt(self, checks: Sequence[RaftOutcome]) -> str:
+        """Return why a hunt cannot pass after its calibration and these checks; empty if it can."""
+        for check in checks:
+            if check.unfinished:
+                return f"one of the first checks was ended early: {check.unfinished}"
+        for violation in getattr(load_implementation(self.implementation), "violations", ()):
+            if not matching(self.scope.known, violation):
+                return f"no run has repeated this failure of the calibration: {violation}"
+        return ""
 
     def explain(self, schedule: Schedule, outcome: RaftOutcome) -> Explanation:
         """Return the transcript of a failure, and draw its diagram in `pages`."""
         if outcome.violation is None:
             length = f"{outcome.virtual_s:.3f} s of virtual time, {outcome.steps:,} steps"
+            if outcome.unfinished:
+                length += f", after which the run was ended early: {outcome.unfinished}"
             return Explanation(f"No violation in {length}.\n{schedule}")
         tested = load_implementation(self.implementation)
         try:

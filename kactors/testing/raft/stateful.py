@@ -27,7 +27,7 @@ from kactors.testing.raft.schedules.schedule import Calm, Kind, RaftFault, Sched
 from kactors.testing.raft.simulation.injector import Injector
 from kactors.testing.raft.simulation.world import Broken, Ignored, World
 from kactors.testing.raft.subject import Scope
-from kactors.testing.raft.survive import NoViolation, explain, warn_of
+from kactors.testing.raft.survive import NoViolation, explain, require_finished, warn_of
 
 _MS = 1_000_000
 _TIMEOUT_MS = 1000
@@ -211,3 +211,4 @@ class RaftMachine(RuleBasedStateMachine):
             self._step(recover, self.world, Calm.ALL)
             self._step(self.world.clients.check_history)
         warn_of((*untested_sizes(self._tested, self._scope.members), *self.world.limits))
+        require_finished(self.world.unfinished * (not self.broken))

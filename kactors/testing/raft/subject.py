@@ -17,7 +17,7 @@ from kactors.testing.raft.adapters.load import implementation_of, load_implement
 from kactors.testing.raft.adapters.ours import OURS
 from kactors.testing.raft.adapters.protocol import Implementation, Testable
 from kactors.testing.raft.adapters.traits import traits_of
-from kactors.testing.raft.checks.adapter_check import first_checks, untested_sizes, working_sizes
+from kactors.testing.raft.checks.adapter_check import checks_of, untested_sizes, working_sizes
 from kactors.testing.raft.checks.specification import with_specification
 from kactors.testing.raft.errors import InvalidSchedule
 from kactors.testing.raft.run import RaftOutcome, run
@@ -36,7 +36,7 @@ from kactors.testing.raft.schedules.schedule import (
     known_texts,
 )
 from kactors.testing.raft.schedules.storm import storm
-from kactors.testing.raft.survive import warn_of
+from kactors.testing.raft.survive import require_finished, warn_of
 
 _MILD: Final = Knobs()
 
@@ -106,6 +106,7 @@ class Hunt(AnyHunt[RaftOutcome]):
         tally: the counts of all faults.
         ignored: the number of runs with each known failure.
         limits: sentences about what the runs could not check.
+        unfinished: the first reason why a run has ended early; empty if none has.
     """
 
     virtual_ns: int = 0
@@ -115,6 +116,12 @@ class Hunt(AnyHunt[RaftOutcome]):
     tally: Tally = attrs.field(factory=Tally)
     ignored: dict[str, int] = attrs.field(factory=dict)
     limits: tuple[str, ...] = attrs.field(default=(), converter=_unique)
+    unfinished: str = ""
+
+    def _add_counters(self, other: Any) -> None:
+        first = self.unfinished or other.unfinished
+        super()._add_counters(other)
+        self.unfinished = first
 
 
 class RaftSubject(Subject[Schedule, RaftOutcome]):
@@ -138,6 +145,8 @@ class RaftSubject(Subject[Schedule, RaftOutcome]):
         )
         self.name = self.implementation.name
         self.scope = scope
+        if hasattr(self.implementation, "world_class"):  # programs have their own limits of steps
+            self.limit_s *= 10
         self.parts = (_removable_faults,)
         self.simpler = (
             with_ideal_timing,
@@ -209,7 +218,7 @@ def nth_schedule(
     """Return schedule ``number`` of the search with ``seed``; -1 is the first of the checks."""
     tested, dice = implementation_of(implementation), Dice(seed, 0x40A7, number)
     if number < 0:
-        drawn = first_checks(working_sizes(tested, scope.members))[-number - 1]
+        drawn = checks_of(tested, scope.members)[-number - 1]
     elif scope.aims(number):
         drawn = aimed_storm(dice, tested.capabilities, traits_of(tested))
     else:
@@ -235,6 +244,9 @@ def hunt(
         implementation: an adapter, a plain class, or a module that starts members.
         scope: the restrictions for the schedules.
         known: texts of failures to ignore; see `Schedule.known`.
+
+    Raises:
+        Inconclusive: no run has failed, but one has ended at a limit.
     """
     scope = attrs.evolve(scope, known=(*scope.known, *known_texts(known)))
     subject = RaftSubject(implementation, scope)
@@ -244,6 +256,8 @@ def hunt(
         *unmatched(scope.known, result.ignored),
     )
     warn_of(result.limits)
+    if result.found is None:
+        require_finished(result.unfinished)
     return result
 
 

@@ -16,7 +16,7 @@ from kactors.testing.raft.adapters.load import implementation_of
 from kactors.testing.raft.adapters.ours import OURS
 from kactors.testing.raft.adapters.protocol import Implementation, Testable
 from kactors.testing.raft.checks.adapter_check import NOT_REPEATABLE
-from kactors.testing.raft.errors import HarnessError, NotChecked
+from kactors.testing.raft.errors import HarnessError, Inconclusive, NotChecked
 from kactors.testing.raft.report.diagnosis import hint, repetitions
 from kactors.testing.raft.report.diagram import draw
 from kactors.testing.raft.report.transcript import transcript
@@ -67,13 +67,21 @@ def survives(
 
     Raises:
         PropertyBroken: a property does not hold.
+        Inconclusive: the run has ended at a limit.
     """
     schedule = attrs.evolve(schedule, known=(*schedule.known, *known_texts(known)))
     outcome = run(schedule, implementation)
     if outcome.violation is not None:
         raise explain(schedule, implementation, pages=pages)
     warn_of(outcome.limits)
+    require_finished(outcome.unfinished)
     return outcome
+
+
+def require_finished(unfinished: str) -> None:
+    """Raise `Inconclusive` if there is a reason why a run has ended early."""
+    if unfinished:
+        raise Inconclusive(f"the test is inconclusive, because a run was ended early: {unfinished}")
 
 
 def warn_of(limits: Iterable[str]) -> None:
@@ -98,14 +106,18 @@ def explain(
         NoViolation: the schedule does not fail.
     """
     implementation = implementation_of(implementation)
-    recorder = Recorder()
+    recorder = getattr(implementation, "recorder_class", Recorder)()
     outcome = run(schedule, implementation, recorder=recorder)
     violation = outcome.violation
     if violation is None:
         raise NoViolation(
             f"this schedule breaks nothing. If it did before, {NOT_REPEATABLE}.\n{schedule}"
         )
-    details = _details(recorder, implementation, outcome, violation)
+    diagnose = getattr(implementation, "diagnose", None)
+    cause, damage = ("", "") if diagnose is None else diagnose(recorder, outcome)
+    details = _details(recorder, implementation, outcome, violation, has_cause=bool(cause))
+    details += [damage] * bool(damage)
+    opening = f"{cause}\n\n" * bool(cause)
     limits = [f"Warning: {sentence.removesuffix('.')}." for sentence in outcome.limits]
     page: Path | None
     page = (pages or Path(tempfile.gettempdir())) / _file_name(implementation, violation)
@@ -114,7 +126,7 @@ def explain(
         implementation,
         title=str(violation),
         schedule=str(schedule),
-        details=details + limits,
+        details=[cause] * bool(cause) + details + limits,
     )
     try:
         page.parent.mkdir(parents=True, exist_ok=True)
@@ -127,7 +139,7 @@ def explain(
     paragraphs = "".join(f"{paragraph}\n\n" for paragraph in details + limits * with_limits)
     name = refined(violation.invariant.removeprefix(STOPPED), violation.place)
     text = (
-        f"{violation.text}\n"
+        f"{opening}{violation.text}\n"
         f"{headline(implementation.name, violation)} "
         f"It happened after {outcome.virtual_ns / 1e9:.3f} s, in step {outcome.steps:,}.\n\n"
         f"{paragraphs}"
@@ -141,7 +153,12 @@ def explain(
 
 
 def _details(
-    recorder: Recorder, implementation: Implementation, outcome: RaftOutcome, violation: Violation
+    recorder: Recorder,
+    implementation: Implementation,
+    outcome: RaftOutcome,
+    violation: Violation,
+    *,
+    has_cause: bool,
 ) -> list[str]:
     """Return the paragraphs that help to understand a violation."""
     stuck = is_stuck(violation)
@@ -149,7 +166,7 @@ def _details(
     paragraphs = (
         recorder.traceback,
         repetitions(recorder, implementation) if stuck else "",
-        f"Hint: {likely}" if likely and not recorder.traceback else "",
+        f"Hint: {likely}" if likely and not (recorder.traceback or has_cause) else "",
     )
     return list(filter(None, paragraphs))
 

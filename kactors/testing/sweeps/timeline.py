@@ -6,14 +6,14 @@ import linecache
 import re
 import sys
 from collections import Counter
-from collections.abc import Hashable, Iterable, Sequence
-from pathlib import Path
+from collections.abc import Hashable, Sequence
 from types import FrameType
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kactors.faults.points import Operation, Points
 from kactors.faults.watcher import tag_of
 from kactors.runtime.frames import calling, is_users
+from kactors.search.user_code import Line, lines_of, lines_text
 from kactors.transport.envelope import Envelope, Kind
 
 if TYPE_CHECKING:
@@ -44,8 +44,6 @@ _CHANGES: Final = {
     "pause": "stands still",
     "resume": "goes on",
 }
-
-Line = tuple[str, int]
 
 
 class Event(NamedTuple):
@@ -87,8 +85,7 @@ class Event(NamedTuple):
     @property
     def place(self) -> str:
         """The innermost lines of the user's code; empty if there are none."""
-        lines = () if self.kind == "delivery" else self.lines[:-3:-1]
-        return ", from ".join(f"{Path(file).name}:{line}" for file, line in lines)
+        return "" if self.kind == "delivery" else lines_text(self.lines)
 
 
 class Timeline:
@@ -114,7 +111,7 @@ class Timeline:
 
     def add_step(self, host: str, subject: str, frames: Sequence[FrameType] = ()) -> None:
         """Add a step of a task, with the user's frames in which it now waits."""
-        lines = _lines_of(frames)
+        lines = lines_of(frames)
         subject += f" up to `{linecache.getline(*lines[-1]).strip()}`" if lines else ""
         self.events.append(Event(self._kernel.now_ns, host, subject, "step", lines=lines))
 
@@ -127,15 +124,11 @@ class Timeline:
         if kind == "delivery":
             lines = self._senders.get((peer, host, subject), ())
         else:
-            lines = _lines_of(filter(is_users, calling(sys._getframe(1))))
+            lines = lines_of(filter(is_users, calling(sys._getframe(1))))
             self._senders[host, peer, subject] = lines
         self._numbers[kind, host, peer] = number = self._numbers[kind, host, peer] + 1
         now_ns = self._kernel.now_ns
         self.events.append(Event(now_ns, host, subject, kind, peer, channel, number, lines))
-
-
-def _lines_of(frames: Iterable[FrameType]) -> tuple[Line, ...]:
-    return tuple((frame.f_code.co_filename, frame.f_lineno) for frame in frames)
 
 
 def _subject_of(operation: Operation) -> str:

@@ -120,3 +120,35 @@ def test_the_clock_is_found_beside_simulated_programs() -> None:
     install()
 
     assert ClassRaft(student_raft.Watching).pace.step == 0.005
+
+
+def _with_parameter(base: type, name: str) -> type:
+    """Return a subclass whose method for the time has another name for its parameter."""
+    method = next(one for one in ("tick", "onTick", "on_tick") if hasattr(base, one))
+    tick = eval(f"lambda self, {name}: plain(self, {name})", {"plain": getattr(base, method)})  # noqa: S307 - only so does it get that name
+    return type("Renamed", (base,), {method: tick})
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["dt_ms", "elapsed_s", "now", "x"])
+@pytest.mark.parametrize("style", ["Elapsing", "InMilliseconds"])
+def test_the_argument_of_tick_means_what_it_does_whatever_its_name(style: str, name: str) -> None:
+    plain = ClassRaft(getattr(student_raft, style))
+
+    renamed = ClassRaft(_with_parameter(plain.made, name))  # type: ignore[arg-type]
+
+    assert renamed.pace == plain.pace
+    assert renamed.pace.source.name == ("ELAPSED" if style == "Elapsing" else "NOW")
+    assert f"{plain.pace.source}; election timeout about" in renamed.summary
+    assert "term in currentTerm" in renamed.summary
+    assert renamed.limits == []
+
+
+@pytest.mark.slow
+def test_a_meaning_that_no_experiment_confirms_is_a_warning() -> None:
+    class Counting(student_raft.Elapsing):
+        def tick(self, dt: float) -> Any:
+            del dt
+            return super().tick(5)
+
+    assert "no experiment" in ClassRaft(Counting, election_timeout=225).limits[0]

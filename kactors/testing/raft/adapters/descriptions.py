@@ -1,6 +1,7 @@
 """Describes the objects of the code under test: its messages and its exceptions."""
 
 from contextlib import suppress
+from itertools import dropwhile
 from pathlib import Path
 from traceback import TracebackException
 from typing import Any, Final
@@ -60,6 +61,7 @@ def describe_exception(problem: BaseException) -> str:
             ]
             if frames:
                 break
-        part.stack[:] = frames
+        # Nor those of the event loop or the thread that has called the user's code.
+        part.stack[:] = [*dropwhile(lambda frame: is_standard(frame.filename), frames)] or frames
         pending += filter(None, (part.__cause__, part.__context__, *(part.exceptions or ())))
     return ADDRESS.sub("", "".join(whole.format())).rstrip()

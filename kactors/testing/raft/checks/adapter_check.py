@@ -4,7 +4,7 @@ They come before a hunt, because a mistake in an adapter or in the basic protoco
 understand in them.
 """
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from itertools import zip_longest
 from typing import Final
 
@@ -22,6 +22,8 @@ from kactors.testing.raft.simulation.recorder import Recorder
 from kactors.testing.raft.simulation.world import STOPPED
 
 _SIZES: Final = tuple(range(1, 8))
+#: With this seed, `Calm.MAJORITY` keeps the leader down in a cluster of any size.
+_LEADER_DOWN: Final = 55
 #: The harness raises these in a member's step if it does not know how to drive that member.
 _NOT_DRIVEN: Final = tuple(STOPPED + error.__name__ for error in (HarnessError, UnknownShape))
 #: By the identity of each implementation, which is kept so that no other one gets that identity.
@@ -52,17 +54,35 @@ def first_checks(sizes: tuple[int, ...] = ()) -> tuple[Schedule, ...]:
         *(Schedule(usual, (fault,), seed=1) for fault in restarts),
         Schedule(usual, calm=Calm.MAJORITY, seed=1),
         *(Schedule(knobs, seed=1) for knobs in others),
+        Schedule(usual, calm=Calm.MAJORITY, seed=_LEADER_DOWN),
     )
     return tuple(dict.fromkeys(schedules))
 
 
+def checks_of(implementation: Implementation, sizes: tuple[int, ...] = ()) -> tuple[Schedule, ...]:
+    """Return `first_checks`, and those that an implementation adds after its calibration."""
+    checks = first_checks(working_sizes(implementation, sizes))
+    further = getattr(implementation, "further_checks", None)
+    return checks if further is None else (*checks, *further(checks[0].knobs))
+
+
+def purpose_of(check: Schedule) -> str:
+    """Return a few words about a check, for the display of progress."""
+    faults = dict.fromkeys(fault.kind.label for fault in check.faults)
+    rest = "a minority stays down" if check.calm is Calm.MAJORITY else "no faults"
+    return f"{check.knobs.members} members, {', '.join(faults) or rest}"
+
+
 def check_adapter(
-    implementation: Implementation, schedules: Iterable[Schedule] | None = None
+    implementation: Implementation,
+    schedules: Iterable[Schedule] | None = None,
+    on_outcome: Callable[[RaftOutcome], object] = lambda _: None,
 ) -> RaftOutcome | None:
     """Run the first checks; return the outcome of the first that fails, or None.
 
     Args:
         schedules: the checks, as they were drawn for a hunt; by default `first_checks`.
+        on_outcome: called after each check, before a failure is repeated.
 
     Raises:
         BrokenImplementation: the implementation cannot be driven, or its runs do not repeat.
@@ -74,6 +94,7 @@ def check_adapter(
         violation = outcome.violation
         if violation is not None and violation.invariant in _NOT_DRIVEN:
             raise BrokenImplementation(f"{implementation.name} cannot be tested: {violation.text}")
+        on_outcome(outcome)
         if index == 0 or violation is not None:
             again = run(schedule, implementation, recorder=(second := Recorder()))
             if again.digest != outcome.digest:

@@ -14,9 +14,6 @@ from kactors.testing.raft.adapters.protocol import Capability
 from kactors.testing.raft.checks.snapshot_coverage import SnapshotCoverage, snapshot_states
 from kactors.testing.raft.schedules.schedule import Moment
 
-#: Counted beside the states: a run that could not be simulated to its end.
-ENDED_EARLY: Final = "ended early"
-
 
 class Place(StrEnum):
     """A member's place in the configuration that it knows."""

@@ -6,11 +6,11 @@ run the leader is isolated a few times, to see how long the others wait for it.
 """
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
-from contextlib import closing, suppress
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager, suppress
 from functools import partial
 from statistics import median
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 import attrs
 
@@ -34,18 +34,25 @@ from kactors.testing.raft.hosted.state import (
 from kactors.testing.raft.hosted.world import HostedWorld, reason_of
 from kactors.testing.raft.schedules.knobs import Knobs
 from kactors.testing.raft.schedules.schedule import Effect, Kind
-from kactors.testing.raft.simulation.world import Broken
+from kactors.testing.raft.simulation.world import Broken, violation_by
+from kactors.testing.spare_modules import ReusedSpares
 
 if TYPE_CHECKING:
     from kactors.testing.raft.hosted.implementation import HostedRaft
+
+WorldT = TypeVar("WorldT", bound=HostedWorld)
 
 _MS: Final = 1_000_000
 #: The time within which a cluster has to work.
 _PATIENCE_NS: Final = 300_000 * _MS
 _STEPS_MAX: Final = 30_000
+_ALONE_NS: Final = 30_000 * _MS
+_STEPS_ALONE: Final = 10
 _COMMANDS: Final = 3
 _MISTAKES_MAX: Final = 100
 _FAILOVERS: Final = 3
+#: As a known failure, this matches every violation. They are left to the tests, which explain them.
+_ALL: Final = ("",)
 #: The first of two followers times out after about this many of their shortest timeouts.
 _FIRST_OF_TWO: Final = 1.2
 
@@ -67,6 +74,7 @@ class Survey:
         tolerated: the reasons why calls were refused that the members did without.
         errors: clauses about the members' exceptions.
         shadowed: the members' own packages in whose place they got those of kactors.
+        libraries: the installed packages that they have imported.
     """
 
     layout: Layout
@@ -81,6 +89,7 @@ class Survey:
     tolerated: tuple[str, ...]
     errors: tuple[str, ...]
     shadowed: tuple[str, ...]
+    libraries: ReusedSpares
 
 
 class _SurveyWorld(HostedWorld):
@@ -88,6 +97,7 @@ class _SurveyWorld(HostedWorld):
 
     def __init__(self, implementation: "HostedRaft", members: int) -> None:
         super().__init__(implementation, Knobs(members=members, load_ms=0), 1)
+        self.known = _ALL
         self.samples: list[Sample] = []
         self.problems: dict[str, str] = {}
         self.glue: Glue | None = None
@@ -113,6 +123,7 @@ class _SurveyWorld(HostedWorld):
             self.unsupported = BadGlue(f"it {what}:\n{describe_exception(error)}")
         else:  # a failure that the tests will explain
             self.ending = error
+            self.ignored_violations.append(violation_by(process.member, error))
             process.stop()
 
     def refused(self, error: NotSimulated) -> None:
@@ -163,10 +174,30 @@ class _SurveyWorld(HostedWorld):
         return [result for result in results if isinstance(result, dict)]
 
 
+@contextmanager
+def _noticing(world: WorldT) -> Iterator[WorldT]:
+    """Close a world after its run, and pass on to the implementation what has gone wrong in it."""
+    with closing(world):
+        yield world
+    world.implementation.violations += world.ignored_violations
+    world.implementation.unhandled |= world.errors
+
+
 def _copy(part: str, value: Any) -> Any:
     if part == "log":
         return entries_of(value)
     return {"role": role_key, "vote": vote_key}.get(part, lambda same: same)(value)
+
+
+def first_imports(implementation: "HostedRaft") -> ReusedSpares:
+    """Return the libraries that one member imports until it has tried to reach its peers."""
+    with closing(_SurveyWorld(implementation, 3)) as world, suppress(BadGlue):
+        world.steps_max = _STEPS_ALONE
+        (member := world.member(1)).start()
+        while world.now_ns < _ALONE_NS and world.running and not world.is_exhausted:
+            world.run_for(_MS + world.now_ns)
+        return ReusedSpares([member.core.program] if world.running else [])
+    return ReusedSpares()  # the survey explains it
 
 
 def survey(implementation: "HostedRaft", members: int) -> Survey:
@@ -175,7 +206,7 @@ def survey(implementation: "HostedRaft", members: int) -> Survey:
     Raises:
         BadGlue: the members cannot be started, or ``STATE`` points to nothing.
     """
-    with closing(_SurveyWorld(implementation, members)) as world:
+    with _noticing(_SurveyWorld(implementation, members)) as world:
         world.steps_max = _STEPS_MAX
         world.begin()
         span_ns, start_ns, latest = 20 * _MS, 0, world.sample_all()
@@ -214,6 +245,7 @@ def survey(implementation: "HostedRaft", members: int) -> Survey:
             timeout=world.glue.election_timeout, sends_messages=world.network.sent > 0,
             file=world.glue.file, tolerated=tuple(world.refusals),
             errors=world.causes(), shadowed=world.glue.shadowed(),
+            libraries=ReusedSpares(process.core.program for process in world.running),
         )  # fmt: skip
 
 
@@ -281,12 +313,13 @@ def _layout_of(samples: Sequence[Sample], latest: Sequence[Sample]) -> Layout:
         if log in sample and sample.get(commit) is not None
     ]
     is_indexed = "first_index" in paths or (shape is not None and shape.index is not None)
+    has_snapshots = bool(_columns(latest, "compaction"))
     first_offsets = [offset for offset in offsets if offset >= offsets[0] - 1]
     return Layout(
         paths, roles, first_value("vote", paths["vote"]) if "vote" in paths else None, shape,
         commit_offset=min(first_offsets, default=0),
         first_index=(first_value("first_index", None) or 0) if "first_index" in paths else 0,
-        may_compact=not is_indexed and bool(_columns(latest, "compaction")),
+        may_compact=not is_indexed and has_snapshots, has_snapshots=has_snapshots,
     )  # fmt: skip
 
 
@@ -312,8 +345,9 @@ def failover_ms(implementation: "HostedRaft", members: int) -> int | None:
     """Return the election timeout, by the time until a leader is replaced; None if none is."""
     waits: list[int] = []
     knobs = Knobs(members=members, load_ms=0)
-    with closing(HostedWorld(implementation, knobs, 1)) as world, suppress(Broken):
-        world.known = ("",)  # every violation is left to the tests, which explain it
+    patience_ns = min(_PATIENCE_NS, max(_PATIENCE_NS // 5, 20 * implementation.start_ms * _MS))
+    with _noticing(HostedWorld(implementation, knobs, 1)) as world, suppress(Broken):
+        world.known = _ALL
         world.steps_max = _STEPS_MAX
         world.begin()
         world.run_for(2 * implementation.start_ms * _MS)
@@ -325,7 +359,7 @@ def failover_ms(implementation: "HostedRaft", members: int) -> int | None:
                 cut := Effect(Kind.ISOLATE), [*links, *(link[::-1] for link in links)]
             )
             while [_office(process.view) for process in others] == list(map(_office, views)):
-                if world.now_ns - began_ns > _PATIENCE_NS or world.is_exhausted:
+                if world.now_ns - began_ns > patience_ns or world.is_exhausted:
                     return _timeout_ms(waits)
                 world.run_for(max(_MS, (world.now_ns - began_ns) // 20))
             waits.append(world.now_ns - began_ns)

@@ -1,18 +1,25 @@
 """A Raft with its own I/O as an implementation of the harness."""
 
+from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any, Final
 
 import attrs
 
+from kactors.checking.raft_invariants import Violation
 from kactors.testing.raft.adapters.protocol import Adapter, Capability
-from kactors.testing.raft.hosted.calibration import Survey, failover_ms, survey
+from kactors.testing.raft.hosted.calibration import Survey, failover_ms, first_imports, survey
+from kactors.testing.raft.hosted.causes import Inquiry
+from kactors.testing.raft.hosted.damage import consequence, forgetful_election
+from kactors.testing.raft.hosted.evidence import Evidence
 from kactors.testing.raft.hosted.glue import BadGlue
 from kactors.testing.raft.hosted.state import Layout
 from kactors.testing.raft.hosted.world import DID_WITHOUT, HostedWorld
+from kactors.testing.raft.run import RaftOutcome
 from kactors.testing.raft.schedules.fault_choice import NAMES
 from kactors.testing.raft.schedules.knobs import Knobs
-from kactors.testing.raft.schedules.schedule import Kind, Schedule
+from kactors.testing.raft.schedules.schedule import Kind, RaftFault, Schedule, Target
+from kactors.testing.spare_modules import ReusedSpares
 
 #: The faults after which a member starts again with what it has saved, or that need a disk.
 _OF_DISKS: Final = frozenset(
@@ -21,6 +28,10 @@ _OF_DISKS: Final = frozenset(
     if any(word in name for word in ("bounce", "boot", "disk", "torn"))
 )
 _INSTEAD: Final = (Kind.ISOLATE, Kind.STOP, Kind.PROPOSE_AND_ISOLATE)
+#: The number of first checks that try to repeat a failure of the calibration.
+_REPETITIONS: Final = 4
+#: Each life imports up to so many modules for itself, if only a whole cluster needs them.
+_LATE_MODULES: Final = 20
 #: The rules that need each part of the state.
 _RULES: Final = {
     "role": "one leader in a term, leader completeness, leader append-only and commits on a quorum",
@@ -49,12 +60,14 @@ class HostedRaft(Adapter):
         without_effect: kinds of faults that cannot affect it, such as repeated packets of TCP.
         tolerated: the reasons why calls are refused that the members do without.
         limits: sentences about what cannot be checked.
+        libraries: the members' installed packages, which are imported only once for each.
+        violations, unhandled: the failures and the exceptions that the calibration has seen.
 
     Raises:
         BadGlue: the members cannot be started.
     """
 
-    world_class = HostedWorld
+    world_class, recorder_class = HostedWorld, Evidence
     #: Its leases are unknown, so only those clock faults are injected that any lease must survive.
     monotonic_leases = True
 
@@ -62,10 +75,16 @@ class HostedRaft(Adapter):
         self.name = name
         self.layout = Layout()
         self.timeout_ms, self.start_ms = 1000, 0
-        self.answers = self.always_leases = False
+        self.answers = self.saves = self.always_leases = False
         self.limits: list[str] = []
         self.tolerated: tuple[str, ...] = ()
+        self.violations: list[Violation] = []
+        self.unhandled: dict[str, str] = {}
+        self.libraries = ReusedSpares()
+        self.libraries = first_imports(self)
         found = self._survey()
+        if len(found.libraries) > len(self.libraries) + _LATE_MODULES:
+            self.libraries = found.libraries
         self.tolerated, self._errors = found.tolerated, found.errors
         self.layout, self.start_ms = found.layout, found.start_ms
         self.answers, self.saves, self.always_leases = found.answers, found.saves, found.reads
@@ -153,6 +172,19 @@ class HostedRaft(Adapter):
             text += f"\nNo command was replicated even without faults{causes}."
         return text
 
+    def further_checks(self, knobs: Knobs) -> Iterator[Schedule]:
+        """Yield the first checks that only a Raft with its own I/O needs."""
+        if self.saves:
+            yield forgetful_election(knobs.members, seed=1)
+        # The calibration's own runs cannot be replayed, because they did not know the timeout.
+        if self.violations or not self._is_timed:
+            writes = RaftFault(Kind.BURST, Target.MOST_BEHIND), RaftFault(Kind.BURST)
+            isolation = RaftFault(Kind.ISOLATE, after_ms=7000, span_ms=2500)
+            for seed in range(1, _REPETITIONS + 1 if self.violations else 2):
+                # The calibration has no clients while it isolates leaders.
+                quiet = attrs.evolve(knobs, load_ms=0)
+                yield Schedule(quiet, (*writes, *[isolation] * 3), wind_down_ms=9000, seed=seed)
+
     def fit(self, schedule: Schedule) -> Schedule:
         """Return a schedule in this Raft's own times, without faults that it cannot survive."""
         knobs = schedule.knobs
@@ -185,6 +217,10 @@ class HostedRaft(Adapter):
             warm_up_ms=scaled(schedule.warm_up_ms) + max(0, self.start_ms - 2 * self.timeout_ms),
             timing="stalls",
         )  # fmt: skip
+
+    def diagnose(self, evidence: Evidence, outcome: RaftOutcome) -> tuple[str, str]:
+        """Return the causes of a failure, and what it can lead to; either may be empty."""
+        return "\n".join(Inquiry(self, evidence, outcome).causes()), consequence(self, outcome)
 
     def can_have(self, kind: Kind) -> bool:
         """Return whether a kind of fault is injected."""

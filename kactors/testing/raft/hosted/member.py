@@ -14,8 +14,8 @@ from kactors.programs.current import current
 from kactors.programs.errors import NotSimulated
 from kactors.programs.processes.background_errors import NETWORK_ERRORS
 from kactors.programs.program import make_program
-from kactors.runtime.frames import calling, place
-from kactors.search.user_code import located, location_of
+from kactors.runtime.frames import awaiting, calling
+from kactors.search.user_code import Line, is_foreign, lines_of, located, location_of
 from kactors.storage.disk_faults import Chance, DiskOperation
 from kactors.testing.raft.hosted.glue import (
     FOLDER,
@@ -27,6 +27,7 @@ from kactors.testing.raft.hosted.glue import (
     commands_in,
 )
 from kactors.testing.raft.hosted.network import Packet
+from kactors.testing.raft.hosted.promises import Promises
 from kactors.testing.raft.hosted.rpc import rpc
 from kactors.testing.raft.hosted.watch import Watch
 from kactors.testing.raft.schedules.schedule import Effect, Kind
@@ -44,6 +45,7 @@ _IDLE_STEPS: Final = 20
 #: The share of an election timeout by which the timers of a polling member may be late.
 _SLACK: Final = 0.01
 _LINES_SHOWN: Final = 30
+_CONNECTING: Final = ("connect", "create_connection", "sock_connect")
 #: The last line of a traceback that points to a mistake, or to another version of Python.
 _MISTAKE: Final = re.compile(
     r"^(?:Type|Attribute|Name|Import|ModuleNotFound)Error: .*", re.MULTILINE
@@ -88,6 +90,7 @@ class HostedProcess(Process):
     Attributes:
         core: the `Life` while the member runs.
         idle_steps: the steps since the last packet, sync or change of its state.
+        sent_ns: the time at which it has last sent something to a peer.
     """
 
     world: "HostedWorld"
@@ -98,8 +101,12 @@ class HostedProcess(Process):
         self.host = world.machines.hosts[self.address.name]
         self.clocks = _HostClocks(world, self.host.machine)
         self.watch = Watch(self)
+        self.promises = Promises(self)
+        self.sent_ns = -1
         self.idle_steps = 0
         self.host.files.make_directory(FOLDER)
+        if world.evidence is not None:
+            world.evidence.follow(self)
 
     # Life
 
@@ -120,6 +127,8 @@ class HostedProcess(Process):
         if self.core is not None:
             self.host.machine.disk.faults.torn_writes = torn  # type: ignore[attr-defined]
             self.watch.stopped()
+            self.promises.stopped()
+            self.core.forget()
             self.stop()
             self.world.crash(self, power=power)
 
@@ -173,8 +182,11 @@ class HostedProcess(Process):
             self.fuse_effect.felt = True
         self.world.after(0, partial(self.crash, power=True, torn=torn))
 
-    def sent(self) -> None:
+    def sent(self, to: int | None) -> None:
         """Record that the member sends something."""
+        if to is not None and to != self.member:
+            self.promises.sent(to)
+            self.sent_ns = self.world.now_ns
         self.idle_steps = 0
         self.watch.has_sent = True
         self._count_step()
@@ -184,7 +196,7 @@ class HostedProcess(Process):
         if to == self.member:
             self.world.after(1000, packet.arrive)
         else:
-            self.sent()
+            self.sent(to)
             self.world.transmit(self.member, to, self.view.term if self.view else 0, packet)
 
     def receive(self, source: int, message: Packet) -> None:
@@ -211,18 +223,19 @@ class Life:
         self._exit: TracebackType | None = None
         self.glue: Glue | None = None
         self.node: Any = None
-        self._program: Any = make_program(
+        self.program: Any = make_program(
             member.host, self._main, name="member", environment={}, restart_after=None, files={},
             own_modules=True,
         )  # fmt: skip
+        self.program.spares = self._world.spares[member.member]
 
     async def live(self) -> None:
         """Run the program until it is killed; any other end is a failure."""
-        await self._program.live()
-        end = self._program.exits[-1]
+        await self.program.live()
+        end = self.program.exits[-1]
         error = end.error
         if not isinstance(error, Exception):
-            last_lines = self._program.output.strip().splitlines()[-_LINES_SHOWN:] or [""]
+            last_lines = self.program.output.strip().splitlines()[-_LINES_SHOWN:] or [""]
             text = f"the process has exited with status {end.status}: {last_lines[-1]}"
             raised = self._main_thread.error  # such as SystemExit
             error = ProcessExit(text).with_traceback(raised.__traceback__ if raised else self._exit)
@@ -260,21 +273,30 @@ class Life:
         self.node = node
         self._member.watch.started(self)
 
+    def forget(self) -> None:
+        """Let go of the member's objects, so that they are finalized when its process ends."""
+        self.glue = self.node = self._loop = None
+
     def call(self, function: Callable[[], Any], done: Callable[[Any], None]) -> None:
         """Call a function within the member: on the loop of an ``async`` start, or in a thread."""
         call_in(self._process, self._loop, function, done)
 
-    def connecting_at(self) -> str | None:
-        """Return the user's line at which a thread is blocked in ``connect``; None if none is."""
-        for thread in self._process.threads if self._process else ():
-            frames = calling(thread.frame)
-            if any(frame.f_code.co_name == "_simulated_connect" for frame in frames):
-                return place(frames)
-        return None
+    def connecting_at(self) -> list[tuple[Line, ...]]:
+        """Return the Raft's lines in each thread or task that waits for a connection."""
+        if self._process is None:
+            return []
+        stacks = [calling(thread.frame) for thread in self._process.threads]
+        for loop in self._process.loops:
+            stacks += [list(awaiting(task.get_coro())) for task in asyncio.all_tasks(loop)]
+        return sorted(
+            lines_of(filter(is_foreign, frames))
+            for frames in stacks
+            if any(one.f_code.co_name in _CONNECTING and not is_foreign(one) for one in frames)
+        )
 
     def printed_mistakes(self) -> Counter[str]:
         """Count the programming errors in the latest output, which the member may have caught."""
-        return Counter(_MISTAKE.findall(self._program.output))
+        return Counter(_MISTAKE.findall(self.program.output))
 
     # What the process tells its observer
 
@@ -292,6 +314,7 @@ class Life:
     def stepped(self) -> None:
         """Check the member's state."""
         self._world.steps += 1
+        self._world.busy_steps += not self._member.idle_steps
         self._member.idle_steps += 1
         if self.node is not None:
             self._member.watch.look()

@@ -102,7 +102,7 @@ class HostedNetwork(Network):
         for stack, member in self._members.items():
             stack.next_port += (member - 1) * _FREE_PORTS
         tcp.port_owner, tcp.on_data = self._owner_of, self._note_data
-        tcp.on_send = lambda stack: world.member(self._members[stack]).sent()
+        tcp.on_send = self._note_send
         Datagrams.of(tcp).carrier = self._carry
         self._set_weather()
 
@@ -120,6 +120,9 @@ class HostedNetwork(Network):
                 self._owners[port] = stack
                 break
         return self._owners.get(port, source)
+
+    def _note_send(self, source: TcpStack, target: TcpStack) -> None:
+        self._world.member(self._members[source]).sent(self._members.get(target))
 
     def _note_data(self, source: TcpStack, target: TcpStack, data: bytes) -> None:
         world, sender, receiver = self._world, self._members[source], self._members[target]

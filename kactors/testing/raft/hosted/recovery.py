@@ -108,10 +108,12 @@ def _wait(
                 text += f". The last exception of submit() was {world.last_refusal}"
             if world.errors:
                 text += f". The members did not handle {'; '.join(list(world.errors.values())[:3])}"
-            for process in world.running if len(world.running) < len(world.processes) else ():
-                if line := process.core.connecting_at():
-                    text += f". Member {process.member} waits for a host that is down, at {line}"
-                    break
+            if world.evidence is not None and len(world.running) < len(world.processes):
+                world.evidence.connecting = [
+                    (process.member, lines)
+                    for process in world.running
+                    for lines in process.core.connecting_at()
+                ]
             report(world, goal, text)
         if attempt < _EAGER_REQUESTS or attempt % 8 == 0 or attempt % 8 == attempt // 8 % 8:
             request(attempt)

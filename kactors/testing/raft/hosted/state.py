@@ -230,6 +230,7 @@ class Layout:
         commit_offset: turns a commit index into a number of entries.
         first_index: the value of ``first_index`` before any compaction.
         may_compact: whether entries may leave the front of the log unnoticed.
+        has_snapshots: whether a member has an attribute whose name suggests snapshots.
     """
 
     paths: Mapping[str, Path | None] = attrs.field(factory=dict)
@@ -239,6 +240,7 @@ class Layout:
     commit_offset: int = 0
     first_index: int = 0
     may_compact: bool = False
+    has_snapshots: bool = False
 
 
 class State(NamedTuple):

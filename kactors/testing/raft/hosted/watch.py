@@ -12,6 +12,7 @@ from kactors.checking.raft_invariants import Invariant
 from kactors.checking.raft_view import MemberView, Role
 from kactors.search.user_code import located
 from kactors.testing.raft.checks.coverage import Circumstance
+from kactors.testing.raft.hosted.evidence import Change
 from kactors.testing.raft.hosted.state import Entry, State, StateReader
 
 if TYPE_CHECKING:
@@ -83,9 +84,15 @@ class Watch:
         finally:
             self._is_looking = False
         self._read_ns = self._world.now_ns
+        self._member.promises.stepped(latest)
         if latest == self._latest and (self._is_waiting or not self._is_new):
             return
         self._member.idle_steps = 0
+        evidence = self._world.evidence
+        if evidence is not None and not self._is_new:
+            evidence.changes.append(
+                Change(self._read_ns, self._member.member, self._latest, latest)
+            )
         if latest.vote != self._latest.vote:
             self.has_sent = False
         self._latest, before = latest, self.state
@@ -95,6 +102,18 @@ class Watch:
                 self._world.after(_REST_NS, self._accept_at_rest, self._reader)
         else:
             self._accept()
+
+    def peek(self) -> State | None:
+        """Return the member's state in the middle of a step; None if it cannot be read now."""
+        if self._is_looking or self._reader is None:
+            return None
+        self._is_looking = True
+        try:
+            return self._reader.read()
+        except (Exception, _Blocked):  # noqa: BLE001 - an update is under way
+            return None
+        finally:
+            self._is_looking = False
 
     def _accept_at_rest(self, reader: StateReader, *, was_busy: bool = False) -> None:
         member = self._member

@@ -4,7 +4,7 @@ import io
 import re
 import signal
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, redirect_stderr, redirect_stdout, suppress
+from contextlib import contextmanager, nullcontext, redirect_stderr, redirect_stdout, suppress
 from inspect import currentframe
 from typing import TYPE_CHECKING, Any, Final
 
@@ -16,9 +16,9 @@ from kactors.runtime.frames import calling
 from kactors.runtime.sim.errors import LivelockError, NeverAwaitsError
 from kactors.runtime.sim.timing import TimingName
 from kactors.storage.sim_disk import SimDisk
-from kactors.testing.raft.checks.coverage import ENDED_EARLY
 from kactors.testing.raft.errors import HarnessError
 from kactors.testing.raft.hosted.busy_loops import preempting
+from kactors.testing.raft.hosted.evidence import Evidence
 from kactors.testing.raft.hosted.glue import Address, BadGlue, commands_in
 from kactors.testing.raft.hosted.member import HostedProcess, Life
 from kactors.testing.raft.hosted.network import HostedNetwork, Packet
@@ -32,8 +32,10 @@ from kactors.testing.raft.simulation.world import World
 if TYPE_CHECKING:
     from kactors.testing.raft.hosted.implementation import HostedRaft
 
-#: Steps of the members after which a run ends; they take about 20 seconds of CPU time.
+#: Steps with a packet, a sync or a new state, after which a run ends.
 _STEPS_MAX: Final = 100_000
+#: Idle steps do not count for that limit. So that a run still ends, it has this many times as many.
+_IDLE_FACTOR: Final = 20
 _STEP_SECONDS_MAX: Final = 5.0
 DID_WITHOUT: Final = "the members did without a call: "
 _WRITTEN_IN_C: Final = (
@@ -41,8 +43,8 @@ _WRITTEN_IN_C: Final = (
     "missing sync of these was not tested"
 )
 _OUT_OF_STEPS: Final = (
-    f"some runs were ended after {_STEPS_MAX:,} steps of the members, so their later faults and "
-    "their recovery were not tested"
+    f"the members have made {_STEPS_MAX:,} steps with messages or {_IDLE_FACTOR * _STEPS_MAX:,} in "
+    "all; configure fewer heartbeats and longer sleeps"
 )
 
 
@@ -94,12 +96,15 @@ class HostedWorld(World):
     """A cluster of programs on simulated hosts.
 
     Attributes:
+        spares: the libraries of each member.
         machines: the hosts, with their network.
+        evidence: the recorder, if the run is to explain a failure.
         candidates: the member that each value of a vote stands for.
         sees_logs: whether the members' logs are observed.
         errors: exceptions that members have survived, one for each type and place.
         unsupported: the first thing that a member has tried and that cannot be simulated.
         last_refusal: the latest exception of ``submit``.
+        busy_steps: the steps in which a member has done more than to poll.
     """
 
     implementation: "HostedRaft"
@@ -114,6 +119,10 @@ class HostedWorld(World):
         timing: TimingName = "ideal",
         **options: Any,
     ) -> None:
+        self.spares = {
+            member: implementation.libraries.of(Address.of(member).name)
+            for member in range(1, knobs.members + 1)
+        }
         self.machines = actors.World(
             seed,
             timing=timing,
@@ -125,12 +134,13 @@ class HostedWorld(World):
         tick_ms = max(1, implementation.timeout_ms // Knobs().election_ticks)
         knobs = attrs.evolve(knobs, tick_ms=tick_ms, election_ticks=10, heartbeat_ticks=1)
         super().__init__(implementation, knobs, seed, **options)
+        self.evidence = self.recorder if isinstance(self.recorder, Evidence) else None
         self.candidates: dict[str, int] = {}
         self.sees_logs = "log" in implementation.layout.paths
         self.errors: dict[str, str] = {}
         self.unsupported: BaseException | None = None
         self.last_refusal = ""
-        self._committed = 0
+        self.busy_steps = self._committed = 0
         self._in_flight: dict[object, int] = {}
         for member in self.processes:
             name = Address.of(member).name
@@ -148,11 +158,17 @@ class HostedWorld(World):
 
     def crash(self, process: HostedProcess, *, power: bool) -> None:
         """Crash the host of a member, whose cleanup code may print."""
-        with _quiet():
+        evidence = self.evidence
+        if evidence is not None and evidence.refuses and self.resting:
+            power = False  # so that the host's kernel still answers
+        with _quiet(), nullcontext() if evidence is None else evidence.crashing(process):
             self.machines.crash(process.address.name, power=power)
 
     def close(self) -> None:
         """End all programs, and report what was not checked."""
+        for process in self.running:
+            self.member(process.member).watch.stopped()
+            process.core.forget()
         with _quiet():
             self.machines.close()
         limits = list(self.implementation.limits)
@@ -160,7 +176,12 @@ class HostedWorld(World):
         met = self.machines.simulation.limits_met
         limits += [_WRITTEN_IN_C if "by code in C" in text else text for text in met]
         # Without the message, which differs from run to run.
-        limits += [f"a member went on after an unhandled {kind}" for kind in self.errors]
+        errors = self.implementation.unhandled | self.errors
+        limits += [f"a member went on after an unhandled {kind}" for kind in errors]
+        if self.unfinished:
+            limits.append(
+                f"some runs were ended early, so their rest was not tested: {self.unfinished}"
+            )
         self.limits.update(dict.fromkeys(limits))
 
     # Time
@@ -177,15 +198,21 @@ class HostedWorld(World):
     @property
     def is_exhausted(self) -> bool:
         """True if the run cannot go on, so that no more time passes."""
-        return self.steps > self.steps_max or self.unsupported is not None
+        return (
+            self.busy_steps > self.steps_max
+            or self.steps > _IDLE_FACTOR * self.steps_max
+            or self.unsupported is not None
+        )
 
     def after(self, span_ns: int, action: Callable[..., None], *arguments: Any) -> None:
         """Schedule an action."""
         self._kernel.call_at(self.now_ns + span_ns, lambda _: action(*arguments), None)
 
     def _tick(self) -> None:
-        """Tell a fault that waits for a steady leader; this also keeps the kernel's clock going."""
-        self.after(self.timeout_ns // 10, self._tick)
+        """Age the promises, and notify a fault that waits for a steady leader."""
+        self.after(self.timeout_ns // 10, self._tick)  # which also keeps the kernel's clock going
+        for member in self.processes:
+            self.member(member).promises.rest()
         leader = self.leader()
         if leader and leader.view and leader.view.commit_index == leader.view.last_index:
             self.coverage.moment(Moment.STEADY, leader.member)
@@ -214,17 +241,15 @@ class HostedWorld(World):
                 self.give_up(self.unsupported)
             else:
                 self.check()
-        if self.steps > self.steps_max:
-            self.limits[_OUT_OF_STEPS] = None
+        if self.is_exhausted:
+            self.unfinished = self.unfinished or _OUT_OF_STEPS
 
     def give_up(self, error: BaseException) -> None:
         """End the run without a verdict, because the fault may be the simulation's."""
         if isinstance(error, BadGlue):
             self.stopped_by(1, HarnessError(error))  # whose text names no member
         self.observer.broken = None
-        self.coverage.states[ENDED_EARLY] = 1
-        reason = reason_of(error)
-        self.limits[f"some runs were ended early, so their rest was not tested: {reason}"] = None
+        self.unfinished = reason_of(error)
 
     def refused(self, error: NotSimulated) -> None:
         """Take note of a call that cannot be simulated; libraries merely probe for some."""

@@ -15,19 +15,27 @@ from kactors.testing.raft.adapters.load import load_implementation
 from kactors.testing.raft.adapters.protocol import Capability
 from kactors.testing.raft.adapters.traits import traits_of
 from kactors.testing.raft.checks.adapter_check import untested_sizes
-from kactors.testing.raft.checks.coverage import ENDED_EARLY, possible_states
-from kactors.testing.raft.run import KNOWN
+from kactors.testing.raft.checks.coverage import possible_states
+from kactors.testing.raft.run import ENDED_EARLY, KNOWN
 from kactors.testing.raft.schedules.schedule import Kind
 from kactors.testing.raft.source import RaftSource
 from kactors.testing.raft.subject import unmatched
 
 
 def conclude(
-    source: RaftSource, campaign: Campaign, runner: Runner, runs: int, explanation: str
+    source: RaftSource,
+    campaign: Campaign,
+    runner: Runner,
+    runs: int,
+    explanation: str,
+    doubt: str = "",
 ) -> tuple[dict[str, Any], Judgement]:
     """Return the JSON object and the verdict of a hunt.
 
     Afterwards the campaign counts its faults by their labels, for the reports that people read.
+
+    Args:
+        doubt: a reason from before the runs why the hunt cannot pass.
     """
     scope = source.scope
     tests_all = not (source.implementation or scope.specification or scope.faults)
@@ -44,9 +52,11 @@ def conclude(
         warnings += untested_sizes(tested, scope.members)
     # A cluster that does nothing is safe, and its liveness may have been left out.
     idle = "no write was ever committed" * bool(source.implementation and not body["acknowledged"])
-    if campaign.probes.get(ENDED_EARLY, -1) == campaign.runs:
-        idle = "every run was ended early"
-    if idle:
+    # The runs that are stuck take longest, so those that have reached a limit may be the failures.
+    early = {name: runs for name, runs in campaign.probes.items() if name.startswith(ENDED_EARLY)}
+    if early:
+        idle = f"{sum(early.values()):,} of {campaign.runs:,} runs {next(iter(early))}"
+    if idle := idle or doubt:
         campaign.coverage = {
             name: attrs.evolve(coverage, idle=idle) for name, coverage in campaign.coverage.items()
         }

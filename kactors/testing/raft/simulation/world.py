@@ -5,7 +5,7 @@ controlled by a schedule (`kactors.testing.raft.run`) or step by step.
 """
 
 import heapq
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import closing
 from typing import Any, Final, Self
 
@@ -68,8 +68,10 @@ class World:
         resting: the faults have ended, and no further one begins.
         steps: events so far.
         limits: sentences about what the run could not check, which become warnings.
+        unfinished: the reason why the run has ended early without a verdict; empty if it has not.
         known: the texts of failures to ignore; see `Schedule.known`.
         ignored: 1 for each of those texts that has matched.
+        ignored_violations: the failures that they have matched.
     """
 
     def __init__(
@@ -93,9 +95,10 @@ class World:
         self.now_ns = 0
         self.steps = 0
         self.limits: dict[str, None] = {}
+        self.unfinished = ""
         self.known: tuple[str, ...] = ()
         self.ignored: dict[str, int] = {}
-        self._last_ignored: Violation | None = None
+        self.ignored_violations: list[Violation] = []
         self._timeout_ns = knobs.election_ticks * knobs.tick_ms * _MS
         self._storm_at, self._storm_since_ns = _STORM_MESSAGES, 0
         self._heap: list[tuple[int, int, Callable[..., None], tuple[Any, ...]]] = []
@@ -260,18 +263,15 @@ class World:
 
     def _ignores(self, violation: Violation) -> bool:
         """Return whether a violation is a known one, and count it if so."""
-        name = refined(violation.invariant, violation.place)
-        if name.startswith(STOPPED):
-            name += f" {violation.text}"
-        matches = [text for text in self.known if text.casefold() in name.casefold()]
+        matches = matching(self.known, violation)
         for text in matches:
             self.ignored[text] = 1
             self.limits[
                 f"failures that match {text!r} were ignored as known; a later failure of the same "
                 "run may be a consequence"
             ] = None
-        if matches and violation != self._last_ignored:
-            self._last_ignored = violation
+        if matches and [violation] != self.ignored_violations[-1:]:
+            self.ignored_violations.append(violation)
             self.note(violation.member, "ignored", f"Ignored as known: {violation.text}")
         return bool(matches)
 
@@ -294,16 +294,7 @@ class World:
         if isinstance(problem, Broken):
             raise Ignored(problem.violation) if self._ignores(problem.violation) else problem
         self.check()  # a rule that was broken earlier in this step names the cause
-        kind = type(problem).__name__
-        text = (
-            f"{problem}."
-            if isinstance(problem, HarnessError)
-            else f"Member {member} raised {kind}: {' '.join(located(problem).split())}."
-        )
-        # An endless loop is interrupted at any of its lines.
-        is_endless = isinstance(problem, EndlessLoop)
-        place = "" if is_endless else place_of(problem, lambda file: not is_standard(file))
-        self.observer.note(f"{STOPPED}{kind}", text, member, place)
+        self.observer.broken = violation_by(member, problem)
         try:
             self.check()
         except Broken:
@@ -346,6 +337,28 @@ class World:
             if process.leads and (best is None or _term_of(process) > _term_of(best)):
                 best = process
         return best
+
+
+def violation_by(member: int, problem: Exception) -> Violation:
+    """Return the violation that a member commits by raising an exception."""
+    kind = type(problem).__name__
+    text = (
+        f"{problem}."
+        if isinstance(problem, HarnessError)
+        else f"Member {member} raised {kind}: {' '.join(located(problem).split())}."
+    )
+    # An endless loop is interrupted at any of its lines.
+    is_endless = isinstance(problem, EndlessLoop)
+    place = "" if is_endless else place_of(problem, lambda file: not is_standard(file))
+    return Violation(f"{STOPPED}{kind}", text, member, place)
+
+
+def matching(known: Iterable[str], violation: Violation) -> list[str]:
+    """Return the texts of known failures that match a violation."""
+    name = refined(violation.invariant, violation.place)
+    if name.startswith(STOPPED):
+        name += f" {violation.text}"
+    return [text for text in known if text.casefold() in name.casefold()]
 
 
 def is_stuck(violation: Violation) -> bool:

@@ -146,7 +146,7 @@ class Endpoint:
             return len(data)
         size = max(0, min(len(data), self.room))
         if size and (on_send := self.stack.network.on_send) is not None:
-            on_send(self.stack)
+            on_send(self.stack, self.peer.stack)
         if 0 < size == len(data) <= SEGMENT_BYTES:  # the usual case
             self.flow.send_data(bytes(data))
         else:

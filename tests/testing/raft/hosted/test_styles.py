@@ -340,7 +340,7 @@ def test_a_wrong_call_of_rpc_after_a_fault_is_no_pass(tmp_path, monkeypatch):
     assert "absent" in run(STORM, raft).violation.text
 
 
-def test_a_hunt_whose_runs_all_end_early_is_inconclusive(tmp_path, monkeypatch):
+def test_a_hunt_in_which_a_run_ends_early_is_inconclusive(tmp_path, monkeypatch):
     late = (
         "    def see(self, term):\n",
         "    def see(self, term):\n        len(self.log) < 12 or os.fork()\n",
@@ -353,9 +353,12 @@ def test_a_hunt_whose_runs_all_end_early_is_inconclusive(tmp_path, monkeypatch):
 
     assert source.failed_check(runner) is None
     campaign.add(run_of(subject, 0, run(STORM, subject.implementation)))
+    short = Schedule(calm=Calm.NONE, warm_up_ms=1500, wind_down_ms=0)
+    campaign.add(run_of(subject, 1, run(short, subject.implementation)))
     _, judgement = conclude(source, campaign, runner, 1, "")
 
-    assert (judgement.verdict, judgement.reason) == ("inconclusive", "every run was ended early")
+    assert judgement.verdict == "inconclusive"
+    assert judgement.reason.startswith("1 of 2 runs ended early: a member calls os.fork")
     assert "ended the first checks after 0 of" in judgement.warnings[0]
 
 

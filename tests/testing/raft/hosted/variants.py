@@ -62,6 +62,18 @@ MISTAKES = {
     "no step back": ("start //= 2", "await asyncio.sleep(TIMEOUT / 4)"),
 }
 
+#: For each part of the state, the replacement by which a member does not read it at its start.
+FORGETS = {
+    "vote": ("self.log = saved", "self.log = saved[0], None, saved[2]"),
+    "term": ("self.log = saved", "self.log = 0, None, saved[2]"),
+    "log": ("self.log = saved", "self.log = *saved[:2], []"),
+}
+#: Only members without entries campaign, so that no leader is ever replaced.
+NO_FAILOVER = (
+    'if self.role != "leader":\n                    ',
+    "if not self.log:\n                    ",
+)
+
 _RPC = """
 async def start(address, peers, folder, rpc):
     node = Node(str(address), [str(peer) for peer in peers], folder)

@@ -28,6 +28,8 @@ CALLS_MAX: Final = 20_000
 _SEEDS: Final = range(1, 6)
 #: Without a unit, time passes in steps that grow: from a microsecond, by a twentieth each.
 _FIRST, _GROWTH, _LONGEST = 1e-6, 1.05, 1e13
+#: Calls of ``tick`` with one value, which show what that value means.
+_EQUAL_CALLS: Final = 200
 #: Messages in one instant, after which the rest is lost, because members may never stop talking.
 _MESSAGES_MAX: Final = 200
 #: Ticks of the harness in which a cluster has to answer a read: ten election timeouts.
@@ -97,6 +99,34 @@ def first_timeout(shape: "ClassRaft", source: TimeSource) -> float | None:
             return None
         waits.append(wait)
     return mean(waits)
+
+
+def _active_calls(shape: "ClassRaft", value: float) -> set[int]:
+    """Give a new member the same value in every tick; return the calls in which it sends."""
+    member, active = lone_member(shape, 1), set()
+    for call in range(_EQUAL_CALLS):
+        member.now = 0
+        member.tick_at(value, TimeSource.NOW)
+        if (output := member.output()) is not None and output.messages:
+            active.add(call)
+    return active
+
+
+def meaning_of_argument(shape: "ClassRaft") -> TimeSource | None:
+    """Return whether ``tick`` takes the time or the elapsed time; None if that does not show.
+
+    The argument is the same in every call, and ten times as large for each new member. If it is
+    the time, the first member that campaigns does so at once. If the class adds it up, that member
+    needs over a tenth of the calls, because all of them were too few for the member before.
+    """
+    usual = _active_calls(shape, 0)
+    if max(usual, default=0) >= _EQUAL_CALLS // 20:  # it counts the calls
+        return None
+    for exponent in range(-6, 13):
+        if active := _active_calls(shape, 10**exponent) - usual:
+            return TimeSource.ELAPSED if min(active) >= _EQUAL_CALLS // 20 else TimeSource.NOW
+    # It may wait for a time after that of its first tick.
+    return TimeSource.NOW if not usual and first_timeout(shape, TimeSource.NOW) else None
 
 
 class _Trio:

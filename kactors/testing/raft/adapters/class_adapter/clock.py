@@ -5,6 +5,7 @@ or reads the machine's clock, which is replaced in its module. The unit of time 
 derived from the time that a follower waits for its leader; see `calibration`.
 """
 
+import re
 import sys
 import threading  # noqa: TID251 - replaced in the module under test
 import time  # noqa: TID251 - replaced in the module under test
@@ -23,10 +24,10 @@ from kactors.testing.raft.schedules.knobs import Knobs
 
 #: Ticks of the harness that an average class waits before it stands for election.
 _WAIT_TICKS: Final = 1.5 * Knobs().election_ticks
-_ELAPSED: Final = (
-    "dt", "delta", "elapsed", "delta_time", "delta_ms", "elapsed_ms", "delta_t", "time_delta",
-    "interval", "duration", "passed", "ms", "milliseconds", "seconds", "time_passed", "ticks", "n",
-)  # fmt: skip
+#: Names of a parameter for the time since the last call: by any of their words, or as a whole.
+_ELAPSED: Final = re.compile(
+    r"(.*_)?(dt|delta|elapsed|interval|duration|passed)(_.*)?|ms|milliseconds|seconds|ticks|n"
+)
 
 
 class TimeSource(StrEnum):
@@ -172,8 +173,8 @@ def _copy_of(module: ModuleType) -> ModuleType:
 
 
 def time_source(tick: Callable[..., Any]) -> TimeSource:
-    """Detect how a class reads the time, from a method's parameters and calls."""
+    """Guess how a class reads the time, from a method's parameters and calls."""
     names = required(tick)
     if names:
-        return TimeSource.ELAPSED if snake_case(names[0]) in _ELAPSED else TimeSource.NOW
+        return TimeSource.ELAPSED if _ELAPSED.fullmatch(snake_case(names[0])) else TimeSource.NOW
     return TimeSource.CLOCK if CLOCK.was_read else TimeSource.CALLS

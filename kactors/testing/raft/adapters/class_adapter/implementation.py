@@ -3,20 +3,25 @@
 import pickle
 import random  # noqa: TID251 - seeded; it is handed to the class under test
 from collections.abc import Callable
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from math import inf
 from signal import ITIMER_PROF, getitimer
 from threading import Thread, current_thread, main_thread  # noqa: TID251 - classes that are threads are refused
 from typing import Any, Final
 
 from kactors.search.cpu_limit import endless_loops_end
-from kactors.testing.raft.adapters.class_adapter.arguments import find_method, required
+from kactors.testing.raft.adapters.class_adapter.arguments import (
+    find_method,
+    required,
+    takes_sender_first,
+)
 from kactors.testing.raft.adapters.class_adapter.calibration import (
     CALLS_MAX,
     Timers,
     answers_reads,
     first_timeout,
     lone_member,
+    meaning_of_argument,
     steady_timers,
 )
 from kactors.testing.raft.adapters.class_adapter.clock import (
@@ -28,7 +33,11 @@ from kactors.testing.raft.adapters.class_adapter.clock import (
 )
 from kactors.testing.raft.adapters.class_adapter.disk import ClassStorage, LogReader
 from kactors.testing.raft.adapters.class_adapter.member import ClassMember
-from kactors.testing.raft.adapters.class_adapter.names import UnknownShape, missing_methods
+from kactors.testing.raft.adapters.class_adapter.names import (
+    UnknownShape,
+    missing_methods,
+    state_paths,
+)
 from kactors.testing.raft.adapters.protocol import Adapter, Capability, Seat
 from kactors.testing.raft.simulation.clocks import EPOCH_NS
 
@@ -53,6 +62,7 @@ class ClassRaft(Adapter):
         base: 1 for classes that count their log from 0.
         has_wall_clock: False if ``time.time()`` has to be the time that ``tick`` is given.
         limits: sentences about what is not tested, or may be measured wrongly.
+        summary: a sentence about what was found, so that users can correct it.
 
     Raises:
         UnknownShape: the class has no suitable method; the message says which is missing.
@@ -100,11 +110,24 @@ class ClassRaft(Adapter):
         except Exception:  # noqa: BLE001 - a run shows it with its transcript
             return None
 
+    def _confirmed(self, guess: TimeSource, parameter: str) -> TimeSource:
+        """Return the meaning of the argument of ``tick`` by an experiment; else warn of a guess."""
+        with suppress(Exception):  # a run shows it with its transcript
+            if (source := meaning_of_argument(self)) is not None:
+                return source
+        self.limits.append(
+            f"{guess}, because its parameter is named {parameter!r}, but no experiment with "
+            f"{self.name} has confirmed that; name it 'now' or 'elapsed'"
+        )
+        return guess
+
     def _set_pace(self, member: ClassMember, stated: float | None) -> None:
         """Detect how the class learns the time, and scale that time to its election timeout."""
         if not required(member.tick_method):
             member.tick_at(0, TimeSource.CALLS)  # it may read the clock only there
         source = time_source(member.tick_method)
+        if names := required(member.tick_method):
+            source = self._confirmed(source, names[0])
         # A class that counts calls may still read the clock for its log messages.
         if source is TimeSource.CLOCK and self._steady_timers(TimeSource.CALLS, CALLS_MAX // 10):
             source = TimeSource.CALLS
@@ -122,6 +145,9 @@ class ClassRaft(Adapter):
                 "tick() or from the module time, and not from a thread"
             )
         self.pace = TickStep.of(source, wait)
+        self.summary = (
+            f"{self.name}: {source}; election timeout about {wait:.3g}; {_guesses(member.raft)}"
+        )
         if doubt := _doubt(wait, steady, is_stated=stated is not None):
             self.limits.append(f"{self.name} {doubt}; {_REMEDY.format(self.name)}")
 
@@ -162,6 +188,18 @@ class ClassRaft(Adapter):
     def describe(self, message: Any) -> str:
         """Return the description of a pickled message."""
         return super().describe(pickle.loads(message))  # noqa: S301 - pickled by a member
+
+
+def _guesses(raft: Any) -> str:
+    """Return the attributes and the methods that were chosen by their names."""
+    parts = [f"{key} in {path}" for key, path in state_paths(raft).items()]
+    for kind, what in (("tick", "time"), ("receive", "messages"), ("propose", "commands")):
+        if (method := find_method(raft, kind)) is not None:
+            names = required(method)
+            if kind == "receive" and (is_first := takes_sender_first(method)) is not None:
+                names = ["sender", "message"] if is_first else ["message", "sender"]
+            parts.append(f"{what} to {getattr(method, '__name__', kind)}({', '.join(names)})")
+    return ", ".join(parts)
 
 
 def _doubt(wait: float, steady: Timers | None, *, is_stated: bool) -> str:

@@ -5,6 +5,7 @@ import pickle
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from inspect import iscoroutine
+from operator import attrgetter
 from types import GeneratorType
 from typing import TYPE_CHECKING, Any, Final
 
@@ -22,21 +23,16 @@ from kactors.testing.raft.adapters.class_adapter.arguments import (
     takes_sender_first,
 )
 from kactors.testing.raft.adapters.class_adapter.clock import CLOCK, TimeSource
-from kactors.testing.raft.adapters.class_adapter.disk import (
-    ClassStorage,
-    Disk,
-    LogReader,
-    vote_of,
-)
+from kactors.testing.raft.adapters.class_adapter.disk import ClassStorage, Disk, LogReader, vote_of
 from kactors.testing.raft.adapters.class_adapter.handlers import Handlers
 from kactors.testing.raft.adapters.class_adapter.names import (
     UnknownShape,
     field,
-    getters,
     is_sequence,
     members_of,
     outbox_of,
     role_of,
+    state_paths,
 )
 from kactors.testing.raft.adapters.class_adapter.replies import (
     ClientMethod,
@@ -158,7 +154,7 @@ class ClassMember:
         }
         known["config"] = Config(known)
         self.raft = raft = self._call(shape.made, **known_arguments(shape.made, known, shape.name))
-        self._get = getters(raft)
+        self._get = {key: attrgetter(path) for key, path in state_paths(raft).items()}
         self._log = self._get["log"]
         self._outbox = outbox_of(raft)
         self._ready = _Ready.of(raft)

@@ -4,9 +4,8 @@ Names are compared in snake case: ``clientRequest`` and ``ClientRequest`` are ``
 """
 
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
-from operator import attrgetter
 from typing import Any, Final
 
 from kactors.checking.raft_view import Role
@@ -180,8 +179,8 @@ def is_sequence(value: Any) -> bool:
     return isinstance(value, Sequence) and not isinstance(value, str | bytes)
 
 
-def getters(raft: Any) -> dict[str, Callable[[Any], Any]]:
-    """Return functions that read the role, term, vote, commit index, log and applied index.
+def state_paths(raft: Any) -> dict[str, str]:
+    """Return the dotted names of the role, term, vote, commit index, log and applied index.
 
     The last is optional.
 
@@ -221,7 +220,7 @@ def getters(raft: Any) -> dict[str, Callable[[Any], Any]]:
         )
     if applied := next((names[name] for name in LAST_APPLIED if name in names), None):
         paths["applied"] = applied
-    return {key: attrgetter(path) for key, path in paths.items()}
+    return paths
 
 
 def outbox_of(raft: Any) -> str | None:

@@ -1,0 +1,159 @@
+"""A member that comes back without what it has promised is a finding, and no other member is."""
+
+import attrs
+import pytest
+
+from kactors.testing.raft import Calm, Fault, Kind, Knobs, Moment, Schedule, Target, explain, run
+from kactors.testing.raft.hosted.damage import forgetful_election
+from kactors.testing.raft.hosted.promises import Durability
+from tests.seeds import usually
+from tests.testing.raft.hosted.variants import FORGETS, MISTAKES, load_variant
+
+pytestmark = pytest.mark.slow
+
+FOLLOWER_RESTARTS = Schedule(
+    faults=(Fault(Kind.REBOOT, Target.LAST_VOTER),), warm_up_ms=1500, calm=Calm.NONE
+)
+
+
+@pytest.mark.parametrize(
+    ("part", "rule", "damage"),
+    [
+        ("vote", Durability.VOTE, "were both leaders of term 1"),
+        ("term", Durability.VOTE, "were both leaders of term 1"),
+        ("log", Durability.ENTRY, "without entry"),
+    ],
+)
+def test_one_restart_shows_a_broken_promise_and_a_schedule_its_damage(
+    tmp_path, monkeypatch, part, rule, damage
+):
+    raft = load_variant(tmp_path, monkeypatch, FORGETS[part])
+
+    failure = explain(FOLLOWER_RESTARTS, raft, pages=tmp_path)
+
+    assert failure.violation.invariant == rule
+    assert damage in str(failure).split("shows the damage: ")[1].splitlines()[0]
+    assert "either not saved or not read at the start" in str(failure)
+
+
+def test_a_term_is_a_promise_even_if_votes_are_not_observed(tmp_path, monkeypatch):
+    stale = ("self.term, self.voted_for, self.log]", "min(self.term, 1), self.voted_for, self.log]")
+    raft = load_variant(tmp_path, monkeypatch, stale, glue="STATE = {'vote': None}")
+    faults = (Fault(Kind.ISOLATE, span_ms=1500), Fault(Kind.BOUNCE_ALL, after_ms=2500))
+
+    violation = run(Schedule(faults=faults, warm_up_ms=1500), raft).violation
+
+    assert violation.invariant == Durability.TERM
+    assert "came back in term 1" in violation.text
+
+
+def test_a_vote_that_an_election_has_needed_is_a_promise_at_once(tmp_path, monkeypatch):
+    """The next entry would save this vote, so only the first check that aims at it shows it."""
+    raft = load_variant(tmp_path, monkeypatch, MISTAKES["vote not saved"])
+    check = raft.fit(next(raft.further_checks(Knobs())))
+
+    text = str(explain(check, raft, pages=tmp_path))
+
+    assert text.splitlines()[1].strip() == "self.voted_for = candidate"
+    assert "saved nothing from then" in text
+    assert "without the vote that it had sent" in text
+
+
+#: A thread saves a little later, and only the answers that promise something wait for that.
+_IN_BACKGROUND = """
+class Node(Node):
+    version = saved = 0
+
+    def save(self):
+        self.version += 1
+
+    async def start(self):
+        self.spawn(self.write())
+        await super().start()
+
+    async def write(self):
+        while True:
+            await asyncio.sleep(0.03)
+            if (version := self.version) > self.saved:
+                copy = SimpleNamespace(**vars(self) | {"log": self.log[:]})
+                await asyncio.to_thread(super().save.__func__, copy)
+                self.saved = version
+
+    async def durable(self):
+        version = self.version
+        while self.saved < version:
+            await asyncio.sleep(0.01)
+
+    async def call(self, peer, method, **arguments):
+        term = self.term
+        await self.durable()
+        return await super().call(peer, method, **arguments) if term == self.term else None
+"""
+_ANSWER = 'writer.write(json.dumps({"term": self.term, "granted": granted}).encode())'
+_CHATTER = 'term = self.term; writer.write(b" "); await self.durable()\n        ' + _ANSWER.replace(
+    "self.term", "term"
+)
+_LATE_LOAD = """
+async def start(address, peers, folder):
+    arguments = str(address), [str(peer) for peer in peers]
+    node = Node(*arguments, "/nowhere")
+    yield node
+    await asyncio.sleep(TIMEOUT)
+    node.__init__(*arguments, folder)
+    await node.start()
+"""
+_SNAPSHOT = """
+class Node(Node):
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.snapshot = len(self.log)
+
+STATE = {"log": lambda node: node.log[node.snapshot :], "first_index": "snapshot"}
+"""
+LEGAL = {
+    "sends while it saves in the background": (
+        _IN_BACKGROUND,
+        (_ANSWER, _CHATTER),
+        ("import random", "import random\nfrom types import SimpleNamespace"),
+    ),
+    "reads its files after start has yielded it": (_LATE_LOAD,),
+    "restarts from a snapshot": (_SNAPSHOT,),
+    "restarts in the next term instead of reading its vote": (
+        "",
+        ("self.log = saved", "self.log = saved[0] + bool(saved[0]), None, saved[2]"),
+    ),
+    "shows its leader as its vote, and does not save that": (
+        "STATE = {'vote': lambda node: node.voted_for or getattr(node, 'leader', None)}",
+        ("start=start,", "leader=self.address, start=start,"),
+        ("def append(self, start", "def append(self, leader, start"),
+        (
+            'self.role = "follower"\n        self.h',
+            'self.role, self.leader = "follower", leader\n        self.h',
+        ),
+    ),
+}
+
+
+@pytest.mark.parametrize("style", LEGAL)
+def test_a_member_that_keeps_its_promises_passes(tmp_path, monkeypatch, style):
+    glue, *replacements = LEGAL[style]
+    raft = load_variant(tmp_path, monkeypatch, *replacements, glue=glue)
+    faults = (
+        Fault(Kind.BOUNCE, Target.LAST_VOTER, when=Moment.VOTE),
+        Fault(Kind.STALLED_DISK, Target.MOST_AHEAD, after_ms=2000, span_ms=900),
+        Fault(Kind.BOUNCE_ALL, after_ms=800),
+    )
+
+    for seed in range(usually(1, nightly=10)):
+        storm = Schedule(faults=faults, calm=Calm.NONE, warm_up_ms=0, wind_down_ms=2000, seed=seed)
+        for schedule in (storm, raft.fit(forgetful_election(3, seed))):
+            assert run(schedule, raft).violation is None
+
+
+def test_a_raft_without_files_has_made_no_promise(tmp_path, monkeypatch):
+    raft = load_variant(tmp_path, monkeypatch, glue="Node.save = lambda self: None")
+
+    outcome = run(attrs.evolve(FOLLOWER_RESTARTS, wind_down_ms=500), raft)
+
+    assert outcome.violation is None
+    assert any("writes no file" in text for text in outcome.limits)

@@ -1,0 +1,114 @@
+"""A hunt does not pass after a limit, or after a failure that its calibration has seen."""
+
+import pytest
+from click.testing import CliRunner
+
+from kactors.cli.raft import raft as raft_command
+from kactors.search.runner import Runner
+from kactors.testing.raft import Calm, Inconclusive, Knobs, Schedule, Scope, hunt, run, survives
+from kactors.testing.raft.checks import adapter_check
+from kactors.testing.raft.checks.adapter_check import first_checks
+from kactors.testing.raft.hosted.world import HostedWorld
+from kactors.testing.raft.simulation.recorder import Recorder
+from kactors.testing.raft.source import RaftSource
+from tests.testing.raft.hosted.variants import MISTAKES, NO_FAILOVER, load_variant
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.filterwarnings("ignore::kactors.testing.raft.NotChecked"),
+]
+
+_POLLS = """
+async def poll():
+    while True:
+        await asyncio.sleep(0.03)
+"""
+
+
+def hunt_by_command(raft, folder, *options):
+    arguments = ["--implementation", raft.name, "--members", "3", "--runs", "1", "--jobs", "1"]
+    return CliRunner().invoke(
+        raft_command, ["hunt", *arguments, "--replays", str(folder), *options]
+    )
+
+
+def test_idle_polling_does_not_use_up_the_steps(tmp_path, monkeypatch):
+    polls = ("await node.start()", "await node.start()\n    node.spawn(poll())")
+    raft = load_variant(tmp_path, monkeypatch, NO_FAILOVER, polls, glue=_POLLS)
+    monkeypatch.setattr(HostedWorld, "steps_max", 1500)
+
+    outcome = run(raft.fit(first_checks()[-1]), raft)
+
+    assert outcome.steps > 2 * 1500
+    assert "No member is the leader" in outcome.violation.text
+
+
+def test_a_run_that_is_out_of_steps_passes_nowhere(tmp_path, monkeypatch):
+    raft = load_variant(tmp_path, monkeypatch)
+    monkeypatch.setattr(HostedWorld, "steps_max", 60)
+    monkeypatch.chdir(tmp_path)
+
+    with pytest.raises(Inconclusive, match="steps"):
+        survives(Schedule(), raft)
+    with pytest.raises(Inconclusive, match="steps"):
+        hunt(0, range(1), raft, Scope(members=(3,)))
+    replayed = CliRunner().invoke(
+        raft_command, ["replay", "0", "--implementation", raft.name, "--members", "3"]
+    )
+    assert replayed.exit_code == 3
+    assert "first checks was ended early" in RaftSource(raft.name).doubt([run(Schedule(), raft)])
+
+
+@pytest.mark.parametrize("members", range(3, 8))
+def test_the_last_of_the_first_checks_keeps_the_leader_down(members):
+    check, recorder = first_checks((members,))[-1], Recorder()
+
+    run(check, recorder=recorder)
+
+    steps = recorder.happenings
+    first = next(step for step in steps if step.kind == "view" and step.detail.role == "leader")
+    assert check.calm is Calm.MAJORITY
+    assert first.member in {step.member for step in steps if step.kind == "stop"}
+
+
+def test_the_first_checks_repeat_a_failure_of_the_calibration(tmp_path, monkeypatch):
+    """Only a leader that returns after its isolation shows this mistake."""
+    crashes = (
+        "        if term > self.term:\n",
+        "        if term > self.term:\n            self.role != 'leader' or os._exit(1)\n",
+    )
+    raft = load_variant(tmp_path, monkeypatch, crashes, measures=True)
+    source = RaftSource(raft.name)
+
+    repetition = raft.fit([*raft.further_checks(Knobs())][1])
+
+    assert run(repetition, raft).violation.invariant == raft.violations[0].invariant
+    assert "failure of the calibration: Member" in source.doubt([])
+    assert not RaftSource(raft.name, Scope(known="ProcessExit")).doubt([])
+
+
+def test_a_failed_check_is_reported_before_it_is_repeated(tmp_path, monkeypatch):
+    raft = load_variant(tmp_path, monkeypatch, MISTAKES["minority commits"])
+    events = []
+
+    def counted(*arguments, **options):
+        events.append("run")
+        return run(*arguments, **options)
+
+    monkeypatch.setattr(adapter_check, "run", counted)
+    source = RaftSource(raft.name, Scope(members=(3,)))
+
+    source.failed_check(Runner(), lambda outcome: events.append(bool(outcome.violation)))
+
+    assert events == ["run", True, "run"]
+
+
+def test_the_command_prints_a_failure_and_its_cause_before_the_report(tmp_path, monkeypatch):
+    raft = load_variant(tmp_path, monkeypatch, MISTAKES["minority commits"])
+
+    result = hunt_by_command(raft, tmp_path)
+
+    assert result.exit_code == 1
+    assert result.stderr.index("committed entry 1") < result.stderr.index("Saved in")
+    assert "advanced its commit index" in result.stderr
+    assert "advanced its commit index" in result.stdout.splitlines()[0]
