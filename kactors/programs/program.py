@@ -57,6 +57,7 @@ class Program(Lives):
 
     Attributes:
         name: the name of the actor that runs it.
+        spares: modules with snapshots, which a life takes at its start and returns at its end.
     """
 
     def __init__(
@@ -73,6 +74,7 @@ class Program(Lives):
     ) -> None:
         super().__init__(host, name, restart_after)
         self.process: Process | None = None
+        self.spares: list[Spare] = []
         self._main = main
         self._arguments = arguments
         self._environment = environment
@@ -143,7 +145,7 @@ class Program(Lives):
         self._lives += 1
         environment = {**ENVIRONMENT, "HOSTNAME": machine.name, **self._environment}
         modules = ModuleGlobals(environment, script=self._script)
-        spare = spares.pop() if (spares := SPARES.get(self.key)) else None
+        spare = spares.pop() if (spares := self.spares or SPARES.get(self.key)) else None
         files = HostFiles.of(machine)
         space = ModuleSpace(shared=not self._script, report=files.report, spare=spare)
         own = ProcessGlobals(environment, list(self._arguments), ProgramPolicy(), modules, space)
@@ -161,6 +163,8 @@ class Program(Lives):
                 thread = await process.run(lambda: self._run(process))
             finally:
                 process.kill()
+                if spare and spare.snapshot and not spare.snapshot.is_spoiled:
+                    self.spares.append(spare)
         status, error = _ending(process, thread.error)
         message = thread.error.code if isinstance(thread.error, SystemExit) else None
         now = machine.clock.monotonic_ns() / NANOSECONDS

@@ -4,27 +4,33 @@ The imports run in a process with the command's host name and environment, in a 
 so they see neither the real clock nor the real network. Only modules are handed on. So the list is
 cut off at the first import that does more than define them, such as starting a thread or reading
 one of the host's files: each life has to do that itself.
+
+A sweep makes each run in a fork, so its runs can use the same spares. Runs that follow each other
+in one process get `ReusedSpares`, which are put back into their first state after each life.
 """
 
 from __future__ import annotations
 
 import contextvars
+import gc
 import logging
 import os
 import sys
 import sysconfig
 import time  # noqa: TID251 - within a simulated program
 import warnings
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from importlib import import_module
+from itertools import islice
 from typing import Any, Final, NamedTuple
 
 from kactors.actors import World
 from kactors.programs import patches
 from kactors.programs.files.host_files import HostFiles
 from kactors.programs.imports import shared_state
-from kactors.programs.imports.module_space import Spare
+from kactors.programs.imports.module_space import Spare, files_of, private_names
+from kactors.programs.imports.snapshots import Snapshot
 from kactors.programs.patches import chance, identity
 from kactors.programs.patches import files as file_patches
 from kactors.programs.program import ENVIRONMENT, SPARES, Program
@@ -41,7 +47,13 @@ _OF_SYSTEM: Final = (
 
 
 class Imports(NamedTuple):
-    """A command that is running, and the installed modules that it has imported for itself."""
+    """A command that is running, and the installed modules that it has imported for itself.
+
+    Attributes:
+        files: the file of each module, in the order of the imports.
+        wanted: the number of modules to import, from the first.
+        changed: the environment variables that the command has set or deleted.
+    """
 
     key: object
     host: str
@@ -49,33 +61,83 @@ class Imports(NamedTuple):
     arguments: list[str]
     environment: dict[str, str]
     lives: int
-    names: Sequence[str]
+    files: Mapping[str, str]
+    wanted: int
+    changed: frozenset[bytes]
+
+
+class _Environment(dict[bytes, bytes]):
+    """Environment variables that notice whether one of some names is read."""
+
+    def __init__(self, values: Mapping[bytes, bytes], watched: frozenset[bytes]) -> None:
+        super().__init__(values.items())
+        self._watched = watched
+        self.was_read = False
+
+    def __getitem__(self, name: bytes) -> bytes:
+        self.was_read |= name in self._watched
+        return super().__getitem__(name)
+
+    def __iter__(self) -> Iterator[bytes]:
+        self.was_read |= bool(self._watched)
+        return super().__iter__()
+
+
+class ReusedSpares:
+    """One spare for each host that runs a program, for any number of lives and worlds.
+
+    Args:
+        programs: that program on some hosts, whose imports show what is needed.
+    """
+
+    def __init__(self, programs: Iterable[Program] = ()) -> None:
+        self._imports: Imports | None = None
+        self._spares: dict[str, list[Spare]] = {}
+        for imports in imports_of(programs):
+            first = self._imports or imports
+            files, changed = {**first.files, **imports.files}, first.changed | imports.changed
+            self._imports = first._replace(files=files, wanted=len(files), changed=changed)
+
+    def __len__(self) -> int:
+        """Return the number of modules that the program has imported."""
+        return len(self._imports.files) if self._imports else 0
+
+    def of(self, host: str) -> list[Spare]:
+        """Return the `Program.spares` for a host; call this before a world begins."""
+        spares = self._spares.setdefault(host, [])
+        if self._imports is not None and not spares:
+            environment = {**self._imports.environment, "HOSTNAME": host}
+            imports = self._imports._replace(host=host, environment=environment)
+            self._imports, spare = _import_harmless(imports, seed=0, is_reused=True)
+            spares += [spare] if spare else []
+        return spares
 
 
 def imports_of(programs: Iterable[Program]) -> Iterator[Imports]:
-    """Yield the imports of commands, unless a change of the environment may have affected them."""
+    """Yield the imports of commands."""
     for program in programs:
         process, host = program.process, program.host.name
         if process is None or not process.is_command or program._files:
             continue
         environment = {**ENVIRONMENT, "HOSTNAME": host, **program._environment}
-        present = {os.fsdecode(k): os.fsdecode(v) for k, v in process.globals.environ.items()}
-        if present == environment and (names := process.globals.space.installed_names()):
+        first = {(os.fsencode(name), os.fsencode(value)) for name, value in environment.items()}
+        changed = frozenset(name for name, _ in process.globals.environ.items() ^ first)
+        files = {
+            name: file
+            for name, file in process.globals.space.files().items()
+            if not is_users_module({"__file__": file})
+        }
+        if files:
             command = program.name, program._arguments, environment
-            yield Imports(program.key, host, *command, process.life, names)
+            yield Imports(program.key, host, *command, process.life, files, len(files), changed)
 
 
 def spares_for(imports: Imports, restarts: int) -> list[Spare]:
     """Return modules for the lives of a command so far, and for some more."""
-    patches.install()
-    file_patches.install()
     spares: list[Spare] = []
-    names = imports.names
-    while names and len(spares) < imports.lives + restarts:
-        count, spare = _import_in_world(imports, names, seed=len(spares))
-        if count == len(names):
-            spares.append(spare)
-        names = names[:count]
+    for seed in range(imports.lives + restarts):
+        imports, spare = _import_harmless(imports, seed)
+        spares += [spare] if spare else []
     return spares
 
 
@@ -89,19 +151,42 @@ def offering(spares: Spares) -> Iterator[None]:
         SPARES.clear()
 
 
-def _import_in_world(imports: Imports, names: Sequence[str], seed: int) -> tuple[int, Spare]:
+def _import_harmless(
+    imports: Imports, seed: int, *, is_reused: bool = False
+) -> tuple[Imports, Spare | None]:
+    """Return the imports that have no effects, and their modules; None if there are none."""
+    patches.install()
+    file_patches.install()
+    while imports.wanted:
+        count, spare = _import_in_world(imports, seed, is_reused=is_reused)
+        if count == imports.wanted:
+            return imports, spare
+        imports = imports._replace(wanted=count)
+    return imports, None
+
+
+def _import_in_world(imports: Imports, seed: int, *, is_reused: bool) -> tuple[int, Spare]:
     """Return how many of some modules could be imported without effects, and all modules."""
     count = 0
+    older: list[object] = []
 
     def import_names() -> None:
         nonlocal count
+        own: Any = program.process and program.process.globals
+        own.environ = vars(os.environ)["_data"] = _Environment(own.environ, imports.changed)
         before = _state_of(program)
         paths.clear()
+        older.extend(gc.get_objects())
         with suppress(Exception, SystemExit):  # each life will meet it
-            for name in names:
+            for name in islice(imports.files, imports.wanted):
                 if name not in sys.modules:
                     import_module(name)
-                    if _state_of(program) != before or not all(map(_is_installed, paths)):
+                    if (
+                        _state_of(program) != before
+                        or own.environ.was_read
+                        or not all(map(_is_installed, paths))
+                        or _has_other_files(imports)
+                    ):
                         break
                     paths.clear()
                 count += 1
@@ -122,10 +207,20 @@ def _import_in_world(imports: Imports, names: Sequence[str], seed: int) -> tuple
         world.run_for(0.001)
         assert program.process is not None, "it has had the time to start"
         # The end of this process takes its code out of shared packages.
-        kept = 0 if shared_state.has_code_of(set(names)) else count
+        kept = 0 if shared_state.has_code_of(set(imports.files)) else count
         _of_logging, *at_exit = program.process.interpreter.at_exit
         own = program.process.globals
-        return kept, own.space.give_away(at_exit, own.output)
+        spare = own.space.give_away(at_exit, own.output)
+        if is_reused and kept == imports.wanted:
+            roots = [at_exit, *spare.loggers.values()]
+            spare = spare._replace(snapshot=Snapshot(spare.modules.values(), roots, older))
+        return kept, spare
+
+
+def _has_other_files(imports: Imports) -> bool:
+    """Return whether the running process has a module that the command has found elsewhere."""
+    files = files_of({name: sys.modules[name] for name in private_names()})
+    return not files.items() <= imports.files.items()
 
 
 def _state_of(program: Program) -> tuple[object, ...]:
@@ -136,7 +231,7 @@ def _state_of(program: Program) -> tuple[object, ...]:
         (process.monotonic(), len(process.threads), len(process.loops)),
         (len(process.sockets.descriptors), len(files.descriptors), files.databases_opened),
         (len(interpreter.before_threads), dict(process.signals.handlers)),
-        (files.directory, dict(process.globals.environ), list(sys.path), list(sys.argv)),
+        (files.directory, list(process.globals.environ.items()), list(sys.path), list(sys.argv)),
         [getattr(owner, name) for owner, name, _ in process.globals.variables],
         (vars(sys.modules["asyncio.events"])["_event_loop_policy"], sys.stdout, sys.stderr),
         len(contextvars.copy_context()),

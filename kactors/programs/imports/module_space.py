@@ -17,6 +17,7 @@ Importing a framework takes long, so processes that fork many runs keep unused c
 modules in reserve: see `stock`, and for those of one particular program, `Spare`.
 """
 
+import gc
 import logging
 import random
 import re
@@ -35,7 +36,7 @@ from kactors.programs.current import current
 from kactors.programs.imports import shared_state
 from kactors.programs.imports.extensions import is_tied_to_c
 from kactors.programs.imports.modules import HIDDEN, stand_ins
-from kactors.runtime.frames import is_users_module
+from kactors.programs.imports.snapshots import Snapshot
 
 _LARGE: Final = frozenset({"kubernetes", "kubernetes_asyncio", "botocore", "googleapiclient"})
 """Generated packages; their only state is exchanged by `kactors.programs.imports.modules`."""
@@ -89,13 +90,17 @@ Names = dict[str, ModuleType]
 
 
 class Spare(NamedTuple):
-    """The modules of a process, with all that their import has set up or stored."""
+    """The modules of a process, with all that their import has set up or stored.
+
+    With a snapshot, they can serve one process after the other.
+    """
 
     modules: Names
     loggers: Any
     warnings: list[Any]
     at_exit: list[Any]
     output: Any
+    snapshot: Snapshot | None = None
 
 
 class _Table:
@@ -265,6 +270,7 @@ class ModuleSpace:
         self._modules: Names = {}
         self._loggers: Any = None
         self._warnings: list[Any] = list(_WARNINGS)
+        self._snapshot = spare.snapshot if spare else None
         if shared:
             return
         _look_for_needed()
@@ -273,7 +279,11 @@ class ModuleSpace:
         if not _TABLE.crowded:
             _remember_shared()
         if spare is not None:
-            self._modules, self._loggers, self._warnings, *_ = spare
+            self._modules, self._warnings = dict(spare.modules), spare.warnings
+            self._loggers = {
+                logger: values | {name: list(values[name]) for name in ("handlers", "filters")}
+                for logger, values in spare.loggers.items()
+            }
         elif _TABLE.stocked:
             self._modules = _TABLE.stocked.pop()
         self._modules[_MAIN] = ModuleType(_MAIN)
@@ -303,9 +313,14 @@ class ModuleSpace:
         """Replace a process that has imported nothing in its turn.
 
         The way through `leave` would install and remove the outside's modules, of which a test run
-        has thousands.
+        has thousands. Entries that both have are overwritten, which is far quicker than removal.
         """
-        other._modules, other._path = _pop_private_modules(other._modules), list(sys.path)
+        if not other._modules.items() <= sys.modules.items():  # it has replaced one
+            other._modules = {name: sys.modules[name] for name in other._modules}
+        if other._modules.keys() != self._modules.keys():
+            for name in other._modules.keys() - self._modules.keys():
+                del sys.modules[name]
+        other._path = list(sys.path)
         sys.modules.update(self._modules)
         sys.path[:] = self._path
         _TABLE.owner, _TABLE.seen = self, _import_state()
@@ -325,14 +340,10 @@ class ModuleSpace:
         self._loggers = _exchange_loggers(self._loggers)
         self._warnings = _exchange_warnings(self._warnings)
 
-    def installed_names(self) -> tuple[str, ...]:
-        """Return the private modules of installed packages, in the order of their imports' ends."""
+    def files(self) -> dict[str, str]:
+        """Return the file of each private module, in the order in which their imports ended."""
         leave()
-        return tuple(
-            name
-            for name, module in self._modules.items()
-            if type(module) is ModuleType and not is_users_module(vars(module))
-        )
+        return files_of(self._modules)
 
     def give_away(self, at_exit: list[Any], output: Any) -> Spare:
         """Take the modules from a process that will not run again, for a later one."""
@@ -354,6 +365,11 @@ class ModuleSpace:
             for clear in () if _TABLE.alive else getattr(typing, "_cleanups", ()):
                 clear()
 
+    def collect(self) -> None:
+        """Collect the garbage of an ended process, and make its spare ready for the next one."""
+        snapshot, self._snapshot = self._snapshot, None
+        gc.collect() if snapshot is None else snapshot.collect_and_restore()
+
     def review(self) -> None:
         """Report changes of shared packages; after the last process, undo those that can be."""
         if not self._shared:
@@ -361,6 +377,12 @@ class ModuleSpace:
             is_alone, undo = not _TABLE.crowded, not _TABLE.alive
             for text in shared_state.review(own, is_alone=is_alone, undo=undo):
                 self._report(text)
+
+
+def files_of(modules: Names) -> dict[str, str]:
+    """Return the files of those modules that have one."""
+    plain = {name: vars(module) for name, module in modules.items() if type(module) is ModuleType}
+    return {name: file for name, values in plain.items() if (file := values.get("__file__"))}
 
 
 def _is_not_needed(name: str) -> bool:

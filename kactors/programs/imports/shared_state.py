@@ -33,6 +33,8 @@ _WRAPPERS: Final = (tuple, partial, MethodType, CellType, staticmethod, classmet
 _HOLDERS: Final = ("weakref", "_weakrefset", "collections", "types")
 """The modules of the standard library whose objects only hold others."""
 _STATELESS: Final = (".models.", ".model.")
+_SAME_IN_EACH_LIFE: Final = "._classes"
+"""The registry of protobuf, which gives each import of a generated module the same classes."""
 _DEPTH: Final = 5
 
 
@@ -262,6 +264,8 @@ def has_code_of(own: Collection[str]) -> bool:
 
 def _lasts(change: _Change, own: Collection[str], is_alone: bool) -> bool:
     if type(change.container) in _COLLECTIONS and id(change.new) not in map(id, change.container):
+        return False
+    if change.place.startswith("google.protobuf.") and change.place.endswith(_SAME_IN_EACH_LIFE):
         return False
     if _is_code(change, own):
         # No other program has the key of an entry in a cache of classes.

@@ -33,6 +33,7 @@ class Output:
         """Give the streams to another process, for the sake of modules that have stored them."""
         for copier in self._copiers:
             copier.kept = kept
+        self._own = self._copiers
         return self
 
     def enter(self) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import gc
 import logging
 import os
 import signal
@@ -293,7 +292,7 @@ class Process:
             self.globals.space.end()
             # Now, while its effects are ignored: later, finalizers of the dead program would run at
             # a moment that the seed does not decide.
-            gc.collect()
+            self.globals.space.collect()
 
     def _kill_later(self) -> None:
         """Close the process, and kill it once its own code, which is the caller, has returned."""

@@ -1,0 +1,267 @@
+"""A snapshot of the objects that an import has created, which puts them back into that state.
+
+Theory of operation
+===================
+
+The garbage collector lists what each object refers to, in C and for every type. So an object has
+changed if that list has, and to check that takes a hundredth of the time of another import.
+Containers, classes, functions, closures and attributes are put back. State that is not a reference,
+such as that of a lock or a counter, is compared separately.
+
+A change that cannot be undone spoils the snapshot, and its modules are then not used again.
+"""
+
+import _abc  # type: ignore[import-not-found]
+import _thread
+import ctypes
+import gc
+import io
+import sys
+import types
+from abc import ABCMeta
+from collections import OrderedDict, deque
+from collections.abc import Callable, Collection, Iterable, Iterator
+from contextlib import suppress
+from functools import cache
+from itertools import chain, compress, count, filterfalse
+from operator import attrgetter, length_hint, not_
+from random import Random
+from types import CellType, FunctionType, MemberDescriptorType, ModuleType
+from typing import Any, Final, NamedTuple
+from weakref import ReferenceType
+
+_ABSENT: Final = object()
+_CACHED_FUNCTION: Final[Any] = type(cache(len))
+#: These lead to no state of a library. The last one has the caches of ``isinstance``.
+_LEAVES: Final = frozenset(
+    {str, bytes, int, float, bool, types.NoneType, types.CodeType, MemberDescriptorType}
+    | {types.GetSetDescriptorType, ReferenceType, type(vars(Collection)["_abc_impl"])}
+)
+_IMMUTABLE: Final = frozenset(
+    {tuple, frozenset, property, types.UnionType, types.GenericAlias, types.MethodType}
+)
+_OF_FUNCTIONS: Final = (
+    "__code__", "__defaults__", "__kwdefaults__", "__annotations__", "__doc__", "__name__",
+    "__qualname__", "__module__",
+)  # fmt: skip
+_POINTER: Final = ctypes.sizeof(ctypes.c_void_p)
+#: The number of objects that are compared in one call.
+_GROUP: Final = 128
+#: The number of times that finalizers may change again what was put back.
+_ROUNDS: Final = 4
+
+
+class _Kind(NamedTuple):
+    """The functions that save the references of a type's objects, and put them back."""
+
+    save: Callable[[Any], Any]
+    put_back: Callable[[Any, Any], object]
+
+
+class Snapshot:
+    """The state of all new objects that some modules lead to.
+
+    Args:
+        roots: further objects that the import has filled.
+        older: the result of `gc.get_objects` before the import.
+
+    Attributes:
+        is_spoiled: whether a change could not be undone.
+    """
+
+    def __init__(
+        self, modules: Collection[ModuleType], roots: Iterable[object], older: Iterable[object]
+    ) -> None:
+        self.is_spoiled = False
+        self._objects = objects = list(_created(modules, roots, older))
+        keys = list(map(id, map(type, objects)))  # a metaclass may define no hash
+        kinds = dict(zip(keys, objects, strict=True))
+        readers = {key: _reader(one) for key, one in kinds.items()}
+        pairs = list(zip(keys, objects, strict=True))
+        self._hidden = [(one, read, read(one)) for key, one in pairs if (read := readers[key])]
+        self._kinds = {key: _kind_of(type(one)) for key, one in kinds.items()}
+        self._saved = [self._kinds[key].save(one) for key, one in pairs]
+        # The dictionary of a class has to be changed through the class, which caches its entries.
+        classes = (one for one in objects if issubclass(type(one), type))
+        self._classes = {id(gc.get_referents(vars(one))[0]): one for one in classes}
+        self._referents = list(map(gc.get_referents, objects))
+        self._groups = {
+            start: _addresses([*chain.from_iterable(self._referents[start : start + _GROUP])])
+            for start in range(0, len(objects), _GROUP)
+        }
+        self._changed_before: set[int] = set()
+
+    def collect_and_restore(self) -> None:
+        """Collect the garbage of a process that has used the modules, and undo all its changes.
+
+        Taking an object out of a library may run its finalizer, which may change the library again.
+        The usual changes are undone first, so that one comparison of everything is mostly enough.
+        """
+        changed = sorted(self._changed_before)
+        for _ in range(_ROUNDS):
+            self._put_back(changed)
+            gc.collect()
+            if not (changed := list(self._changed())):
+                break
+            self._changed_before.update(changed)
+        self.is_spoiled = bool(changed) or any(
+            read(one) != state for one, read, state in self._hidden
+        )
+
+    def _changed(self) -> Iterator[int]:
+        for start, addresses in self._groups.items():
+            group = self._objects[start : start + _GROUP]
+            if _addresses(gc.get_referents(*group)) != addresses:
+                yield from filter(self._has_changed, range(start, start + len(group)))
+
+    def _has_changed(self, index: int) -> bool:
+        referents = gc.get_referents(self._objects[index])
+        return _addresses(referents) != _addresses(self._referents[index])
+
+    def _put_back(self, indexes: Iterable[int]) -> None:
+        kept = []  # no finalizer may meet a container that is half filled
+        for index in filter(self._has_changed, indexes):
+            one, saved = self._objects[index], self._saved[index]
+            kept.append(gc.get_referents(one))
+            with suppress(Exception):  # the next comparison shows it
+                if id(one) in self._classes:
+                    _put_class_back(self._classes[id(one)], saved[0])
+                else:
+                    self._kinds[id(type(one))].put_back(one, saved)
+
+
+def _addresses(items: list[Any]) -> bytes:
+    """Return the array of pointers in a list.
+
+    To compare the lists themselves would take equal objects for the same, and a loop over their
+    items would double the time of a comparison.
+    """
+    array = ctypes.c_void_p.from_address(id(items) + list.__basicsize__ - 2 * _POINTER)
+    return ctypes.string_at(array, len(items) * _POINTER)
+
+
+def _created(
+    modules: Collection[ModuleType], roots: Iterable[object], older: Iterable[object]
+) -> Iterator[Any]:
+    """Yield the mutable objects of an import, in a form in which reading does not change them."""
+    pending: list[Any] = [*modules, *roots]
+    new = set(map(id, gc.get_objects())).difference(map(id, older)).union(map(id, pending))
+    # The collector does not list a dictionary of texts, so the age of that is unknown.
+    seen = {
+        id(value)
+        for module in tuple(sys.modules.values())
+        if id(module) not in new and issubclass(type(module), ModuleType)
+        for value in (_attributes(module), *_attributes(module).values())
+    } - new
+    leaves, immutable = set(map(id, _LEAVES)), set(map(id, _IMMUTABLE))
+    while pending:
+        # Level by level, so that most objects are dropped without a step of Python.
+        is_leaf = map(leaves.__contains__, map(id, map(type, pending)))
+        pending = list(compress(pending, map(not_, is_leaf)))
+        level, opened, pending = dict(zip(map(id, pending), pending, strict=True)), [], []
+        for key in filterfalse(seen.__contains__, level):
+            one = level[key]
+            kind = type(one)
+            is_class = issubclass(kind, type)  # `isinstance` would ask a proxy for its class
+            if key not in new and (is_class or gc.is_tracked(one)):
+                continue
+            # Python creates these dictionaries only when they are asked for.
+            if kind is FunctionType:
+                pending += one.__dict__, one.__annotations__
+            elif kind.__dictoffset__ and not is_class:
+                pending.append(_attributes(one))
+            if issubclass(kind, set):
+                _refill(set, one, list(set.__iter__(one)))  # into the order of a restored one
+            # The dictionary of a bounded cache has to agree with a list in C.
+            if kind is not _CACHED_FUNCTION or one.cache_info().maxsize is None:
+                opened.append(one)
+            if id(kind) not in immutable:
+                yield one
+        seen.update(level)
+        new.update(map(id, pending))
+        pending += gc.get_referents(*opened)
+
+
+def _attributes(one: object) -> Any:
+    try:
+        return object.__getattribute__(one, "__dict__")
+    except Exception:  # noqa: BLE001 - a proxy may have a property of that name
+        return {}
+
+
+def _kind_of(kind: type) -> _Kind:
+    if kind is FunctionType:
+        return _Kind(attrgetter(*_OF_FUNCTIONS), _put_function_back)
+    if kind is _CACHED_FUNCTION:
+        return _Kind(type, lambda function, _: function.cache_clear())
+    if kind is dict:  # half of all objects
+        return _Kind(lambda one: (one.copy(),), lambda one, saved: _refill(dict, one, saved[0]))
+    bases = (OrderedDict, dict, list, set, deque)
+    base: Any = next((base for base in bases if issubclass(kind, base)), None)
+    owners = (vars(owner) for owner in kind.__mro__ if "__slots__" in vars(owner))
+    slots = [slot for own in owners for slot in own.values() if type(slot) is MemberDescriptorType]
+    slots += [vars(CellType)["cell_contents"]] if kind is CellType else []
+
+    def save(one: Any) -> tuple[Any, ...]:
+        content = base and (
+            dict(base.items(one)) if issubclass(base, dict) else [*base.__iter__(one)]
+        )
+        return (content, *[_value_in(slot, one) for slot in slots]) if slots else (content,)
+
+    def put_back(one: Any, saved: tuple[Any, ...]) -> None:
+        if base is not None:
+            _refill(base, one, saved[0])
+        for slot, value in zip(slots, saved[1:], strict=True):
+            if _value_in(slot, one) is not value:
+                slot.__delete__(one) if value is _ABSENT else slot.__set__(one, value)
+
+    return _Kind(save, put_back)
+
+
+def _value_in(slot: Any, owner: object) -> object:
+    try:
+        return slot.__get__(owner)
+    except (AttributeError, ValueError):  # the second for a cell
+        return _ABSENT
+
+
+def _refill(base: Any, container: Any, content: Any) -> None:
+    base.clear(container)
+    if base is OrderedDict:  # whose `update` would call the methods of a subclass
+        for key, value in content.items():
+            base.__setitem__(container, key, value)
+    else:
+        (base.update if base in (dict, set) else base.extend)(container, content)
+
+
+def _put_class_back(kind: type, entries: dict[str, Any]) -> None:
+    for name in vars(kind).keys() - entries.keys():
+        type.__delattr__(kind, name)
+    for name, value in entries.items():
+        if vars(kind).get(name, _ABSENT) is not value:
+            type.__setattr__(kind, name, value)
+
+
+def _put_function_back(function: FunctionType, values: tuple[Any, ...]) -> None:
+    for name, value in zip(_OF_FUNCTIONS, values, strict=True):
+        setattr(function, name, value)
+
+
+def _reader(one: Any) -> Callable[[Any], object] | None:
+    """Return a function that gives the state of such objects that is not in their references."""
+    kind = type(one)
+    if issubclass(kind, ABCMeta):
+        return lambda abstract: _abc._get_dump(abstract)[0]  # the registered classes
+    if kind is count:
+        return repr
+    if issubclass(kind, Random):
+        return Random.getstate
+    if kind is _thread.LockType:
+        return _thread.LockType.locked
+    if issubclass(kind, io.StringIO | io.BytesIO):
+        return lambda file: file.closed or (file.tell(), file.getvalue())
+    if kind.__module__ == "builtins" and hasattr(kind, "__length_hint__"):
+        return length_hint
+    with suppress(TypeError, ValueError, BufferError), memoryview(one):
+        return lambda buffer: memoryview(buffer).tobytes()
+    return None
