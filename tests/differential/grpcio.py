@@ -48,7 +48,8 @@ def steps(context, plan):
         elif word == "time":
             yield b"%d" % ((left := context.time_remaining()) is None or -(left > LONG + 1))
         elif word == "peer":
-            yield f"{context.peer().rpartition(':')[0]} {sorted(context.auth_context().items())}".encode()
+            address = context.peer().rpartition(":")[0]
+            yield f"{address} {sorted(context.auth_context().items())}".encode()
         elif word == "hang":
             yield hang(context)
         else:
@@ -236,7 +237,7 @@ TEMPLATES = split(
     await_restart($KIND); closed($KIND); do(server.wait_for_termination, 0.01)"""
 )
 _KINDS = ("unary_unary", "unary_stream", "stream_unary", "stream_stream")
-_STEPS = "initial trailing code details abort raise metadata time peer one two garbage".split()
+_STEPS = split("initial;trailing;code;details;abort;raise;metadata;time;peer;one;two;garbage")
 WORDS = {
     "KIND": [repr(kind) for kind in _KINDS],
     "STREAM": [repr(kind) for kind in _KINDS[2:]],

@@ -319,8 +319,8 @@ class ClientCall(Call):
             code = _CODES_OF_HTTP.get(http, StatusCode.UNKNOWN)
             self.cancel(code, f"Received http2 header with status: {http}")
         elif ended:
-            code, details = (error.code, error.text) if (error := error_in(headers)) else (0, "")
-            self._conclude(Status(int(code), details, decode_metadata(headers)))
+            error = error_in(headers) or GrpcError(StatusCode.OK, "")
+            self._conclude(Status(int(error.code), error.text, decode_metadata(headers)))
         else:
             self.metadata = decode_metadata(headers)
             self._changed()

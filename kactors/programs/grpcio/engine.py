@@ -98,7 +98,7 @@ class Engine:
     def soon(self, job: Action, queue: Queue | None = None) -> None:
         """Call a function in the thread that waits for a queue, or else in the background."""
         self._jobs[job] = None
-        thread = queue and queue.thread
+        thread = None if queue is None else queue.thread
         # The handler of a signal could keep the main thread from its work.
         (self._thread if thread is None or thread.is_main else thread).wake()
 
@@ -124,15 +124,17 @@ class Engine:
         while True:
             self._thread.clear_wake()
             self.work()
-            if timers and (timers[0][2].action is None or timers[0][0] <= clock.monotonic_ns()):
+            now_ns = clock.monotonic_ns()
+            if self._alarm_ns is None:
+                self._thread.wait(None)
+            elif self._alarm_ns > now_ns:
+                # Even if its timer was cancelled, or each new call would have to wake this thread.
+                self._thread.wait((self._alarm_ns - now_ns) / NANOSECONDS)
+            elif timers and (timers[0][2].action is None or timers[0][0] <= now_ns):
                 if (action := heapq.heappop(timers)[2].action) is not None:
                     action()
-            elif timers:
-                self._alarm_ns = timers[0][0]
-                self._thread.wait((self._alarm_ns - clock.monotonic_ns()) / NANOSECONDS)
             else:
-                self._alarm_ns = None
-                self._thread.wait(None)
+                self._alarm_ns = timers[0][0] if timers else None
 
     def open_socket(self, family: int) -> tuple[socket.socket, TcpSocket]:
         """Return a new socket that does not block, and its simulated state."""

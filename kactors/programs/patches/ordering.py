@@ -1,17 +1,18 @@
-"""Sets of threads, futures and tasks, whose order must not depend on addresses in memory."""
+"""Sets of threads, futures and tasks, and maps of protobuf, whose order depends on addresses."""
 
 import asyncio
 import threading
 from asyncio import selector_events
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, MutableMapping
 from concurrent import futures
-from functools import wraps
+from functools import partial, wraps
 from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakKeyDictionary, WeakSet
 
 from kactors.programs.current import current
+from kactors.programs.patches.importing import when_imported
 from kactors.programs.patches.in_place import allow_changes
-from kactors.programs.patches.replacing import Replacement, replacements_in
+from kactors.programs.patches.replacing import Replacement, for_programs, replacements_in
 
 if TYPE_CHECKING:
     from kactors.programs.processes.thread import ProgramThread
@@ -95,11 +96,32 @@ def _hash_by_loop(future: Any) -> int:
     return number
 
 
+def _sorted_keys(original: Any, _: "ProgramThread", container: object) -> Iterator[Any]:
+    return iter(sorted(original(container)))
+
+
+def _serialize_sorted(original: Any, _: "ProgramThread", message: object, **options: Any) -> Any:
+    return original(message, **options | {"deterministic": True})
+
+
+def _sort_maps_of_protobuf(extension: Any) -> None:
+    """Let programs read and write the entries of a map in the order of their keys."""
+    kinds: list[Any] = [*object.__subclasses__(), *MutableMapping.__subclasses__()]
+    for kind in kinds:  # the extension does not export these classes
+        if kind.__name__.endswith("MapContainer") and kind.__module__ == extension.__name__:
+            kind.__iter__ = for_programs(kind.__iter__, partial(_sorted_keys, kind.__iter__))
+    for name in ("SerializeToString", "SerializePartialToString"):
+        original = getattr(extension.Message, name)
+        sorting = for_programs(original, partial(_serialize_sorted, original))
+        setattr(extension.Message, name, sorting)
+
+
 def replacements() -> Iterator[Replacement]:
     """Yield replacements for hashes, and for the functions of sets of tasks."""
     for kind in (threading.Thread, futures.Future, selector_events._SelectorTransport):  # type: ignore[attr-defined]  # private, so not in the stubs
         yield kind, "__init__", _numbering(kind.__init__)
         yield kind, "__hash__", _hash_by_number
+    when_imported("google._upb._message", _sort_maps_of_protobuf)
     allow_changes(asyncio.Future)
     yield asyncio.Future, "__hash__", _hash_by_loop
     vars(futures._base)["id"] = hash  # by which `wait` orders the locks of futures

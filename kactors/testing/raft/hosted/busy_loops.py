@@ -86,7 +86,7 @@ class _Finder:
 @contextmanager
 def preempting() -> Iterator[None]:
     """Compile the modules that members import in this context, so that their loops can wait."""
-    # After the finder that makes libraries such as grpcio refuse to open real sockets.
+    # After the finder that makes libraries such as psycopg refuse to open real sockets.
     sys.meta_path.insert(sys.meta_path.index(PathFinder), finder := _Finder())
     try:
         yield

@@ -7,6 +7,7 @@ reordered. TCP has the simulated kernels' connections, whose links get the same 
 import json
 import pickletools
 import re
+import sys
 import zlib
 from collections.abc import Callable, Iterable
 from contextlib import suppress
@@ -57,6 +58,8 @@ def readable(data: bytes) -> str:
     if b" HTTP/1." in data[:200] or data.startswith(b"HTTP/1."):
         head, _, body = data.partition(b"\r\n\r\n")
         return f"{readable(head.splitlines()[0].replace(b'HTTP/1.', b'http'))} {readable(body)}"
+    if (call := _grpc_text(data)) is not None:
+        return call
     for length in _HEADERS:
         for decode in (json.loads, _pickled_values, partial(msgpack.unpackb, strict_map_key=False)):
             with suppress(Exception):
@@ -67,6 +70,16 @@ def readable(data: bytes) -> str:
     text = data.decode("latin-1")
     is_opaque = re.search(r"[\w=+/-]{80}", text) or 3 * len(re.findall("[^ -~]", text)) > len(text)
     return f"{len(data)} bytes" if is_opaque else _printable(text)
+
+
+def _grpc_text(data: bytes) -> str | None:
+    """Describe a packet of gRPC; other Rafts are spared the import of protobuf and HTTP/2."""
+    if "grpc" not in sys.modules:
+        return None
+    from kactors.programs.grpcio.descriptions import describe_packet
+
+    text = describe_packet(data, readable)
+    return text and _printable(text)
 
 
 def _pickled_values(data: bytes) -> list[Any]:
@@ -130,6 +143,8 @@ class HostedNetwork(Network):
         world.member(receiver).idle_steps = 0
         is_header = len(data) <= max(_HEADERS) and not re.search(b"[A-Za-z]{2}", data)
         if world.recorder is not None and source is not target and not is_header:
+            if _grpc_text(data) == "":
+                return  # it only manages a connection of gRPC
             packet = Packet(data)
             world.recorder.sent(world.now_ns, sender, receiver, 0, packet)
             world.recorder.received(world.now_ns, sender, receiver, packet)

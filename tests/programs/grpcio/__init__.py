@@ -1,0 +1,1 @@
+"""Tests of grpcio in programs."""

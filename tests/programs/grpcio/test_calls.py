@@ -1,0 +1,268 @@
+"""The times, faults and limits of gRPC, which `tests.differential.grpcio` cannot compare."""
+
+import asyncio
+import itertools
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import grpc
+import pytest
+
+from kactors.programs.errors import NotSimulated
+from tests.programs.grpcio.conftest import code_of, serve
+
+TARGET = "a:50051"
+
+
+def timed(function, *arguments, **options):
+    began = time.monotonic()
+    return function(*arguments, **options), pytest.approx(time.monotonic() - began, abs=0.02)
+
+
+@pytest.mark.parametrize(
+    ("address", "target"),
+    [
+        ("[::]:50051", "localhost:{}"),
+        ("0.0.0.0:0", "dns:///b:{}"),
+        ("0.0.0.0:0", "[::1]:{}"),
+        ("localhost:7", "ipv4:127.0.0.1:1,127.0.0.1:{}"),
+    ],
+)
+def test_a_server_is_reached_at_its_address(run, address, target):
+    def main():
+        server = serve(address)
+        return code_of(grpc.insecure_channel(target.format(server.port)))
+
+    assert run(main) == "OK"
+
+
+@pytest.mark.parametrize(
+    ("target", "details"), [("localhost:1", "Connection refused"), ("none:1", "DNS resolution")]
+)
+def test_a_call_without_a_server_fails_at_once(run, target, details):
+    def main():
+        future = grpc.insecure_channel(target).unary_unary("/S/Echo").future(b"")
+        return timed(future.code), future.details()
+
+    outcome, text = run(main)
+    assert outcome == (grpc.StatusCode.UNAVAILABLE, 0)
+    assert details in text
+
+
+def test_a_port_is_shared_unless_an_option_forbids_it(run):
+    def main():
+        servers = serve(), serve()
+        with pytest.raises(RuntimeError, match="Failed to bind"):
+            serve(options=[("grpc.so_reuseport", 0)])
+        return [server.port for server in servers]
+
+    assert run(main) == [50051, 50051]
+
+
+@pytest.mark.parametrize(
+    ("options", "pauses"),
+    [
+        ({}, [1, 1.6, 2.56, 4.096]),
+        ({"initial": 200, "max": 400}, [0.2, 0.32, 0.4, 0.4]),
+    ],
+)
+def test_attempts_to_connect_back_off(world, run, options, pauses):
+    attempts = []
+    world.network.tcp.on_operation.append(
+        lambda operation, *_: operation == "connect" and attempts.append(time.monotonic())
+    )
+
+    def main():
+        named = [(f"grpc.{name}_reconnect_backoff_ms", value) for name, value in options.items()]
+        channel = grpc.insecure_channel(TARGET, named)
+        return timed(code_of, channel, timeout=12, wait_for_ready=True)
+
+    assert run(main) == ("DEADLINE_EXCEEDED", 12)
+    measured = [later - earlier for earlier, later in itertools.pairwise(attempts[:5])]
+    assert measured == pytest.approx(pauses, rel=0.2)
+    assert measured != pytest.approx(pauses, rel=0.01)
+
+
+def test_channels_to_one_target_share_their_back_off_while_one_is_open(run):
+    def main():
+        first = grpc.insecure_channel("b:50051")
+        codes = [code_of(first)]
+        _server = serve()
+        for options in ([], [("grpc.use_local_subchannel_pool", 1)]):
+            with grpc.insecure_channel("b:50051", options) as other:
+                codes.append(code_of(other))
+        first.close()
+        return [*codes, code_of(grpc.insecure_channel("b:50051"))]
+
+    assert run(main) == ["UNAVAILABLE", "UNAVAILABLE", "OK", "OK"]
+
+
+@pytest.mark.usefixtures("server")
+def test_an_attempt_to_reach_a_dead_host_ends_after_twenty_seconds(world, run):
+    world.crash("a")
+
+    def main():
+        channel = grpc.insecure_channel(TARGET)
+        return timed(code_of, channel), timed(code_of, channel)
+
+    assert run(main) == (("UNAVAILABLE", 20), ("UNAVAILABLE", 0))
+
+
+@pytest.mark.usefixtures("server")
+def test_a_paused_server_answers_nothing(world, run):
+    world.hosts["a"].machine.pause()
+
+    assert run(lambda: timed(code_of, grpc.insecure_channel(TARGET), timeout=3)) == (
+        "DEADLINE_EXCEEDED",
+        3,
+    )
+
+
+@pytest.mark.usefixtures("server")
+def test_a_call_fails_when_its_server_is_killed_and_the_channel_recovers(world):
+    codes = []
+
+    def main():
+        channel = grpc.insecure_channel(TARGET)
+        codes.append(timed(code_of, channel, "Sleep", b"9"))
+        codes.append(code_of(channel, wait_for_ready=True))
+
+    world.hosts["b"].run_program(main, may_exit=True)
+    world.run_for(1)
+    world.crash("a", power=False)
+    world.run_for(5)
+    world.hosts["a"].machine.restart()
+    world.run_for(20)
+
+    assert codes == [("UNAVAILABLE", 1), "OK"]
+
+
+def test_calls_wait_for_a_thread_of_the_pool_up_to_a_limit(run):
+    def main():
+        _server = serve(workers=2, maximum_concurrent_rpcs=3)
+        sleep = grpc.insecure_channel("b:50051").unary_unary("/S/Sleep")
+        futures = [sleep.future(b"1") for _ in range(4)]
+        return timed(lambda: [future.code().name for future in futures])
+
+    assert run(main) == (["OK", "OK", "OK", "RESOURCE_EXHAUSTED"], 2)
+
+
+def test_a_stopping_server_finishes_the_calls_that_fit_into_its_grace(run):
+    def main():
+        server, channel = serve(), grpc.insecure_channel("b:50051")
+        futures = [channel.unary_unary("/S/Sleep").future(text) for text in (b"1", b"5")]
+        time.sleep(0.1)
+        stopped = server.stop(2)
+        time.sleep(0.1)
+        late = code_of(channel)
+        return late, timed(stopped.wait), [future.code().name for future in futures]
+
+    assert run(main) == ("UNAVAILABLE", (True, 1.9), ["OK", "UNAVAILABLE"])
+
+
+def test_a_stream_that_nobody_reads_stops_its_server_until_it_is_read(world, run):
+    sent = []
+    world.network.tcp.on_operation.append(
+        lambda *hook: sent.append(len(hook[3]) * (hook[0] == "send"))
+    )
+
+    def main():
+        _server, channel = serve(), grpc.insecure_channel("b:50051")
+        responses = channel.unary_stream("/S/Endless")(bytes(50_000))
+        time.sleep(0.05)
+        return sum(sent), sum(map(len, itertools.islice(responses, 30)))
+
+    unread, read = run(main)
+    assert 200_000 < unread < 400_000
+    assert read == 1_500_000
+
+
+def test_a_future_for_readiness_times_out_and_succeeds(run):
+    def main():
+        ready = grpc.channel_ready_future(grpc.insecure_channel("b:50051"))
+        with pytest.raises(grpc.FutureTimeoutError):
+            ready.result(0.5)
+        _server = serve()
+        return timed(ready.result, 5)[1].expected
+
+    assert 0.3 <= run(main) <= 0.71
+
+
+def test_asynchronous_calls_read_write_and_are_intercepted(run):
+    events = []
+
+    class Logging(grpc.aio.ServerInterceptor):
+        async def intercept_service(self, proceed, details):
+            events.append(details.method)
+            return await proceed(details)
+
+    async def double(_, context):
+        context.add_done_callback(lambda _: events.append("done"))
+        try:
+            while True:
+                await context.write(2 * await context.read())
+        except asyncio.CancelledError:
+            events.append("cancelled")
+            raise
+
+    async def main():
+        handlers = {"Double": grpc.stream_stream_rpc_method_handler(double)}
+        server = grpc.aio.server(interceptors=[Logging()], maximum_concurrent_rpcs=1)
+        server.add_generic_rpc_handlers([grpc.method_handlers_generic_handler("S", handlers)])
+        server.add_insecure_port("[::]:50051")
+        await server.start()
+        async with grpc.aio.insecure_channel("b:50051") as channel:
+            call = channel.stream_stream("/S/Double")(timeout=1)
+            await call.write(b"a")
+            events.append(await call.read())
+            events.append((await channel.stream_stream("/S/Double")().code()).name)
+            await call.code()
+            await asyncio.sleep(0.1)
+            events.append((await call.code()).name)
+        await server.stop(None)
+
+    run(lambda: asyncio.run(main()))
+    assert events == [
+        *("/S/Double", b"aa", "RESOURCE_EXHAUSTED", "cancelled", "done", "DEADLINE_EXCEEDED")
+    ]
+
+
+@pytest.mark.parametrize(
+    ("action", "name"),
+    [
+        (lambda: grpc.secure_channel(TARGET, grpc.ssl_channel_credentials()), "secure_channel"),
+        (lambda: grpc.ssl_server_credentials([(b"", b"")]), "ssl_server_credentials"),
+        (lambda: grpc.insecure_channel("unix:///run/x"), "unix:///run/x"),
+        (lambda: grpc.insecure_channel("dns://a/b:1"), "dns://a/b:1"),
+        (lambda: grpc.server(ThreadPoolExecutor(), xds=True), "xDS"),
+        (
+            lambda: code_of(
+                grpc.insecure_channel(TARGET), credentials=grpc.access_token_call_credentials("t")
+            ),
+            "call credentials",
+        ),
+    ],
+)
+def test_a_feature_that_is_not_simulated_is_refused_by_name(run, action, name):
+    def main():
+        with pytest.raises(NotSimulated) as refusal:
+            action()
+        return str(refusal.value)
+
+    assert name in run(main)
+
+
+@pytest.mark.usefixtures("server")
+@pytest.mark.parametrize(
+    ("of_channel", "of_call", "name"),
+    [
+        ({"options": [("grpc.keepalive_time_ms", 1)]}, {}, "grpc.keepalive_time_ms"),
+        ({"options": [("grpc.max_send_message_length", "1")]}, {}, "wrong type"),
+        ({"compression": grpc.Compression.Gzip}, {}, "compression"),
+        ({}, {"compression": grpc.Compression.Gzip}, "compression"),
+    ],
+)
+def test_a_setting_without_effect_is_a_warning(world, run, of_channel, of_call, name):
+    assert run(lambda: code_of(grpc.insecure_channel(TARGET, **of_channel), **of_call)) == "OK"
+    (warning,) = world.simulation.limits_met
+    assert name in warning
