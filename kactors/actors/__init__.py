@@ -12,11 +12,13 @@ on any particular actor. In the order of reading:
   their messages are sent and received;
 * `cell`, `supervision`, `life`, `mailbox`, `dispatch`, `pending_reply`: the supervised actor, and
   each of its lives;
+* `family`, `watching`, `timer`: the children, watches and timers of a life;
+* `resting`, `ending`: idle lives without tasks, and the reports of a life's end;
 * `turns`: serial actors, and cycles of requests between them;
 * `stream_writer`, `stream_reader`, `stream_table`: streams;
 * `large_messages`: messages that are too large for one envelope;
 * `system_messages`: questions about a host's actors, and reports on those that have ended;
-* `logs`, `observation`: log records, and the hook for metrics and traces;
+* `logs`, `supervisor_log`, `observation`: log records, and the hook for metrics and traces;
 * `asyncio_use`: an event loop for actors that need one;
 * `world`, `live_world`, `shutdown`: hosts with actors, simulated and real, and their orderly end.
 """
@@ -54,7 +56,6 @@ from kactors.actors.handlers import handles as handles
 from kactors.actors.handlers import serves as serves
 from kactors.actors.handlers import serves_later as serves_later
 from kactors.actors.handlers import streams as streams
-from kactors.actors.life import Timer as Timer
 from kactors.actors.mailbox import MailboxPolicy as MailboxPolicy
 from kactors.actors.mailbox import WhenFull as WhenFull
 from kactors.actors.observation import Exchange as Exchange
@@ -72,6 +73,7 @@ from kactors.actors.system_messages import ActorReport as ActorReport
 from kactors.actors.system_messages import DeadLetter as DeadLetter
 from kactors.actors.system_messages import Inspect as Inspect
 from kactors.actors.system_messages import SystemReport as SystemReport
+from kactors.actors.timer import Timer as Timer
 from kactors.actors.world import World as World
 from kactors.actors.world_host import WorldHost as WorldHost
 from kactors.exports import export_on_demand

@@ -17,9 +17,10 @@ from kactors.runtime import Host, Random
 from kactors.transport.envelope import Address
 
 if TYPE_CHECKING:
-    from kactors.actors.life import Life, Timer
+    from kactors.actors.life import Life
     from kactors.actors.request import Request, StreamRequest
     from kactors.actors.stream_reader import StreamReader
+    from kactors.actors.timer import Timer
     from kactors.runtime.interface import AsyncFunction
 
 AnswerT = TypeVar("AnswerT")
@@ -83,7 +84,9 @@ class Actor(AsyncioUser):
 
     def random(self, *key: str | int) -> Random:
         """Return a new random stream for ``key``, which differs after each restart of the actor."""
-        return self.host.random("actor", self.name, self.life.number, *key)
+        life = self.life
+        number = f"{life.cell.generation}.{life.number}" if life.cell.generation else life.number
+        return self.host.random("actor", self.name, number, *key)
 
     # -- to be overridden ---------------------------------------------------------------
 
@@ -93,8 +96,8 @@ class Actor(AsyncioUser):
     async def on_stop(self) -> None:
         """Called when stopped, for at most five seconds; not called after a failure or a crash.
 
-        If the actor ends together with its parent, or its host is cancelled, its tasks have already
-        ended.
+        No request is answered once this has begun. If the actor's parent has failed, or its host is
+        cancelled, its tasks have already ended.
         """
 
     def admit(self, request: object, sender: Address) -> None:
@@ -181,7 +184,8 @@ class Actor(AsyncioUser):
     def stop(self) -> None:
         """Stop the actor gracefully: no message after the present one is handled.
 
-        The supervisor decides whether the actor is restarted.
+        Requests in flight get five seconds to finish. The supervisor decides whether the actor is
+        restarted.
         """
         self.life.stop()
 
@@ -196,7 +200,8 @@ class Actor(AsyncioUser):
 
         It ends with this life of the actor. If it fails too often for its policy, this actor fails.
         """
-        return self.life.spawn(factory, name, policy=policy)
+        life = self.life
+        return life.system.start_in(life.family(), factory, f"{self.name}/{name}", policy)
 
     def stop_child(self, name: str) -> bool:
         """Stop a child gracefully and permanently; return whether it existed."""

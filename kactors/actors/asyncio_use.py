@@ -83,6 +83,13 @@ def with_loop_if_needed(host: Host, async_fn: AsyncFunction, *code: object) -> A
     return partial(as_users_task, host, Owner(async_fn), run)
 
 
+def stays_on_loop(run: AsyncFunction) -> bool:
+    """Return whether a result of `with_loop_if_needed` runs its function in the caller's task."""
+    while type(run) is partial and run.func in (as_users_task, _run_owned):
+        run = run.args[-1]
+    return type(run) is not partial
+
+
 def _is_users(code: Iterable[object], depth: int = 4) -> bool:
     """Return whether some functions, classes or objects are a user's, or are given such ones."""
     for thing in code:
@@ -109,24 +116,23 @@ def _is_users(code: Iterable[object], depth: int = 4) -> bool:
 
 async def _run_owned(async_fn: AsyncFunction, *args: Any) -> Any:
     """Run a user's code in the live world, as the owner of what it starts on an asyncio loop."""
-    from kactors.runtime.aio.leftovers import note_leftovers
-    from kactors.runtime.aio.runtime import AsyncioRuntime
-
     OWNER.set(Owner(async_fn))
-    if isinstance(runtime := current.resolve(), AsyncioRuntime):
-        note_leftovers(runtime.loop)
+    loop = getattr(current.resolve(), "loop", None)  # only the runtime on asyncio has one
+    if loop is not None and not hasattr(loop, "_kactors_notes"):  # an import takes microseconds
+        from kactors.runtime.aio.leftovers import note_leftovers
+
+        note_leftovers(loop)
     return await async_fn(*args)
 
 
 def _beside_guest_if_needed(
     host: Host, async_fn: AsyncFunction, code: Iterable[object]
 ) -> AsyncFunction:
-    from kactors.runtime.live import LiveHost
-    from kactors.runtime.live.guest import run_beside_guest
-
-    loop = host.world.guest_loop if isinstance(host, LiveHost) else None
+    loop = getattr(getattr(host, "world", None), "guest_loop", None)
     if loop is None:
         return async_fn
+    from kactors.runtime.live.guest import run_beside_guest
+
     # In a guest run, code that uses both has always run on trio, and must stay there.
     use = find_use(*code)
     if use is Use.ASYNCIO or use & Use.DECLARED:

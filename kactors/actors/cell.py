@@ -2,94 +2,98 @@
 
 from __future__ import annotations
 
-import logging
-import sys
-from collections.abc import Callable, Iterable
-from enum import Enum
+from collections.abc import Callable
+from contextvars import Context, copy_context
 from math import inf
-from traceback import walk_tb
 from typing import TYPE_CHECKING, Final
 
+from kactors.actors.actor import Actor
+from kactors.actors.asyncio_use import stays_on_loop, with_loop_if_needed
 from kactors.actors.dispatch import BoundHandler
-from kactors.actors.errors import GaveUpError, HandlerError, KilledError, leaves, text_of
+from kactors.actors.ending import CellState, Watched, is_hopeless, raise_bugs
+from kactors.actors.errors import (
+    GaveUpError,
+    KilledError,
+    leaves,
+    text_of,
+)
 from kactors.actors.handlers import HandlerKind
-from kactors.actors.life import Life
-from kactors.actors.logs import LOGGER, ActorLogger
-from kactors.actors.supervision import RestartHistory, RestartPolicy
-from kactors.actors.system_messages import SYSTEM
-from kactors.evidence.supervision_log import supervisors_are_quiet
+from kactors.actors.life import STOP_GRACE, Life
+from kactors.actors.resting import run_to_end
+from kactors.actors.supervision import RestartPolicy
+from kactors.actors.supervisor_log import SupervisorLog
 from kactors.runtime import (
     CancelScope,
-    Waiter,
     cancel_scope,
     checkpoint,
     current_time,
     sleep,
     sleep_forever,
-    waiter,
 )
+from kactors.runtime.sim.user_tasks import InContext
 from kactors.transport.envelope import Address, Envelope
 
 if TYPE_CHECKING:
-    from kactors.actors.actor import Actor
+    from kactors.actors.family import Family
     from kactors.actors.system import System
+
+AWAKE_MAX: Final = 128
+"""An actor may rest if its host has this many others when it starts.
+
+Resting saves memory and costs time at the next request, which pays only where actors are many.
+"""
 
 EARLY_MAX: Final = 10_000
 """The maximum number of envelopes that wait for an actor to start."""
 
 
-_BUGS: Final = (AssertionError, HandlerError)
-"""Errors that no restart can fix, and that no supervisor may hide."""
+_DEFAULT_POLICY: Final = RestartPolicy()
 
 
-class CellState(Enum):
-    """The state of an actor's life."""
-
-    STARTING = "starting"
-    RUNNING = "running"
-    ENDING = "ending"
-    WAITING = "waiting to be restarted"
-    KEPT_DOWN = "kept down"
-    ENDED = "ended"
-
-
-class Cell:
+class Cell(Watched):
     """Runs one actor, and restarts it according to its policy.
 
     Attributes:
         handlers: the handlers of the present life by message type; None while it does not run.
         lives: the number of times that an actor with this name was started since the host booted,
-            including the present one.
+            including the present one; see `kactors.actors.system.NAMES_MAX`.
+        generation: distinguishes the cell from earlier ones whose name the host has forgotten.
         last_failure: the error of its most recent failure.
         error: the exception, only while the end of that life is reported.
         log: reports crashes, restarts and the final stop to `logging`.
+        run: `supervise`, in the context and on the loop that the actor needs.
+        may_rest: whether the actor gives up its tasks while it is idle; see `kactors.actors.life`.
+        context: the context variables of the supervisor of such an actor.
     """
+
+    __slots__ = (
+        "__weakref__", "_backoff", "_early", "_factory", "_has_policy", "_is_resting", "context",
+        "error", "generation", "handlers", "last_failure", "life", "lives", "log", "may_rest",
+        "run",
+    )  # fmt: skip
 
     def __init__(
         self,
         system: System,
-        address: Address,
+        family: Family,
+        name: str,
         factory: Callable[[], Actor],
         policy: RestartPolicy | None,
-        lives: int,
     ) -> None:
-        self.system = system
-        self.host = system.host
-        self.address = address
-        self.policy = policy or RestartPolicy()
-        self.state = CellState.STARTING
+        super().__init__(system, family, name, policy or _DEFAULT_POLICY)
         self.handlers: dict[type, BoundHandler] | None = None
-        self.lives = lives
+        self.lives, self.generation = system.earlier_lives(name)
         self.life: Life | None = None
         self.last_failure = ""
         self.error: BaseException | None = None
         self.log = SupervisorLog(self)
+        self.run = with_loop_if_needed(self.host, self.supervise, factory)
+        self.may_rest = family.may_rest and len(system.cells) >= AWAKE_MAX
+        self.context: Context | None = None
         self._factory = factory
         self._has_policy = policy is not None
-        self._early: list[tuple[int, Envelope]] = []
-        self._watchers: dict[Callable[[str], object], None] = {}
-        self._dismissed = False
-        self._was_put_down = False
+        self._early: list[tuple[int, Envelope]] | None = None
+        self._is_resting = False
         self._backoff: CancelScope | None = None
 
     def __repr__(self) -> str:
@@ -100,45 +104,130 @@ class Cell:
         """The actor's present instance."""
         return None if self.life is None else self.life.actor
 
+    @property
+    def is_one_of_many(self) -> bool:
+        """True if its tasks get common names, because a simulated host remembers each name."""
+        return self.may_rest or self.generation > 0
+
     # -- life after life ----------------------------------------------------------------
 
     async def supervise(self) -> None:
-        """Run the actor, and restart it according to the restart policy.
+        """Run the actor, and restart it according to the restart policy; return early if it rests.
 
         Raises:
             GaveUpError: the actor failed more often than its policy tolerates.
             AssertionError, HandlerError: a bug; no supervisor may hide it.
         """
-        history = RestartHistory(self.policy, self.system.host.random("supervise", *self.address))
+        if self.context is not None:
+            await InContext(self.context.copy(), self._supervise())
+            return
+        if self.may_rest:
+            self.context = copy_context()
+            if self._is_resting:  # see `start_at_rest`
+                self._begin_at_rest()
+                return
+        else:
+            self._restart_history()  # now, so that `World.reseed` does not change its jitter
+        await self._supervise()
+
+    def start_at_rest(self, context: Context) -> None:
+        """Start an actor that may rest; it gets a task only if it needs one."""
+        if not stays_on_loop(self.run) or self.policy.start_seconds:
+            context.run(self.family.start_task, self)
+            return
+        self._is_resting = True
+        run_to_end(context, context.run(self.run))  # type: ignore[arg-type]  # it is a coroutine
+
+    def cancel_start(self) -> None:
+        """End an actor whose family was cancelled before `start_at_rest`."""
+        self._was_cancelled = True
+        self._end()
+
+    def _begin_at_rest(self) -> None:
+        if self._dismissed or self.address.name in self.system.kept_down:
+            self.wake()
+            return
+        self._count_life()
         try:
-            while not self._dismissed:
-                if not await self._start_up():
+            life = self._new_life()
+        except Exception as error:  # noqa: BLE001 - whatever it is, the policy decides
+            self.life = Life(self, Actor(), self.lives)  # only a task can report a failure
+            self.life.fail(error)
+        else:
+            life.start_at_rest()
+
+    def _count_life(self) -> None:
+        self.lives += 1
+        self.problem, self._was_put_down, self._is_hopeless = None, False, False
+        self.system.life_begins(self)
+
+    def _new_life(self) -> Life:
+        life = self.life = Life(self, self._factory(), self.lives)
+        if not self._has_policy:  # only the instance tells which class the factory makes
+            self.policy = life.actor.restart_policy or self.policy
+        return life
+
+    async def _supervise(self) -> None:
+        has_given_up = False
+        try:
+            while self.life is not None or not self._dismissed:
+                if self.life is None and not await self._start_up():
                     continue
-                self._was_put_down = False
                 error = await self._live()
-                await checkpoint()  # if it failed while being cancelled, that is its end
-                if self._was_put_down:  # not its own failure, so the policy has no say
-                    self.state = CellState.STARTING
-                    continue
-                for cause in leaves(error) if error else ():
-                    if isinstance(cause, GaveUpError) and not cause.is_escalated:
-                        raise self._give_up(f"cannot go on: {cause}") from error
-                if not self._should_restart(failed=error is not None):
+                if self._is_resting:
                     return
-                policy = history.policy = self.policy
-                pause = history.note(current_time())
+                await checkpoint()  # if it failed while being cancelled, that is its end
+                has_given_up = True
+                pause = self._pause_before_restart(error)
+                has_given_up = False
                 if pause is None:
-                    raise self._give_up(
-                        f"ended more than {policy.intensity} times within {policy.period:g} s, "
-                        f"last with {self.last_failure or 'no failure'}"
-                    ) from error
-                self.log.restarts(pause)
-                await self._stay_down(CellState.WAITING, pause)
+                    return
+                self.state = CellState.STARTING if self._was_put_down else CellState.WAITING
+                self._notify_watchers(
+                    f"failed: {self.problem}" if self.problem else "stopped; it is restarted"
+                )
+                if not self._was_put_down:
+                    self.log.restarts(pause)
+                    await self._stay_down(CellState.WAITING, pause)
+        except BaseException:
+            self._was_cancelled = not has_given_up
+            raise
         finally:
-            self.state = CellState.ENDED
-            self.log.ended()
-            self._refuse_early()
-            self.system.forget(self)
+            if not self._is_resting:
+                self._end(has_given_up=has_given_up)
+
+    def _pause_before_restart(self, error: Exception | None) -> float | None:
+        """Return the seconds until the next life; None if there is none.
+
+        Raises:
+            GaveUpError: the supervisor gives up.
+        """
+        if self._dismissed:
+            return None
+        if self._was_put_down:  # not its own failure, so the policy has no say
+            return 0.0
+        for cause in leaves(error) if error else ():
+            if is_hopeless(cause):
+                raise self._give_up(f"cannot go on: {cause}") from error
+        policy = self.policy
+        if not policy.restart.after(failed=error is not None):
+            return None
+        pause = self._restart_history().note(current_time())
+        if pause is None:
+            raise self._give_up(
+                f"ended more than {policy.intensity} times within {policy.period:g} s, "
+                f"last with {self.last_failure or 'no failure'}"
+            ) from error
+        return pause
+
+    def _end(self, *, has_given_up: bool = False) -> None:
+        """Remove the actor, which has no further life."""
+        self.state = CellState.ENDED
+        self.log.ended()
+        self._refuse_early()
+        self.family.cells.pop(self, None)
+        self.system.forget(self)
+        self._notify_of_last_end(has_given_up=has_given_up)
 
     def _give_up(self, reason: str) -> GaveUpError:
         error = GaveUpError(f"{self.address} {reason}")
@@ -165,42 +254,60 @@ class Cell:
             await (sleep_forever() if seconds == inf else sleep(seconds))
         self.state = CellState.STARTING
 
-    def _should_restart(self, *, failed: bool) -> bool:
-        return not self._dismissed and self.policy.restart.after(failed=failed)
-
     async def _live(self) -> Exception | None:
-        """Run the actor once; return its exception, or None if it has stopped."""
-        self.lives += 1
-        self.system.life_begins(self)
+        """Run a life until it ends or rests; return its exception, if any."""
+        if self.life is None:
+            self._count_life()
         reason = "stopped"
         try:
-            self.life = Life(self, self._factory(), self.lives)
-            if not self._has_policy:  # only the instance tells which class the factory makes
-                self.policy = self.life.actor.restart_policy or self.policy
-            await self.life.run()
+            self._is_resting = await (self.life or self._new_life()).run()
         except Exception as error:  # noqa: BLE001 - whatever it is, the policy decides
             reason = self._note_failure(error)
-            _raise_bugs(error)
+            raise_bugs(error)
             return error
         except BaseExceptionGroup as group:
             # Whatever fails while being cancelled is noted; the cancellation goes on.
             failures, cancellation = group.split(Exception)
             if failures is not None:
                 reason = self._note_failure(failures)
-                _raise_bugs(failures)
+                raise_bugs(failures)
             raise cancellation or group from None
         finally:
-            self.end_running()
-            life, self.life = self.life, None
-            self.system.life_ends(self, life, reason)
-            self.error = None  # it would keep every frame of the life
-            self._refuse_early()
-            self._notify_watchers(reason)
+            if not self._is_resting:
+                self._end_life(reason)
         return None
+
+    def _end_life(self, reason: str) -> None:
+        self.end_running()
+        life, self.life = self.life, None
+        self.system.life_ends(self, life, reason)
+        self.error = None  # it would keep every frame of the life
+        self._refuse_early()
+
+    def wake(self) -> None:
+        """Start the supervisor's task again if the actor rests."""
+        if self._is_resting and not self.system.is_down:
+            self._is_resting = False
+            self.family.start_task(self)
+
+    def end_at_rest(self) -> bool:
+        """End an actor permanently if it rests and needs no task for that; return whether so."""
+        life, context = self.life, self.context
+        if not self._is_resting or life is None or context is None:
+            return False
+        if life.needs_task_to_stop and not self.system.is_down:
+            return False
+        self._is_resting = False
+        self.note_end(None, is_cancelled=self.family.is_cancelled)
+        context.copy().run(life.end)
+        self._end_life("stopped")
+        self._end()
+        return True
 
     def _note_failure(self, error: Exception) -> str:
         self.error = next(leaves(error))
-        self.last_failure = text_of(self.error)
+        self.note_end(error)
+        self.problem = self.last_failure = text_of(self.error)
         self.system.failures += 1
         self.log.crashed(error)
         return f"failed: {self.last_failure}"
@@ -214,7 +321,7 @@ class Cell:
         self.state = CellState.RUNNING
         self.handlers = life.bound
         life.mailbox.idle = True  # or early requests would overtake the messages of plain handlers
-        early, self._early = self._early, []
+        early, self._early = self._early or (), None
         for since_ns, envelope in early:
             self.system.receiver.deliver_early(envelope, since_ns)
 
@@ -233,13 +340,13 @@ class Cell:
         self.handlers = None
         self.state = CellState.ENDING
 
-    def dismiss(self) -> None:
-        """Stop the actor gracefully and without a restart, whatever the policy."""
+    def dismiss(self, seconds: float = STOP_GRACE) -> None:
+        """Stop the actor without a restart, after ``seconds`` at most for the work in flight."""
         self._dismissed = True
         if self._backoff is not None:
             self._backoff.cancel()
         if self.life is not None:
-            self.life.dismiss()
+            self.life.dismiss(seconds)
 
     def kill(self, reason: str) -> bool:
         """Make the actor fail at once, as if it had raised; return whether it was running."""
@@ -263,6 +370,7 @@ class Cell:
         """Buffer a message that arrives while the actor starts; return why that is impossible."""
         if self.state is not CellState.STARTING:
             return str(self.state.value)
+        self._early = self._early or []
         if len(self._early) >= EARLY_MAX:
             return "too many before it has started"
         self._early.append((self.system.host.clock.monotonic_ns(), envelope))
@@ -273,98 +381,9 @@ class Cell:
         return bool(self._early)
 
     def _refuse_early(self) -> None:
-        early, self._early = self._early, []
+        early, self._early = self._early or (), None
         for _, envelope in early:
             self.system.receiver.refuse_early(envelope, self.state.value)
-
-    # -- callbacks for the end of a life ------------------------------------------------
-
-    def on_end_of_life(self, watcher: Callable[[str], object]) -> None:
-        """Call ``watcher(reason)`` once when the actor's present life ends."""
-        self._watchers[watcher] = None
-
-    def forget_watcher(self, watcher: Callable[[str], object]) -> None:
-        """Remove a function that `on_end_of_life` has added."""
-        self._watchers.pop(watcher, None)
-
-    async def end_of_life(self) -> str:
-        """Wait until the actor's present life has ended; return the reason."""
-        ended: Waiter[str] = waiter()
-        wake = ended.wake
-        self.on_end_of_life(wake)
-        try:
-            return await ended.wait()
-        finally:
-            self.forget_watcher(wake)
-
-    def _notify_watchers(self, reason: str) -> None:
-        watchers, self._watchers = self._watchers, {}
-        for watcher in watchers:
-            watcher(reason)
-
-
-def _raise_bugs(error: Exception) -> None:
-    for cause in leaves(error):
-        if isinstance(cause, _BUGS):
-            raise cause from None
-
-
-class SupervisorLog:
-    """Reports what happens to one actor; nothing after its host has gone down."""
-
-    __slots__ = ("_cell", "_expected", "_level")
-
-    def __init__(self, cell: Cell) -> None:
-        self._cell = cell
-        self._expected = cell.system.expect_crashes  # until a crash involves users' code
-        self._level = logging.INFO  # of the news that follows the end of the latest life
-
-    def crashed(self, error: Exception) -> None:
-        """Report the failure of a life; one that was caused on purpose is no error."""
-        causes = tuple(leaves(error))
-        cell = self._cell
-        self._expected = cell.system.expect_crashes and _is_built_in(cell.actor, causes)
-        if all(isinstance(cause, KilledError) for cause in causes):
-            self._write(logging.INFO, f"was killed: {causes[0]}")
-        else:
-            self._level = logging.WARNING
-            shown = causes[0] if len(causes) == 1 else error
-            self._write(logging.ERROR, f"crashed: {text_of(causes[0])}", shown)
-
-    def restarts(self, pause: float) -> None:
-        """Report that the next life begins after ``pause`` seconds."""
-        self._write(self._level, f"restarts in {pause:.3g} s")
-        self._level = logging.INFO
-
-    def gave_up(self, error: Exception) -> None:
-        """Report that the actor has failed too often."""
-        self._write(logging.ERROR, f"its supervisor gives up: {error}")
-
-    def ended(self) -> None:
-        """Report that no further life follows."""
-        if self._cell.address.name != SYSTEM:
-            self._write(self._level, "has stopped and is not restarted")
-
-    def stop_cut_short(self, seconds: float) -> None:
-        """Report that `Actor.on_stop` was cancelled."""
-        self._write(logging.WARNING, f"on_stop was cancelled after {seconds:g} s")
-
-    def _write(self, level: int, text: str, error: BaseException | None = None) -> None:
-        cell = self._cell
-        if cell.host.up and not cell.system.silent and not supervisors_are_quiet():
-            level = min(level, logging.INFO) if self._expected else level
-            ActorLogger(LOGGER, lambda: cell).log(level, text, exc_info=error)
-
-
-def _is_built_in(actor: object, errors: Iterable[BaseException]) -> bool:
-    """Return whether an actor is one of kactors itself, and no code of a user has raised."""
-    modules = [type(actor).__module__]
-    for error in errors:
-        modules += (
-            str(frame.f_globals.get("__name__")) for frame, _ in walk_tb(error.__traceback__)
-        )
-    packages = {module.partition(".")[0] for module in modules}
-    return packages - {"kactors"} <= sys.stdlib_module_names
 
 
 OnLife = Callable[[Address], None]

@@ -11,13 +11,14 @@ from __future__ import annotations
 import math
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.actors.actor import Actor
 from kactors.actors.errors import OverloadedError, StreamBrokenError
 from kactors.actors.handlers import Handler, HandlerKind, is_handler
 from kactors.actors.peers import Peer
-from kactors.actors.pending_reply import DirectReply, PendingReply, encode_failure, encode_stopped
+from kactors.actors.pending_reply import DirectReply, PendingReply, encode_failure
 from kactors.actors.stream_writer import StreamKey, StreamWriter
 from kactors.actors.system_messages import SYSTEM
 from kactors.actors.turns import outside_of_turn, run_in_turn
@@ -79,7 +80,7 @@ class BoundHandler(ABC):
         try:
             self.life.call(self._admit, message, envelope.source)
         except Exception as error:  # noqa: BLE001 - the supervisor gets it, unless it travels
-            payload, declared = encode_failure(self.life.address, error)
+            payload, declared = encode_failure(self.life.cell, error)
             self._sender.fail(envelope, payload)
             if not declared:
                 self.life.fail(error)
@@ -152,7 +153,7 @@ class PlainRequests(BoundHandler):
                 answer = call(self.method, message)
             self._sender.reply(envelope, answer)
         except Exception as error:  # noqa: BLE001 - the supervisor gets it, unless it travels
-            payload, declared = encode_failure(life.address, error)
+            payload, declared = encode_failure(life.cell, error)
             self._sender.fail(envelope, payload)
             if not declared:
                 life.fail(error)
@@ -205,7 +206,7 @@ class AsyncRequests(BoundHandler):
         assert peer is not None, "a request has a requester"
         if (scope := self.accept(message, envelope, peer)) is not None:
             serve = self._serve_in_turn if envelope.number else self.serve
-            self.life.nursery.start_soon(serve, message, envelope, peer, scope, name=self.name)
+            self.life.start_task(serve, message, envelope, peer, scope, name=self.name)
 
     def accept(self, message: object, envelope: Envelope, peer: Peer) -> CancelScope | None:
         """Return the scope in which to `serve` a request; None if it was refused."""
@@ -218,6 +219,7 @@ class AsyncRequests(BoundHandler):
         deadline = math.inf if left_ns < 0 else life.system.now() + left_ns / NANOSECONDS
         scope = life.runtime.cancel_scope(deadline=deadline, shield=False)
         peer.serving[envelope.id] = scope
+        life.scopes[scope] = None
         return scope
 
     async def _serve_in_turn(
@@ -241,20 +243,21 @@ class AsyncRequests(BoundHandler):
                     answer = await self.method(message, envelope.source)
                 else:
                     answer = await self.method(message)
-            if not scope.cancelled_caught:
+            if not (scope.cancelled_caught or life.is_cut_off):
                 self._sender.reply(envelope, answer)
-            answered = True
+            answered = not life.is_cut_off
         except Exception as error:
             answered = True
-            payload, declared = encode_failure(life.address, error)
+            payload, declared = encode_failure(life.cell, error)
             self._sender.fail(envelope, payload)
             if not declared:
                 raise
         finally:
-            life.serving -= 1
+            life.end_serving()
+            del life.scopes[scope]
             peer.serving.pop(envelope.id, None)
             if not answered:
-                self._sender.fail(envelope, encode_stopped(life.address))
+                life.report_interruption(partial(self._sender.fail, envelope))
 
 
 class Streams(BoundHandler):
@@ -276,13 +279,13 @@ class Streams(BoundHandler):
             life.runtime.cancel_scope(deadline=math.inf, shield=False),
             window=envelope.number,
         )
-        life.nursery.start_soon(self._serve, message, stream_writer, name=self.name)
+        life.streaming += 1
+        life.start_task(self._serve, message, stream_writer, name=self.name)
 
     async def _serve(self, message: object, stream_writer: StreamWriter[Any]) -> None:
         """Run the handler of a stream; fail the stream if the actor stops first."""
         life = self.life
         ended = False
-        life.streaming += 1
         try:
             with stream_writer.scope:
                 await self.method(message, stream_writer)
@@ -292,15 +295,15 @@ class Streams(BoundHandler):
             ended = True
             if stream_writer.broken and isinstance(error, StreamBrokenError):
                 return  # the reader has gone, and the handler has noticed
-            payload, declared = encode_failure(life.address, error)
+            payload, declared = encode_failure(life.cell, error)
             stream_writer.fail(payload)
             if not declared:
                 raise
         finally:
-            life.serving -= 1
             life.streaming -= 1
+            life.end_serving()
             if not ended:
-                stream_writer.fail(encode_stopped(life.address))
+                life.report_interruption(stream_writer.fail)
 
 
 class Wrapped(BoundHandler):
@@ -350,13 +353,15 @@ class QueuedRequest:
 
     def handle(self, message: object, _sender: Address) -> None:
         """Begin to serve the request, unless its sender has stopped waiting."""
-        if request := self._system.receiver.after_waiting(self._envelope, self._since_ns):
+        if self._bound.life.refuses_requests:
+            self.refuse("ending")
+        elif request := self._system.receiver.after_waiting(self._envelope, self._since_ns):
             self._bound.take(message, *request)
 
     async def serve(self, message: object, sender: Address) -> None:
         """Do the same as `handle`, and wait until an async handler of requests has answered."""
         bound = self._bound
-        if not isinstance(bound, AsyncRequests):
+        if bound.life.refuses_requests or not isinstance(bound, AsyncRequests):
             outside_of_turn(bound.life.call, self.handle, message, sender)
             return
         request = self._system.receiver.after_waiting(self._envelope, self._since_ns)

@@ -108,17 +108,24 @@ class NoSuchActorError(RequestError):
     address: str
 
     def __str__(self) -> str:
-        return f"no actor is at {self.address}: is it started, and is the name right?"
+        return f"no actor is at {self.address}: is it started, has it ended, and is the name right?"
 
 
 @remote_error("kactors.not-running")
 class NotRunningError(RequestError):
-    """The actor is restarting or stopping; the request was not executed."""
+    """The actor is restarting or stopping; the request was not executed.
+
+    Attributes:
+        restarts: whether its supervisor starts it again; None if that is not known.
+    """
 
     address: str
     state: str
+    restarts: bool | None = None
 
     def __str__(self) -> str:
+        if self.restarts is False:
+            return f"{self.address} is {self.state} and is not restarted: nothing was executed"
         return f"{self.address} is {self.state}: try again later"
 
 
@@ -221,23 +228,40 @@ class RequestCycleError(RequestError):
 
 @remote_error("kactors.actor-failed")
 class ActorFailedError(RequestError):
-    """The actor failed while it served the request, or a request of its own was refused."""
+    """The actor failed while it served the request, or a request of its own was refused.
+
+    Attributes:
+        restarts: whether its supervisor starts it again; None if the actor has not ended, or if
+            that is not known.
+        interrupted: whether something else than this request has made the actor fail.
+    """
 
     address: str
     problem: str
+    restarts: bool | None = None
+    interrupted: bool = False
 
     def __str__(self) -> str:
-        return f"{self.address} failed while serving: {self.problem}"
+        return f"{self.address} failed while serving: {self.problem}{_outlook(self.restarts)}"
 
 
 @remote_error("kactors.actor-stopped")
 class ActorStoppedError(RequestError):
-    """The actor was stopped, without having failed, while it served the request."""
+    """The actor was stopped, without having failed, while it served the request.
+
+    Attributes:
+        restarts: whether its supervisor starts it again; None if that is not known.
+    """
 
     address: str
+    restarts: bool | None = None
 
     def __str__(self) -> str:
-        return f"{self.address} was stopped while serving the request"
+        return f"{self.address} was stopped while serving the request{_outlook(self.restarts)}"
+
+
+def _outlook(restarts: bool | None) -> str:
+    return "; it is not restarted" if restarts is False else ""
 
 
 @remote_error("kactors.stream-broken")

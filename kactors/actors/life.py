@@ -2,165 +2,231 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Callable
-from types import CoroutineType
+from contextvars import copy_context
+from math import inf
 from typing import TYPE_CHECKING, Any, Final
 
+from kactors.actors.actor import Actor
 from kactors.actors.dispatch import AsyncMessages, BoundHandler, PlainMessages, QueuedRequest, bind
-from kactors.actors.errors import HandlerError, NotAliveError, OverloadedError, RequestError, leaves
-from kactors.actors.handlers import handlers_of, is_handler
+from kactors.actors.errors import OverloadedError, leaves
+from kactors.actors.family import POLL_SECONDS, Family, stop_siblings
+from kactors.actors.handlers import handlers_of
 from kactors.actors.mailbox import Mailbox
-from kactors.actors.pending_reply import PendingReply
-from kactors.actors.system_messages import SYSTEM, WatchActor
-from kactors.actors.turns import Turn, outside_of_turn, run_in_turn
-from kactors.runtime import (
-    CancelScope,
-    Nursery,
-    cancelled_class,
-    checkpoint,
-    current_effective_deadline,
-    move_on_after,
-    open_nursery,
-    sleep,
-)
+from kactors.actors.resting import LINGER_SECONDS, LifeTasks, never_waits, run_to_end
+from kactors.actors.timer import Timer
+from kactors.actors.turns import Turn, run_in_turn
+from kactors.actors.watching import Watches
+from kactors.runtime import CancelScope, Nursery, checkpoint, move_on_after, sleep
 from kactors.runtime.contexts import end_leftovers
-from kactors.runtime.interface import current
 from kactors.transport.envelope import Address, Envelope
 from kactors.wire import encode, tag_of
 
 if TYPE_CHECKING:
-    from kactors.actors.actor import Actor
     from kactors.actors.cell import Cell
-    from kactors.actors.supervision import RestartPolicy
-    from kactors.runtime.interface import AsyncFunction, Runtime
+    from kactors.actors.pending_reply import PendingReply
+    from kactors.runtime.interface import AsyncFunction
 
 STOP_GRACE: Final = 5.0
-"""Seconds that `Actor.on_stop` may take."""
+"""Seconds that the work in flight may take in a graceful stop, and then `Actor.on_stop`."""
 
+_UNWIND_SECONDS: Final = 1.0
+"""Seconds that `Actor.on_stop` waits for the cleanup of cancelled handlers."""
 
 Message = PlainMessages | AsyncMessages | QueuedRequest
 
 
-class Life:
+class Life(LifeTasks):
     """Runs one instance of an actor from `Actor.on_start` to its end.
 
     Attributes:
-        number: the number of this life among those with the same name since the host has started.
         bound: the instance's handlers, by message type.
         mailbox: the waiting one-way messages.
         serving: requests and streams being served by handlers that wait.
         streaming: the streams among them.
         owed: the requests among them that no task serves.
-        stop_children: set in a shutdown; otherwise the children are cancelled when the life ends.
+        scopes: the cancel scopes of the other requests.
+        turn: the present turn of a serial actor.
+        refuses_requests: whether the life begins no further request, because it stops.
+        is_cut_off: whether the time for the requests in flight is over, so that none is answered.
+        children: the actors that this life has spawned, if any.
     """
 
+    __slots__ = (
+        "__weakref__", "_failing", "_interrupted", "_requests_max", "_scope", "_started",
+        "_stop_by", "_stopping", "_watches", "actor", "bound", "children", "is_cut_off", "owed",
+        "refuses_requests", "scopes", "sender", "serving", "streaming", "turn",
+    )  # fmt: skip
+
+    mailbox: Mailbox[tuple[Message, object, Address]]
+
     def __init__(self, cell: Cell, actor: Actor, number: int) -> None:
-        self.cell = cell
-        self.system = cell.system
+        super().__init__(cell, number, Mailbox(actor.mailbox))
         self.sender = cell.system.sender
-        self.address = cell.address
         self.actor: Actor = actor
-        self.number = number
-        self.mailbox: Mailbox[tuple[Message, object, Address]] = Mailbox(actor.mailbox)
         self.bound: dict[type, BoundHandler] = bind(self, handlers_of(type(actor)))
         self.serving = self.streaming = 0
         self.owed: dict[PendingReply[Any], None] = {}
-        self.stop_children: AsyncFunction | None = None
-        #: The world that this life runs in, also for code that acts on it from outside of a run.
-        self.runtime: Runtime = current.resolve()
+        self.scopes: dict[CancelScope, None] = {}
         self.turn: Turn | None = None
+        self.refuses_requests = self.is_cut_off = False
+        self.children: Family | None = None
         self._requests_max = actor.mailbox.requests_max
-        self._nursery: Nursery | None = None
-        self._started = False
-        self._stopping = False
-        self._failing = False
-        self._watching: dict[Address, CancelScope] = {}
-        #: Calls a plain function as a task of this life would; see `Nursery.call`.
-        self.call: Callable[..., Any]
+        self._watches: Watches | None = None
+        self._started = self._stopping = self._failing = False
+        self._scope: CancelScope | None = None  # of the handling of messages
+        self._stop_by = inf
+        self._interrupted: list[Callable[[bytes], None]] | None = None
         actor.life = self
-
-    @property
-    def nursery(self) -> Nursery:
-        """The nursery in which the tasks of this life run.
-
-        Raises:
-            NotAliveError: the life has ended.
-        """
-        if self._nursery is None:
-            raise NotAliveError(
-                f"life {self.number} of {self.address} has ended: it can start nothing any more"
-            )
-        return self._nursery
 
     @property
     def is_running(self) -> bool:
         """True if `Actor.on_start` has returned, and messages are still handled."""
-        return self._started and self._nursery is not None and not self.mailbox.closed
+        return self._started and not (self._has_ended or self.mailbox.closed)
+
+    @property
+    def requests(self) -> int:
+        """The number of requests in flight."""
+        return self.serving - self.streaming
+
+    @property
+    def needs_task_to_stop(self) -> bool:
+        """True if replies are owed, or if the actor has an `Actor.on_stop`."""
+        return bool(self.owed) or getattr(self.actor.on_stop, "__func__", None) is not Actor.on_stop
 
     # -- from the beginning to the end --------------------------------------------------
 
-    async def run(self) -> None:
-        """Run until the actor stops.
+    def start_at_rest(self) -> None:
+        """Start without a task if `Actor.on_start` never waits, or else ask for one."""
+        self.call = self._call_at_rest
+        if not never_waits(self.actor.on_start):
+            self._wake()
+            return
+        self._context = copy_context()
+        try:
+            run_to_end(self._context, self.actor.on_start())
+        except Exception as error:  # noqa: BLE001 - the supervisor gets it, whatever it is
+            self.fail(error)
+        else:
+            self._started = True
+            self.cell.begin_running()
+
+    async def run(self) -> bool:
+        """Run until the actor stops or rests; return whether it rests.
 
         Raises:
             BaseExceptionGroup: the errors of the actor, and cancellation.
         """
         try:
-            async with open_nursery() as nursery:
-                self._nursery = nursery
-                self.call = nursery.call
-                nursery.start_soon(self._main, name="main")
+            while True:
+                async with self.runtime.open_nursery() as nursery:
+                    self._nursery = nursery
+                    self.call = nursery.call
+                    if self.cell.may_rest:
+                        await self._run_main_here(nursery, self._main)
+                    else:
+                        nursery.start_soon(self._main, nursery, name="main")
+                if self._has_nursery():
+                    break
+                if self._unstarted is None and not self.cell.family.is_cancelled:
+                    return True
         except BaseException as error:
-            # Not for a failure, nor for a crash.
-            cancelled = all(isinstance(cause, cancelled_class()) for cause in leaves(error))
-            if cancelled and self._started and not self._stopping and not self.system.silent:
-                await self._run_on_stop()
+            cancelled = self.runtime.cancelled_class()
+            failure = next((e for e in leaves(error) if not isinstance(e, cancelled)), None)
+            try:
+                self.cell.note_end(failure, is_cancelled=failure is None)
+                self._fail_unanswered()
+                # Not for a failure, nor for a crash.
+                if failure is None and self._started and not (self._stopping or self.system.silent):
+                    await self._run_on_stop()
+            finally:
+                self.end()
             raise
-        finally:
-            self._nursery = None
-            end_leftovers(self.cell.supervise)
-            for reply in tuple(self.owed):
-                reply.stop()
-            for bound, message, _ in self.mailbox.drain():
-                self._drop(bound, message, "left in the mailbox", "ending")
+        self.cell.note_end(None)
+        self.end()
+        return False
 
-    async def _main(self) -> None:
-        """Start the actor, handle its messages, and stop it."""
+    def end(self) -> None:
+        """Release all that belongs to this life."""
+        self._has_ended, self._nursery = True, None
+        if self._watches is not None:
+            self._watches.close()
+        end_leftovers(self.cell.supervise)
+        self._fail_unanswered()
+        self._drop_mailbox()
+
+    async def _main(self, nursery: Nursery) -> None:
+        """Start the actor, handle its messages, and stop it; return early if it rests."""
         try:
-            if self.actor.serial is True:
-                await self._take_turn(self.actor.on_start)
-            else:
-                await self.actor.on_start()
-            self._started = True
-            self.cell.begin_running()
-            await self._handle_messages()
-        except cancelled_class():
-            if current_effective_deadline() != -math.inf:  # by asyncio's `Task.cancel`
-                self.nursery.start_soon(self._end_without_main, name="end")
+            if not self._started:
+                if self._failing or self.refuses_requests:  # it has ended before it got a task
+                    await self.runtime.sleep_forever()
+                start = self.actor.on_start
+                await (self._take_turn(start) if self.actor.serial is True else start())
+                self._started = True
+                self.cell.begin_running()
+            if not self._is_idle():
+                await self._work()
+            if self._is_idle():
+                self._rest()
+                self.scopes.clear()
+                return
+            self.cell.end_running()
+            await self._cut_off()
+            await self._run_on_stop()
+        except self.runtime.cancelled_class():
+            if self.runtime.current_effective_deadline() != -inf:  # by asyncio's `Task.cancel`
+                nursery.start_soon(self._cancel_tasks, name="end")
             raise
         finally:
-            self.cell.end_running()
-        await self._run_on_stop()
-        if self.stop_children is not None:
-            await self.stop_children()
-        self.nursery.cancel_scope.cancel("the actor has stopped")
+            if self._nursery is not None:
+                self.cell.end_running()
+                if self._watches is not None:
+                    self._watches.close()
+        if self.children is not None and self.children.cells:
+            self.children.is_stopping = True
+            if self.system.shutdown_deadline is not None:
+                await sleep(POLL_SECONDS)  # for the parent's last messages to arrive
+            await stop_siblings(self.children.cells)
+        nursery.cancel_scope.cancel("the actor has stopped")
 
-    async def _end_without_main(self) -> None:
-        """End the other tasks, after the nursery has seen how the main task has ended."""
+    async def _cancel_tasks(self) -> None:
+        """End all tasks, after the nursery has seen how the main task has ended."""
         await checkpoint()
-        self.nursery.cancel_scope.cancel("the actor's main task was cancelled")
+        assert self._nursery is not None, "this is one of its tasks"
+        self._nursery.cancel_scope.cancel("the actor has ended")
 
-    async def _handle_messages(self) -> None:
-        while (item := await self.mailbox.take()) is not None:
-            bound, message, sender = item
-            if self.actor.serial is True and not isinstance(bound, PlainMessages):
-                handle = bound.serve if isinstance(bound, QueuedRequest) else bound.handle
-                await self._take_turn(handle, message, sender)
-            elif isinstance(bound, AsyncMessages):
-                await bound.handle(message, sender)
-            else:
-                self.call(bound.handle, message, sender)
+    async def _work(self) -> None:
+        """Handle messages until the life is idle, or until it stops and has finished in time."""
+        mailbox, is_serial = self.mailbox, self.actor.serial is True
+        with self.runtime.cancel_scope(deadline=self._stop_by, shield=False) as self._scope:
+            while not mailbox.closed:
+                if self._stop_by != inf and not self.requests:
+                    self.cell.end_running()
+                    if self.system.shutdown_deadline is None or not mailbox:
+                        break
+                if self._is_idle():
+                    break
+                self._awaits_quiet = self._stop_by != inf or (
+                    self.cell.may_rest and not self._is_hot
+                )
+                item = await mailbox.take(LINGER_SECONDS if self._is_hot else inf)
+                if item is None:
+                    self._is_hot = False
+                    continue
+                bound, message, sender = item
+                if is_serial and not isinstance(bound, PlainMessages):
+                    handle = bound.serve if isinstance(bound, QueuedRequest) else bound.handle
+                    await self._take_turn(handle, message, sender)
+                elif isinstance(bound, AsyncMessages):
+                    await bound.handle(message, sender)
+                else:
+                    self.call(bound.handle, message, sender)
+            while self.requests:
+                await mailbox.wait()
+        if self._scope.cancelled_caught and not self.requests:
+            self.cell.log.warn("is stopped before it has finished handling a message")
+        self._scope = None
 
     async def _take_turn(self, async_fn: AsyncFunction, *args: Any) -> None:
         self.turn = {}
@@ -169,25 +235,68 @@ class Life:
         finally:
             self.turn = None
 
+    async def _cut_off(self) -> None:
+        """Cancel the requests that are left, so that none is answered from now on."""
+        self.is_cut_off = self._awaits_quiet = True
+        self._close_mailbox()
+        if self.requests:
+            self.cell.log.warn(f"is stopped with {self.requests} unanswered requests")
+            self._fail_unanswered()
+            for scope in tuple(self.scopes):
+                scope.cancel("the actor stops")
+            with move_on_after(_UNWIND_SECONDS):
+                while self.requests:
+                    await self.mailbox.wait()
+
     async def _run_on_stop(self) -> None:
         self._stopping = True
         with move_on_after(STOP_GRACE, shield=True) as scope:
             await self.actor.on_stop()
         if scope.cancelled_caught:
             self.system.note(self.cell, "stop-cut-short", reason=f"took more than {STOP_GRACE} s")
-            self.cell.log.stop_cut_short(STOP_GRACE)
+            self.cell.log.warn(f"on_stop was cancelled after {STOP_GRACE:g} s")
 
     def stop(self) -> None:
         """Stop gracefully: handle no message after the present one."""
         if self.cell.life is self:
-            self.cell.end_running()
-            self.mailbox.close()
+            self._begin_to_stop(self.system.now() + STOP_GRACE)
+            self._close_mailbox()
 
-    def dismiss(self) -> None:
-        """Stop gracefully, or at once if `Actor.on_start` has not returned yet."""
-        self.stop()
-        if not self._started:
-            self.nursery.cancel_scope.cancel("the actor was stopped while it started")
+    def dismiss(self, seconds: float) -> None:
+        """Stop gracefully, or at once if `Actor.on_start` has not returned yet.
+
+        The requests in flight get ``seconds``, and one-way messages are handled meanwhile, because
+        they may need them. A shutdown has its own deadline, and also finishes the mailbox.
+        """
+        deadline = self.system.shutdown_deadline
+        self.cell.refuse_requests()
+        if deadline is None or not self._started:
+            self.refuses_requests = True
+            # The turn of a serial actor cannot wait for a message.
+            if not (self.owed if self.actor.serial is True else self.requests) or not seconds:
+                self._close_mailbox()
+        self._begin_to_stop(self.system.now() + seconds if deadline is None else deadline)
+        if self._started:
+            return
+        if self.children is not None:
+            self.children.is_stopping = True
+        if self._nursery is None:
+            self.start_task(self._cancel_tasks, name="end")
+        else:
+            self._nursery.cancel_scope.cancel("the actor was stopped while it started")
+
+    def _close_mailbox(self) -> None:
+        self.cell.end_running()
+        self.mailbox.close()
+        self._drop_mailbox()
+
+    def _begin_to_stop(self, deadline: float) -> None:
+        self.cell.note_end(None)
+        self._stop_by, self._awaits_quiet = min(self._stop_by, deadline), True
+        if self._scope is not None:
+            self._scope.deadline = self._stop_by
+        self.mailbox.interrupt()
+        self._wake()
 
     def fail(self, error: Exception) -> None:
         """Fail with ``error``, as if a task of the actor had raised it; the first error counts."""
@@ -195,17 +304,25 @@ class Life:
         async def raise_it() -> None:
             raise error
 
-        nursery = self.nursery
+        self._require_life()
+        self.cell.note_end(error)
         self.cell.end_running()
         if not self._failing:
             self._failing = True
-            nursery.start_soon(raise_it, name="failure")
+            self.start_task(raise_it, name="failure")
+
+    def _is_idle(self) -> bool:
+        """Return whether the life can rest."""
+        cell = self.cell
+        if not cell.may_rest or cell.problem is not None or cell.family.is_cancelled:
+            return False
+        return not (self._is_hot or self.mailbox or self.serving or self._tasks or self.children)
 
     # -- incoming messages --------------------------------------------------------------
 
     def take_answer(self, take: Callable[[Any], None], answer: object) -> None:
         """Pass a reply to a callback of the actor; drop it if this life has ended."""
-        if self._nursery is None:
+        if self._has_ended:
             return
         try:
             self.call(take, answer)
@@ -221,6 +338,12 @@ class Life:
         if dropped is not None:
             its_handler, its_message, _ = dropped
             self._drop(its_handler, its_message, "mailbox full", "overloaded")
+        if self._nursery is None:
+            self._wake()
+
+    def _drop_mailbox(self) -> None:
+        for bound, message, _ in self.mailbox.drain():
+            self._drop(bound, message, "left in the mailbox", "ending")
 
     def _drop(self, bound: Message, message: object, reason: str, state: str) -> None:
         if isinstance(bound, QueuedRequest):
@@ -238,71 +361,61 @@ class Life:
         self.serving += 1
         return True
 
+    def end_serving(self) -> None:
+        """Count one request or stream less."""
+        self.serving -= 1
+        if self._awaits_quiet and self.serving == self.streaming:
+            self.mailbox.interrupt()
+
     def overloaded(self) -> OverloadedError | None:
         """Return the refusal of a further request if too many are being served."""
         if self.serving < self._requests_max:
             return None
         return OverloadedError(str(self.address), self._requests_max)
 
-    # -- methods for the actor ----------------------------------------------------------
+    def report_interruption(self, send: Callable[[bytes], None]) -> None:
+        """Call ``send`` with the error for a cancelled handler, as soon as the cause is known."""
+        if self.system.is_down:
+            return
+        if self.cell.problem is None and self.runtime.current_effective_deadline() == -inf:
+            # A nursery reveals the error of a task only after all its other tasks have ended.
+            self._interrupted = self._interrupted or []
+            self._interrupted.append(send)
+        else:
+            send(self.cell.encode_end())
 
-    def start_soon(self, async_fn: AsyncFunction, *args: Any, name: str | None = None) -> None:
-        """Run a task that ends with this life."""
-        outside_of_turn(self.nursery.start_soon, async_fn, *args, name=name)
+    def _fail_unanswered(self) -> None:
+        interrupted, self._interrupted = self._interrupted or (), None
+        for send in (*interrupted, *(reply.send_failure for reply in self.owed)):
+            send(self.cell.encode_end())
+
+    # -- methods for the actor ----------------------------------------------------------
 
     def after(self, seconds: float, function: Callable[..., None], *args: Any) -> Timer:
         """Call a plain function later, unless cancelled before."""
-        scope = self.runtime.cancel_scope(deadline=math.inf, shield=False)
-        timer = Timer(seconds, function, args, scope)
-        self.start_soon(timer.run, name=f"timer of {self.address}")
+        timer = Timer(
+            seconds, function, args, self.runtime.cancel_scope(deadline=inf, shield=False)
+        )
+        name = "timer" if self.cell.is_one_of_many else f"timer of {self.address}"
+        self.start_soon(timer.run, name=name)
         return timer
 
-    def spawn(
-        self, factory: Callable[[], Actor], name: str, *, policy: RestartPolicy | None = None
-    ) -> Address:
-        """Start a child; this actor fails if the child exceeds its restart limit."""
-        return self.system.start(
-            factory, f"{self.address.name}/{name}", policy=policy, nursery=self.nursery
-        )
+    def family(self) -> Family:
+        """Return the family for a new child."""
+        self._require_life()
+        self.children = self.children or Family(self)
+        return self.children
 
     def watch(self, target: Address) -> None:
         """Call the actor's `on_down` once when ``target`` ends or cannot be reached."""
-        if target not in self._watching:
-            scope = self.runtime.cancel_scope(deadline=math.inf, shield=False)
-            self._watching[target] = scope
-            self.start_soon(self._watch, target, scope, name=f"watch {target}")
+        self._require_life()
+        self._watches = self._watches or Watches(self)
+        self._watches.add(target)
 
     def unwatch(self, target: Address) -> None:
         """Stop calling `on_down` for ``target``."""
-        scope = self._watching.pop(target, None)
-        if scope is not None:
-            scope.cancel()
-
-    async def _watch(self, target: Address, scope: CancelScope) -> None:
-        """Wait until the target ends, then call the actor's `on_down`."""
-        with scope:
-            reason = await self._end_of(target)
-        if self._watching.get(target) is scope:
-            del self._watching[target]
-            if is_handler(type(self.actor), "on_down"):
-                raise HandlerError(
-                    f"{type(self.actor).__qualname__}.on_down handles messages, so it cannot be "
-                    f"told about the end of {target}, which the actor watches: rename it"
-                )
-            self.actor.on_down(target, reason)
-
-    async def _end_of(self, target: Address) -> str:
-        """Wait until the present life of ``target`` has ended, or is unreachable; return why."""
-        guard = Address(target.host, SYSTEM)
-        reason = "unreachable: its host said nothing about it"
-        request = WatchActor(target.name)
-        try:
-            async with self.system.outgoing.open_stream(self.address, guard, request) as ends:
-                async for end in ends:
-                    reason = end.reason
-        except RequestError as error:
-            reason = f"unreachable: {error}"
-        return reason
+        if self._watches is not None:
+            self._watches.remove(target)
 
     def received(self) -> dict[str, int]:
         """Return the numbers of messages that this life has received, by tag."""
@@ -315,53 +428,3 @@ class Life:
 
 def _is_abandoned(item: tuple[Message, object, Address]) -> bool:
     return isinstance(item[0], QueuedRequest) and item[0].is_abandoned
-
-
-class Timer:
-    """Calls a function once, unless cancelled before; see `Actor.after`.
-
-    Args:
-        seconds: the time from the start of `run` until the call.
-        args: the arguments of the call.
-        scope: a new cancel scope, in which the timer waits.
-
-    Attributes:
-        active: whether the call is pending.
-
-    Raises:
-        ValueError: ``seconds`` is negative or not a number.
-    """
-
-    def __init__(
-        self,
-        seconds: float,
-        function: Callable[..., object],
-        args: tuple[Any, ...],
-        scope: CancelScope,
-    ) -> None:
-        if not seconds >= 0:
-            raise ValueError(f"a timer takes a non-negative number of seconds, not {seconds!r}")
-        self._seconds = seconds
-        self._function = function
-        self._args = args
-        self._scope = scope
-        self.active = True
-
-    def cancel(self) -> None:
-        """Cancel the call of the function."""
-        self.active = False
-        self._scope.cancel()
-
-    async def run(self) -> None:
-        """Wait, then call the function."""
-        with self._scope:
-            await sleep(self._seconds)
-        if self.active:
-            self.active = False
-            result: object = self._function(*self._args)
-            if type(result) is CoroutineType:
-                result.close()
-                raise HandlerError(
-                    f"{result.__qualname__} is async, but a timer calls a plain function: use "
-                    "`self.after(seconds, self.start_soon, function)`"
-                )

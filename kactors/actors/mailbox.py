@@ -3,6 +3,7 @@
 from collections import deque
 from collections.abc import Callable
 from enum import Enum
+from math import inf
 from typing import Any, Final, Generic, TypeVar
 
 import attrs
@@ -103,12 +104,12 @@ class Mailbox(Generic[T]):
                     dropped = self._items.popleft()
                 case WhenFull.FAIL:
                     self._overflown = True
-                    self._wake_reader()
+                    self.interrupt()
                     return item
         if self._items is _NOTHING:
             self._items = deque()
         self._items.append(item)
-        self._wake_reader()
+        self.interrupt()
         return dropped
 
     def discard_oldest(self, is_obsolete: Callable[[T], bool]) -> list[T]:
@@ -121,7 +122,7 @@ class Mailbox(Generic[T]):
     def close(self) -> None:
         """Make `take` return None from now on, even if messages are queued."""
         self.closed = True
-        self._wake_reader()
+        self.interrupt()
 
     def drain(self) -> list[T]:
         """Return the messages that were never taken."""
@@ -131,33 +132,47 @@ class Mailbox(Generic[T]):
             self._room.popleft().wake(None)
         return left
 
-    async def take(self) -> T | None:
-        """Return the item that has waited longest, or None once the mailbox is closed.
+    async def take(self, seconds: float = inf) -> T | None:
+        """Return the item that has waited longest.
+
+        Returns:
+            None if the mailbox is closed, after ``seconds``, and after `interrupt`.
 
         Raises:
             MailboxFullError: the mailbox has overflown and its policy is to fail.
         """
-        while True:
-            if self.closed:
-                return None
-            if self._overflown:
-                raise MailboxFullError(
-                    f"{self._policy.capacity} messages wait already: raise the capacity, or drop "
-                    "messages instead"
-                )
-            if self._items:
-                item = self._items.popleft()
-                if self._room:
-                    self.offer_room()
-                return item
+        if not (self._items or self.closed or self._overflown):
             reader = self._reader = waiter()
             self.idle = True
             try:
-                await reader.wait()
+                await (reader.wait() if seconds == inf else reader.wait_for(seconds, None))
             finally:
-                self.idle = False
+                self.idle, self._reader = False, None
+        if self.closed:
+            return None
+        if self._overflown:
+            raise MailboxFullError(
+                f"{self._policy.capacity} messages wait already: raise the capacity, or drop "
+                "messages instead"
+            )
+        if not self._items:
+            return None
+        item = self._items.popleft()
+        if self._room:
+            self.offer_room()
+        return item
 
-    def _wake_reader(self) -> None:
+    async def wait(self) -> None:
+        """Wait until `interrupt` is called."""
+        reader = self._reader = waiter()
+        await reader.wait()
+
+    def rest(self) -> None:
+        """Give up the empty queue, and count as idle although no reader waits."""
+        self._items, self.idle = _NOTHING, True
+
+    def interrupt(self) -> None:
+        """Wake the reader."""
         self.idle = False
         if self._reader is not None:
             self._reader.wake(None)

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
 
 from kactors.actors.errors import (
     ActorFailedError,
-    ActorStoppedError,
     AnswerTooLargeError,
     as_own_error,
     text_of,
@@ -23,13 +22,27 @@ if TYPE_CHECKING:
 AnswerT = TypeVar("AnswerT")
 
 
+class Supervised(Protocol):
+    """The protocol of a supervised actor; `kactors.actors.cell.Cell` implements it."""
+
+    address: Address
+
+    def note_end(self, error: BaseException | None) -> bool | None:
+        """Record that the present life fails; return whether the actor is restarted."""
+
+
 class ServingLife(Protocol):
     """The protocol of a life that owes replies; `kactors.actors.life.Life` implements it."""
 
-    address: Address
     sender: Sender
-    serving: int
     owed: dict[PendingReply[Any], None]
+
+    @property
+    def cell(self) -> Supervised:
+        """The actor of which this is a life."""
+
+    def end_serving(self) -> None:
+        """Count one request less."""
 
     def fail(self, error: Exception) -> None:
         """Make the actor fail."""
@@ -86,22 +99,21 @@ class PendingReply(Generic[AnswerT]):
         """Reply with an error; an undeclared error also makes the actor fail."""
         life = self._life
         if self in life.owed:
-            payload, declared = encode_failure(life.address, error)
-            self._send_failure(payload)
+            payload, declared = encode_failure(life.cell, error)
+            self.send_failure(payload)
             if not declared:
                 life.fail(error)
 
-    def stop(self) -> None:
-        """Reply with the error that the actor has stopped."""
-        self._send_failure(encode_stopped(self._life.address))
-
-    def _send_failure(self, payload: bytes) -> None:
+    def send_failure(self, payload: bytes) -> None:
+        """Reply with an encoded error, unless the request has been answered."""
+        if self not in self._life.owed:
+            return
         self._mark_answered()
         self._life.sender.fail(self._request, payload)
 
     def _mark_answered(self) -> None:
         del self._life.owed[self]
-        self._life.serving -= 1
+        self._life.end_serving()
 
 
 class DirectReply(PendingReply[Any]):
@@ -149,11 +161,12 @@ class DirectReply(PendingReply[Any]):
         """Pass the reply to the requester, without encoding it."""
         life = self._life
         if life.owed.pop(self, self) is None:
-            life.serving -= 1
+            life.end_serving()
             if self._pending.pop(self._number, None) is not None:
                 self._take(answer)
 
-    def _send_failure(self, payload: bytes) -> None:
+    def send_failure(self, payload: bytes) -> None:
+        """Pass an encoded error to the requester."""
         # Errors are encoded even here: the requester must get one that it has not raised.
         self.answer(decode(payload))
 
@@ -164,9 +177,9 @@ class DirectReply(PendingReply[Any]):
         return answer is not None
 
 
-def encode_failure(address: Address, error: Exception) -> tuple[bytes, bool]:
+def encode_failure(actor: Supervised, error: Exception) -> tuple[bytes, bool]:
     """Encode a handler's error; also return whether it is declared for the wire."""
-    note = ""
+    address, note = actor.address, ""
     if travels(error):
         try:
             # The system actor passes on refusals on purpose, for `Ref.enqueue`.
@@ -174,9 +187,5 @@ def encode_failure(address: Address, error: Exception) -> tuple[bytes, bool]:
             return encode(own), True
         except WireError as problem:  # a field of it holds something else than declared
             note = f" (it cannot be sent: {text_of(problem)})"
-    return encode(ActorFailedError(str(address), text_of(error) + note)), False
-
-
-def encode_stopped(address: Address) -> bytes:
-    """Encode the reply to requests that were interrupted because the actor stopped."""
-    return encode(ActorStoppedError(str(address)))
+    restarts = actor.note_end(error)
+    return encode(ActorFailedError(str(address), text_of(error) + note, restarts)), False

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Container
 from typing import TYPE_CHECKING, Final
 
-from kactors.actors.cell import Cell, CellState
+from kactors.actors.cell import Cell
+from kactors.actors.ending import CellState
 from kactors.actors.errors import (
     NoSuchActorError,
     NotRunningError,
@@ -178,7 +179,7 @@ class Receiver:
         """Buffer an envelope for an actor that is starting, or return its refusal."""
         problem = cell.postpone(envelope)
         if problem:
-            return self._refuse(envelope, problem, NotRunningError(str(cell.address), problem))
+            return self._refuse(envelope, problem, self._not_running(envelope, problem))
         if peer is not None:
             peer.early[envelope.id] = None
             self.look_for_cycle(envelope)
@@ -210,7 +211,14 @@ class Receiver:
     ) -> None:
         """Refuse a message that has waited in vain for an actor in the state ``problem``."""
         if envelope.kind == Kind.SEND or self._still_wanted(envelope) is not None:
-            self._refuse(envelope, problem, error or NotRunningError(str(envelope.target), problem))
+            self._refuse(envelope, problem, error or self._not_running(envelope, problem))
+
+    def _not_running(self, envelope: Envelope, state: str) -> NotRunningError:
+        cell = self._cells.get(envelope.target.name)
+        is_down = cell is not None and cell.state is not CellState.STARTING
+        return NotRunningError(
+            str(envelope.target), state, cell.restarts if cell and is_down else None
+        )
 
     def look_for_cycle(self, envelope: Envelope) -> None:
         """Find out whether a message that waits for a busy actor closes a cycle of requests."""

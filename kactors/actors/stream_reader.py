@@ -22,6 +22,9 @@ T = TypeVar("T")
 
 _NO_EVENT: Final[Any] = object()
 
+NEVER_OPENED: Final = "the server has taken the request for a copy of an old one"
+"""The problem of a stream whose request has arrived after thousands of later ones."""
+
 GRANT_BYTES: Final = KEPT_BYTES_MAX // 4
 """Bytes that a reader consumes before it grants new credit, however few events they held."""
 
@@ -228,7 +231,7 @@ class StreamReader(Generic[EventT]):
     def on_envelope(self, envelope: Envelope) -> None:
         """Handle a message of the server."""
         kind, _, incarnation, _, _, _, number, _, payload = envelope
-        pinged = self._on_answer is not None
+        pinged, is_first = self._on_answer is not None, not self._incarnation
         self._note_writer_alive(incarnation)
         if kind == _EVENT:
             self._on_event(number, payload)
@@ -238,6 +241,8 @@ class StreamReader(Generic[EventT]):
                 self._send_credit()
         elif kind != Kind.STREAM_END:
             self._send_to_writer(Kind.STREAM_CONFIRM, 0)
+            if is_first and not payload:
+                self._fail_as_broken(NEVER_OPENED)
             self._on_break(payload)
         elif number < self._received:
             self._fail_as_broken("the server has forgotten events that it has sent")

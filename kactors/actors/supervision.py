@@ -105,6 +105,12 @@ class RestartHistory:
         self._random = random
         self._times: list[float] = []  # at most as many as the policy allows
 
+    def allows(self, now: float) -> bool:
+        """Return whether the policy tolerates one more restart at ``now``."""
+        while self._times and self._times[0] <= now - self.policy.period:
+            del self._times[0]
+        return len(self._times) < self.policy.intensity
+
     def note(self, now: float) -> float | None:
         """Record an end at ``now``; return the pause before the restart, or None to give up.
 
@@ -112,9 +118,7 @@ class RestartHistory:
             now: seconds of the host's monotonic clock.
         """
         policy = self.policy
-        while self._times and self._times[0] <= now - policy.period:
-            del self._times[0]
-        if len(self._times) >= policy.intensity:
+        if not self.allows(now):
             return None
         doublings = min(len(self._times), DOUBLINGS_MAX)
         pause = min(policy.backoff_max, policy.backoff * 2.0**doublings)

@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
+import sys
 from collections import Counter
 from collections.abc import Callable, Set
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.actors.actor import Actor
-from kactors.actors.asyncio_use import with_loop_if_needed
-from kactors.actors.cell import Cell, CellState
+from kactors.actors.cell import Cell
 from kactors.actors.dispatch import LaterRequests
-from kactors.actors.errors import NameTakenError, NotAliveError
+from kactors.actors.ending import CellState
+from kactors.actors.errors import NameTakenError, NotAliveError, OverloadedError
+from kactors.actors.family import Family
 from kactors.actors.handlers import handles, serves, streams
 from kactors.actors.large_messages import AnswerPart, FetchAnswer, LargeAnswers, parts_of
+from kactors.actors.life import STOP_GRACE, Life
+from kactors.actors.mailbox import MailboxPolicy
 from kactors.actors.observation import Observation, Observer
 from kactors.actors.outgoing import Outgoing
 from kactors.actors.receiver import Receiver
@@ -34,7 +38,6 @@ from kactors.actors.system_messages import (
     SystemReport,
     WatchActor,
 )
-from kactors.actors.turns import outside_of_turn
 from kactors.evidence.trace import Recorder
 from kactors.runtime import Host, Nursery, cancel_scope, open_nursery, sleep, sleep_forever
 from kactors.runtime.clock import NANOSECONDS
@@ -43,11 +46,13 @@ from kactors.wire import encode, tag_of
 from kactors.wire.sharing import encode_shared
 
 if TYPE_CHECKING:
-    from kactors.actors.life import Life
     from kactors.runtime.interface import AsyncFunction
 
 DRAIN_SECONDS: Final = 1.0
 """Seconds for sending queued messages when a system stops."""
+
+NAMES_MAX: Final = 100
+"""The number of ended actors whose lives are still counted if their name is used again."""
 
 _START_POLL_SECONDS: Final = 0.01
 
@@ -72,6 +77,8 @@ class System:
         dead_letters: the messages that no actor has received.
         large_answers: answers that wait to be fetched.
         failures: the number of times that an actor ended with an error.
+        family: the top-level actors, while the system runs.
+        shutdown_deadline: the time by `now` for work in flight, once a shutdown has begun.
     """
 
     def __init__(
@@ -93,6 +100,8 @@ class System:
         self.cells: dict[str, Cell] = {}
         self.kept_down: Set[str] = frozenset()
         self.failures = 0
+        self.family: Family | None = None
+        self.shutdown_deadline: float | None = None
         self.dead_letters = DeadLetters(host, recorder, expected=expect_crashes)
         codec = encode_shared if loopback or self.mostly_local else encode
         self.large_answers = LargeAnswers(self.start_soon, codec)
@@ -114,7 +123,8 @@ class System:
         self._recorder = recorder
         self._on_life = on_life
         self._received: Counter[str] = Counter()  # by lives that have ended
-        self._lives: dict[str, int] = {}  # of actors that have ended
+        self._lives: dict[str, int] = {}  # of the latest actors that have ended
+        self._forgotten = 0  # the number of names that were dropped from there
         self._nursery: Nursery | None = None
 
     #: Set for a live process whose actors mostly talk to each other, so that they share messages as
@@ -137,6 +147,16 @@ class System:
     def silent(self) -> bool:
         """True if sending has stopped, because the host has gone down."""
         return self.sender.silent
+
+    @property
+    def is_down(self) -> bool:
+        """True if the host has crashed, or its world was closed."""
+        return self.sender.silent or not self.host.up
+
+    @property
+    def is_ending(self) -> bool:
+        """True if all actors are being cancelled, or have been."""
+        return self._nursery is None or self._nursery.cancel_scope.cancel_called
 
     def now(self) -> float:
         """Return the host's monotonic time in seconds."""
@@ -189,12 +209,12 @@ class System:
         try:
             async with open_nursery() as actors:
                 outer.start_soon(pass_on_cancellation, name="cancellation")
-                self._nursery = actors
+                self._nursery, self.family = actors, Family(actors)
                 self.start(lambda: SystemActor(self), SYSTEM)
                 begin(self)
                 await sleep_forever()
         finally:
-            self._nursery = None
+            self._nursery = self.family = None
 
     def silence(self) -> None:
         """Stop all sending, because the host has gone down."""
@@ -219,17 +239,29 @@ class System:
             NameTakenError: an actor of this name lives here.
             NotAliveError: the system does not run.
         """
-        if name in self.cells:
-            raise NameTakenError(f"{self.host.name}/{name} already exists: choose another name")
-        nursery = nursery or self._nursery
-        if nursery is None:
+        family = self.family if nursery is None else Family(nursery, may_rest=False)
+        if family is None:
             raise NotAliveError(f"{self!r} is not running: it cannot start actors")
-        address = Address(self.host.name, name)
-        lives = self._lives.get(name, 0)
-        cell = self.cells[name] = Cell(self, address, factory, policy, lives)
-        supervise = with_loop_if_needed(self.host, cell.supervise, factory)
-        outside_of_turn(nursery.start_soon, supervise, name=f"actor {name}")
-        return address
+        return self.start_in(family, factory, name, policy)
+
+    def start_in(
+        self, family: Family, factory: Callable[[], Actor], name: str, policy: RestartPolicy | None
+    ) -> Address:
+        """Start an actor as a member of a family; see `start`."""
+        if (other := self.cells.get(name)) is not None:
+            if other.restarts is False:
+                raise NameTakenError(
+                    f"{other.address} is still stopping: watch it, and use its name in `on_down`"
+                )
+            raise NameTakenError(f"{other.address} already exists: choose another name")
+        cell = Cell(self, family, name, factory, policy)
+        family.add(cell)
+        self.cells[name] = cell
+        return cell.address
+
+    def earlier_lives(self, name: str) -> tuple[int, int]:
+        """Return `Cell.lives` and `Cell.generation` for a new actor."""
+        return self._lives.pop(name, 0), self._forgotten
 
     def start_soon(self, async_fn: AsyncFunction, *args: Any, name: str) -> None:
         """Run a task for as long as there are actors."""
@@ -246,11 +278,15 @@ class System:
         bound = cell.handlers.get(kind)
         return bound if type(bound) is LaterRequests else None
 
-    def stop(self, name: str) -> bool:
-        """Stop an actor gracefully and permanently; return whether it existed."""
+    def stop(self, name: str, *, seconds: float = STOP_GRACE) -> bool:
+        """Stop an actor gracefully and permanently; return whether it existed.
+
+        Args:
+            seconds: the time for the requests in flight, after which they are cancelled.
+        """
         cell = self.cells.get(name)
         if cell is not None:
-            cell.dismiss()
+            cell.dismiss(seconds)
         return cell is not None
 
     def kill(self, name: str, reason: str) -> bool:
@@ -264,6 +300,9 @@ class System:
         if self.cells.get(name) is cell:
             del self.cells[name]
             self._lives[name] = cell.lives
+            if len(self._lives) > NAMES_MAX:
+                del self._lives[next(iter(self._lives))]
+                self._forgotten += 1
 
     def note(self, cell: Cell, what: str, reason: str = "") -> None:
         """Record an event of an actor in the trace."""
@@ -314,7 +353,8 @@ class System:
         if self.silent:
             return
         if life is not None:
-            self._received.update(life.received())
+            for tag, count in life.received().items():
+                self._received[tag] += count
         event = "stop" if reason == "stopped" else "fail"
         self.note(cell, event, reason)
         if self._on_life is not None:
@@ -323,6 +363,9 @@ class System:
 
 class SystemActor(Actor):
     """Reports the actors of its host, notifies watchers of their ends, hands out large answers."""
+
+    # Each watch from another host is a stream, and a refusal would report a living actor as down.
+    mailbox = MailboxPolicy(requests_max=sys.maxsize)
 
     def __init__(self, system: System) -> None:
         self._system = system
@@ -333,10 +376,12 @@ class SystemActor(Actor):
         cell = self._system.cells.get(request.name)
         if cell is None:
             await out.send(Down("no such actor"))
-        elif cell.state in {CellState.WAITING, CellState.KEPT_DOWN}:
+        elif cell.is_between_lives:
             await out.send(Down(cell.state.value))
         else:
-            await out.send(Down(await cell.end_of_life()))
+            reason = await cell.end_of_life()
+            with cancel_scope(shield=True):  # an actor that gives up takes this one with it
+                await out.send(Down(reason))
 
     @streams
     async def fetch_answer(self, request: FetchAnswer, out: StreamWriter[AnswerPart]) -> None:
@@ -349,6 +394,8 @@ class SystemActor(Actor):
     @serves
     async def enqueue(self, request: Enqueue, sender: Address) -> Enqueued:
         """Wait until an actor has started and has room, and give it a message."""
+        if self.life.requests > Actor.mailbox.requests_max:
+            raise OverloadedError(str(self.address), Actor.mailbox.requests_max)
         target = Address(self.address.host, request.name)
         envelope = Envelope(Kind.SEND, sender, 0, target, 0, 0, 0, -1, request.payload)
         awaited = None

@@ -14,11 +14,13 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from contextvars import ContextVar, copy_context
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 from kactors.actors.system_messages import SYSTEM, CycleProbe, WaitingRequest
 from kactors.runtime.sim.user_tasks import InContext
 from kactors.transport.envelope import Address, Envelope
+
+T = TypeVar("T")
 
 IN_TURN: Final = 1
 """The `Envelope.number` of a request that a turn waits for."""
@@ -38,11 +40,13 @@ async def run_in_turn(turn: Turn, async_fn: Callable[..., Awaitable[None]], *arg
     await InContext(context, async_fn(*args))
 
 
-def outside_of_turn(function: Callable[..., None], *args: Any, **options: Any) -> None:
+def outside_of_turn(function: Callable[..., T], *args: Any, **options: Any) -> T:
     """Call a function that starts a task for which the present turn does not wait."""
+    if TURN.get() is None:
+        return function(*args, **options)
     token = TURN.set(None)
     try:
-        function(*args, **options)
+        return function(*args, **options)
     finally:
         TURN.reset(token)
 

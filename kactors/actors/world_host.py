@@ -11,7 +11,7 @@ import attrs
 from kactors import classes
 from kactors.actors.actor import Actor
 from kactors.actors.asyncio_use import with_loop_if_needed
-from kactors.actors.errors import GaveUpError, leaves
+from kactors.actors.errors import GaveUpError, NameTakenError, leaves
 from kactors.actors.supervision import RestartPolicy
 from kactors.actors.system import System
 from kactors.evidence.trace import Recorder
@@ -116,7 +116,7 @@ class WorldHost:
         self.programs: list[Lives] = []  # those that a clean shutdown stops with SIGTERM
         self._new_system = new_system
         self._gave_up = gave_up
-        self._deployments: list[Deployment] = []
+        self._deployments: dict[str, Deployment] = {}
         self._kept_down: set[str] = set()
         self.system = new_system()
         self.system.kept_down = self._kept_down
@@ -141,24 +141,30 @@ class WorldHost:
     def deploy(
         self, factory: Callable[[], Actor], name: str, *, policy: RestartPolicy | None = None
     ) -> None:
-        """Start an actor now, and again after each restart of the host."""
-        self._deployments.append(Deployment(factory, name, policy))
+        """Start an actor now, and again after each restart of the host.
+
+        Raises:
+            NameTakenError: another actor of this host has the name.
+        """
         if self.machine.up and self.system.running:
             self.system.start(factory, name, policy=policy)
+        elif name in self._deployments:
+            raise NameTakenError(f"{self.name}/{name} already exists: choose another name")
+        self._deployments[name] = Deployment(factory, name, policy)
 
     def undeploy(self, name: str) -> None:
         """Stop an actor gracefully, and do not start it after restarts of the host."""
-        self._deployments = [other for other in self._deployments if other.name != name]
+        self._deployments.pop(name, None)
         if self.machine.up:
             self.system.stop(name)
 
     def has_actor(self, name: str) -> bool:
         """Return whether an actor of this name exists here, or starts with the host."""
-        return name in self.system.cells or any(other.name == name for other in self._deployments)
+        return name in self.system.cells or name in self._deployments
 
     def deployment_numbers(self) -> dict[str, int]:
         """Return the place of each deployed actor in the order of all hosts' deployments."""
-        return {deployment.name: deployment.number for deployment in self._deployments}
+        return {name: deployment.number for name, deployment in self._deployments.items()}
 
     def keep_down(self, name: str) -> None:
         """Kill an actor, and do not start it before `let_start`, even if the host restarts."""
@@ -217,7 +223,7 @@ class WorldHost:
             self._gave_up(self, str(causes[0]))
 
     def _start_deployments(self, system: System) -> None:
-        for deployment in self._deployments:
+        for deployment in self._deployments.values():
             system.start(deployment.factory, deployment.name, policy=deployment.policy)
 
 
@@ -267,7 +273,7 @@ def run_program(
     from kactors.programs.program import make_program, name_of
 
     if not name:  # such as "uvicorn", and "uvicorn-2" for a second one
-        first, taken = name_of(program), {other.name for other in host._deployments}
+        first, taken = name_of(program), host._deployments
         numbered = (f"{first}-{number}" for number in count(2))
         name = next(option for option in chain((first,), numbered) if option not in taken)
     installed = make_program(

@@ -314,7 +314,8 @@ class Session:
             raise _Again(problem) from problem
         except RequestError as problem:
             attempt.failed(silently=isinstance(problem, DeadlineExceededError))
-            if reads and isinstance(problem, _AT_FAULT):
+            is_bystander = isinstance(problem, ActorFailedError) and problem.interrupted
+            if reads and isinstance(problem, _AT_FAULT) and not is_bystander:
                 raise Unavailable(f"{_name(request)} cannot be served: {problem}") from problem
             if reads:
                 raise _Again(problem) from problem

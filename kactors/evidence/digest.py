@@ -20,6 +20,7 @@ Name = tuple[str, str]
 _HEADER = struct.Struct(">qQIII")
 _BATCH = 512
 _SIZE = 16
+_NAMES_MAX = 2048
 _SHORT_BYTES = 128
 
 
@@ -125,6 +126,8 @@ class Digest:
             from_number = names[source]
             to_number = names[target]
         except KeyError:
+            if len(names) >= _NAMES_MAX:  # or it would keep the name of every actor that has lived
+                names.clear()
             from_number = self._number(source)
             to_number = self._number(target)
         pending = self._pending

@@ -30,6 +30,8 @@ class Owner:
         function: the async function that runs it.
     """
 
+    __slots__ = ("_kept", "_leftovers", "function")
+
     def __init__(self, function: object) -> None:
         self.function = function
         self._leftovers: dict[_Reference, _End] = {}

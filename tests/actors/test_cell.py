@@ -13,7 +13,7 @@ from kactors.actors import (
     World,
     serves,
 )
-from kactors.actors.cell import CellState
+from kactors.actors.ending import CellState
 from kactors.runtime import sleep, sleep_forever
 from kactors.wire import message
 from tests.actors.cast import (

@@ -1,6 +1,6 @@
 """Requests are served beside each other and beside messages, also when something fails."""
 
-from kactors.actors import ActorStoppedError, Address, Request, handles, serves
+from kactors.actors import ActorFailedError, Address, Request, handles, serves
 from kactors.runtime import sleep
 from kactors.wire import message
 from tests.actors.cast import Answer, Ask, Note, Server, SlowAsk, ask, serve, small_world, tell
@@ -69,7 +69,7 @@ def test_requests_under_way_are_answered_when_the_life_ends() -> None:
     async def asker() -> None:
         try:
             await server.request(SlowAsk(1, 60.0))
-        except ActorStoppedError as error:
+        except ActorFailedError as error:
             errors.append(error)
 
     world.hosts["a"].machine.spawn(asker)

@@ -320,13 +320,12 @@ def test_work_in_flight_gets_half_of_the_time(run, caplog):
 
     assert isinstance(outcomes[SlowAsk(1, 50)], ActorStoppedError)
     assert outcomes["seconds"] == pytest.approx(0.2, abs=0.05)
-    assert "b/server is stopped with 1 unanswered requests" in caplog.text
+    assert "is stopped with 1 unanswered requests" in caplog.text
 
 
 def test_actors_that_are_left_at_the_deadline_are_cancelled(run, caplog):
     class Stuck(Actor):
-        @handles
-        async def note(self, _: Note) -> None:
+        async def on_stop(self):
             await sleep_forever()
 
     async def main():
@@ -334,7 +333,6 @@ def test_actors_that_are_left_at_the_deadline_are_cancelled(run, caplog):
             host = world.add_host("a")
             host.deploy(Stuck, "stuck")
             await sleep(0.1)
-            host.system.ref("a/stuck").send(Note(1))
 
     run(main)
 

@@ -125,7 +125,7 @@ def test_any_other_error_is_the_actors_failure() -> None:
     lives.last.waiting[1].refuse(ValueError("no"))
     world.run_for(1)
 
-    assert answers == {1: ActorFailedError, 2: ActorStoppedError}
+    assert answers == {1: ActorFailedError, 2: ActorFailedError}
     assert isinstance(ask(world, Fail("undeclared")), ActorFailedError)
     world.run_for(1)
     assert len(lives) == 3
@@ -140,7 +140,7 @@ def test_who_waits_when_the_life_ends_is_told() -> None:
     reply = clerk.waiting[1]
 
     send(world, Note(-1))
-    world.run_for(1)
+    world.run_for(6)
     reply.answer(Answer(1))
     world.run_for(1)
 

@@ -135,7 +135,7 @@ def test_a_request_fails_when_its_actor_stops():
         kernel = world.simulation.kernel
         kernel.call_at(kernel.now_ns + 10**8, world.hosts["server"].undeploy, SERVER.name)
         with pytest.raises(ActorStoppedError):
-            await client.request(SERVER, Sleep(5), timeout=9)
+            await client.request(SERVER, Sleep(8), timeout=9)
 
     play(story)
 

@@ -181,7 +181,7 @@ class TestEnds:
         numbers, error = read(world, Follow("stay"))
 
         assert numbers == [1, 2, 3]
-        assert isinstance(error, ActorStoppedError)
+        assert isinstance(error, ActorStoppedError if how == "stop" else ActorFailedError)
         assert world.time < 1.1
         assert forgotten(world)
 

@@ -114,10 +114,10 @@ class TestLife:
         serve(world)
         later(world, 1.0, lambda: world.hosts["b"].system.stop("server"))
 
-        error = ask(world, SlowAsk(1, 5.0))
+        error = ask(world, SlowAsk(1, 8.0))
 
         assert isinstance(error, ActorStoppedError)
-        assert str(error) == "b/server was stopped while serving the request"
+        assert str(error) == "b/server was stopped while serving the request; it is not restarted"
 
     @every_world
     def test_counts_are_kept_by_tag(self) -> None:

@@ -47,7 +47,6 @@ class TestReasons:
 
     @every_world
     def test_that_it_was_stopped_with_its_parent(self) -> None:
-        """The reason is ``stopped``, whatever ended the parent."""
         world = small_world()
         children = Lives(Stopping)
         serve(world, lambda: Parent(children), at="b/parent")
@@ -56,7 +55,7 @@ class TestReasons:
         world.hosts["b"].system.kill("parent", "a test")
         world.run_for(100)
 
-        assert watcher.downs == [("b/parent/child", "stopped")]
+        assert watcher.downs == [("b/parent/child", "stopped; an ancestor has failed")]
 
     @every_world
     def test_that_it_is_not_there(self) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Coroutine
 from contextvars import copy_context
+from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, Any, Final
 
@@ -12,7 +13,7 @@ from kactors.actors.errors import DeadlineExceededError
 from kactors.actors.large_messages import LargeAnswer
 from kactors.actors.outgoing import REQUEST_TIMEOUT, Outgoing, decode_answer
 from kactors.actors.peers import Peer
-from kactors.actors.pending_reply import PendingReply, encode_failure, encode_stopped
+from kactors.actors.pending_reply import PendingReply, encode_failure
 from kactors.actors.shortcuts.ways import ALWAYS, FITNESS, NEVER, SWEEP_NS, Shortcuts, Way, sealed
 from kactors.actors.turns import TURN
 from kactors.runtime.clock import NANOSECONDS
@@ -182,9 +183,9 @@ class _AsyncServer:
         """Give a call to an idle task, or to a new one."""
         idle = self._idle
         if not (idle and idle.pop().wake(call)):
-            self.life.nursery.start_soon(self._serve, call, name=self._bound.name)
+            self.life.start_task(self._serve, call, name=self._bound.name)
 
-    async def _serve(self, call: Call) -> None:
+    async def _serve(self, call: Call) -> None:  # noqa: PLR0912 - a helper would cost a call
         """Serve calls until one is cancelled, or enough other tasks are idle."""
         life, bound, kernel = self.life, self._bound, self._kernel
         system, handle, wants_sender = life.system, bound.method, bound.wants_sender
@@ -199,23 +200,29 @@ class _AsyncServer:
                     if call.is_timed:
                         scope.start_timer()
                 call.scope = serving[header.id] = scope
+                life.scopes[scope] = None
                 try:
                     if wants_sender:
-                        call.answer(system, await handle(call.message, header.source))
+                        answer = await handle(call.message, header.source)
                     else:
-                        call.answer(system, await handle(call.message))
+                        answer = await handle(call.message)
+                    if life.is_cut_off:
+                        life.report_interruption(partial(system.sender.fail, header))
+                    else:
+                        call.answer(system, answer)
                 except Exception as error:
-                    payload, declared = encode_failure(life.address, error)
+                    payload, declared = encode_failure(life.cell, error)
                     system.sender.fail(header, payload)
                     if not declared:
                         raise
                 except BaseException:
-                    if scope.parent is not None and scope.parent.cancelled:
-                        system.sender.fail(header, encode_stopped(life.address))
+                    if life.is_cut_off or (scope.parent is not None and scope.parent.cancelled):
+                        life.report_interruption(partial(system.sender.fail, header))
                     raise
                 finally:
-                    call.scope = None
-                    life.serving -= 1
+                    call.scope = answer = None
+                    life.end_serving()
+                    del life.scopes[scope]
                     serving.pop(header.id, None)
                 if scope.cancelled or len(self._idle) >= _IDLE_MAX:
                     return
@@ -231,7 +238,8 @@ def _server_of(bound: BoundHandler) -> _LaterServer | _AsyncServer | None:
     """Return a new server for a handler; None if its requests need the ordinary way."""
     kernel: object = bound.life.runtime
     if not bound.has_admission and isinstance(kernel, Kernel):
-        if isinstance(bound, AsyncRequests):
+        # Its idle tasks would keep a life from resting.
+        if isinstance(bound, AsyncRequests) and not bound.life.cell.may_rest:
             bound.shortcut = _AsyncServer(bound, kernel)
         elif isinstance(bound, LaterRequests):
             bound.shortcut = _LaterServer(bound)

@@ -294,6 +294,6 @@ class Hosts:
         system = self._world.hosts[name].system
         for actor in reversed(self._plans[name].actors):
             with move_on_after(_STOP_SECONDS):
-                system.stop(actor.name)
+                system.stop(actor.name, seconds=_STOP_SECONDS / 2)
                 while actor.name in system.cells:
                     await sleep(_LOOK_SECONDS)

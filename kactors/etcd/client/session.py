@@ -231,7 +231,7 @@ class Session:
             except (RequestError, *_UNKNOWN) as raised:
                 problem = raised
                 self._note_doubt(raised, address, message, repeatable=repeatable)
-                if isinstance(raised, ActorFailedError):
+                if isinstance(raised, ActorFailedError) and not raised.interrupted:
                     break  # the next member would fail over it, too
                 continue
             else:

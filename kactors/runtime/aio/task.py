@@ -200,6 +200,19 @@ class TaskState:
         return native
 
 
+def absorb_cancellation(error: BaseException) -> None:
+    """Treat a native cancellation as a nursery treats that of a child, and let the task go on.
+
+    Raises:
+        StrayCancellationError: nobody has asked for the cancellation.
+    """
+    task = asyncio.current_task()
+    assert task is not None, "only a task can be cancelled"
+    if not task.cancelling():
+        raise stray_cancellation(task) from error
+    task.uncancel()
+
+
 def stray_cancellation(task: asyncio.Task[Any]) -> StrayCancellationError:
     """Return the error for a task that has raised a cancellation which nobody has asked for."""
     return StrayCancellationError(

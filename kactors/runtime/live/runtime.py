@@ -1,6 +1,7 @@
 """The implementation of the runtime interface on trio."""
 
 import math
+from collections.abc import Callable
 from typing import Any
 
 import trio  # noqa: TID251 - live-only module
@@ -101,6 +102,10 @@ class LiveRuntime:
         from kactors.runtime.live.world import IN_USE
 
         IN_USE.remove(trio_backend())
+
+    def call(self, function: Callable[..., Any], *args: Any) -> Any:
+        """Call a plain function, as `kactors.runtime.aio.runtime.AsyncioRuntime.call` does."""
+        return function(*args)
 
     async def sleep(self, seconds: float) -> None:
         """Wait for ``seconds`` of the host's monotonic time."""

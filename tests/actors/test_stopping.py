@@ -1,0 +1,364 @@
+"""A graceful stop finishes what is in flight, and everybody learns how an actor has ended."""
+
+import pytest
+
+from kactors.actors import (
+    Actor,
+    ActorFailedError,
+    ActorStoppedError,
+    GaveUpError,
+    LiveWorld,
+    NameTakenError,
+    NotRunningError,
+    PendingReply,
+    RestartCondition,
+    RestartPolicy,
+    World,
+    cell,
+    family,
+    handles,
+    serves_later,
+)
+from kactors.runtime import cancel_scope, sleep, sleep_forever
+from tests.actors.cast import (
+    Answer,
+    Ask,
+    Fail,
+    Idle,
+    Lives,
+    Note,
+    Server,
+    SlowAsk,
+    ask,
+    later,
+    now,
+    serve,
+    small_world,
+    tell,
+)
+from tests.actors.test_cell import Parent, Stop, Stopping
+from tests.actors.test_life import Diary, Pause
+from tests.actors.test_serial import ask_together
+from tests.actors.test_watching import watched
+from tests.loops import every_world, run_on_loop
+
+CHILD = "b/parent/child"
+TEMPORARY = RestartPolicy(RestartCondition.TEMPORARY)
+
+
+@pytest.fixture(autouse=True, params=["awake", "resting"])
+def _kind_of_actors(request, monkeypatch):
+    if request.param == "resting":
+        monkeypatch.setattr(cell, "AWAKE_MAX", 1)
+
+
+class Saving(Diary):
+    """Notes when its `on_stop` begins, which takes a second."""
+
+    async def on_stop(self):
+        self.entries.append("on_stop")
+        await sleep(1)
+
+
+class SerialSaving(Saving):
+    """The same, one request at a time."""
+
+    serial = True
+
+
+def same(outcome: object, expected: object) -> bool:
+    """Compare answers or errors; errors are equal only to themselves."""
+    return repr(outcome) == repr(expected)
+
+
+def with_parent(world: World, make=Saving, policy=None):
+    """Start `CHILD`; return it and its parent."""
+    children = Lives(make)
+    parent = serve(world, lambda: Parent(children, policy), at="b/parent").last
+    return children.last, parent
+
+
+@every_world
+@pytest.mark.parametrize("how", ["stop", "stop_child", "parent", "undeploy"])
+def test_requests_in_flight_finish_before_on_stop_and_later_ones_are_refused(how):
+    world = small_world()
+    child, parent = with_parent(world)
+    stop = {
+        "stop": child.stop,
+        "stop_child": lambda: parent.stop_child("child"),
+        "parent": parent.stop,
+        "undeploy": lambda: world.hosts["b"].undeploy("parent"),
+    }
+    later(world, 0.005, stop[how])
+
+    answer, refusal = ask_together(world, (CHILD, SlowAsk(1, 2), 9), (CHILD, Ask(2), 9))
+
+    assert answer == Answer(1)
+    assert same(refusal, NotRunningError(CHILD, "ending", restarts=False))
+    assert child.entries == ["slow 1 begins", "slow 1 ends", "on_stop"]
+
+
+@every_world
+def test_a_serial_actor_finishes_its_turn_and_refuses_the_waiting_requests():
+    world = small_world()
+    child, parent = with_parent(world, SerialSaving)
+    later(world, 0.5, lambda: parent.stop_child("child"))
+
+    answer, refusal = ask_together(world, (CHILD, SlowAsk(1, 2), 9), (CHILD, SlowAsk(2, 2), 1))
+
+    assert (answer, type(refusal)) == (Answer(1), NotRunningError)
+    assert child.entries == ["slow 1 begins", "slow 1 ends", "on_stop"]
+
+
+@every_world
+@pytest.mark.parametrize("make", [Saving, SerialSaving])
+def test_work_in_flight_is_cancelled_after_five_seconds(make):
+    world = small_world()
+    child, parent = with_parent(world, make)
+    later(world, 1, lambda: parent.stop_child("child"))
+    later(world, 0.5, lambda: parent.send(CHILD, Pause(100)))
+
+    assert same(ask(world, SlowAsk(1, 6.5), to=CHILD), ActorStoppedError(CHILD, restarts=False))
+    assert world.time == pytest.approx(6, abs=0.1)
+    world.run_for(1.1)
+    assert child.entries[-1] == "on_stop"
+    assert not world.hosts["b"].has_actor("parent/child")
+
+
+@every_world
+def test_a_handler_that_outlasts_its_cancellation_is_not_acknowledged():
+    class Stubborn(Saving):
+        async def slow_ask(self, request: SlowAsk) -> Answer:
+            with cancel_scope(shield=True):
+                return await super().slow_ask(request)
+
+    world = small_world()
+    child, parent = with_parent(world, Stubborn)
+    later(world, 1, lambda: parent.stop_child("child"))
+
+    assert isinstance(ask(world, SlowAsk(1, 7.5), to=CHILD), ActorStoppedError)
+    assert child.entries == ["slow 1 begins", "on_stop", "slow 1 ends"]
+
+
+@every_world
+@pytest.mark.parametrize("is_sent", [True, False])
+def test_a_pending_reply_may_wait_for_a_message_but_not_for_on_stop(is_sent):
+    class Clerk(Actor):
+        @serves_later
+        def ask(self, _: Ask, reply: PendingReply[Answer]) -> None:
+            self.reply = reply
+
+        @handles
+        def note(self, note: Note) -> None:
+            self.reply.answer(Answer(note.number))
+
+        async def on_stop(self):
+            self.note(Note(0))
+
+    world = small_world()
+    _, parent = with_parent(world, Clerk)
+    later(world, 1, lambda: parent.stop_child("child"))
+    if is_sent:
+        later(world, 2, lambda: parent.send(CHILD, Note(7)))
+
+    expected = Answer(7) if is_sent else ActorStoppedError(CHILD, restarts=False)
+    assert same(ask(world, Ask(1), to=CHILD), expected)
+
+
+@every_world
+@pytest.mark.parametrize(
+    ("policy", "restarts", "reason"),
+    [
+        (RestartPolicy(), True, ""),
+        (TEMPORARY, False, "; it is not restarted"),
+        (RestartPolicy(intensity=0), False, "; its supervisor has given up"),
+    ],
+)
+def test_callers_and_watchers_learn_of_a_failure_and_of_the_restart(policy, restarts, reason):
+    world = small_world()
+    serve(world, policy=policy)
+    watcher = watched(world).last
+
+    bystander, culprit = ask_together(
+        world, ("b/server", SlowAsk(1, 5), 9), ("b/server", Fail("undeclared"), 9)
+    )
+    world.run_for(0.05)
+
+    problem = "ValueError: as asked, undeclared"
+    assert same(culprit, ActorFailedError("b/server", problem, restarts))
+    assert same(bystander, ActorFailedError("b/server", problem, restarts, interrupted=True))
+    assert watcher.downs == [("b/server", f"failed: {problem}{reason}")]
+
+
+@every_world
+def test_a_caller_learns_of_the_failure_of_a_task():
+    async def give_up():
+        raise GaveUpError("no disk")
+
+    world = small_world()
+    child, _ = with_parent(world)
+    later(world, 1, lambda: child.start_soon(give_up))
+
+    error = ask(world, SlowAsk(1, 5), to=CHILD)
+
+    assert same(error, ActorFailedError(CHILD, "GaveUpError: no disk", False, interrupted=True))
+
+
+@every_world
+def test_a_child_of_a_failed_parent_answers_nothing_after_on_stop():
+    world = small_world()
+    child, _ = with_parent(world)
+    later(world, 1, lambda: world.hosts["b"].system.kill("parent", "a test"))
+
+    assert same(ask(world, SlowAsk(1, 1.5), to=CHILD), ActorStoppedError(CHILD, restarts=False))
+    assert child.entries == ["slow 1 begins", "on_stop"]
+
+
+@every_world
+def test_a_watcher_learns_that_a_stopped_actor_is_restarted():
+    world = small_world()
+    serve(world, Stopping, policy=RestartPolicy(RestartCondition.PERMANENT))
+    watcher = watched(world).last
+
+    ask(world, Stop())
+
+    assert same(ask(world, Ask(1)), NotRunningError("b/server", "waiting to be restarted", True))
+    assert watcher.downs == [("b/server", "stopped; it is restarted")]
+
+
+class FailsToStart(Actor):
+    """Fails in `on_start`, without having waited."""
+
+    async def on_start(self):
+        raise ValueError("no")
+
+
+class FailsToStop(Actor):
+    """Stops at once, and fails in `on_stop`."""
+
+    async def on_start(self):
+        self.stop()
+
+    async def on_stop(self):
+        raise ValueError("no")
+
+
+class NeverStarts(Actor):
+    """Never returns from `on_start`."""
+
+    async def on_start(self):
+        await sleep_forever()
+
+
+def broken_factory():
+    raise ValueError("no")
+
+
+@every_world
+@pytest.mark.parametrize(
+    ("make", "stop_after", "reason"),
+    [
+        (FailsToStart, None, "failed: ValueError: no; it is not restarted"),
+        (FailsToStop, None, "failed: ValueError: no; it is not restarted"),
+        (broken_factory, None, "failed: ValueError: no; it is not restarted"),
+        (NeverStarts, 1, "stopped"),
+        (Server, 0, "stopped"),
+    ],
+)
+def test_a_parent_learns_how_a_short_life_has_ended_when_the_name_is_free(make, stop_after, reason):
+    class Replacing(Idle):
+        async def on_start(self):
+            self.watch(self.spawn(make, "child", policy=TEMPORARY))
+            if stop_after:
+                await sleep(stop_after)
+            if stop_after is not None:
+                self.stop_child("child")
+                with pytest.raises(NameTakenError, match="still stopping"):
+                    self.spawn(Server, "child")
+
+        def on_down(self, address, reason):
+            super().on_down(address, reason)
+            self.spawn(Server, "child")
+
+    world = small_world()
+    parent = serve(world, Replacing, at="b/parent").last
+    world.run_for(2)
+
+    assert parent.downs == [(CHILD, reason)]
+    assert ask(world, Ask(1), to=CHILD) == Answer(1)
+
+
+@every_world
+def test_a_resting_actor_handles_messages_and_timers_and_can_be_killed():
+    world = small_world()
+    lives = serve(world, Diary)
+    diary = lives.last
+
+    for _ in range(2):
+        tell(world, Pause(1), Note(1))
+        now(world, lambda: diary.after(2, diary.note, Note(2)))
+        world.run_for(5)
+    world.hosts["b"].system.kill("server", "a test")
+    world.run_for(1)
+
+    assert diary.entries == ["pause begins", "pause ends", "note 1", "note 2"] * 2
+    assert len(lives) == 2
+
+
+class Cart(Actor):
+    """Needs a second to save itself."""
+
+    async def on_stop(self):
+        await self.request("b/shop/store", SlowAsk(int(self.name.rpartition("/")[2]), 1))
+
+
+class Store(Server):
+    """Is a sibling of the carts, and has an `on_stop` too."""
+
+    async def on_stop(self):
+        self.asked.append(-1)
+
+
+def shop_of(stores: Lives, carts: int):
+    class Shop(Actor):
+        async def on_start(self):
+            self.spawn(stores, "store")
+            for number in range(carts):
+                self.spawn(Cart, str(number))
+
+    return Shop
+
+
+@every_world
+def test_siblings_stop_together_up_to_a_limit_and_before_an_earlier_class(monkeypatch):
+    monkeypatch.setattr(family, "STOPPING_MAX", 5)
+    world, stores = small_world(), Lives(Store)
+    serve(world, shop_of(stores, 10), at="b/shop")
+
+    world.hosts["b"].undeploy("shop")
+    world.run_for(0.5)
+    assert len(stores.last.asked) == 5
+    world.run_for(1.6)
+
+    assert (sorted(stores.last.asked[:-1]), stores.last.asked[-1]) == ([*range(10)], -1)
+    assert not world.hosts["b"].has_actor("shop")
+
+
+@pytest.mark.ordinary_way("the world is live")
+@pytest.mark.parametrize("loop", ["asyncio", "trio"])
+@pytest.mark.parametrize("are_children", [True, False])
+def test_a_shutdown_lets_more_actors_save_than_fit_one_after_another(loop, are_children):
+    stores = Lives(Store)
+
+    async def main():
+        async with LiveWorld(shutdown_seconds=6) as world:
+            host = world.add_host("b")
+            host.deploy(shop_of(stores, 20 if are_children else 0), "shop")
+            for number in range(0 if are_children else 20):
+                host.deploy(Cart, f"cart/{number}")
+            await sleep(0.1)
+
+    run_on_loop(loop, main, jumping=True)
+
+    assert sorted(stores.last.asked) == [-1, *range(20)]
+    assert stores.last.cancelled == []
