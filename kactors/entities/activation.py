@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from asyncio import CancelledError
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from math import inf
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import unquote
 
@@ -19,7 +21,7 @@ from kactors.entities.record import VALUE_LIMITS, Record, Reminder
 from kactors.entities.store import BatchedStore, Row
 from kactors.replication.state_checker import SimulatedHost
 from kactors.replication.values import pack
-from kactors.runtime import fail_after
+from kactors.runtime import current_effective_deadline, fail_after
 from kactors.transport.envelope import Address
 from kactors.wire import WireError, decode
 
@@ -28,8 +30,9 @@ if TYPE_CHECKING:
 
 #: The time for the handler of a reminder, and the pause before one that has failed is repeated.
 _REMINDER_SECONDS: Final = 30
-#: A library may call `sys.exit` for bad input, and a request would then end one host after another.
-_FAILURES: Final = (Exception, SystemExit)
+#: A library may call `sys.exit` for bad input, or await a cancelled task. If that ended the host,
+#: the request would go on to end the next one.
+_FAILURES: Final = (Exception, SystemExit, CancelledError)
 
 
 class Activation(Actor):
@@ -112,6 +115,8 @@ class Activation(Actor):
         """Stop the entity."""
         if (entity := self._entity) is None:
             return
+        if not self._may_continue:
+            self._restore(entity)
         await entity.on_stop()
         if self._may_continue and self._record_of(entity) != self._record:
             entity.logger.warning(
@@ -171,10 +176,16 @@ class Activation(Actor):
         state, record = self._kind.encode(entity.state), self._record
         return Record(state, entity._entity_reminders, record.receipts, record.horizon)
 
+    def _restore(self, entity: Entity[Any]) -> None:
+        entity.state = self._kind.decode(self._record.state)
+        entity._entity_reminders = self._record.reminders
+
     def _roll_back(self, error: BaseException, *, is_answer: bool) -> bytes:
         """Undo what a handler has changed; return its packed exception."""
         if isinstance(error, AssertionError) and isinstance(self.host, SimulatedHost):
             raise error  # it fails the test
+        if isinstance(error, CancelledError) and current_effective_deadline() == -inf:
+            raise error  # the caller has given up, or the host is stopping
         entity = self._entity
         # Any other error of a request would be taken for that of the client's own.
         is_own = not isinstance(error, RequestError) or isinstance(error, RequestCycleError)
@@ -182,8 +193,7 @@ class Activation(Actor):
             with suppress(WireError):
                 outcome = pack(error, VALUE_LIMITS)
                 if entity is not None and self._is_committed:
-                    entity.state = self._kind.decode(self._record.state)
-                    entity._entity_reminders = self._record.reminders
+                    self._restore(entity)
                 else:
                     self._may_continue = False  # it would lack what `on_start` has changed
                 return outcome

@@ -21,7 +21,9 @@ _VERSIONS: Final = "SELECT key, version FROM {table} WHERE key = ANY($1)"
 #: In the order of the keys, two hosts that write the same rows cannot deadlock.
 _SAVE: Final = """
     INSERT INTO {table} AS stored
-    SELECT * FROM unnest($1::text[], $2::bigint[], $3::bytea[], $4::text[], $5::bigint[]) ORDER BY 1
+    SELECT * FROM unnest($1::text[], $2::bigint[], $3::bytea[], $4::text[], $5::bigint[])
+        AS given (key, version, data, shard, due_ms)
+    WHERE version = 1 OR (SELECT true FROM {table} WHERE key = given.key) ORDER BY key
     ON CONFLICT (key) DO UPDATE
     SET version = excluded.version, data = excluded.data, due_ms = excluded.due_ms
     WHERE stored.version = excluded.version - 1

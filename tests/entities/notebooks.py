@@ -1,6 +1,7 @@
 """An entity for the tests, and a simulated world that runs it."""
 
 from dataclasses import dataclass, field
+from typing import ClassVar
 
 from kactors.actors import Request, World, handles, message, remote_error, serves
 from kactors.entities import Entity, EntityClient, deploy_entities
@@ -99,8 +100,12 @@ def deploy(world, kinds=(Notebook,), **options):
 class Site:
     """Four hosts with entities, of which three are the Raft group, and a client."""
 
+    #: The worlds that the present test has to close.
+    worlds: ClassVar[list[World]] = []
+
     def __init__(self, kind=Notebook, **options):
         self.world, self.kind = World(1), kind
+        self.worlds.append(self.world)
         deploy(self.world, [kind], **options)
         self.client = EntityClient(self.world.add_host("client").system, MEMBERS)
         self.world.run_for(5)

@@ -46,15 +46,15 @@ class History:
     def __init__(self, world):
         self.world, self.operations = world, []
 
-    async def perform(self, client, entity_id, text=None, **options):
+    async def perform(self, client, entity_id, text=None, seconds=0.0):
         """Append a text or read; a request that never returns stays in the history."""
         position, now = len(self.operations), lambda: round(self.world.time * 1e9)
         action = Call("get", key=entity_id) if text is None else Call("append", text, entity_id)
         begun = Operation(client=str(position), action=action, call_ns=now(), return_ns=None)
         self.operations.append(begun)
-        request = Read() if text is None else Append(text)
+        request = Read() if text is None else Append(text, seconds)
         try:
-            result = await client.ref(Notebook, entity_id).request(request, **options)
+            result = await client.ref(Notebook, entity_id).request(request)
         except ClusterUnavailable:
             self.operations[position] = attrs.evolve(begun, return_ns=now(), error="unavailable")
         except OutcomeUnknown:
@@ -87,7 +87,8 @@ class User(Actor):
         random, history = self.random("user"), self.history
         while history.world.time < self.until:
             text = f"{self.host.name}{history.world.time:.6f} " if random.chance(0.5) else None
-            self.start_soon(history.perform, self.client, random.choice(IDS), text)
+            seconds = random.choice((0.0, 0.3))  # so that faults also begin during a handler
+            self.start_soon(history.perform, self.client, random.choice(IDS), text, seconds)
             await sleep(random.uniform(0.1, 0.9))
 
 
@@ -98,7 +99,9 @@ def survivable(plan):
     return FaultPlan([f for f in plan.faults if type(f) not in rare or f is last[type(f)]])
 
 
-PLANS = fault_plans([*HOSTS, "client"], kinds=KINDS, seconds=SECONDS, min_faults=2).map(survivable)
+PLANS = fault_plans(
+    [*HOSTS, "client"], kinds=KINDS, seconds=SECONDS, points=True, min_faults=4
+).map(survivable)
 
 
 def check_plan(seed, plan):
@@ -190,7 +193,9 @@ def without(safeguard):
 @pytest.mark.parametrize("safeguard", SAFEGUARDS)
 @pytest.mark.filterwarnings("ignore::kactors.faults.UntestedWarning")  # the bug ends it early
 def test_random_plans_object_without_a_safeguard(safeguard):
-    @settings(max_examples=500, phases=[Phase.generate], derandomize=True, report_multiple_bugs=False)
+    @settings(
+        max_examples=500, phases=[Phase.generate], derandomize=True, report_multiple_bugs=False
+    )
     @given(seeds(), PLANS)
     def search(seed, plan):
         check_plan(seed, plan)

@@ -1,0 +1,91 @@
+"""Receipts keep a request from being applied twice, whatever is forgotten; the stored format."""
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from kactors.entities.entity import Kind
+from kactors.entities.messages import Deliver, TryAgain
+from kactors.entities.placement import key_of, shard_of
+from kactors.entities.record import Receipt, Record, Reminder
+from kactors.entities.replicated_store import EntityTables, GetDue, Load, Save
+from kactors.replication.values import COMMAND_LIMITS, unpack
+from tests.entities.notebooks import Notebook, Page
+
+SECOND = 1_000_000
+
+
+def attempt(client, stamp, oldest):
+    return Deliver("Notebook:1", b"", client, stamp, oldest, False, 0, 1)
+
+
+@given(
+    st.lists(
+        st.tuples(
+            st.integers(0, 2),
+            st.integers(1, 6),
+            st.integers(0, 3),
+            st.sampled_from([0, 10, 70_000]),
+            st.integers(0, 1500),
+        ),
+        min_size=10,
+        max_size=40,
+    )
+)
+def test_no_order_of_attempts_and_no_clock_lets_a_request_run_twice(attempts):
+    record, outcomes = Record(b"", {}), {}
+    for client, step, earlier, size, now in attempts:
+        request = attempt(client, step * 200 * SECOND, (step - earlier) * 200 * SECOND)
+        try:
+            outcome = record.outcome_of(request)
+        except TryAgain:
+            continue
+        assert outcome == outcomes.get((client, step))
+        if outcome is None:
+            outcome = outcomes[client, step] = bytes([client, step]) + bytes(size)
+            record = Record.decode(record.with_receipt(request, outcome, now * SECOND).encode())
+
+
+@pytest.mark.parametrize(
+    ("clients", "seconds_between", "receipts"), [(1, 1, 1), (3, 1, 3), (1000, 100, 4)]
+)
+def test_only_the_receipts_that_may_be_needed_are_kept(clients, seconds_between, receipts):
+    record = Record(b"", {})
+    for number in range(1, 100):
+        now = number * seconds_between * SECOND
+        record = record.with_receipt(attempt(number % clients, now, now), b"answer", now)
+    assert len(record.receipts) == receipts
+
+
+#: Format 1: an entity's record, the command that has stored it, and a snapshot of the store.
+RECORD = bytes.fromhex(
+    "0194c4149194d6065061676581a56c696e657391a178909081a5616c61726d930700c4016d9194010302c4017201"
+)
+COMMAND = bytes.fromhex(
+    "c75e0092ad656e7469746965732e736176659195ae4e6f7465626f6f6b3a612532463101c42e0194c4149194d606"
+    "5061676581a56c696e657391a178909081a5616c61726d930700c4016d9194010302c4017201ab4e6f7465626f6f"
+    "6b3a393707"
+)
+SNAPSHOT = bytes.fromhex(
+    "950195b2746865206275696c742d696e2073746f7265010081a161c71f0095af656e7469746965732e6d656d6265"
+    "72a1610591a84e6f7465626f6f6bc081a1610081ae4e6f7465626f6f6b3a61253246310181ae4e6f7465626f6f6b"
+    "3a6125324631c42e0194c4149194d6065061676581a56c696e657391a178909081a5616c61726d930700c4016d91"
+    "94010302c401720181ae4e6f7465626f6f6b3a612532463107"
+)
+
+
+def test_data_in_format_1_opens():
+    replayed, restored = EntityTables(), EntityTables()
+    command = unpack(COMMAND, COMMAND_LIMITS)
+    assert isinstance(command, Save)
+    replayed.apply(command)
+    restored.restore(unpack(SNAPSHOT, COMMAND_LIMITS))
+    key = key_of("Notebook", "a/1")
+    assert (key, shard_of(key)) == ("Notebook:a%2F1", "Notebook:97")
+    for tables in (replayed, restored):
+        assert tables.query(Load([key])) == [[1, RECORD]]
+        assert tables.query(GetDue([shard_of(key)], 7, 10)) == [key]
+    assert list(restored.members) == ["a"]
+    state, *rest = Record.decode(RECORD)
+    assert Kind(Notebook).decode(state) == Page(["x"])
+    assert rest == [{"alarm": Reminder(7, 0, b"m")}, (Receipt(1, 3, 2, b"r"),), 1]
