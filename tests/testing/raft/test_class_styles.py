@@ -122,11 +122,10 @@ def test_the_clock_is_found_beside_simulated_programs() -> None:
     assert ClassRaft(student_raft.Watching).pace.step == 0.005
 
 
-def _with_parameter(base: type, name: str) -> type:
+def _with_parameter(base: Any, name: str) -> type:
     """Return a subclass whose method for the time has another name for its parameter."""
-    method = next(one for one in ("tick", "onTick", "on_tick") if hasattr(base, one))
-    tick = eval(f"lambda self, {name}: plain(self, {name})", {"plain": getattr(base, method)})  # noqa: S307 - only so does it get that name
-    return type("Renamed", (base,), {method: tick})
+    tick = eval(f"lambda self, {name}: plain(self, {name})", {"plain": base.onTimer})
+    return type("Renamed", (base,), {"onTimer": tick})
 
 
 @pytest.mark.slow
@@ -135,7 +134,7 @@ def _with_parameter(base: type, name: str) -> type:
 def test_the_argument_of_tick_means_what_it_does_whatever_its_name(style: str, name: str) -> None:
     plain = ClassRaft(getattr(student_raft, style))
 
-    renamed = ClassRaft(_with_parameter(plain.made, name))  # type: ignore[arg-type]
+    renamed = ClassRaft(_with_parameter(plain.made, name))
 
     assert renamed.pace == plain.pace
     assert renamed.pace.source.name == ("ELAPSED" if style == "Elapsing" else "NOW")
@@ -147,8 +146,8 @@ def test_the_argument_of_tick_means_what_it_does_whatever_its_name(style: str, n
 @pytest.mark.slow
 def test_a_meaning_that_no_experiment_confirms_is_a_warning() -> None:
     class Counting(student_raft.Elapsing):
-        def tick(self, dt: float) -> Any:
+        def onTimer(self, dt: float) -> Any:  # noqa: N802 - as students write it
             del dt
-            return super().tick(5)
+            return super().onTimer(5)
 
     assert "no experiment" in ClassRaft(Counting, election_timeout=225).limits[0]

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from kactors.testing.raft import Calm, Fault, Kind, Knobs, Schedule, Target, explain, run
+from kactors.testing.raft import Calm, Fault, Kind, Moment, Schedule, Target, explain, run
 from kactors.testing.raft.checks.adapter_check import first_checks
 from tests.testing.raft.hosted.variants import FORGETS, MISTAKES, load_variant
 
@@ -90,17 +90,15 @@ def test_a_commit_without_a_quorum_names_the_line_that_advanced_it(tmp_path, mon
 
 
 def test_a_truncated_log_names_the_line_that_cut_it(tmp_path, monkeypatch):
-    cuts = (
-        "self.apply(min(commit,",
-        "if not entries: del self.log[-1]\n        self.apply(min(commit, len(self.log),",
-    )
-    raft = load_variant(tmp_path, monkeypatch, cuts)
-    leader_dies = (Fault(Kind.LONG_BOUNCE, span_ms=5000),)
+    """A follower keeps only what it knows to be committed after the first term."""
+    cut = "if self.term > 1 and self.role != 'leader': del self.log[self.commit_index :]"
+    raft = load_variant(tmp_path, monkeypatch, ("draft = self", f"{cut}\n        draft = self"))
+    leader_dies = (Fault(Kind.LONG_BOUNCE, span_ms=5000, when=Moment.COMMIT),)
 
-    text = opening(raft, tmp_path, leader_dies, knobs=Knobs(load_ms=400), wind_down_ms=2000)
+    text = opening(raft, tmp_path, leader_dies, wind_down_ms=2000)
 
-    assert "removed entry" in text
-    assert place(raft, "del self.log") in text
+    assert "removed entry" in text.splitlines()[0]
+    assert place(raft, "del self.log") in text.splitlines()[0]
 
 
 _BLOCKING = (

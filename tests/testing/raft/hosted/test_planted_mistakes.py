@@ -24,7 +24,7 @@ THREE = Scope(members=(3,), aimed=True)
         pytest.param(
             "no fsync", 0, "no member stops by itself: JSONDecodeError", marks=pytest.mark.nightly
         ),
-        ("entries not saved", 7, "leader completeness"),
+        ("entries not saved", 7, "an entry that a member has acknowledged"),
         ("second vote", 6, "election safety"),
         pytest.param("vote for an old log", 5, "leader completeness", marks=pytest.mark.nightly),
         ("minority commits", 0, "on a quorum"),
@@ -49,7 +49,7 @@ def test_a_rename_without_a_sync_of_the_folder_loses_committed_entries(tmp_path,
 
     violation = next(filter(None, (run(schedule, raft).violation for schedule in schedules)))
 
-    assert "leader completeness" in violation.invariant
+    assert "an entry that a member has acknowledged" in violation.invariant
 
 
 def test_the_raft_without_a_mistake_passes_and_answers(tmp_path, monkeypatch):

@@ -20,7 +20,7 @@ FOLLOWER_RESTARTS = Schedule(
     ("part", "rule", "damage"),
     [
         ("vote", Durability.VOTE, "were both leaders of term 1"),
-        ("term", Durability.VOTE, "were both leaders of term 1"),
+        pytest.param("term", Durability.VOTE, "both leaders of term 1", marks=pytest.mark.nightly),
         ("log", Durability.ENTRY, "without entry"),
     ],
 )
