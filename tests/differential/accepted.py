@@ -14,7 +14,7 @@ ACCEPTED = [
     ),
     (
         "grpcio",
-        r"\('stream_\w+'.*: expected .*Locally cancelled.*, got .*!AioRpcError[^\n]*$",
-        "grpc.aio may cancel a call that fails while its iterator of requests is read",
+        r"\('stream_\w+'.*: expected .*(Locally cancelled|error from Core).*, got .*!AioRpcError[^\n]*$",
+        "grpc.aio may lose the status of a call that fails while its requests are written",
     ),
 ]

@@ -101,9 +101,8 @@ def do(function, *arguments, **options):
 def start(style, address, registered, options):
     global server, port, is_up
     make = aio_handler if style == "aio" else blocking_handler
-    handlers = {
-        kind: getattr(grpc, f"{kind}_rpc_method_handler")(make(kind), parse) for kind in KINDS
-    }
+    # Only clients parse, because after an unreadable request the original's `stop` may hang.
+    handlers = {kind: getattr(grpc, f"{kind}_rpc_method_handler")(make(kind)) for kind in KINDS}
     new = grpc.server if style == "blocking" else grpc.aio.server
     server = do(new, ThreadPoolExecutor(8), options=options)
     server.add_generic_rpc_handlers([grpc.method_handlers_generic_handler("S", handlers)])
@@ -252,12 +251,15 @@ _LIMITS = [[], [], *([(f"grpc.max_{way}_message_length", 1000)] for way in ("sen
 
 
 def generate(rng):
-    plans = [repr(" ".join(rng.choices(_STEPS, k=rng.randint(0, 4)))) for _ in range(20)]
+    style = rng.choice(["blocking", "blocking", "aio", "aio", "pool"])
+    # The original may hang if a blocking generator in an asynchronous server aborts.
+    steps = [step for step in _STEPS if (style, step) != ("pool", "abort")]
+    plans = [repr(" ".join(rng.choices(steps, k=rng.randint(0, 4)))) for _ in range(20)]
     setup = (
         rng.choice(["blocking", "aio"]),
         rng.choice(["127.0.0.1", "dns:///127.0.0.1", "ipv4:127.0.0.1"]),
         rng.choice(_LIMITS),
-        rng.choice(["blocking", "blocking", "aio", "aio", "pool"]),
+        style,
         "127.0.0.1",
         rng.random() < 0.5,
         rng.choice(_LIMITS),

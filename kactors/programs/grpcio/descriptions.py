@@ -1,5 +1,6 @@
 """Descriptions of gRPC's packets for transcripts; this module does not need grpcio."""
 
+import re
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
@@ -32,7 +33,8 @@ def _message_text(message: bytes, path: str, other: Callable[[bytes], str]) -> s
         service, _, name = path[1:].partition("/")
         method = descriptor_pool.Default().FindServiceByName(service).methods_by_name[name]
         request = message_factory.GetMessageClass(method.input_type).FromString(message)
-        return text_format.MessageToString(request, as_one_line=True).replace(": ", "=")
+        text = text_format.MessageToString(request, as_one_line=True)
+        return re.sub(r'("(?:\\.|[^"\\])*")|: ', lambda match: match[1] or "=", text)
     with suppress(DecodeError):
         fields: Any = UnknownFieldSet(empty_pb2.Empty.FromString(message))
         if all(isinstance(field.data, int | bytes) for field in fields):

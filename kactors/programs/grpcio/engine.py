@@ -13,6 +13,8 @@ Nothing here waits or calls the program's code, so no locks are needed.
 from __future__ import annotations
 
 import heapq
+import os
+import re
 import socket
 from collections import deque
 from collections.abc import Callable
@@ -36,6 +38,10 @@ if TYPE_CHECKING:
 Action = Callable[[], None]
 
 _LIMITS: Final = Http2Limits(stream_window=WINDOW_BYTES, resets=2**31)
+_VARIABLE: Final = re.compile(
+    r"grpc_proxy|GRPC_(?!VERBOSITY|TRACE|ENABLE_FORK_SUPPORT|DEFAULT_SSL|SINGLE_THREADED)"
+)
+"""The environment variables that change the calls of the original core."""
 _engines: Final[WeakKeyDictionary[Process, ref[Engine]]] = WeakKeyDictionary()
 
 
@@ -66,6 +72,8 @@ class Engine:
         self._numbers = count()
         self._alarm_ns: int | None = None
         self._thread = process.start_thread(self._run)
+        for name in filter(_VARIABLE.match, os.environ):
+            self.warn(f"the environment variable {name}")
 
     @staticmethod
     def of(process: Process) -> Engine:

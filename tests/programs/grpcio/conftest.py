@@ -13,12 +13,13 @@ def endless(request, context):
 
 
 def serve(address="[::]:50051", workers=4, **options):
-    """Return a running server whose methods echo, sleep and stream without end."""
+    """Return a running server whose methods echo, sleep, parse and stream without end."""
     handlers = {
         "Echo": grpc.unary_unary_rpc_method_handler(lambda request, _: request),
         "Sleep": grpc.unary_unary_rpc_method_handler(
             lambda text, _: time.sleep(float(text)) or b""
         ),
+        "Number": grpc.unary_unary_rpc_method_handler(lambda number, _: b"%d" % number, int),
         "Endless": grpc.unary_stream_rpc_method_handler(endless),
     }
     server = grpc.server(ThreadPoolExecutor(workers), **options)

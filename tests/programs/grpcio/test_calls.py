@@ -2,6 +2,8 @@
 
 import asyncio
 import itertools
+import os
+import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -137,6 +139,15 @@ def test_a_call_fails_when_its_server_is_killed_and_the_channel_recovers(world):
     assert codes == [("UNAVAILABLE", 1), "OK"]
 
 
+@pytest.mark.usefixtures("server")
+def test_a_server_outlives_a_request_that_it_cannot_parse(run):
+    def main():
+        channel = grpc.insecure_channel(TARGET)
+        return [code_of(channel, "Number", text, timeout=1) for text in (b"x", b"1")]
+
+    assert run(main) == ["INTERNAL", "OK"]
+
+
 def test_calls_wait_for_a_thread_of_the_pool_up_to_a_limit(run):
     def main():
         _server = serve(workers=2, maximum_concurrent_rpcs=3)
@@ -266,3 +277,34 @@ def test_a_setting_without_effect_is_a_warning(world, run, of_channel, of_call, 
     assert run(lambda: code_of(grpc.insecure_channel(TARGET, **of_channel), **of_call)) == "OK"
     (warning,) = world.simulation.limits_met
     assert name in warning
+
+
+def test_a_variable_of_the_core_is_a_warning_unless_it_only_affects_logs(world, run):
+    def main():
+        os.environ.update(GRPC_VERBOSITY="ERROR", GRPC_DNS_RESOLVER="native")
+        grpc.insecure_channel(TARGET).close()
+
+    run(main)
+
+    (warning,) = world.simulation.limits_met
+    assert "GRPC_DNS_RESOLVER" in warning
+
+
+def test_a_handler_of_a_signal_stops_a_server_gracefully(run):
+    def main():
+        server = serve()
+        signal.signal(signal.SIGALRM, lambda *_: server.stop(9).wait())
+        signal.alarm(1)
+        future = grpc.insecure_channel("b:50051").unary_unary("/S/Sleep").future(b"2")
+        return timed(server.wait_for_termination), future.code().name
+
+    assert run(main) == ((False, 2), "OK")
+
+
+@pytest.mark.usefixtures("server")
+def test_a_function_of_the_test_calls_a_server(world):
+    async def ask(_):
+        async with grpc.aio.insecure_channel(TARGET) as channel:
+            return await channel.unary_unary("/S/Echo")(b"x")
+
+    assert world.call("b", ask) == b"x"
