@@ -23,13 +23,14 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from importlib import import_module
 from itertools import islice
+from types import ModuleType
 from typing import Any, Final, NamedTuple
 
 from kactors.actors import World
 from kactors.programs import patches
 from kactors.programs.files.host_files import HostFiles
 from kactors.programs.imports import shared_state
-from kactors.programs.imports.module_space import Spare, files_of, private_names
+from kactors.programs.imports.module_space import Names, Spare, is_private
 from kactors.programs.imports.snapshots import Snapshot
 from kactors.programs.patches import chance, identity
 from kactors.programs.patches import files as file_patches
@@ -84,32 +85,36 @@ class _Environment(dict[bytes, bytes]):
 
 
 class ReusedSpares:
-    """One spare for each host that runs a program, for any number of lives and worlds.
+    """One spare for each host that runs a program, for any number of lives and worlds."""
 
-    Args:
-        programs: that program on some hosts, whose imports show what is needed.
-    """
-
-    def __init__(self, programs: Iterable[Program] = ()) -> None:
+    def __init__(self) -> None:
         self._imports: Imports | None = None
         self._spares: dict[str, list[Spare]] = {}
-        for imports in imports_of(programs):
-            first = self._imports or imports
-            files, changed = {**first.files, **imports.files}, first.changed | imports.changed
-            self._imports = first._replace(files=files, wanted=len(files), changed=changed)
+        self._wanted: dict[str, int] = {}
 
-    def __len__(self) -> int:
-        """Return the number of modules that the program has imported."""
-        return len(self._imports.files) if self._imports else 0
+    def learn_from(self, programs: Iterable[Program]) -> None:
+        """Add what that program has imported on some hosts to the spares of later worlds."""
+        for imports in imports_of(programs):
+            known = self._imports or imports
+            files, changed = {**known.files, **imports.files}, known.changed | imports.changed
+            wanted = len(files) if known.wanted == len(known.files) else known.wanted
+            self._imports = known._replace(files=files, wanted=wanted, changed=changed)
+            if changed != known.changed:
+                self._spares.clear()
+
+    def __bool__(self) -> bool:
+        """Return whether the program is known to use installed packages."""
+        return self._imports is not None
 
     def of(self, host: str) -> list[Spare]:
         """Return the `Program.spares` for a host; call this before a world begins."""
         spares = self._spares.setdefault(host, [])
-        if self._imports is not None and not spares:
+        if self._imports and not (spares and self._wanted[host] == self._imports.wanted):
             environment = {**self._imports.environment, "HOSTNAME": host}
             imports = self._imports._replace(host=host, environment=environment)
-            self._imports, spare = _import_harmless(imports, seed=0, is_reused=True)
-            spares += [spare] if spare else []
+            smaller = spares if self._wanted.get(host, 0) < imports.wanted else []
+            self._imports, spare = _import_harmless(imports, 0, reused=smaller[:1])
+            spares[:], self._wanted[host] = [spare] if spare else [], self._imports.wanted
         return spares
 
 
@@ -124,7 +129,7 @@ def imports_of(programs: Iterable[Program]) -> Iterator[Imports]:
         changed = frozenset(name for name, _ in process.globals.environ.items() ^ first)
         files = {
             name: file
-            for name, file in process.globals.space.files().items()
+            for name, file in _files_of(process.globals.space.modules()).items()
             if not is_users_module({"__file__": file})
         }
         if files:
@@ -152,20 +157,24 @@ def offering(spares: Spares) -> Iterator[None]:
 
 
 def _import_harmless(
-    imports: Imports, seed: int, *, is_reused: bool = False
+    imports: Imports, seed: int, *, reused: list[Spare] | None = None
 ) -> tuple[Imports, Spare | None]:
-    """Return the imports that have no effects, and their modules; None if there are none."""
+    """Return the imports that have no effects, and their modules; None if there are none.
+
+    Args:
+        reused: if given, the result has a snapshot. A spare in this list is taken, and extended.
+    """
     patches.install()
     file_patches.install()
     while imports.wanted:
-        count, spare = _import_in_world(imports, seed, is_reused=is_reused)
+        count, spare = _import_in_world(imports, seed, reused)
         if count == imports.wanted:
             return imports, spare
         imports = imports._replace(wanted=count)
     return imports, None
 
 
-def _import_in_world(imports: Imports, seed: int, *, is_reused: bool) -> tuple[int, Spare]:
+def _import_in_world(imports: Imports, seed: int, reused: list[Spare] | None) -> tuple[int, Spare]:
     """Return how many of some modules could be imported without effects, and all modules."""
     count = 0
     older: list[object] = []
@@ -176,16 +185,17 @@ def _import_in_world(imports: Imports, seed: int, *, is_reused: bool) -> tuple[i
         own.environ = vars(os.environ)["_data"] = _Environment(own.environ, imports.changed)
         before = _state_of(program)
         paths.clear()
-        older.extend(gc.get_objects())
+        older.extend(gc.get_objects() if reused is not None else ())
         with suppress(Exception, SystemExit):  # each life will meet it
             for name in islice(imports.files, imports.wanted):
                 if name not in sys.modules:
+                    known = set(sys.modules)
                     import_module(name)
                     if (
                         _state_of(program) != before
                         or own.environ.was_read
                         or not all(map(_is_installed, paths))
-                        or _has_other_files(imports)
+                        or _has_other_files(imports, sys.modules.keys() - known)
                     ):
                         break
                     paths.clear()
@@ -197,12 +207,15 @@ def _import_in_world(imports: Imports, seed: int, *, is_reused: bool) -> tuple[i
         return HostFiles.resolve(host.files, path, follow=follow)
 
     paths: list[str] = []
+    roots: list[object] = []
     with warnings.catch_warnings(action="ignore"), World(seed, timing="ideal") as world:
         host = world.add_host(imports.host)
         vars(host.files)["resolve"] = resolve
         command = imports.name, import_names, imports.arguments, imports.environment
         program = Program(host, *command, None, script=True)
         program.may_fail = True
+        if reused and (smaller := reused.pop()).snapshot:
+            program.spares, roots = [smaller._replace(snapshot=None)], smaller.snapshot.objects
         host.machine.spawn(program.live)
         world.run_for(0.001)
         assert program.process is not None, "it has had the time to start"
@@ -211,15 +224,21 @@ def _import_in_world(imports: Imports, seed: int, *, is_reused: bool) -> tuple[i
         _of_logging, *at_exit = program.process.interpreter.at_exit
         own = program.process.globals
         spare = own.space.give_away(at_exit, own.output)
-        if is_reused and kept == imports.wanted:
-            roots = [at_exit, *spare.loggers.values()]
+        if reused is not None and kept == imports.wanted:
+            roots = [*roots, at_exit, *spare.loggers.values()]
             spare = spare._replace(snapshot=Snapshot(spare.modules.values(), roots, older))
         return kept, spare
 
 
-def _has_other_files(imports: Imports) -> bool:
-    """Return whether the running process has a module that the command has found elsewhere."""
-    files = files_of({name: sys.modules[name] for name in private_names()})
+def _files_of(modules: Names) -> dict[str, str]:
+    """Return the files of those modules that have one."""
+    plain = {name: vars(module) for name, module in modules.items() if type(module) is ModuleType}
+    return {name: file for name, values in plain.items() if (file := values.get("__file__"))}
+
+
+def _has_other_files(imports: Imports, names: Iterable[str]) -> bool:
+    """Return whether the command has found one of some new modules elsewhere, or not at all."""
+    files = _files_of({name: sys.modules[name] for name in filter(is_private, names)})
     return not files.items() <= imports.files.items()
 
 

@@ -340,10 +340,10 @@ class ModuleSpace:
         self._loggers = _exchange_loggers(self._loggers)
         self._warnings = _exchange_warnings(self._warnings)
 
-    def files(self) -> dict[str, str]:
-        """Return the file of each private module, in the order in which their imports ended."""
+    def modules(self) -> Names:
+        """Return the private modules, in the order in which their imports have ended."""
         leave()
-        return files_of(self._modules)
+        return self._modules
 
     def give_away(self, at_exit: list[Any], output: Any) -> Spare:
         """Take the modules from a process that will not run again, for a later one."""
@@ -377,12 +377,6 @@ class ModuleSpace:
             is_alone, undo = not _TABLE.crowded, not _TABLE.alive
             for text in shared_state.review(own, is_alone=is_alone, undo=undo):
                 self._report(text)
-
-
-def files_of(modules: Names) -> dict[str, str]:
-    """Return the files of those modules that have one."""
-    plain = {name: vars(module) for name, module in modules.items() if type(module) is ModuleType}
-    return {name: file for name, values in plain.items() if (file := values.get("__file__"))}
 
 
 def _is_not_needed(name: str) -> bool:

@@ -42,7 +42,7 @@ _IMMUTABLE: Final = frozenset(
 )
 _OF_FUNCTIONS: Final = (
     "__code__", "__defaults__", "__kwdefaults__", "__annotations__", "__doc__", "__name__",
-    "__qualname__", "__module__",
+    "__qualname__", "__module__", "__dict__",
 )  # fmt: skip
 _POINTER: Final = ctypes.sizeof(ctypes.c_void_p)
 #: The number of objects that are compared in one call.
@@ -66,6 +66,7 @@ class Snapshot:
         older: the result of `gc.get_objects` before the import.
 
     Attributes:
+        objects: those that it restores.
         is_spoiled: whether a change could not be undone.
     """
 
@@ -73,7 +74,7 @@ class Snapshot:
         self, modules: Collection[ModuleType], roots: Iterable[object], older: Iterable[object]
     ) -> None:
         self.is_spoiled = False
-        self._objects = objects = list(_created(modules, roots, older))
+        self.objects = objects = list(_created(modules, roots, older))
         keys = list(map(id, map(type, objects)))  # a metaclass may define no hash
         kinds = dict(zip(keys, objects, strict=True))
         readers = {key: _reader(one) for key, one in kinds.items()}
@@ -110,18 +111,18 @@ class Snapshot:
 
     def _changed(self) -> Iterator[int]:
         for start, addresses in self._groups.items():
-            group = self._objects[start : start + _GROUP]
+            group = self.objects[start : start + _GROUP]
             if _addresses(gc.get_referents(*group)) != addresses:
                 yield from filter(self._has_changed, range(start, start + len(group)))
 
     def _has_changed(self, index: int) -> bool:
-        referents = gc.get_referents(self._objects[index])
+        referents = gc.get_referents(self.objects[index])
         return _addresses(referents) != _addresses(self._referents[index])
 
     def _put_back(self, indexes: Iterable[int]) -> None:
         kept = []  # no finalizer may meet a container that is half filled
         for index in filter(self._has_changed, indexes):
-            one, saved = self._objects[index], self._saved[index]
+            one, saved = self.objects[index], self._saved[index]
             kept.append(gc.get_referents(one))
             with suppress(Exception):  # the next comparison shows it
                 if id(one) in self._classes:
@@ -201,6 +202,9 @@ def _kind_of(kind: type) -> _Kind:
     owners = (vars(owner) for owner in kind.__mro__ if "__slots__" in vars(owner))
     slots = [slot for own in owners for slot in own.values() if type(slot) is MemberDescriptorType]
     slots += [vars(CellType)["cell_contents"]] if kind is CellType else []
+    if not issubclass(kind, type):  # `threading.local` exchanges its whole dictionary
+        places = (vars(owner).get("__dict__") for owner in kind.__mro__)
+        slots += [place for place in places if type(place) is types.GetSetDescriptorType][:1]
 
     def save(one: Any) -> tuple[Any, ...]:
         content = base and (

@@ -41,6 +41,9 @@ _ASKED_MAX: Final = 10_000
 _SLOWEST: Final = 256
 _ASK_SECONDS: Final = 0.000_000_1
 """The time that it takes to ask for the time."""
+_LATE_SECONDS: Final = 0.000_001
+"""By so much an observed thread oversleeps, as every real one does. A test of ``time() > deadline``
+would otherwise fail after a wait for that deadline, and spin. An event loop has its own delay."""
 _TASK_IS_OF_THREAD: Final[bool] = sys.version_info >= (3, 14)
 
 Running = tuple["asyncio.AbstractEventLoop | None", "asyncio.Task[Any] | None"]
@@ -361,6 +364,8 @@ class ProgramThread:
             self.show()
             if seconds is not None:
                 seconds = max(seconds, process.observer.timer_slack)
+                if seconds and asyncio._get_running_loop() is None:
+                    seconds += _LATE_SECONDS
         if process.preemption.has_threads:
             process.preemption.waits(self)
         self._suspend(seconds, deaf=deaf)

@@ -35,7 +35,6 @@ from kactors.testing.raft.hosted.world import HostedWorld, reason_of
 from kactors.testing.raft.schedules.knobs import Knobs
 from kactors.testing.raft.schedules.schedule import Effect, Kind
 from kactors.testing.raft.simulation.world import Broken, violation_by
-from kactors.testing.spare_modules import ReusedSpares
 
 if TYPE_CHECKING:
     from kactors.testing.raft.hosted.implementation import HostedRaft
@@ -45,9 +44,13 @@ WorldT = TypeVar("WorldT", bound=HostedWorld)
 _MS: Final = 1_000_000
 #: The time within which a cluster has to work.
 _PATIENCE_NS: Final = 300_000 * _MS
+#: Once there is a leader, it has this time, and several times as long as its election has taken.
+_LEADER_NS: Final = 10_000 * _MS
 _STEPS_MAX: Final = 30_000
+#: After so many steps, the calibration makes do with what it has seen.
+_STEPS_ENOUGH: Final = 4000
 _ALONE_NS: Final = 30_000 * _MS
-_STEPS_ALONE: Final = 10
+_STEPS_ALONE: Final = 50
 _COMMANDS: Final = 3
 _MISTAKES_MAX: Final = 100
 _FAILOVERS: Final = 3
@@ -67,6 +70,7 @@ class Survey:
     Attributes:
         members: the size of the cluster.
         start_ms: the time until the first command was replicated or confirmed; 0 if none was.
+        leader_ms: the time until a leader was seen; 0 if none was.
         answers, reads, saves: whether the members confirm writes, have ``read``, and write files.
         timeout: the user's ``ELECTION_TIMEOUT``.
         sends_messages: whether they use UDP or ``rpc``, and not only TCP.
@@ -74,12 +78,12 @@ class Survey:
         tolerated: the reasons why calls were refused that the members did without.
         errors: clauses about the members' exceptions.
         shadowed: the members' own packages in whose place they got those of kactors.
-        libraries: the installed packages that they have imported.
     """
 
     layout: Layout
     members: int
     start_ms: int
+    leader_ms: int
     answers: bool
     reads: bool
     saves: bool
@@ -89,7 +93,6 @@ class Survey:
     tolerated: tuple[str, ...]
     errors: tuple[str, ...]
     shadowed: tuple[str, ...]
-    libraries: ReusedSpares
 
 
 class _SurveyWorld(HostedWorld):
@@ -189,15 +192,16 @@ def _copy(part: str, value: Any) -> Any:
     return {"role": role_key, "vote": vote_key}.get(part, lambda same: same)(value)
 
 
-def first_imports(implementation: "HostedRaft") -> ReusedSpares:
-    """Return the libraries that one member imports until it has tried to reach its peers."""
-    with closing(_SurveyWorld(implementation, 3)) as world, suppress(BadGlue):
+def learn_imports(implementation: "HostedRaft") -> None:
+    """Start one member alone, so that the others need not import its libraries in vain."""
+    with closing(_SurveyWorld(implementation, 3)) as world, suppress(BadGlue):  # see `survey`
         world.steps_max = _STEPS_ALONE
-        (member := world.member(1)).start()
+        world.member(1).start()
         while world.now_ns < _ALONE_NS and world.running and not world.is_exhausted:
             world.run_for(_MS + world.now_ns)
-        return ReusedSpares([member.core.program] if world.running else [])
-    return ReusedSpares()  # the survey explains it
+            implementation.libraries.learn_from(process.core.program for process in world.running)
+            if not implementation.libraries:
+                break
 
 
 def survey(implementation: "HostedRaft", members: int) -> Survey:
@@ -207,20 +211,24 @@ def survey(implementation: "HostedRaft", members: int) -> Survey:
         BadGlue: the members cannot be started, or ``STATE`` points to nothing.
     """
     with _noticing(_SurveyWorld(implementation, members)) as world:
-        world.steps_max = _STEPS_MAX
+        world.steps_max, leader_ns, end_ns = _STEPS_ENOUGH, 0, _PATIENCE_NS
         world.begin()
         span_ns, start_ns, latest = 20 * _MS, 0, world.sample_all()
-        while world.now_ns < _PATIENCE_NS and world.running and not world.is_exhausted:
+        while world.now_ns < end_ns and world.running and not world.is_exhausted:
             replicated = max(world.clients.acknowledged, _replicated(latest))
             start_ns = start_ns or (world.now_ns if replicated else 0)
             if replicated >= _COMMANDS or world.cannot_start():
                 break
+            if not leader_ns and 0 in map(_rank, _columns(latest, "role").values()):
+                leader_ns, end_ns = world.now_ns, min(end_ns, _LEADER_NS + 5 * world.now_ns)
+            # The timeout is probably long by now, so members that poll may sleep longer.
+            world.timeout_ns = max(world.timeout_ns, world.now_ns // 5)
             for process in world.running:
                 world.clients.write(process)
             world.run_for(span_ns)
             span_ns += 0 if replicated else span_ns // 3
             latest = world.sample_all()
-        world.steps_max += _STEPS_MAX
+        world.steps_max += _STEPS_ENOUGH
         world.run_for(world.now_ns if start_ns else 0)  # so that all have committed everything
         world.steps_max += _STEPS_MAX
         latest = world.sample_all() or world.samples[-1:]
@@ -235,17 +243,17 @@ def survey(implementation: "HostedRaft", members: int) -> Survey:
         for part, pointer in world.glue.pointers.items():
             if pointer and not any((part, None) in sample for sample in latest):
                 raise BadGlue(f"STATE[{part!r}] cannot be read: {world.problems.get(part)}")
+        implementation.libraries.learn_from(process.core.program for process in world.running)
         files = world.member(1).host.files
         files.adopt_changes()  # those of SQLite
         written = [name for name, content in files.mirror.entries().items() if content]
         return Survey(
-            _layout_of(world.samples, latest), members, start_ns // _MS,
+            _layout_of(world.samples, latest), members, start_ns // _MS, leader_ns // _MS,
             answers=world.clients.acknowledged > 0, reads=world.glue.read is not None,
             saves=any("__pycache__" not in name for name in written),
             timeout=world.glue.election_timeout, sends_messages=world.network.sent > 0,
             file=world.glue.file, tolerated=tuple(world.refusals),
             errors=world.causes(), shadowed=world.glue.shadowed(),
-            libraries=ReusedSpares(process.core.program for process in world.running),
         )  # fmt: skip
 
 
@@ -288,6 +296,11 @@ def _layout_of(samples: Sequence[Sample], latest: Sequence[Sample]) -> Layout:
             and (part != "vote" or "True" not in column)
         }
         changed = [path for path in columns if {*columns[path]} != {first_value(part, path)}]
+        # Of several copies, such as one in a class for the disk, some may lag behind.
+        if part == "term":
+            changed = [path for path in changed if len({*columns[path]}) == 1] or changed
+        elif part == "vote":
+            changed.sort(key=lambda path: (path or ())[:-1] != (paths.get("term") or ())[:-1])
         if columns:
             paths[part] = [*changed, *columns][0]
     roles: Mapping[str, Role] = {}
@@ -329,7 +342,7 @@ def _rank(column: list[str]) -> int:
         return 3
     roles = [named_role(key) for key in column]
     if all(roles) and column[0] not in ("True", "False"):
-        return 0 if Role.LEADER in roles else 2
+        return 0 if roles.count(Role.LEADER) == 1 else 2
     return 1 if _roles_of(column) or Role.LEADER in roles else 3
 
 
@@ -341,16 +354,18 @@ def _roles_of(column: list[str]) -> dict[str, Role]:
     return {counts[0][0]: Role.FOLLOWER, counts[1][0]: Role.LEADER}
 
 
-def failover_ms(implementation: "HostedRaft", members: int) -> int | None:
+def failover_ms(implementation: "HostedRaft", found: Survey) -> int | None:
     """Return the election timeout, by the time until a leader is replaced; None if none is."""
     waits: list[int] = []
-    knobs = Knobs(members=members, load_ms=0)
-    patience_ns = min(_PATIENCE_NS, max(_PATIENCE_NS // 5, 20 * implementation.start_ms * _MS))
+    knobs = Knobs(members=found.members, load_ms=0)
+    start_ns = (found.start_ms or found.leader_ms) * _MS
+    patience_ns = min(_PATIENCE_NS, max(_PATIENCE_NS // 5, 20 * start_ns))
     with _noticing(HostedWorld(implementation, knobs, 1)) as world, suppress(Broken):
         world.known = _ALL
         world.steps_max = _STEPS_MAX
+        world.timeout_ns = max(world.timeout_ns, start_ns // 2)
         world.begin()
-        world.run_for(2 * implementation.start_ms * _MS)
+        world.run_for(2 * start_ns)
         while (leader := world.leader()) is not None:
             others = [process for process in world.running if process is not leader]
             links = [(leader.member, other.member) for other in others]
@@ -363,7 +378,7 @@ def failover_ms(implementation: "HostedRaft", members: int) -> int | None:
                     return _timeout_ms(waits)
                 world.run_for(max(_MS, (world.now_ns - began_ns) // 20))
             waits.append(world.now_ns - began_ns)
-            if len(waits) == _FAILOVERS:
+            if len(waits) == _FAILOVERS or world.steps > 2 * _STEPS_ENOUGH:
                 break
             world.network.mend(cut)
             world.run_for(max(6 * waits[-1], 1000 * _MS))

@@ -8,7 +8,7 @@ import attrs
 
 from kactors.checking.raft_invariants import Violation
 from kactors.testing.raft.adapters.protocol import Adapter, Capability
-from kactors.testing.raft.hosted.calibration import Survey, failover_ms, first_imports, survey
+from kactors.testing.raft.hosted.calibration import Survey, failover_ms, learn_imports, survey
 from kactors.testing.raft.hosted.causes import Inquiry
 from kactors.testing.raft.hosted.damage import consequence, forgetful_election
 from kactors.testing.raft.hosted.evidence import Evidence
@@ -30,8 +30,6 @@ _OF_DISKS: Final = frozenset(
 _INSTEAD: Final = (Kind.ISOLATE, Kind.STOP, Kind.PROPOSE_AND_ISOLATE)
 #: The number of first checks that try to repeat a failure of the calibration.
 _REPETITIONS: Final = 4
-#: Each life imports up to so many modules for itself, if only a whole cluster needs them.
-_LATE_MODULES: Final = 20
 #: The rules that need each part of the state.
 _RULES: Final = {
     "role": "one leader in a term, leader completeness, leader append-only and commits on a quorum",
@@ -81,10 +79,8 @@ class HostedRaft(Adapter):
         self.violations: list[Violation] = []
         self.unhandled: dict[str, str] = {}
         self.libraries = ReusedSpares()
-        self.libraries = first_imports(self)
+        learn_imports(self)
         found = self._survey()
-        if len(found.libraries) > len(self.libraries) + _LATE_MODULES:
-            self.libraries = found.libraries
         self.tolerated, self._errors = found.tolerated, found.errors
         self.layout, self.start_ms = found.layout, found.start_ms
         self.answers, self.saves, self.always_leases = found.answers, found.saves, found.reads
@@ -92,7 +88,7 @@ class HostedRaft(Adapter):
         self.without_effect = () if found.sends_messages else (Kind.REPLAY, Kind.DUPLICATE)
         if found.reads:
             self.capabilities = frozenset({Capability.READS})
-        measured_ms = None if found.timeout else failover_ms(self, found.members)
+        measured_ms = None if found.timeout else failover_ms(self, found)
         self.timeout_ms = measured_ms or round(1000 * (found.timeout or 0)) or self.start_ms or 1000
         self._needs_five = found.members == 5
         self._is_timed = bool(measured_ms or found.timeout)
@@ -101,11 +97,15 @@ class HostedRaft(Adapter):
     def _survey(self) -> Survey:
         """Survey three members, or else five, which is the other size that Rafts have built in."""
         try:
-            return survey(self, 3)
+            found = survey(self, 3)
         except BadGlue:
             with suppress(BadGlue):
                 return survey(self, 5)
             raise
+        if not found.start_ms and not found.leader_ms:  # the members may wait for further ones
+            with suppress(BadGlue):
+                return larger if (larger := survey(self, 5)).start_ms else found
+        return found
 
     @property
     def has_clients(self) -> bool:
@@ -166,7 +166,7 @@ class HostedRaft(Adapter):
         if places and self.unobserved:
             text += f"; not observed: {', '.join(self.unobserved).replace('_', ' ')}"
         if self._needs_five:
-            text += "\nIt does not start with three members, so it may need --members 5."
+            text += "\nIt does not work with three members, so it may need --members 5."
         if not self.start_ms:
             causes = "".join(f"; {error}" for error in self._errors)
             text += f"\nNo command was replicated even without faults{causes}."

@@ -3,6 +3,8 @@
 import asyncio
 import inspect
 import re
+import socket
+import sys
 import threading  # noqa: TID251 - the member's simulated threads
 from collections import Counter
 from collections.abc import Callable
@@ -246,6 +248,10 @@ class Life:
         assert current.thread is not None, "this is the program's main function"
         self._main_thread, self._process = current.thread, current.thread.process
         self._process.observer = self
+        # A terminal at which nobody types: reads wait forever, also in ``select``.
+        self._process.globals.variables.append((sys, "stdin", sys.stdin))
+        with socket.socket(type=socket.SOCK_DGRAM) as terminal:
+            sys.stdin = terminal.makefile()
         self.glue = glue = Glue(self._world.implementation.name)
         address = self._member.address
         peers = [Address.of(other) for other in self._world.processes if other != address.number]

@@ -2,18 +2,21 @@
 
 import re
 from collections import deque
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from copy import copy
 from enum import Enum
 from functools import cache, lru_cache
+from inspect import isroutine
 from itertools import pairwise
-from operator import itemgetter
+from operator import attrgetter, is_, itemgetter
+from types import ModuleType
 from typing import Any, Final, NamedTuple
 
 import attrs
 
 from kactors.checking.raft_view import Role
+from kactors.runtime.frames import is_users_module
 from kactors.testing.raft.adapters.class_adapter import names
 from kactors.testing.raft.hosted.glue import command_text, commands_in, fields_of
 
@@ -41,6 +44,7 @@ _COMPACTION_NAME: Final = re.compile(r"snapshot|compact|last_included")
 _DEPTH_MAX: Final = 4
 _OBJECTS_MAX: Final = 400
 _CONTAINERS: Final = (dict, list, tuple)
+_WORD: Final = re.compile(r"\w+")
 _NO_VOTE: Final = re.compile(r"None|False|-\d+|", re.IGNORECASE)
 
 
@@ -96,6 +100,7 @@ def candidates(member: Any) -> Iterator[tuple[str, Path]]:
             if type(value).__name__.startswith(("Follower", "Candidate", "Leader")):
                 yield "role", way
             is_users = type(value).__module__.partition(".")[0] not in _LIBRARIES
+            is_users |= isinstance(value, ModuleType) and is_users_module(vars(value))
             is_open = (is_users or isinstance(value, dict)) and len(way) < _DEPTH_MAX
             # The attributes of an enumeration's value include all its other values.
             if is_open and not isinstance(value, Enum) and id(value) not in seen:
@@ -110,6 +115,12 @@ _LIBRARIES: Final = frozenset(
 
 def _named_values(owner: Any) -> dict[str, Any]:
     """Return the attributes of an object; of its properties and methods, those with known names."""
+    if isinstance(owner, ModuleType | type):  # a Raft in global variables, or in a class itself
+        return {
+            name: value
+            for name, value in vars(owner).items()
+            if not name.startswith("__") and not isroutine(value)
+        }
     values = {name: value for name, value in fields_of(owner).items() if isinstance(name, str)}
     known = {name for usual in NAMES.values() for name in usual} | {*names.LOG}
     for name in dir(type(owner)):
@@ -125,7 +136,7 @@ def _named_values(owner: Any) -> dict[str, Any]:
 def _is_log(value: Any) -> bool:
     if isinstance(value, Mapping):
         return all(isinstance(key, int) for key in value)
-    return isinstance(value, list | tuple | deque)
+    return isinstance(value, Sequence) and not isinstance(value, str | bytes | bytearray | range)
 
 
 def entries_of(log: Any) -> list[Any]:
@@ -137,7 +148,9 @@ def numbers_in(entry: Any, depth: int = 0) -> dict[Path, int]:
     """Return the integers in an entry by their paths, among which are its term and its index."""
     numbers: dict[Path, int] = {}
     parts = fields_of(entry)
-    if hasattr(entry, "SerializeToString"):
+    if isinstance(entry, str) and (words := _WORD.findall(entry)):  # such as "SET key value 3"
+        parts = {place: int(words[place]) for place in (-1, 0) if words[place].isdecimal()}
+    elif hasattr(entry, "SerializeToString"):
         parts = {name: getattr(entry, name) for name in ("term", "index") if hasattr(entry, name)}
     for name, value in parts.items():
         if isinstance(value, int) and not isinstance(value, bool):
@@ -170,7 +183,7 @@ def vote_key(value: Any) -> str | None:
 
 @lru_cache(maxsize=256)
 def _words(text: str) -> str | None:
-    return None if _NO_VOTE.fullmatch(text) else " ".join(re.findall(r"\w+", text))
+    return None if _NO_VOTE.fullmatch(text) else " ".join(_WORD.findall(text))
 
 
 @attrs.frozen
@@ -277,14 +290,29 @@ class StateReader:
         self._layout = layout
         self._member = member
         self._pointers = {part: path or pointers[part] for part, path in layout.paths.items()}
+        #: Shortcuts for the parts that have turned out to be plain attributes.
+        self._getters: dict[str, Callable[[Any], Any]] = {}
+        self._entries: list[Any] = []
+        self._contents: list[Any] = []
         self._fields: list[Any] = []
         self._keys: list[Any] = []
         self._log: tuple[Entry, ...] = ()
         self._dropped = 0
 
     def _get(self, part: str) -> Any:
-        pointer = self._pointers.get(part)
-        return None if pointer is None else follow(self._member, pointer)
+        if (pointer := self._pointers.get(part)) is None:
+            return None
+        if getter := self._getters.get(part):
+            try:
+                return getter(self._member)
+            except AttributeError:
+                del self._getters[part]
+        value = follow(self._member, pointer)
+        if isinstance(pointer, tuple):
+            with suppress(AttributeError):
+                if (getter := attrgetter(".".join(pointer)))(self._member) is value:
+                    self._getters[part] = getter
+        return value
 
     def read(self) -> State:
         """Return the present state; raises whatever the member's attributes raise."""
@@ -316,8 +344,9 @@ class StateReader:
             ([], raw) if not isinstance(log, Mapping) else (sorted(log), [*map(itemgetter(1), raw)])
         )
         # Compared with copies, because an entry may be changed in place.
-        is_plain = set(map(type, values)).issubset(_CONTAINERS)
-        fields = values if is_plain else list(map(_content, values))
+        if len(values) != len(self._entries) or not all(map(is_, values, self._entries)):
+            self._entries, self._contents = values, list(map(_content, values))
+        fields = self._contents
         if fields != self._fields or keys != self._keys:
             count = len(self._fields)
             is_longer = fields[:count] == self._fields and keys[:count] == self._keys

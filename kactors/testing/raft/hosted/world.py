@@ -53,18 +53,21 @@ def reason_of(error: BaseException) -> str:
     return re.sub(r"<[^<>]*>", "a member", str(error).splitlines()[0])
 
 
-class _Discarded(io.TextIOBase):
+class _Discarded(io.BytesIO):
     """Takes what the members print; each program keeps its own last lines."""
 
-    encoding = "utf-8"
+    def write(self, data: Any, /) -> int:
+        return len(data)
 
-    def write(self, text: str) -> int:
-        return len(text)
+    def close(self) -> None:
+        """Stay open, because a member may have wrapped this in a stream of its own."""
 
 
 @contextmanager
 def _quiet() -> Iterator[None]:
-    with redirect_stdout(_Discarded()), redirect_stderr(_Discarded()):
+    # Real text streams, because libraries probe them, and programs call ``reconfigure``.
+    output, errors = (io.TextIOWrapper(_Discarded(), "utf-8", "backslashreplace") for _ in range(2))
+    with redirect_stdout(output), redirect_stderr(errors):
         yield
 
 
