@@ -3,7 +3,7 @@
 All counters are first activated. Then 256 tasks add one to random counters, each as soon as its
 last request is answered, while the events happen one after another. At the end every counter is
 read, and must equal the number of acknowledged additions. The *gap* of an event is the longest time
-that any request has waited. It runs with the built-in store, and with PostgreSQL if that is installed.
+that any request has waited. It runs with the built-in store, and with PostgreSQL if installed.
 
 Run with ``python -m benchmarks.entity_failover [--quick] [--json]``.
 """

@@ -64,12 +64,13 @@ class Cell(Watched):
         run: `supervise`, in the context and on the loop that the actor needs.
         may_rest: whether the actor gives up its tasks while it is idle; see `kactors.actors.life`.
         context: the context variables of the supervisor of such an actor.
+        is_isolated: whether a bug or a `GaveUpError` of the actor is a failure like any other.
     """
 
     __slots__ = (
         "__weakref__", "_backoff", "_early", "_factory", "_has_policy", "_is_resting", "context",
-        "error", "generation", "handlers", "last_failure", "life", "lives", "log", "may_rest",
-        "run",
+        "error", "generation", "handlers", "is_isolated", "last_failure", "life", "lives", "log",
+        "may_rest", "run",
     )  # fmt: skip
 
     def __init__(
@@ -90,6 +91,7 @@ class Cell(Watched):
         self.run = with_loop_if_needed(self.host, self.supervise, factory)
         self.may_rest = family.may_rest and len(system.cells) >= AWAKE_MAX
         self.context: Context | None = None
+        self.is_isolated = False
         self._factory = factory
         self._has_policy = policy is not None
         self._early: list[tuple[int, Envelope]] | None = None
@@ -207,7 +209,7 @@ class Cell(Watched):
         if self._was_put_down:  # not its own failure, so the policy has no say
             return 0.0
         for cause in leaves(error) if error else ():
-            if is_hopeless(cause):
+            if is_hopeless(cause) and not self.is_isolated:
                 raise self._give_up(f"cannot go on: {cause}") from error
         policy = self.policy
         if not policy.restart.after(failed=error is not None):
@@ -263,14 +265,16 @@ class Cell(Watched):
             self._is_resting = await (self.life or self._new_life()).run()
         except Exception as error:  # noqa: BLE001 - whatever it is, the policy decides
             reason = self._note_failure(error)
-            raise_bugs(error)
+            if not self.is_isolated:
+                raise_bugs(error)
             return error
         except BaseExceptionGroup as group:
             # Whatever fails while being cancelled is noted; the cancellation goes on.
             failures, cancellation = group.split(Exception)
             if failures is not None:
                 reason = self._note_failure(failures)
-                raise_bugs(failures)
+                if not self.is_isolated:
+                    raise_bugs(failures)
             raise cancellation or group from None
         finally:
             if not self._is_resting:

@@ -50,6 +50,11 @@ class Peers:
         """The number of requests that are being served, or wait for their actor to start."""
         return sum(len(peer.serving) + len(peer.early) for peer in self._peers.values())
 
+    def is_under_way(self, host: str, number: int) -> bool:
+        """Return whether a request of a host's present incarnation waits or is being served."""
+        peer = self._peers.get(host)
+        return peer is not None and (number in peer.serving or number in peer.early)
+
     def find(self, host: str, incarnation: int) -> Peer | None:
         """Return an incarnation of a host; None if a later one is known.
 

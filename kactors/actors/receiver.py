@@ -44,10 +44,13 @@ class Receiver:
 
     Attributes:
         peers: the requests of other hosts.
+        on_demand: by the name of an actor, a function that may start a child of it for which a
+            message has arrived.
     """
 
     def __init__(self, system: System) -> None:
         self.peers = Peers(system.streams.on_new_life)
+        self.on_demand: dict[str, Callable[[str], None]] = {}
         self._system = system
         self._incarnation = system.incarnation
         self._cells = system.cells
@@ -157,7 +160,7 @@ class Receiver:
         """Decode a message and give it to the handler of its actor, or return its refusal."""
         address = envelope.target
         cell = self._cells.get(address.name)
-        if cell is None:
+        if cell is None and (cell := self._started_on_demand(address.name)) is None:
             return self._refuse(envelope, "no such actor", NoSuchActorError(str(address)))
         if cell.handlers is None:
             return self._postpone(envelope, cell, peer)
@@ -174,6 +177,12 @@ class Receiver:
         bound.received += 1
         bound.take(message, envelope, peer)
         return None
+
+    def _started_on_demand(self, name: str) -> Cell | None:
+        parent, _, child = name.rpartition("/")
+        if (start := self.on_demand.get(parent)) is not None:
+            start(child)
+        return self._cells.get(name)
 
     def _postpone(self, envelope: Envelope, cell: Cell, peer: Peer | None) -> RequestError | None:
         """Buffer an envelope for an actor that is starting, or return its refusal."""

@@ -66,7 +66,7 @@ def check_plain_answer(request: bytes, answer: Any) -> None:
     reader.feed(request[:_TAG_BYTES_MAX])
     reader.read_array_header()
     cls: Any = REGISTRY.class_of(reader.unpack())
-    if not _is_answered_by(cls, answer.__class__):
+    if not is_answered_by(cls, answer.__class__):
         raise EncodeError(
             f"{cls.__qualname__} is answered by {type_names(alternatives(declared_reply(cls)))}, "
             f"not by {described(answer)}: correct the handler, or the base class of the request"
@@ -74,7 +74,8 @@ def check_plain_answer(request: bytes, answer: Any) -> None:
 
 
 @cache
-def _is_answered_by(request: Any, kind: Any) -> bool:
+def is_answered_by(request: Any, kind: Any) -> bool:
+    """Return whether a class of requests declares that its answer may have a class."""
     declared = SimpleNamespace(__annotations__={"reply": declared_reply(request) or Any})
     with suppress(NameError):  # in ``Request["Pong"]`` the name may be one for type checkers only
         reply = get_type_hints(

@@ -3,36 +3,38 @@
 from __future__ import annotations
 
 from asyncio import CancelledError
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable
+from contextlib import suppress
 from math import inf
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import unquote
 
 from kactors.actors.actor import Actor
 from kactors.actors.errors import RequestCycleError, RequestError, text_of, travels
-from kactors.actors.handlers import HandlerKind, is_handler, serves
-from kactors.actors.request import check_plain_answer
+from kactors.actors.handlers import HandlerKind, serves
+from kactors.actors.request import check_plain_answer, is_answered_by
 from kactors.actors.supervision import RestartCondition, RestartPolicy
 from kactors.entities.entity import Entity, Kind, handler_for
-from kactors.entities.messages import EntityFailed, Handle, Remind, TryAgain
-from kactors.entities.placement import shard_of
+from kactors.entities.messages import Deliver, EntityFailed, Remind, TryAgain
 from kactors.entities.record import VALUE_LIMITS, Record, Reminder
-from kactors.entities.store import BatchedStore, Row
-from kactors.replication.state_checker import SimulatedHost
+from kactors.entities.store import Row
 from kactors.replication.values import pack
 from kactors.runtime import current_effective_deadline, fail_after
+from kactors.runtime.sim import SimHost
 from kactors.transport.envelope import Address
 from kactors.wire import WireError, decode
 
 if TYPE_CHECKING:
-    from kactors.entities.client import EntityClient
+    from kactors.entities.region import Region
 
 #: The time for the handler of a reminder, and the pause before one that has failed is repeated.
 _REMINDER_SECONDS: Final = 30
 #: A library may call `sys.exit` for bad input, or await a cancelled task. If that ended the host,
 #: the request would go on to end the next one.
 _FAILURES: Final = (Exception, SystemExit, CancelledError)
+#: The version and the record before the first message has loaded them.
+_UNKNOWN: Final = -1
+_NO_RECORD: Final = Record(b"", {})
 
 
 class Activation(Actor):
@@ -42,7 +44,6 @@ class Activation(Actor):
     activation has written, it stops. The next request then starts a new one from the store.
 
     Args:
-        record: that of the stored ``version``, which may already be out of date.
         factory: creates the entity.
     """
 
@@ -50,49 +51,49 @@ class Activation(Actor):
     restart_policy = RestartPolicy(restart=RestartCondition.TEMPORARY)
 
     def __init__(
-        self,
-        kind: Kind,
-        key: str,
-        version: int,
-        record: Record,
-        store: BatchedStore,
-        client: EntityClient,
-        *,
-        factory: Callable[[], Entity[Any]],
+        self, region: Region, kind: Kind, key: str, *, factory: Callable[[], Entity[Any]]
     ) -> None:
+        self._region = region
         self._kind = kind
         self._key = key
-        self._version = version
-        self._record = record
-        self._store = store
-        self._client = client
         self._factory = factory
+        self._version = _UNKNOWN
+        self._record = _NO_RECORD
         self._entity: Entity[Any] | None = None
         self._is_committed = False  # whether the changes of `on_start` are
+        self._is_pending = False  # whether a turn has begun and is not committed
         self._may_continue = True
 
+    async def on_start(self) -> None:
+        """Keep the bugs of the entity's tasks from ending a live host."""
+        self.life.cell.is_isolated = not isinstance(self.host, SimHost)
+
     @serves
-    async def handle(self, handle: Handle) -> bytes:
+    async def deliver(self, request: Deliver, sender: Address) -> bytes:
         """Return the outcome of a request, once the store has confirmed it."""
-        request, before = handle.request, self._record
-        if (outcome := before.outcome_of(request)) is not None:
-            return outcome
-        with self._stopping_unless_committed():
+        self._region.check_placement(self._key, request.epoch)
+        try:
+            before = await self._load() if self._version == _UNKNOWN else self._record
+            if (outcome := before.outcome_of(request)) is not None:
+                return outcome
             try:
-                outcome, record = await self._run(request.body, handle.sender, before.reminders)
+                outcome, record = await self._run(request.body, sender, before.reminders)
             except _FAILURES as error:
                 outcome, record = self._roll_back(error, is_answer=True), before
             # Without a receipt, a delayed attempt could take effect after this one had none.
             if record != before or request.repeated:
                 record = record.with_receipt(request, outcome, self.host.clock.wall_ns() // 1000)
             await self._commit(record)
+        finally:
+            self._end_turn()
         return outcome
 
     @serves
     async def remind(self, remind: Remind) -> bool:
         """Handle the earliest reminder if it is due, and remove it in the same commit."""
-        before, now_ms = self._record, remind.now_ms
-        with self._stopping_unless_committed():
+        now_ms = remind.now_ms
+        try:
+            before = await self._load() if self._version == _UNKNOWN else self._record
             if before.due_ms is None or before.due_ms > now_ms:
                 await self._commit(before)  # which finds out whether another host has set one
                 return False
@@ -109,16 +110,17 @@ class Activation(Actor):
                 later = reminder._replace(due_ms=now_ms + _REMINDER_SECONDS * 1000)
                 record = before._replace(reminders={**before.reminders, name: later})
             await self._commit(record)
+        finally:
+            self._end_turn()
         return self._may_continue
 
-    async def on_stop(self) -> None:
-        """Stop the entity."""
-        if (entity := self._entity) is None:
-            return
-        if not self._may_continue:
-            self._restore(entity)
-        await entity.on_stop()
-        if self._may_continue and self._record_of(entity) != self._record:
+    def warn_of_unsaved_changes(self) -> None:
+        """Log a warning if a task or a timer has changed what only a handler can store."""
+        entity = self._entity
+        if entity is not None and self._may_continue:
+            with suppress(WireError):
+                if self._record_of(entity) == self._record:
+                    return
             entity.logger.warning(
                 "the state or a reminder was changed outside of a handler, and this is lost: let "
                 "a reminder or a request change it"
@@ -129,28 +131,30 @@ class Activation(Actor):
         if self._entity is not None:
             self._entity.on_down(address, reason)
 
-    @contextmanager
-    def _stopping_unless_committed(self) -> Iterator[None]:
-        try:
-            yield
-        except BaseException:
+    async def _load(self) -> Record:
+        row = await self._region.batches.loads.submit(self._key)
+        self._record = Record.decode(row.data) if row.version else Record(self._kind.initial, {})
+        self._version = row.version
+        return self._record
+
+    def _end_turn(self) -> None:
+        self._region.note_use(self._key)
+        if self._is_pending or not self._may_continue:
             self._may_continue = False
-            raise
-        finally:
-            if not self._may_continue:
-                self.stop()
+            self.stop()
 
     async def _run(
         self, body: bytes, sender: Address, reminders: dict[str, Reminder]
     ) -> tuple[bytes, Record]:
         """Call the handler of a message; return its packed result, and the record to commit."""
+        self._is_pending = True
         if (entity := self._entity) is None:
             entity = await self._start_entity(reminders)
         elif reminders is not self._record.reminders:
             entity._entity_reminders = reminders
         message = decode(body)
         handler = handler_for(entity, message)
-        if not is_handler(type(entity), "admit"):
+        if self._kind.admits:
             entity.admit(message, sender)
         method = getattr(entity, handler.method)
         result = method(message, sender) if handler.wants_sender else method(message)
@@ -158,7 +162,7 @@ class Activation(Actor):
             result = await result
         if handler.kind is HandlerKind.HANDLES:
             result = None
-        else:
+        elif not is_answered_by(type(message), type(result)):
             check_plain_answer(body, result)
         return pack(result, VALUE_LIMITS), self._record_of(entity)
 
@@ -167,7 +171,7 @@ class Activation(Actor):
         entity.life = self.life
         entity.id = unquote(self._key.partition(":")[2], errors="surrogatepass")
         entity.state = self._kind.decode(self._record.state)
-        entity._entity_client, entity._entity_reminders = self._client, reminders
+        entity._entity_client, entity._entity_reminders = self._region.client, reminders
         await entity.on_start()
         self._entity = entity
         return entity
@@ -182,7 +186,7 @@ class Activation(Actor):
 
     def _roll_back(self, error: BaseException, *, is_answer: bool) -> bytes:
         """Undo what a handler has changed; return its packed exception."""
-        if isinstance(error, AssertionError) and isinstance(self.host, SimulatedHost):
+        if isinstance(error, AssertionError) and not self.life.cell.is_isolated:
             raise error  # it fails the test
         if isinstance(error, CancelledError) and current_effective_deadline() == -inf:
             raise error  # the caller has given up, or the host is stopping
@@ -209,13 +213,26 @@ class Activation(Actor):
         Raises:
             TryAgain: another activation has written, or the store has failed.
         """
-        key, version = self._key, self._version
+        key, version, batches = self._key, self._version, self._region.batches
+        self._is_pending = True
         if record == self._record:
-            is_latest = await self._store.versions.submit(key) == version
+            is_latest = await batches.versions.submit(key) == version
         else:
             version += 1
-            row = Row(key, version, record.encode(), shard_of(key), record.due_ms)
-            is_latest = await self._store.saves.submit(row)
+            row = Row(key, version, record.encode(), record.due_ms)
+            is_latest = await batches.saves.submit(row)
         if not is_latest:
             raise TryAgain("another activation has changed the entity")
         self._version, self._record, self._is_committed = version, record, True
+        self._is_pending = False
+
+
+class StoppingActivation(Activation):
+    """The activation of an entity with an ``on_stop``; the others need no task to stop."""
+
+    async def on_stop(self) -> None:
+        """Stop the entity, with the last state that it is known to have committed."""
+        if (entity := self._entity) is not None:
+            if not self._may_continue:
+                self._restore(entity)
+            await entity.on_stop()

@@ -19,7 +19,7 @@ from kactors.actors.system import System
 from kactors.actors.turns import outside_of_turn
 from kactors.entities.entity import Entity, name_of
 from kactors.entities.messages import GROUP, REGION, Deliver, FindLost, TryAgain, View
-from kactors.entities.placement import NOBODY, Placement, key_of, kind_of
+from kactors.entities.placement import NOBODY, Placement, address_of, key_of, kind_of
 from kactors.entities.record import VALUE_LIMITS
 from kactors.entities.replicated_store import GetView
 from kactors.replication.addresses import AddressBook
@@ -105,7 +105,7 @@ class EntityClient:
         self._stamp = 0
         #: For each entity the stamps of the requests that wait for it, in ascending order.
         self._waiting: dict[str, dict[int, None]] = {}
-        self._attempt_numbers = count()
+        #: By the numbers of their requests.
         self._attempts: dict[int, _Attempt] = {}
         self._is_checking = False
 
@@ -137,13 +137,16 @@ class EntityClient:
     ) -> Any:
         seconds = self._timeout if timeout is None else timeout
         call = _Call(key, body, self._owner if sender is None else sender)
-        outcome = None
+        outcome, places = None, self._places
         with move_on_after(seconds):
+            # If entities waited for a place, those that hold the places might wait for them.
             if sender is None:
-                async with self._places:
-                    outcome = await self._deliver(call)
-            else:  # if entities waited for a place, those that hold the places might wait for them
+                places.acquire_nowait() if places.value else await places.acquire()
+            try:
                 outcome = await self._deliver(call)
+            finally:
+                if sender is None:
+                    places.release()
         if outcome is None:
             text = f"no answer from {key} within {seconds:g} s ({call.problem})."
             if call.in_doubt:
@@ -199,8 +202,8 @@ class EntityClient:
         if host is None:
             call.problem = self._view_problem or f"no host runs the kind {kind_of(key)}"
             raise TryAgain(call.problem)
-        number, epoch = next(self._attempt_numbers), self._placement.view.epoch
-        request = Deliver(key, call.body, self._id, call.stamp, oldest, was_in_doubt, number, epoch)
+        number, epoch = self._system.outgoing.next_number, self._placement.view.epoch
+        request = Deliver(call.body, self._id, call.stamp, oldest, was_in_doubt, epoch)
         call.in_doubt, call.problem = True, f"{host} has not answered"
         if not self._is_checking:
             self._start_soon(self._check_attempts)
@@ -208,7 +211,7 @@ class EntityClient:
         try:
             with cancel_scope() as scope:
                 self._attempts[number] = _Attempt(host, key, scope)
-                return await call.sender.ref(Address(host, REGION)).request(request, timeout=inf)
+                return await call.sender.ref(address_of(host, key)).request(request, timeout=inf)
         except RequestCycleError as cycle:
             if was_in_doubt:
                 raise OutcomeUnknown(f"{cycle}. An earlier attempt may take effect.") from cycle
@@ -246,7 +249,7 @@ class EntityClient:
         """Give up the attempts that a host does not have, or whose entities have left it."""
         region, lost = self._system.ref(Address(host, REGION)), numbers
         with suppress(RequestError):
-            lost = await region.request(FindLost(self._id, numbers), timeout=_ANSWER_SECONDS)
+            lost = await region.request(FindLost(numbers), timeout=_ANSWER_SECONDS)
         is_silent = lost is numbers
         if is_silent:
             await self._refresh()

@@ -19,7 +19,7 @@ from typing import (
 
 from kactors.actors.actor import Actor
 from kactors.actors.errors import UnhandledError, text_of
-from kactors.actors.handlers import Handler, HandlerKind, handlers_of
+from kactors.actors.handlers import Handler, HandlerKind, handlers_of, is_handler
 from kactors.entities.messages import EntityConfigError
 from kactors.entities.record import VALUE_LIMITS, Reminder
 from kactors.wire import REGISTRY, encode, tag_of
@@ -124,6 +124,7 @@ class Kind:
         factory: the class, or a `functools.partial` of it with the arguments of its constructor.
 
     Attributes:
+        admits, has_on_stop: whether the class overrides `Actor.admit` and `Actor.on_stop`.
         initial: the encoded state of an entity that was never stored.
 
     Raises:
@@ -145,11 +146,13 @@ class Kind:
                     f"{cls.__qualname__}.{handler.method} would outlast the commit of its changes: "
                     "mark the handlers of an entity with @serves or @handles"
                 )
-        self.new_state = _state_type(cls)
+        self.admits = cls.admit is not Actor.admit and not is_handler(cls, "admit")
+        self.has_on_stop = cls.on_stop is not Actor.on_stop
+        state_type = _state_type(cls)
         # With the declared type the data needs no names of classes, so these can be moved.
-        self._holder: Any = NamedTuple(cls.__name__, [("state", self.new_state)])  # type: ignore[misc] # its name is for errors
+        self._holder: Any = NamedTuple(cls.__name__, [("state", state_type)])  # type: ignore[misc] # its name is for errors
         try:
-            self.initial = self.encode(self.new_state())
+            self.initial = self.encode(state_type())
         except Exception as error:
             raise EntityConfigError(
                 f"{cls.__qualname__} has no usable first state ({text_of(error)}): derive it from "

@@ -5,7 +5,6 @@ from typing import Final
 from kactors.actors.errors import NOT_EXECUTED, RequestError
 from kactors.actors.request import Request
 from kactors.errors import KactorsError
-from kactors.transport.envelope import Address
 from kactors.wire import message, remote_error
 
 REGION: Final = "entities"
@@ -64,40 +63,27 @@ class Deliver(Request[bytes]):
     """One attempt to have a message handled; the answer is the packed result or exception.
 
     Attributes:
-        key: the entity's kind and id.
         body: the encoded message.
         client: a random number that identifies the client.
         stamp: identifies the request among those of the client, and is the same in each attempt.
         oldest: the lowest stamp for which the client still waits at this entity.
         repeated: whether an earlier attempt may have been executed, or may still be.
-        attempt: identifies this attempt among all those of the client.
         epoch: that of the view by which the client has chosen the host.
     """
 
-    key: str
     body: bytes
     client: int
     stamp: int
     oldest: int
     repeated: bool
-    attempt: int
     epoch: int
 
 
 @message("entities.find_lost")
 class FindLost(Request[list[int]]):
-    """Asks a region which of a client's attempts it is not working on."""
+    """Asks a region which of the sender's requests, by their numbers, its host does not have."""
 
-    client: int
-    attempts: list[int]
-
-
-@message("entities.handle")
-class Handle(Request[bytes]):
-    """A `Deliver` on its way from the region to the activation, with its sender."""
-
-    request: Deliver
-    sender: Address
+    numbers: list[int]
 
 
 @message("entities.remind")

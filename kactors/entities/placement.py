@@ -10,7 +10,8 @@ from typing import Final
 from urllib.parse import quote
 from zlib import crc32
 
-from kactors.entities.messages import EntityConfigError, View
+from kactors.entities.messages import REGION, EntityConfigError, View
+from kactors.transport.envelope import Address
 
 #: Stores keep the shard of each row, so this number is part of their format.
 _SHARDS: Final = 256
@@ -33,6 +34,11 @@ def key_of(kind: str, entity_id: str) -> str:
             "characters after percent-encoding, so use a hash of the id"
         )
     return key
+
+
+def address_of(host: str, key: str) -> Address:
+    """Return the address of an entity's activation on a host; a message starts it."""
+    return Address(host, f"{REGION}/{key}")
 
 
 def kind_of(key: str) -> str:

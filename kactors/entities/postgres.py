@@ -14,15 +14,15 @@ _CREATE: Final = """
     SELECT pg_advisory_xact_lock(hashtext('{table}'));
     CREATE TABLE IF NOT EXISTS {table} (
         key text COLLATE "C" PRIMARY KEY, version bigint NOT NULL, data bytea NOT NULL,
-        shard text NOT NULL, due_ms bigint);
+        due_ms bigint, shard text NOT NULL);
     CREATE INDEX IF NOT EXISTS "{name}_due" ON {table} (due_ms) WHERE due_ms IS NOT NULL"""
 _LOAD: Final = "SELECT key, version, data FROM {table} WHERE key = ANY($1)"
 _VERSIONS: Final = "SELECT key, version FROM {table} WHERE key = ANY($1)"
 #: In the order of the keys, two hosts that write the same rows cannot deadlock.
 _SAVE: Final = """
     INSERT INTO {table} AS stored
-    SELECT * FROM unnest($1::text[], $2::bigint[], $3::bytea[], $4::text[], $5::bigint[])
-        AS given (key, version, data, shard, due_ms)
+    SELECT * FROM unnest($1::text[], $2::bigint[], $3::bytea[], $4::bigint[], $5::text[])
+        AS given (key, version, data, due_ms, shard)
     WHERE version = 1 OR (SELECT true FROM {table} WHERE key = given.key) ORDER BY key
     ON CONFLICT (key) DO UPDATE
     SET version = excluded.version, data = excluded.data, due_ms = excluded.due_ms
@@ -92,7 +92,7 @@ class PostgresStore(AsyncioUser):
             if row.key in distinct:
                 break
             distinct[row.key] = row
-        columns = zip(*distinct.values(), strict=True)
+        columns = zip(*((*row, row.shard) for row in distinct.values()), strict=True)
         written = {row["key"] for row in await self._fetch(_SAVE, *columns)}
         return [key in written for key in distinct]
 

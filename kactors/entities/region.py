@@ -4,32 +4,27 @@ from collections import OrderedDict
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import closing, suppress
 from functools import partial
-from itertools import takewhile
 from math import inf
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from kactors.actors.actor import Actor
-from kactors.actors.errors import GaveUpError, RequestCycleError, RequestError, text_of
+from kactors.actors.errors import GaveUpError, RequestError, text_of
 from kactors.actors.handlers import serves
-from kactors.actors.request import Request
 from kactors.actors.world_host import WorldHost
-from kactors.entities.activation import Activation
+from kactors.entities.activation import Activation, StoppingActivation
 from kactors.entities.client import EntityClient
 from kactors.entities.entity import Entity, Kind
 from kactors.entities.messages import (
     GROUP,
     REGION,
-    Deliver,
     EntityConfigError,
     FindLost,
-    Handle,
     Member,
     Remind,
     TryAgain,
     View,
 )
-from kactors.entities.placement import NOBODY, Placement, kind_of
-from kactors.entities.record import Record
+from kactors.entities.placement import NOBODY, Placement, address_of, kind_of
 from kactors.entities.replicated_store import (
     EntityTables,
     Heartbeat,
@@ -37,7 +32,7 @@ from kactors.entities.replicated_store import (
     OtherStore,
     ReplicatedStore,
 )
-from kactors.entities.store import CALL_SECONDS, BatchedStore, EntityStore, Row
+from kactors.entities.store import CALL_SECONDS, BatchedStore, EntityStore
 from kactors.replication.client import ReplicaClient
 from kactors.replication.config import ReplicaConfig, host_names
 from kactors.replication.errors import ClusterUnavailable, OutcomeUnknown
@@ -104,6 +99,10 @@ class Region(Actor):
 
     Args:
         factory: returns the store.
+
+    Attributes:
+        client: the client through which its entities reach others.
+        batches: the calls of the store.
     """
 
     def __init__(
@@ -122,20 +121,17 @@ class Region(Actor):
         self._active_max = active_max
         self._endpoint = address
         self._group = ReplicaClient(self, GROUP, members, timeout=CALL_SECONDS - 0.5)
-        self._client = EntityClient(self, members)
+        self.client = EntityClient(self, members)
         try:
             self._store = ReplicatedStore(self._group) if factory is None else factory()
         except EntityConfigError as error:
             raise GaveUpError(str(error)) from error
-        self._batches = BatchedStore(self._store)
+        self.batches = BatchedStore(self._store)
         self._placement = Placement(NOBODY)
         self._shards: list[str] = []
         self._first_epoch = inf
-        #: The active entities without messages, each with the time of its last, the idlest first.
-        self._idle: OrderedDict[str, float] = OrderedDict()
-        #: The number of unanswered messages of each entity that has some.
-        self._busy: dict[str, int] = {}
-        self._attempts: set[tuple[int, int]] = set()
+        #: The active entities, each with the time of its last message, the idlest first.
+        self._used: OrderedDict[str, float] = OrderedDict()
         self._reminding: set[str] = set()
 
     async def on_start(self) -> None:
@@ -151,91 +147,88 @@ class Region(Actor):
         life = self.random("life").getrandbits(63)
         self._member = Member(self.host.name, life, tuple(self._kinds), endpoint)
         self._heartbeats = cancel_scope()
+        self.life.system.receiver.on_demand[REGION] = self._activate
         self.start_soon(self._send_heartbeats, name="heartbeats")
         self.start_soon(self._poll_reminders, name="reminders")
         self.start_soon(self._deactivate_unneeded, name="deactivation")
-        for batches in (self._batches.loads, self._batches.versions, self._batches.saves):
+        for batches in (self.batches.loads, self.batches.versions, self.batches.saves):
             self.start_soon(batches.run, name="store")
 
     async def on_stop(self) -> None:
         """Leave the view, so that the others take over at once."""
         self._heartbeats.cancel()
         self._shards = []
+        del self.life.system.receiver.on_demand[REGION]
         with suppress(ClusterUnavailable, OutcomeUnknown):  # they notice the missing heartbeats
             await self._group.apply(Leave(self._member), timeout=_LEAVE_SECONDS)
 
     @serves
-    async def deliver(self, request: Deliver, sender: Address) -> bytes:
-        """Pass a request to its entity, unless that belongs to another host."""
+    def find_lost(self, request: FindLost, sender: Address) -> list[int]:
+        """Return the requests that have not arrived, or were answered."""
+        peers = self.life.system.receiver.peers
+        return [one for one in request.numbers if not peers.is_under_way(sender.host, one)]
+
+    def check_placement(self, key: str, epoch: int) -> None:
+        """Raise `TryAgain` if a client with a view of an epoch has to ask another host."""
         view = self._placement.view
         # A network may duplicate a request that an earlier life has executed.
-        if request.epoch < self._first_epoch or kind_of(request.key) not in self._kinds:
+        if epoch < self._first_epoch:
             raise TryAgain("it has just started", view=view)
         # A client with a later view knows better; either way, the store prevents any harm.
-        if request.epoch < view.epoch and self._has_moved(request.key):
+        if epoch < view.epoch and self._has_moved(key):
+            self.stop_child(key)
             raise TryAgain("the entity has moved", view=view)
-        attempt = request.client, request.attempt
-        self._attempts.add(attempt)
-        try:
-            outcome: bytes = await self._pass_on(request.key, Handle(request, sender))
-        finally:
-            self._attempts.discard(attempt)
-        return outcome
 
-    @serves
-    def find_lost(self, request: FindLost) -> list[int]:
-        """Return the attempts that have not arrived, or were answered."""
-        return [one for one in request.attempts if (request.client, one) not in self._attempts]
+    def note_use(self, key: str) -> None:
+        """Make an entity the last one to leave memory."""
+        self._used[key] = current_time()
+        self._used.move_to_end(key)
 
-    async def _pass_on(self, key: str, request: Request[Any]) -> Any:
-        """Activate an entity if necessary, and return its answer; raises `TryAgain` without one."""
-        address = Address(self.address.host, f"{REGION}/{key}")
-        cells, placement = self.life.system.cells, self._placement
-        self._idle.pop(key, None)
-        self._busy[key] = self._busy.get(key, 0) + 1
-        try:
-            if address.name not in cells:
-                row = await self._batches.loads.submit(key)
-                if address.name not in cells:  # unless another request has activated it meanwhile
-                    self._activate(row)
-            return await self.request(address, request, timeout=inf)
-        except RequestCycleError:
-            raise
-        except RequestError as error:
-            raise TryAgain.after(error) from error
-        finally:
-            if others := self._busy.pop(key) - 1:
-                self._busy[key] = others
-            elif placement is not self._placement and self._has_moved(key):
-                self.stop_child(key)
-            elif address.name in cells:
-                self._idle[key] = current_time()
-            while self._idle and len(self._idle) + len(self._busy) > self._active_max:
-                self.stop_child(self._idle.popitem(last=False)[0])
+    def _activate(self, key: str) -> None:
+        """Start the activation for which a message has arrived, and make room for it."""
+        kind = self._kinds.get(kind_of(key))
+        if kind is not None and self.life.is_running and not self.life.refuses_requests:
+            cls = StoppingActivation if kind.has_on_stop else Activation
+            self.life.call(self.spawn, partial(cls, self, kind, key, factory=kind.factory), key)
+            self.note_use(key)
+            if len(self._used) > self._active_max:
+                self._deactivate(next(iter(self._used)))
 
-    def _activate(self, row: Row) -> None:
-        kind = self._kinds[kind_of(row.key)]
-        record = Record.decode(row.data) if row.version else Record(kind.initial, {})
-        parts = (kind, row.key, row.version, record, self._batches, self._client)
-        self.spawn(partial(Activation, *parts, factory=kind.factory), row.key)
+    def _deactivate(self, key: str) -> None:
+        """Stop an entity, unless it is busy."""
+        cell = self.life.system.cells.get(f"{REGION}/{key}")
+        if cell is not None:
+            if (
+                cell.life is None
+                or cell.life.requests
+                or cell.life.mailbox
+                or not cell.life.is_running
+            ):
+                self.note_use(key)
+                return
+            cast("Activation", cell.actor).warn_of_unsaved_changes()
+            self.stop_child(key)
+        del self._used[key]
 
     def _has_moved(self, key: str) -> bool:
         return self._placement.owner(key) != self.host.name
 
     async def _deactivate_unneeded(self) -> None:
-        """Stop the entities that have been idle for long, or now belong to other hosts."""
+        """Stop the entities that have long been idle, are too many, or belong to other hosts."""
         checked = self._placement
         while True:
             await sleep(_POLL_SECONDS)
-            since = current_time() - self._idle_seconds
-            if checked is self._placement:
-                keys = [*takewhile(lambda key: self._idle[key] <= since, self._idle)]  # noqa: B023 - used at once
-            else:
-                checked, keys = self._placement, [*self._idle]
-            for position, key in enumerate(keys, 1):
-                if key in self._idle and (self._idle[key] <= since or self._has_moved(key)):
-                    del self._idle[key]
-                    self.stop_child(key)
+            since, excess = current_time() - self._idle_seconds, len(self._used) - self._active_max
+            has_changed, checked = checked is not self._placement, self._placement
+            unneeded = []
+            for position, (key, used) in enumerate(self._used.items()):
+                if position < excess or used <= since or (has_changed and self._has_moved(key)):
+                    unneeded.append((key, used))
+                elif not has_changed:
+                    break
+            for position, (key, used) in enumerate(unneeded, 1):
+                if self._used.get(key) == used:
+                    self._deactivate(key)
                 if position % _STOPS_AT_ONCE == 0:
                     await sleep(_PAUSE_SECONDS)  # so that requests and Raft go on
 
@@ -283,9 +276,9 @@ class Region(Actor):
 
     async def _remind(self, key: str, now_ms: int) -> None:
         try:
-            while await self._pass_on(key, Remind(now_ms)):
+            while await self.request(address_of(self.host.name, key), Remind(now_ms), timeout=inf):
                 pass
-        except TryAgain as error:
+        except (TryAgain, RequestError) as error:
             self.logger.info("a reminder of %s has to wait: %s", key, error)
             await sleep(_POLL_SECONDS)
         self._reminding.discard(key)

@@ -58,9 +58,12 @@ class Leave(Request[None]):
 
 @message("entities.save")
 class Save(Request[list[bool]]):
-    """The command for `ReplicatedStore.save`."""
+    """The command for `ReplicatedStore.save`, with the columns of the rows, which is faster."""
 
-    rows: list[Row]
+    keys: tuple[str, ...]
+    versions: tuple[int, ...]
+    data: tuple[bytes, ...]
+    due_ms: tuple[int | None, ...]
 
 
 @message("entities.get_view")
@@ -109,7 +112,7 @@ class EntityTables:
     def apply(self, command: Save | Heartbeat | Leave) -> object:
         """Write rows, or change the hosts."""
         if isinstance(command, Save):
-            return [self._save(row) for row in command.rows]
+            return [*map(self._save, command.keys, command.versions, command.data, command.due_ms)]
         if isinstance(command, Heartbeat):
             self._hear(command)
             return self._view()
@@ -144,12 +147,12 @@ class EntityTables:
         for key, due_ms in due.items():
             self._set_due(key, due_ms)
 
-    def _save(self, row: Row) -> bool:
-        if row.version != self.versions.get(row.key, 0) + 1:
+    def _save(self, key: str, version: int, data: bytes, due_ms: int | None) -> bool:
+        if version != self.versions.get(key, 0) + 1:
             return False
-        self.versions[row.key], self.data[row.key] = row.version, row.data
-        if row.due_ms != self.due.get(row.key):
-            self._set_due(row.key, row.due_ms)
+        self.versions[key], self.data[key] = version, data
+        if due_ms != self.due.get(key):
+            self._set_due(key, due_ms)
         return True
 
     def _set_due(self, key: str, due_ms: int | None) -> None:
@@ -203,7 +206,7 @@ class ReplicatedStore:
 
     async def save(self, rows: Sequence[Row]) -> list[bool]:
         """Write as many of the rows as fit into one command."""
-        return await self._group.apply(Save(list(_fitting(rows))))
+        return await self._group.apply(Save(*zip(*_fitting(rows), strict=True)))
 
     async def due(self, shards: Sequence[str], now_ms: int, limit: int) -> list[str]:
         """Return the keys of the rows in some shards that have been due longest."""
@@ -217,7 +220,7 @@ def _fitting(rows: Iterable[Row]) -> Iterator[Row]:
     """Yield the first row, and further ones while they fit into a batch."""
     size = 0
     for position, row in enumerate(rows):
-        size += len(row.key) + len(row.shard) + len(row.data) + _ROW_OVERHEAD_BYTES
+        size += len(row.key) + len(row.data) + _ROW_OVERHEAD_BYTES
         if position and size > _BATCH_BYTES_MAX:
             return
         yield row

@@ -6,6 +6,7 @@ from typing import Final, Generic, NamedTuple, Protocol, TypeVar
 
 from kactors.actors.errors import text_of
 from kactors.entities.messages import TryAgain
+from kactors.entities.placement import shard_of
 from kactors.replication.errors import ClusterUnavailable
 from kactors.replication.wakeup import Wakeup
 from kactors.runtime import Waiter, fail_after, waiter
@@ -26,15 +27,18 @@ class Row(NamedTuple):
         key: its kind and its id.
         version: the number of its writes; 0 if it was never written.
         data: its encoded record, of less than 1 MiB.
-        shard: the group of entities with which it moves between hosts.
         due_ms: the wall time of its earliest reminder, if it has one.
     """
 
     key: str
     version: int
     data: bytes
-    shard: str = ""
     due_ms: int | None = None
+
+    @property
+    def shard(self) -> str:
+        """The group of entities with which it moves between hosts."""
+        return shard_of(self.key)
 
 
 class EntityStore(Protocol):

@@ -274,7 +274,7 @@ def test_a_failed_start_and_an_unknown_message_are_errors_of_the_request():
     site, _ = eventful_site()
     with pytest.raises(EntityFailed, match="no start"):
         site.ask(Read(), "broken")
-    with pytest.raises(EntityFailed, match="has no handler for 'tests.entities.missing'"):
+    with pytest.raises(EntityFailed, match="Eventful has no handler for"):
         site.ask(Missing())
 
 
@@ -399,7 +399,7 @@ def test_a_delayed_attempt_has_no_effect_after_its_repetition_had_none():
     copies = []
 
     def hold_the_first(envelope):
-        if envelope.target.name != "entities" or copies:
+        if not envelope.target.name.startswith("entities/") or copies:
             return Verdict.PASS
         copies.append(envelope)
         return Verdict.HOLD
@@ -536,7 +536,7 @@ def test_a_record_of_a_later_format_is_left_alone(monkeypatch):
         patch.setattr("kactors.entities.record.FORMAT", FORMAT + 1)
         site.ask(Append("a"))
     site.world.run_for(2)
-    with pytest.raises(ClusterUnavailable, match="stored in format 2.*upgrade kactors"):
+    with pytest.raises(ClusterUnavailable, match=r"stored in format 2.*upgrade kactors"):
         site.ask(Append("b"), timeout=1)
 
 

@@ -4,14 +4,21 @@ import asyncio
 from functools import partial
 
 import pytest
-import trio
+import trio  # noqa: TID251 - one of the live loops
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from benchmarks.entity_failover import Load, trial
 from benchmarks.entity_hosts import Postgres
 from kactors.actors import GaveUpError, LiveWorld, serves
-from kactors.entities import EntityClient, EntityFailed, OutcomeUnknown, PostgresStore, Row, deploy_entities
+from kactors.entities import (
+    EntityClient,
+    EntityFailed,
+    OutcomeUnknown,
+    PostgresStore,
+    Row,
+    deploy_entities,
+)
 from kactors.entities.placement import shard_of
 from kactors.entities.replicated_store import EntityTables, ReplicatedStore
 from kactors.replication import LiveDisk, ReplicaConfig
@@ -99,7 +106,7 @@ def test_postgres_on_trio_is_refused_with_the_remedy():
             deploy_entities(world.add_host("d"), [Notebook], MEMBERS, store=store)
             await trio.sleep_forever()
 
-    with pytest.raises(GaveUpError, match="under asyncio.run"):
+    with pytest.raises(GaveUpError, match="open LiveWorld under asyncio"):
         trio.run(main)
 
 
@@ -118,7 +125,7 @@ class Unreplicated:
 
 KEYS = ["A:1", "A:2", "B:1"]
 ROWS = st.builds(
-    lambda key, version, data, due: Row(key, version, data, shard_of(key), due),
+    Row,
     st.sampled_from(KEYS),
     st.integers(1, 3),
     st.binary(max_size=2),

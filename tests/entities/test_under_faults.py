@@ -174,12 +174,12 @@ def test_histories_are_linearizable_in_a_complete_sweep():
 
 SAFEGUARDS = {
     "the fencing of writes": (
-        "replicated_store", "EntityTables._save", "row.version != ", "False and row.version != "
+        "replicated_store", "EntityTables._save", "version != ", "False and version != "
     ),
     "the fencing of reads": (
-        "activation", "Activation._commit", "await self._store.versions.submit(key)", "version"
+        "activation", "Activation._commit", "await batches.versions.submit(key)", "version"
     ),
-    "deduplication": ("activation", "Activation.handle", "before.outcome_of(request)", "None"),
+    "deduplication": ("activation", "Activation.deliver", "before.outcome_of(request)", "None"),
 }  # fmt: skip
 
 
