@@ -173,7 +173,7 @@ class Inquiry:
                     continue
                 # The leader of an earlier term may replace an entry that is committed later.
                 is_wrong = entry == observer.decided(index) and (
-                    after.term in (entry.term, max(observer.leaders, default=0))
+                    after.term in (entry[0], max(observer.leaders, default=0))
                 )
                 if is_wrong or (is_leader and member == self._violation.member):
                     suspect = Suspect(change, lambda one, i=index, e=entry: one.entry(i) != e)  # type: ignore[misc]
