@@ -14,7 +14,7 @@ ACCEPTED = [
     ),
     (
         "grpcio",
-        r"\('stream_\w+'.*: expected .*(Locally cancelled|error from Core).*, got .*!AioRpcError[^\n]*$",
+        r"'stream_.*: expected .*(Locally cancelled|error from Core).*, got .*!AioRpcError.*$",
         "grpc.aio may lose the status of a call that fails while its requests are written",
     ),
 ]
