@@ -23,7 +23,7 @@ from tools.source_types import field_types, parameter_types
 
 #: The public modules in the order of the page: the framework, its three uses, and the extras.
 GROUPS: Final = {
-    "The framework": ("actors", "runtime", "transport", "faults", "replication"),
+    "The framework": ("actors", "runtime", "transport", "faults", "replication", "entities"),
     "Chaos scenarios and clusters": ("scenario", "cluster", "client"),
     "Tests of Raft and of other protocols": ("testing.raft", "testing"),
     "Scheduler benchmarks": ("bench",),

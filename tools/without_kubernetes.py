@@ -35,6 +35,7 @@ KUBERNETES_PACKAGES: Final = (
 TESTED: Final = (
     "actors",
     "checking",
+    "entities",
     "evidence",
     "faults",
     "programs",

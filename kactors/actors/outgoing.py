@@ -284,6 +284,11 @@ class Outgoing:
             _, target = waiting
             self._sender.cancel(source, target, number)
 
+    def time_out(self, number: int) -> None:
+        """Make a `request` fail now as if its time were up; harmless if it has its answer."""
+        if number in self.pending:
+            self.pending[number][0].wake(None)
+
     def open_stream(
         self, source: Address, target: Address, message: StreamRequest[EventT]
     ) -> StreamReader[EventT]:

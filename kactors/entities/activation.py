@@ -152,17 +152,17 @@ class Activation(Actor):
             entity = await self._start_entity(reminders)
         elif reminders is not self._record.reminders:
             entity._entity_reminders = reminders
-        message = decode(body)
+        message: Any = decode(body)
         handler = handler_for(entity, message)
         if self._kind.admits:
             entity.admit(message, sender)
         method = getattr(entity, handler.method)
-        result = method(message, sender) if handler.wants_sender else method(message)
+        result: Any = method(message, sender) if handler.wants_sender else method(message)
         if handler.is_async:
             result = await result
         if handler.kind is HandlerKind.HANDLES:
             result = None
-        elif not is_answered_by(type(message), type(result)):
+        elif not is_answered_by(message.__class__, result.__class__):
             check_plain_answer(body, result)
         return pack(result, VALUE_LIMITS), self._record_of(entity)
 
@@ -178,7 +178,10 @@ class Activation(Actor):
 
     def _record_of(self, entity: Entity[Any]) -> Record:
         state, record = self._kind.encode(entity.state), self._record
-        return Record(state, entity._entity_reminders, record.receipts, record.horizon)
+        reminders = entity._entity_reminders
+        if reminders:  # they share the state's limit
+            pack([state, [[name, *reminder] for name, reminder in reminders.items()]], VALUE_LIMITS)
+        return Record(state, reminders, record.receipts, record.horizon)
 
     def _restore(self, entity: Entity[Any]) -> None:
         entity.state = self._kind.decode(self._record.state)

@@ -6,13 +6,19 @@ from contextlib import suppress
 from functools import cached_property
 from itertools import count
 from math import inf
-from typing import Any, Final, NamedTuple, TypeVar, overload
+from typing import Any, Final, TypeVar, overload
 from weakref import WeakKeyDictionary
 
 import attrs
 
 from kactors.actors.actor import Actor
-from kactors.actors.errors import NotAliveError, RequestCycleError, RequestError, text_of
+from kactors.actors.errors import (
+    DeadlineExceededError,
+    NotAliveError,
+    RequestCycleError,
+    RequestError,
+    text_of,
+)
 from kactors.actors.logs import LOGGER
 from kactors.actors.request import Request
 from kactors.actors.system import System
@@ -23,16 +29,14 @@ from kactors.entities.placement import NOBODY, Placement, address_of, key_of, ki
 from kactors.entities.record import VALUE_LIMITS
 from kactors.entities.replicated_store import GetView
 from kactors.replication.addresses import AddressBook
-from kactors.replication.client import ReplicaClient
+from kactors.replication.client import ReplicaClient, take_place
 from kactors.replication.errors import ClusterUnavailable, OutcomeUnknown
 from kactors.replication.values import unpack
 from kactors.runtime import (
-    CancelScope,
     Lock,
     Semaphore,
-    cancel_scope,
     current_time,
-    move_on_after,
+    move_on_at,
     sleep,
 )
 from kactors.runtime.interface import AsyncFunction
@@ -52,14 +56,6 @@ _VIEW_SECONDS: Final = 2.0
 _clients: Final[WeakKeyDictionary[System, Iterator[int]]] = WeakKeyDictionary()
 
 
-class _Attempt(NamedTuple):
-    """A `Deliver` that has no answer yet; ``scope`` ends the wait for it."""
-
-    host: str
-    key: str
-    scope: CancelScope
-
-
 @attrs.define
 class _Call:
     """The state of one request over all its attempts.
@@ -72,6 +68,7 @@ class _Call:
     key: str
     body: bytes
     sender: Actor | System
+    deadline: float
     stamp: int = 0
     in_doubt: bool = False
     problem: str = "the request has had to wait for earlier ones of this client"
@@ -105,8 +102,8 @@ class EntityClient:
         self._stamp = 0
         #: For each entity the stamps of the requests that wait for it, in ascending order.
         self._waiting: dict[str, dict[int, None]] = {}
-        #: By the numbers of their requests.
-        self._attempts: dict[int, _Attempt] = {}
+        #: The host and the key of each attempt without an answer, by the number of its request.
+        self._attempts: dict[int, tuple[str, str]] = {}
         self._is_checking = False
 
     def ref(
@@ -136,17 +133,15 @@ class EntityClient:
         self, key: str, body: bytes, sender: Actor | None, timeout: float | None
     ) -> Any:
         seconds = self._timeout if timeout is None else timeout
-        call = _Call(key, body, self._owner if sender is None else sender)
+        call = _Call(key, body, self._owner if sender is None else sender, current_time() + seconds)
         outcome, places = None, self._places
-        with move_on_after(seconds):
-            # If entities waited for a place, those that hold the places might wait for them.
-            if sender is None:
-                places.acquire_nowait() if places.value else await places.acquire()
+        if sender is not None:  # an entity must not wait for the places of those that wait for it
+            outcome = await self._deliver(call)
+        elif await take_place(places, call.deadline):
             try:
                 outcome = await self._deliver(call)
             finally:
-                if sender is None:
-                    places.release()
+                places.release()
         if outcome is None:
             text = f"no answer from {key} within {seconds:g} s ({call.problem})."
             if call.in_doubt:
@@ -157,16 +152,16 @@ class EntityClient:
             raise result
         return result
 
-    async def _deliver(self, call: _Call) -> bytes:
-        """Make attempts until one has an outcome."""
+    async def _deliver(self, call: _Call) -> bytes | None:
+        """Make attempts until one has an outcome; return None if the time is up first."""
         waiting = self._waiting.setdefault(call.key, {})
         waiting[self._renew_stamp(call)] = None
         pause = 0.0
         try:
-            while True:
+            while (seconds := call.deadline - current_time()) > 0:
                 placement = self._placement
                 try:
-                    return await self._attempt(call, next(iter(waiting)))
+                    return await self._attempt(call, next(iter(waiting)), seconds)
                 except TryAgain as refusal:
                     if refusal.view is not None and refusal.view.epoch > self._placement.view.epoch:
                         self._adopt(refusal.view)
@@ -177,21 +172,23 @@ class EntityClient:
                             ) from None
                         del waiting[call.stamp]
                         waiting[self._renew_stamp(call, refusal.horizon)] = None
-                await sleep(pause)
+                with move_on_at(call.deadline):
+                    await sleep(pause)
+                    if self._placement is placement:
+                        await self._refresh()
                 pause = min(pause + _PAUSE_SECONDS, _PAUSE_SECONDS_MAX)
-                if self._placement is placement:
-                    await self._refresh()
         finally:
             del waiting[call.stamp]
             if not waiting:
                 del self._waiting[call.key]
+        return None
 
     def _renew_stamp(self, call: _Call, horizon: int = 0) -> int:
         now_us = self._system.host.clock.wall_ns() // 1000
         call.stamp = self._stamp = max(now_us, self._stamp + 1, horizon + 1)
         return call.stamp
 
-    async def _attempt(self, call: _Call, oldest: int) -> bytes:
+    async def _attempt(self, call: _Call, oldest: int, seconds: float) -> bytes:
         """Send a request to the entity's host, and wait for as long as that works on it.
 
         Raises:
@@ -208,10 +205,11 @@ class EntityClient:
         if not self._is_checking:
             self._start_soon(self._check_attempts)
             self._is_checking = True
+        self._attempts[number] = host, key
         try:
-            with cancel_scope() as scope:
-                self._attempts[number] = _Attempt(host, key, scope)
-                return await call.sender.ref(address_of(host, key)).request(request, timeout=inf)
+            return await call.sender.ref(address_of(host, key)).request(request, timeout=seconds)
+        except DeadlineExceededError:
+            raise TryAgain(call.problem) from None
         except RequestCycleError as cycle:
             if was_in_doubt:
                 raise OutcomeUnknown(f"{cycle}. An earlier attempt may take effect.") from cycle
@@ -222,7 +220,6 @@ class EntityClient:
             raise refusal from None
         finally:
             del self._attempts[number]
-        raise TryAgain(call.problem)
 
     def _start_soon(self, async_fn: AsyncFunction, *args: object) -> None:
         if not self._system.running:
@@ -238,9 +235,9 @@ class EntityClient:
             newest = next(reversed(self._attempts))
             await sleep(_CHECK_SECONDS)
             late: defaultdict[str, list[int]] = defaultdict(list)
-            for number, attempt in self._attempts.items():
+            for number, (host, _) in self._attempts.items():
                 if number <= newest:
-                    late[attempt.host].append(number)
+                    late[host].append(number)
             for host, numbers in late.items():
                 self._start_soon(self._check_host, host, numbers)
         self._is_checking = False
@@ -253,9 +250,9 @@ class EntityClient:
         is_silent = lost is numbers
         if is_silent:
             await self._refresh()
-        for attempt in filter(None, map(self._attempts.get, lost)):
-            if not is_silent or self._placement.owner(attempt.key) != host:
-                attempt.scope.cancel()
+        for number in filter(self._attempts.__contains__, lost):
+            if not is_silent or self._placement.owner(self._attempts[number][1]) != host:
+                self._system.outgoing.time_out(number)
 
     async def _refresh(self) -> None:
         """Ask the Raft group for the view, unless another task has just done so."""
@@ -305,7 +302,7 @@ class EntityRef:
     ) -> ResultT: ...
 
     @overload
-    async def request(self, message: object, *, timeout: float | None = None) -> None: ...
+    async def request(self, message: object, *, timeout: float | None = None) -> Any: ...
 
     async def request(self, message: object, *, timeout: float | None = None) -> Any:
         """Have the entity handle a message once, and return the answer when the state is durable.

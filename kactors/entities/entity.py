@@ -82,6 +82,8 @@ class Entity(Actor, Generic[StateT]):
                 f"after is {after!r} and every is {every!r}: give finite numbers of seconds, with "
                 "after from 0 on and every above 0"
             )
+        if not isinstance(name, str):
+            raise TypeError(f"the name {name!r} of a reminder is not a string: use str()")
         handler_for(self, message)
         due_ms = math.ceil(self.host.clock.wall_ns() / 1e6 + after * 1000)
         reminder = Reminder(due_ms, math.ceil((every or 0) * 1000), encode(message))

@@ -3,6 +3,7 @@
 import asyncio
 import re
 from collections.abc import Sequence
+from functools import partial
 from typing import Any, Final
 
 from kactors.actors.asyncio_use import AsyncioUser
@@ -71,7 +72,7 @@ class PostgresStore(AsyncioUser):
         self.name = f"the table {table} of PostgreSQL"
         parts = table.split(".")
         self._names = {"table": ".".join(f'"{part}"' for part in parts), "name": parts[-1]}
-        self._connect = lambda: asyncpg.connect(dsn)
+        self._connect = partial(asyncpg.connect, dsn)
         # asyncpg's pool waits for the server when a call is cancelled, also in a partition.
         self._idle: list[Any] = []
 

@@ -78,7 +78,7 @@ def deploy_entities(
         ReplicaConfigError: ``members`` is not a list of hosts.
     """
     by_name: dict[str, Kind] = {}
-    for kind in map(Kind, kinds if isinstance(kinds, Iterable) else [kinds]):
+    for kind in map(Kind, [kinds] if callable(kinds) else kinds):
         if by_name.setdefault(kind.name, kind) is not kind:
             raise EntityConfigError(f"two classes are the kind {kind.name}: set `kind` in one")
     if not (idle_seconds >= 0 and active_max >= 1):

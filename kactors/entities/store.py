@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Sequence
 from itertools import islice
-from typing import Final, Generic, NamedTuple, Protocol, TypeVar
+from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar
 
 from kactors.actors.errors import text_of
 from kactors.entities.messages import TryAgain
@@ -112,7 +112,7 @@ class Batches(Generic[ItemT, ResultT]):
         while True:
             await self._wakeup.wait()
             while batch := dict(islice(self._queue.items(), _BATCH_ITEMS_MAX)):
-                results: Sequence[ResultT | Exception]
+                results: Sequence[Any]
                 try:
                     with fail_after(CALL_SECONDS):
                         results = await self._call(list(batch.values()))

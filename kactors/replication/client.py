@@ -248,14 +248,11 @@ class ReplicaClient:
     async def _take_place(self, data: bytes, call: _Call) -> Semaphore:
         """Wait until a call may be sent; return the semaphore that it must release."""
         places = self._small if len(data) <= _SMALL_BYTES_MAX else self._large
-        if places.value:
-            places.acquire_nowait()
-            return places
-        call.problems["this client"] = "the call has had to wait for earlier ones"
-        with move_on_at(call.deadline):
-            await places.acquire()
-            return places
-        raise self._time_is_up(call)
+        if not places.value:
+            call.problems["this client"] = "the call has had to wait for earlier ones"
+        if not await take_place(places, call.deadline):
+            raise self._time_is_up(call)
+        return places
 
     async def _open_session(self, call: _Call) -> _Session:
         """Return the client's session, which the first command opens for all."""
@@ -322,6 +319,17 @@ class ReplicaClient:
         if call.in_doubt:
             return OutcomeUnknown(f"{text}. The request may still take effect.")
         return ClusterUnavailable(f"{text}. Nothing was changed.")
+
+
+async def take_place(places: Semaphore, deadline: float) -> bool:
+    """Acquire a semaphore, without a checkpoint if it is free; return False at the deadline."""
+    if places.value:
+        places.acquire_nowait()
+        return True
+    with move_on_at(deadline):
+        await places.acquire()
+        return True
+    return False
 
 
 def _hosts_in(answer: Result | Group) -> tuple[str, ...]:

@@ -88,6 +88,8 @@ class Eventful(Notebook):
                 self.state.lines.append("x" * 500_000)
             case "huge answer":
                 return "x" * 500_000
+            case "huge reminder":
+                self.remind("huge", Note("x" * 2_000_000), 1)
             case "no answer":
                 return None
             case "failed request":
@@ -245,6 +247,7 @@ def test_a_declared_error_reaches_the_caller_and_changes_nothing():
         ("wrong state", "lines"),
         ("huge state", "409600"),
         ("huge answer", "409600"),
+        ("huge reminder", "409600"),
         ("no answer", "is answered by str"),
         ("failed request", "no actor is at a/nobody"),
     ],

@@ -70,9 +70,9 @@ def test_hypothesis_finds_a_snapshot_that_forgets_the_counter(tmp_path: Path) ->
     assert re.search(r"ReplicasDiffer: .* self.count is 1 on \w, but 0", done.stdout), done.stdout
 
 
-def free_ports(number: int) -> int:
+def free_ports(number: int, above: int = 21_000) -> int:
     """Return the first of some consecutive free ports, below those that the kernel gives out."""
-    for first in range(21_000, 22_000, number):
+    for first in range(above, above + 1000, number):
         with suppress(OSError), ExitStack() as stack:
             for port in range(first, first + number):
                 stack.enter_context(socket.socket()).bind(("127.0.0.1", port))

@@ -1,1 +1,1 @@
-"""How an implementation is put under test: its interface, its promises, and adapters for it."""
+"""Adapters: the interface of an implementation under test, its traits, and ways to connect it."""
