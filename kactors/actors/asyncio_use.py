@@ -75,12 +75,19 @@ def with_loop_if_needed(host: Host, async_fn: AsyncFunction, *code: object) -> A
 
         run = partial(run_on_host_loop, host, async_fn)
     elif _is_users(code):
-        from kactors.programs.patches import install_basics
-
-        install_basics()
+        _install_basics(len(sys.modules))
     else:
         return async_fn
     return partial(as_users_task, host, Owner(async_fn), run)
+
+
+@lru_cache(maxsize=1)
+def _install_basics(modules: int) -> None:
+    """Prepare for users' code, and do so again whenever the number of modules has changed."""
+    del modules
+    from kactors.programs.patches import install_basics
+
+    install_basics()
 
 
 def stays_on_loop(run: AsyncFunction) -> bool:
@@ -143,6 +150,8 @@ def _beside_guest_if_needed(
 def find_use(*code: object) -> Use:
     """Return which event loops are used by some functions, classes or objects."""
     use = Use.NOTHING
+    if len(code) == 1 and type(code[0]) is type and code[0] in _without_use:
+        return use
     seen: dict[int, object] = {}
     queue = list(code)
     for thing in queue:  # breadth first: the list grows meanwhile

@@ -243,9 +243,10 @@ class AsyncRequests(BoundHandler):
                     answer = await self.method(message, envelope.source)
                 else:
                     answer = await self.method(message)
-            if not (scope.cancelled_caught or life.is_cut_off):
-                self._sender.reply(envelope, answer)
-            answered = not life.is_cut_off
+            if not life.is_cut_off:
+                if not scope.cancelled_caught:
+                    self._sender.reply(envelope, answer)
+                answered = True
         except Exception as error:
             answered = True
             payload, declared = encode_failure(life.cell, error)

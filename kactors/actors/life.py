@@ -121,7 +121,7 @@ class Life(LifeTasks):
             while True:
                 async with self.runtime.open_nursery() as nursery:
                     self._nursery = nursery
-                    self.call = nursery.call
+                    self.call, self.start_task = nursery.call, nursery.start_soon
                     if self.cell.may_rest:
                         await self._run_main_here(nursery, self._main)
                     else:
@@ -148,7 +148,7 @@ class Life(LifeTasks):
 
     def end(self) -> None:
         """Release all that belongs to this life."""
-        self._has_ended, self._nursery = True, None
+        self._has_ended, self._nursery, self.start_task = True, None, self._start_later
         if self._watches is not None:
             self._watches.close()
         end_leftovers(self.cell.supervise)
@@ -198,27 +198,27 @@ class Life(LifeTasks):
 
     async def _work(self) -> None:
         """Handle messages until the life is idle, or until it stops and has finished in time."""
-        mailbox, is_serial = self.mailbox, self.actor.serial is True
+        mailbox, is_serial, may_rest = self.mailbox, self.actor.serial is True, self.cell.may_rest
         with self.runtime.cancel_scope(deadline=self._stop_by, shield=False) as self._scope:
             while not mailbox.closed:
-                if self._stop_by != inf and not self.requests:
-                    self.cell.end_running()
-                    if self.system.shutdown_deadline is None or not mailbox:
+                if self._stop_by != inf:
+                    if not self.requests:
+                        self.cell.end_running()
+                        if self.system.shutdown_deadline is None or not mailbox:
+                            break
+                elif may_rest:
+                    if self._is_idle():
                         break
-                if self._is_idle():
-                    break
-                self._awaits_quiet = self._stop_by != inf or (
-                    self.cell.may_rest and not self._is_hot
-                )
+                    self._awaits_quiet = not self._is_hot
                 item = await mailbox.take(LINGER_SECONDS if self._is_hot else inf)
                 if item is None:
                     self._is_hot = False
                     continue
                 bound, message, sender = item
-                if is_serial and not isinstance(bound, PlainMessages):
+                if is_serial and type(bound) is not PlainMessages:
                     handle = bound.serve if isinstance(bound, QueuedRequest) else bound.handle
                     await self._take_turn(handle, message, sender)
-                elif isinstance(bound, AsyncMessages):
+                elif type(bound) is AsyncMessages:
                     await bound.handle(message, sender)
                 else:
                     self.call(bound.handle, message, sender)
@@ -331,7 +331,7 @@ class Life(LifeTasks):
 
     def queue(self, bound: Message, message: object, envelope: Envelope) -> None:
         """Append a one-way message to the mailbox."""
-        if self.mailbox.is_full:
+        if type(bound) is QueuedRequest and self.mailbox.is_full:
             for request, its_message, sender in self.mailbox.discard_oldest(_is_abandoned):
                 request.handle(its_message, sender)  # which only records the dead letter
         dropped = self.mailbox.put((bound, message, envelope.source))
@@ -353,10 +353,9 @@ class Life(LifeTasks):
 
     def begin_serving(self, envelope: Envelope) -> bool:
         """Count one more request or stream, or refuse it if there are too many."""
-        error = self.overloaded()
-        if error is not None:
+        if self.serving >= self._requests_max:
             self.system.dead_letters.add_envelope("overloaded", envelope)
-            self.sender.fail(envelope, encode(error))
+            self.sender.fail(envelope, encode(self.overloaded()))
             return False
         self.serving += 1
         return True

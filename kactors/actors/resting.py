@@ -38,12 +38,14 @@ class LifeTasks:
     Attributes:
         number: the number of this life; see `Cell.lives`.
         runtime: the world that this life runs in, also for code outside of a run.
+        start_task: starts a task that keeps the life from resting by other means than `start_soon`.
         call: calls a plain function as a task of this life would; see `Nursery.call`.
     """
 
     __slots__ = (
         "_awaits_quiet", "_context", "_has_ended", "_is_hot", "_nursery", "_rested_at", "_tasks",
-        "_unstarted", "address", "call", "cell", "mailbox", "number", "runtime", "system",
+        "_unstarted", "address", "call", "cell", "mailbox", "number", "runtime", "start_task",
+        "system",
     )  # fmt: skip
 
     def __init__(self, cell: Cell, number: int, mailbox: Mailbox[Any]) -> None:
@@ -54,6 +56,8 @@ class LifeTasks:
         self.mailbox = mailbox
         self.runtime: Runtime = current.resolve()
         self.call: Callable[..., Any]
+        # Not a method, which would repack the arguments of every request.
+        self.start_task: Callable[..., None] = self._start_later
         self._nursery: Nursery | None = None
         self._has_ended = False
         self._awaits_quiet = False  # whether the main task waits for other work to end
@@ -70,11 +74,7 @@ class LifeTasks:
                 f"life {self.number} of {self.address} has ended: it can start nothing any more"
             )
 
-    def start_task(self, async_fn: AsyncFunction, *args: Any, name: str) -> None:
-        """Start a task that counts as `serving`, or otherwise keeps the life from resting."""
-        if self._nursery is not None:
-            self._nursery.start_soon(async_fn, *args, name=name)
-            return
+    def _start_later(self, async_fn: AsyncFunction, *args: Any, name: str) -> None:
         self._require_life()
         self._wake()
         assert self._unstarted is not None, "it was woken up"
@@ -94,7 +94,7 @@ class LifeTasks:
 
     def _rest(self) -> None:
         """Give up the nursery, in which no task is left."""
-        self._nursery, self.call = None, self._call_at_rest
+        self._nursery, self.call, self.start_task = None, self._call_at_rest, self._start_later
         self._rested_at, self._awaits_quiet = self.system.now(), False
         self.mailbox.rest()
 

@@ -48,6 +48,8 @@ class Owner:
 
     def end_life(self) -> None:
         """End all that was noted, in the order of its creation."""
+        if not self._leftovers:
+            return
         leftovers = [(reference(), end) for reference, end in self._leftovers.copy().items()]
         self._leftovers.clear()
         self._kept.clear()

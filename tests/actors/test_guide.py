@@ -16,5 +16,5 @@ def test_every_block_of_the_guide_runs() -> None:
     for example in examples:
         example.evaluate()
 
-    assert len(examples) == 12
+    assert len(examples) == 13
     assert sum("assert" in example.parsed for example in examples) >= 7
