@@ -23,7 +23,7 @@ from collections import OrderedDict, deque
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
 from functools import cache
-from itertools import chain, compress, count, filterfalse
+from itertools import chain, compress, count, filterfalse, repeat
 from operator import attrgetter, length_hint, not_
 from random import Random
 from types import CellType, FunctionType, MemberDescriptorType, ModuleType
@@ -86,10 +86,16 @@ class Snapshot:
         classes = (one for one in objects if issubclass(type(one), type))
         self._classes = {id(gc.get_referents(vars(one))[0]): one for one in classes}
         self._referents = list(map(gc.get_referents, objects))
-        self._groups = {
-            start: _addresses([*chain.from_iterable(self._referents[start : start + _GROUP])])
-            for start in range(0, len(objects), _GROUP)
-        }
+        # With marks in between, or an item could move from one list to the next unnoticed.
+        marked = [*chain.from_iterable(zip(objects, repeat((_ABSENT,))))]
+        groups = (marked[start : start + 2 * _GROUP] for start in range(0, len(marked), 2 * _GROUP))
+        self._groups = [(group, _addresses(gc.get_referents(*group))) for group in groups]
+        # The references show neither the names in a dictionary nor which slots are empty.
+        tables = [one for one in objects if type(one) is dict and one]
+        self._hidden.append((tables, _last_keys, _last_keys(tables)))
+        for one, saved in zip(objects, self._saved, strict=True):
+            if len(saved) > 1 and type(one) is not FunctionType and id(_ABSENT) in map(id, saved):
+                self._hidden.append((one, self._empty_slots, self._empty_slots(one)))
         self._changed_before: set[int] = set()
 
     def collect_and_restore(self) -> None:
@@ -110,10 +116,12 @@ class Snapshot:
         )
 
     def _changed(self) -> Iterator[int]:
-        for start, addresses in self._groups.items():
-            group = self.objects[start : start + _GROUP]
+        for start, (group, addresses) in zip(count(step=_GROUP), self._groups):
             if _addresses(gc.get_referents(*group)) != addresses:
-                yield from filter(self._has_changed, range(start, start + len(group)))
+                yield from filter(self._has_changed, range(start, start + len(group) // 2))
+
+    def _empty_slots(self, one: Any) -> list[bool]:
+        return [value is _ABSENT for value in self._kinds[id(type(one))].save(one)]
 
     def _has_changed(self, index: int) -> bool:
         referents = gc.get_referents(self.objects[index])
@@ -139,6 +147,11 @@ def _addresses(items: list[Any]) -> bytes:
     """
     array = ctypes.c_void_p.from_address(id(items) + list.__basicsize__ - 2 * _POINTER)
     return ctypes.string_at(array, len(items) * _POINTER)
+
+
+def _last_keys(tables: list[dict[Any, Any]]) -> bytes:
+    """Return the addresses of the last keys; if a key takes the place of another, it comes last."""
+    return _addresses(list(map(next, map(reversed, tables))))
 
 
 def _created(
@@ -194,7 +207,7 @@ def _kind_of(kind: type) -> _Kind:
     if kind is FunctionType:
         return _Kind(attrgetter(*_OF_FUNCTIONS), _put_function_back)
     if kind is _CACHED_FUNCTION:
-        return _Kind(type, lambda function, _: function.cache_clear())
+        return _Kind(lambda _: (), lambda function, _: function.cache_clear())
     if kind is dict:  # half of all objects
         return _Kind(lambda one: (one.copy(),), lambda one, saved: _refill(dict, one, saved[0]))
     bases = (OrderedDict, dict, list, set, deque)

@@ -25,6 +25,7 @@ from kactors.programs.patches.replacing import (
     Replacement,
     for_all_code,
     for_plain_code,
+    for_programs,
     replace,
     replacements_in,
 )
@@ -44,6 +45,7 @@ _NAMESPACES: Final = "that would reach the real machine: leave this call out in 
 _PROCESSES: Final = "a real process would run outside of the simulated world: use threads"
 _ZMQ: Final = "it is written in C and would reach real addresses: use sockets or asyncio"
 
+_TRIO: Final = "its loop is not simulated: use asyncio or threads"
 _NOT_FOR_EXECUTABLES: Final = (_CLOCK, _NAMESPACES, NEEDS_LOOP)
 
 
@@ -137,6 +139,11 @@ def _refuse_interpreters(module: ModuleType) -> None:
         _refuse_method("Interpreter", method, _INTERPRETERS, for_all_code, module)
 
 
+def _refuse_trio(module: ModuleType) -> None:
+    refusing = _refuse_functions(module, "trio's ", ("setup_runner",), _TRIO, for_programs)
+    replace(list(refusing), in_place=False)
+
+
 def _replace_core_of_grpcio(module: ModuleType) -> None:
     if hasattr(module, "_cygrpc"):  # or else it is a user's module of that name
         from kactors.programs.grpcio.replacements import install
@@ -149,6 +156,7 @@ def refuse_in_libraries() -> None:
     for name in _INSTEAD:
         when_imported(name, _refuse_connections)
     when_imported("grpc", _replace_core_of_grpcio)
+    when_imported("trio._core._run", _refuse_trio)
     when_imported("concurrent.interpreters", _refuse_interpreters)
     # The workers of a pool that was created outside of the simulation may be running already.
     for name, kind, method, instead, dispatch in (

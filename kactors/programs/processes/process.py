@@ -114,8 +114,9 @@ class ProcessGlobals:
     def _exchange(self) -> None:
         self.modules.exchange()
         for place, (owner, name, value) in enumerate(self.variables):
-            self.variables[place] = owner, name, getattr(owner, name)
-            setattr(owner, name, value)
+            if (installed := getattr(owner, name)) is not value:
+                self.variables[place] = owner, name, installed
+                setattr(owner, name, value)
 
 
 class Process:

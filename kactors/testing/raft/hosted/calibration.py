@@ -222,14 +222,16 @@ def survey(implementation: "HostedRaft", members: int) -> Survey:
             if not leader_ns and 0 in map(_rank, _columns(latest, "role").values()):
                 leader_ns, end_ns = world.now_ns, min(end_ns, _LEADER_NS + 5 * world.now_ns)
             # The timeout is probably long by now, so members that poll may sleep longer.
-            world.timeout_ns = max(world.timeout_ns, world.now_ns // 5)
+            world.timeout_ns = max(world.timeout_ns, world.now_ns // 2)
             for process in world.running:
                 world.clients.write(process)
             world.run_for(span_ns)
             span_ns += 0 if replicated else span_ns // 3
             latest = world.sample_all()
-        world.steps_max += _STEPS_ENOUGH
-        world.run_for(world.now_ns if start_ns else 0)  # so that all have committed everything
+        world.steps_max += _STEPS_MAX
+        steps = world.steps
+        for span_ns in [world.now_ns // 10] * 10:  # so that all have committed everything
+            world.run_for(span_ns if start_ns and world.steps < steps + _STEPS_ENOUGH else 0)
         world.steps_max += _STEPS_MAX
         latest = world.sample_all() or world.samples[-1:]
         if world.refusals and not start_ns:

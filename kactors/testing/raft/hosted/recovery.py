@@ -18,6 +18,8 @@ if TYPE_CHECKING:
     from kactors.testing.raft.hosted.world import HostedWorld
 
 _TIMEOUTS: Final = 80
+#: A single member has no split votes. Many never elect themselves, which each hunt must find out.
+_TIMEOUTS_ALONE: Final = 10
 #: Linux tries to connect for 127 seconds, and waits up to 120 before it sends data again.
 _TCP_NS: Final = 130 * 10**9
 #: After this many requests without an answer, a client asks less often.
@@ -96,7 +98,8 @@ def _wait(
     longest = max(world.member(member).watch.state.last_index for member in world.processes)
     began_ns, timeout_ns = world.now_ns, world.timeout_ns
     # A leader may step back, and then send, one entry with each heartbeat.
-    limit_ns = (_TIMEOUTS + longest) * timeout_ns + world.implementation.start_ms * 10**6
+    timeouts = _TIMEOUTS if len(world.processes) > 1 else _TIMEOUTS_ALONE
+    limit_ns = (timeouts + longest) * timeout_ns + world.implementation.start_ms * 10**6
     limit_ns += min(_TCP_NS, 2 * began_ns)
     attempt = 0
     while not is_reached() and not world.is_exhausted:

@@ -1,6 +1,7 @@
 """The world of a run whose members are programs: the harness's events on the simulator's kernel."""
 
 import io
+import logging
 import re
 import signal
 from collections.abc import Callable, Iterator
@@ -126,6 +127,7 @@ class HostedWorld(World):
             member: implementation.libraries.of(Address.of(member).name)
             for member in range(1, knobs.members + 1)
         }
+        self._logging_level = logging.root.manager.disable  # which all programs share
         self.machines = actors.World(
             seed,
             timing=timing,
@@ -174,6 +176,7 @@ class HostedWorld(World):
             process.core.forget()
         with _quiet():
             self.machines.close()
+        logging.disable(self._logging_level)
         limits = list(self.implementation.limits)
         # Those of files name each host and file, and advise what only other tests can do.
         met = self.machines.simulation.limits_met

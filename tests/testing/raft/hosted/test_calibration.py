@@ -1,0 +1,134 @@
+"""The first runs find the state of Rafts with common habits, and end soon if they find none."""
+
+import logging
+
+import pytest
+
+from kactors.testing.raft import Calm, Knobs, Schedule, run
+from kactors.testing.raft.adapters.load import NoImplementation
+from kactors.testing.raft.hosted.state import LogShape
+from kactors.testing.raft.hosted.world import HostedWorld
+from tests.testing.raft.hosted.variants import load_variant
+
+pytestmark = pytest.mark.filterwarnings("ignore::kactors.testing.raft.NotChecked")
+
+CALM = Schedule(Knobs(members=3), calm=Calm.NONE, warm_up_ms=2000)
+STARTED = "    await node.start()\n"
+
+
+def beside(line):
+    """Return the replacement by which each member runs a line in a thread."""
+    thread = f"    __import__('threading').Thread(target=lambda: {line}).start()\n"
+    return STARTED, STARTED + thread
+
+
+@pytest.fixture
+def worlds(monkeypatch):
+    """Return the list of the worlds that are closed."""
+    closed, close = [], HostedWorld.close
+    monkeypatch.setattr(HostedWorld, "close", lambda world: closed.append(world) or close(world))
+    return closed
+
+
+@pytest.mark.slow
+def test_members_have_a_terminal_at_which_nobody_types(tmp_path, monkeypatch):
+    glue = """
+import click, logging, select, sys
+sys.stdout.reconfigure(encoding="utf-8")
+click.echo("Flask's banner")
+logging.disable(logging.INFO)
+"""
+    readers = beside("input('> ') + 1"), beside("select.select([sys.stdin], [], []) + 1")
+
+    outcome = run(CALM, load_variant(tmp_path, monkeypatch, *readers, glue=glue))
+
+    assert (outcome.violation, outcome.limits) == (None, ())
+    assert not logging.root.manager.disable
+
+
+@pytest.mark.slow
+def test_a_thread_that_waits_for_a_deadline_has_passed_it(tmp_path, monkeypatch):
+    glue = """
+import select, time
+def wait():
+    deadline = time.monotonic() + 0.5
+    select.select([], [], [], 0.5)
+    assert time.monotonic() > deadline + 1e-7
+"""
+    assert run(CALM, load_variant(tmp_path, monkeypatch, beside("wait()"), glue=glue)).limits == ()
+
+
+@pytest.mark.slow
+def test_the_state_may_be_in_global_variables(tmp_path, monkeypatch):
+    glue = """
+import sys
+LEADER, module = "leader", sys.modules[__name__]
+Node.__setattr__ = lambda _, name, value: setattr(module, name, value)
+Node.__getattr__ = lambda _, name: getattr(module, name)
+"""
+    returned = (
+        "    return node\n",
+        "    module.put = node.put\n    module.get = node.get\n    return module\n",
+    )
+
+    raft = load_variant(tmp_path, monkeypatch, returned, glue=glue)
+
+    assert (raft.layout.paths["role"], raft.unobserved) == (("role",), [])
+    assert run(CALM, raft).acknowledged > 0
+
+
+@pytest.mark.slow
+def test_a_copy_of_the_term_that_lags_behind_is_not_chosen(tmp_path, monkeypatch):
+    appending = "    def append(self, start, before, entries, commit):\n"
+    by_followers = appending, f"{appending}        self.current_term = self.term\n"
+    at_first = STARTED, f"    node.current_term = 0\n{STARTED}"
+
+    raft = load_variant(tmp_path, monkeypatch, by_followers, at_first)
+
+    assert raft.layout.paths["term"] == ("term",)
+
+
+@pytest.mark.parametrize(("entry", "place"), [("SET r1 {} 2", -1), ("2,SET r1 {}", 0)])
+def test_the_term_of_an_entry_may_be_a_word_of_its_text(entry, place):
+    log = [entry.format(f"cmd00000{number}") for number in range(3)]
+
+    assert LogShape.of(log, 2).term == (place,)
+
+
+@pytest.mark.slow
+def test_a_raft_that_takes_no_command_is_given_up_soon_and_still_timed(
+    tmp_path, monkeypatch, worlds
+):
+    glue = "async def submit(node, key, value): pass"
+
+    raft = load_variant(tmp_path, monkeypatch, glue=glue, measures=True)
+
+    assert "No command was replicated" in raft.summary
+    assert "guessed" not in raft.summary
+    assert max(world.now_ns for world in worlds) < 30e9
+
+
+@pytest.mark.slow
+def test_members_that_only_poll_are_given_up_after_few_steps(tmp_path, monkeypatch, worlds):
+    glue = "import time\ndef poll():\n    while True: time.sleep(0.05)\nread = None"
+
+    load_variant(tmp_path, monkeypatch, beside("poll()"), (STARTED, ""), glue=glue)
+
+    assert worlds[-1].now_ns > 300e9
+    assert worlds[-1].steps < 5 * 300 / 0.05 / 3
+
+
+@pytest.mark.slow
+def test_members_that_wait_for_further_ones_are_surveyed_as_five(tmp_path, monkeypatch):
+    only_five = STARTED, f"    if len(peers) == 4:\n    {STARTED}"
+
+    raft = load_variant(tmp_path, monkeypatch, only_five, glue="read = None")
+
+    assert "--members 5" in raft.summary
+    assert raft.start_ms
+
+
+@pytest.mark.slow
+def test_trio_is_refused_by_name(tmp_path, monkeypatch):
+    with pytest.raises(NoImplementation, match="its loop is not simulated"):
+        load_variant(tmp_path, monkeypatch, glue="import trio\ntrio.run(trio.sleep, 1)")
