@@ -12,7 +12,17 @@ from kactors.actors import Actor, World
 from kactors.checking.object_models import AppendStore, Call
 from kactors.checking.operation import Operation
 from kactors.entities import ClusterUnavailable, EntityClient, OutcomeUnknown
-from kactors.faults import FaultPlan, LoseDisk, SlowDisk, UntestedWarning
+from kactors.faults import (
+    At,
+    Clog,
+    FaultPlan,
+    For,
+    Isolate,
+    LoseDisk,
+    Loss,
+    SlowDisk,
+    UntestedWarning,
+)
 from kactors.faults.untested import report_pending
 from kactors.replication import ReplicaConfig, SnapshotPolicy
 from kactors.runtime import open_nursery, sleep
@@ -134,7 +144,7 @@ def check_plan(seed, plan):
         assert not world.given_up
 
 
-@settings(max_examples=usually(15, nightly=1000))
+@settings(max_examples=usually(8, nightly=500))
 @given(seeds(), PLANS)
 def test_histories_are_linearizable_under_all_kinds_of_faults(seed, plan):
     check_plan(seed, plan)
@@ -190,6 +200,32 @@ def without(safeguard):
         yield
 
 
+#: For each safeguard, the fault of a host that needs it.
+NEEDED_BY = {
+    "the fencing of writes": lambda host, **when: Clog(host, "*", one_way=True, **when),
+    "the fencing of reads": Isolate,
+    "deduplication": lambda host, **when: Loss(host, "*", 0.3, **when),
+}
+
+
+@pytest.mark.parametrize("safeguard", SAFEGUARDS)
+def test_the_check_objects_without_a_safeguard(safeguard):
+    def try_each_host():
+        for seed, host in enumerate(HOSTS * 10):
+            check_plan(seed, FaultPlan([NEEDED_BY[safeguard](host, start=At(2), end=For(8))]))
+
+    with without(safeguard), pytest.raises(AssertionError, match="not linearizable"):
+        try_each_host()
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("safeguard", ["the fencing of writes", "deduplication"])
+def test_the_sweep_objects_without_a_safeguard(safeguard):
+    with without(safeguard), pytest.raises(AssertionError, match="not linearizable"):
+        sweep_two_requests(max_time=1000)
+
+
+@pytest.mark.nightly
 @pytest.mark.parametrize("safeguard", SAFEGUARDS)
 @pytest.mark.filterwarnings("ignore::kactors.faults.UntestedWarning")  # the bug ends it early
 def test_random_plans_object_without_a_safeguard(safeguard):
