@@ -109,7 +109,7 @@ class Points:
         return Verdict.PASS  # the network looks again whether the host is up
 
     def _announce(self, operation: Operation) -> bool:
-        """Tell the listeners, and do what they want; return whether they wanted anything."""
+        """Notify the listeners, and do what they want; return whether they wanted anything."""
         host = self._hosts.get(operation.host)
         if host is None or not host.up:
             return False  # its kernel, or the cleanup of its killed programs

@@ -54,7 +54,7 @@ class Mirror:
     # -- faults --------------------------------------------------------------------------
 
     def announce(self, operation: DiskOperation, file: Content | str) -> None:
-        """Tell the disk's observers of an operation, before the real file is changed."""
+        """Notify the disk's observers of an operation, before the real file is changed."""
         if self._disk.observers:
             if isinstance(file, Content):
                 file = next((path for path, its in self.entries().items() if its is file), "")

@@ -251,7 +251,7 @@ class SimDisk:
             self._check_life(life, name)
 
     def announce(self, operation: DiskOperation, name: str) -> None:
-        """Tell the observers of an operation; raise `BrokenResourceError` after their crash."""
+        """Notify the observers of an operation; raise `BrokenResourceError` after their crash."""
         for observer in self.observers:
             life = self._life
             observer(operation, name)

@@ -247,14 +247,16 @@ def test_a_handler_of_sigterm_at_a_point_can_wait_for_other_threads():
         stopping = threading.Event()
         worker = threading.Thread(target=stopping.wait)
         worker.start()
-        signal.signal(signal.SIGTERM, lambda *_: (stopping.set(), worker.join()))
+        signal.signal(signal.SIGTERM, lambda *_: (stopping.set(), joined.append(worker.join())))
         Path("log").write_text("x")
 
+    joined = []
     with World() as world:
         world.add_host("a").run_program(main)
         world.inject(Reboot("a", start=When(Point("write", "a")), forever=True))
         world.run_for(1)
 
+        assert joined == [None]
         assert files_of(world, "threads") == {"log": "x"}
 
 

@@ -16,8 +16,8 @@ from typing import TYPE_CHECKING, Any, Final, Self, cast
 
 from kactors.errors import KactorsError, UntestedWarning
 from kactors.runtime.clock import NANOSECONDS
-from kactors.runtime.frames import is_users
 from kactors.runtime.sim.unhandled import assertion_in
+from kactors.search.user_code import users_line
 from kactors.testing.sweeps.report import Failure
 
 if TYPE_CHECKING:
@@ -193,9 +193,7 @@ def failure_of(part: str, error: BaseException, events: Sequence[Event], world: 
 def origin_of(error: BaseException) -> str:
     """Return the class of an error, and the innermost line of the user's code that it has left."""
     error = assertion_in(error) or error
-    steps = [step for step in traceback.walk_tb(error.__traceback__) if is_users(step[0])]
-    places = [f" at {Path(frame.f_code.co_filename).name}:{line}" for frame, line in steps]
-    return type(error).__name__ + "".join(places[-1:])
+    return " at ".join(filter(None, (type(error).__name__, users_line(error))))
 
 
 def _message_of(error: BaseException) -> str:
