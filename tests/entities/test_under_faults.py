@@ -35,6 +35,8 @@ pytestmark = pytest.mark.slow
 
 SECONDS = 10
 IDS = ("1", "2", "3")
+#: Its host is not in the Raft group, so all its calls of the store cross the network.
+OUTSIDER = "2"
 SMALL = {
     "idle_seconds": 3,
     "active_max": 2,
@@ -162,8 +164,8 @@ def sweep_two_requests(**options):
     async def workload(system):
         async def use(text):
             client = EntityClient(system, MEMBERS)
-            await histories[0].perform(client, "1", text)
-            await histories[0].perform(client, "1")
+            await histories[0].perform(client, OUTSIDER, text)
+            await histories[0].perform(client, OUTSIDER)
 
         async with open_nursery() as nursery:
             nursery.start_soon(use, "x")
