@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import unquote
 
 from kactors.actors.actor import Actor
-from kactors.actors.errors import RequestCycleError, RequestError, text_of, travels
+from kactors.actors.errors import RequestCycleError, RequestError, leaves, text_of, travels
 from kactors.actors.handlers import HandlerKind, serves
 from kactors.actors.request import check_plain_answer, is_answered_by
 from kactors.actors.supervision import RestartCondition, RestartPolicy
@@ -32,7 +32,7 @@ _REMINDER_SECONDS: Final = 30
 #: A library may call `sys.exit` for bad input, or await a cancelled task. If that ended the host,
 #: the request would go on to end the next one.
 _FAILURES: Final = (Exception, SystemExit, CancelledError)
-#: The version and the record before the first message has loaded them.
+#: The version before the first message has loaded the record.
 _UNKNOWN: Final = -1
 _NO_RECORD: Final = Record(b"", {})
 
@@ -60,7 +60,7 @@ class Activation(Actor):
         self._version = _UNKNOWN
         self._record = _NO_RECORD
         self._entity: Entity[Any] | None = None
-        self._is_committed = False  # whether the changes of `on_start` are
+        self._is_committed = False  # whether the changes of `on_start` are committed
         self._is_pending = False  # whether a turn has begun and is not committed
         self._may_continue = True
 
@@ -77,7 +77,7 @@ class Activation(Actor):
             if (outcome := before.outcome_of(request)) is not None:
                 return outcome
             try:
-                outcome, record = await self._run(request.body, sender, before.reminders)
+                outcome, record = await self._run(request.body, sender)
             except _FAILURES as error:
                 outcome, record = self._roll_back(error, is_answer=True), before
             # Without a receipt, a delayed attempt could take effect after this one had none.
@@ -91,10 +91,10 @@ class Activation(Actor):
     @serves
     async def remind(self, remind: Remind) -> bool:
         """Handle the earliest reminder if it is due, and remove it in the same commit."""
-        now_ms = remind.now_ms
         try:
             before = await self._load() if self._version == _UNKNOWN else self._record
-            if before.due_ms is None or before.due_ms > now_ms:
+            now_ms = self.host.clock.wall_ns() // 1_000_000
+            if before.due_ms is None or before.due_ms > min(now_ms, remind.polled_ms):
                 await self._commit(before)  # which finds out whether another host has set one
                 return False
             rest = dict(before.reminders)
@@ -107,6 +107,7 @@ class Activation(Actor):
                     _, record = await self._run(reminder.body, self.address, rest)
             except _FAILURES as error:
                 self._roll_back(error, is_answer=False)
+                now_ms = self.host.clock.wall_ns() // 1_000_000
                 later = reminder._replace(due_ms=now_ms + _REMINDER_SECONDS * 1000)
                 record = before._replace(reminders={**before.reminders, name: later})
             await self._commit(record)
@@ -115,12 +116,13 @@ class Activation(Actor):
         return self._may_continue
 
     def warn_of_unsaved_changes(self) -> None:
-        """Log a warning if a task or a timer has changed what only a handler can store."""
+        """Log a warning if a task, a timer or ``on_stop`` has changed what only handlers store."""
         entity = self._entity
         if entity is not None and self._may_continue:
-            with suppress(WireError):
+            with suppress(Exception):  # a state that cannot be encoded has been changed, too
                 if self._record_of(entity) == self._record:
                     return
+            self._may_continue = False
             entity.logger.warning(
                 "the state or a reminder was changed outside of a handler, and this is lost: let "
                 "a reminder or a request change it"
@@ -133,7 +135,7 @@ class Activation(Actor):
 
     async def _load(self) -> Record:
         row = await self._region.batches.loads.submit(self._key)
-        self._record = Record.decode(row.data) if row.version else Record(self._kind.initial, {})
+        self._record = Record.decode(row.data) if row.version else _NO_RECORD
         self._version = row.version
         return self._record
 
@@ -144,17 +146,21 @@ class Activation(Actor):
             self.stop()
 
     async def _run(
-        self, body: bytes, sender: Address, reminders: dict[str, Reminder]
+        self, body: bytes, sender: Address, rest: dict[str, Reminder] | None = None
     ) -> tuple[bytes, Record]:
-        """Call the handler of a message; return its packed result, and the record to commit."""
+        """Call the handler of a message; return its packed result, and the record to commit.
+
+        Args:
+            rest: if the message is a reminder, the reminders that remain after it.
+        """
         self._is_pending = True
         if (entity := self._entity) is None:
-            entity = await self._start_entity(reminders)
-        elif reminders is not self._record.reminders:
-            entity._entity_reminders = reminders
+            entity = await self._start_entity(self._record.reminders if rest is None else rest)
+        elif rest is not None:
+            entity._entity_reminders = rest
         message: Any = decode(body)
         handler = handler_for(entity, message)
-        if self._kind.admits:
+        if self._kind.admits and rest is None:
             entity.admit(message, sender)
         method = getattr(entity, handler.method)
         result: Any = method(message, sender) if handler.wants_sender else method(message)
@@ -173,7 +179,7 @@ class Activation(Actor):
         entity.state = self._kind.decode(self._record.state)
         entity._entity_client, entity._entity_reminders = self._region.client, reminders
         await entity.on_start()
-        self._entity = entity
+        self._entity, self._is_committed = entity, False
         return entity
 
     def _record_of(self, entity: Entity[Any]) -> Record:
@@ -181,6 +187,8 @@ class Activation(Actor):
         reminders = entity._entity_reminders
         if reminders:  # they share the state's limit
             pack([state, [[name, *reminder] for name, reminder in reminders.items()]], VALUE_LIMITS)
+        elif not record.state and state == self._kind.initial:
+            state = b""  # so that an entity that is only read needs no row
         return Record(state, reminders, record.receipts, record.horizon)
 
     def _restore(self, entity: Entity[Any]) -> None:
@@ -189,7 +197,8 @@ class Activation(Actor):
 
     def _roll_back(self, error: BaseException, *, is_answer: bool) -> bytes:
         """Undo what a handler has changed; return its packed exception."""
-        if isinstance(error, AssertionError) and not self.life.cell.is_isolated:
+        is_bug = any(isinstance(cause, AssertionError) for cause in leaves(error))
+        if is_bug and not self.life.cell.is_isolated:
             raise error  # it fails the test
         if isinstance(error, CancelledError) and current_effective_deadline() == -inf:
             raise error  # the caller has given up, or the host is stopping
@@ -238,4 +247,8 @@ class StoppingActivation(Activation):
         if (entity := self._entity) is not None:
             if not self._may_continue:
                 self._restore(entity)
-            await entity.on_stop()
+            try:
+                await entity.on_stop()
+            except SystemExit:
+                entity.logger.exception("has failed in on_stop")
+            self.warn_of_unsaved_changes()

@@ -32,13 +32,7 @@ from kactors.replication.addresses import AddressBook
 from kactors.replication.client import ReplicaClient, take_place
 from kactors.replication.errors import ClusterUnavailable, OutcomeUnknown
 from kactors.replication.values import unpack
-from kactors.runtime import (
-    Lock,
-    Semaphore,
-    current_time,
-    move_on_at,
-    sleep,
-)
+from kactors.runtime import Lock, Random, Semaphore, current_time, move_on_at, sleep
 from kactors.runtime.interface import AsyncFunction
 from kactors.transport.envelope import Address
 from kactors.wire import encode
@@ -47,7 +41,7 @@ ResultT = TypeVar("ResultT")
 
 _REQUESTS_MAX: Final = 1024
 _PAUSE_SECONDS: Final = 0.05
-_PAUSE_SECONDS_MAX: Final = 0.25
+_PAUSE_SECONDS_MAX: Final = 0.2
 #: The interval at which hosts are asked about unanswered attempts, and the time for their answer.
 _CHECK_SECONDS: Final = 0.5
 _ANSWER_SECONDS: Final = 1.0
@@ -125,9 +119,13 @@ class EntityClient:
         return self._owner.life.system if isinstance(self._owner, Actor) else self._owner
 
     @cached_property
-    def _id(self) -> int:
+    def _random(self) -> Random:
         number = next(_clients.setdefault(self._system, count()))
-        return self._system.host.random("entity client", number).getrandbits(63)
+        return self._system.host.random("entity client", number)
+
+    @cached_property
+    def _id(self) -> int:
+        return self._random.getrandbits(63)
 
     async def _request(
         self, key: str, body: bytes, sender: Actor | None, timeout: float | None
@@ -173,7 +171,8 @@ class EntityClient:
                         del waiting[call.stamp]
                         waiting[self._renew_stamp(call, refusal.horizon)] = None
                 with move_on_at(call.deadline):
-                    await sleep(pause)
+                    # Requests that come back together would again queue behind one that fails.
+                    await sleep(self._random.uniform(0, 2 * pause))
                     if self._placement is placement:
                         await self._refresh()
                 pause = min(pause + _PAUSE_SECONDS, _PAUSE_SECONDS_MAX)

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import math
+import sys
 from collections.abc import Callable
 from functools import partial
+from types import SimpleNamespace
 from typing import (
     TYPE_CHECKING,
     Any,
@@ -15,11 +17,14 @@ from typing import (
     TypeVar,
     get_args,
     get_origin,
+    get_type_hints,
 )
 
 from kactors.actors.actor import Actor
 from kactors.actors.errors import UnhandledError, text_of
 from kactors.actors.handlers import Handler, HandlerKind, handlers_of, is_handler
+from kactors.actors.mailbox import MailboxPolicy
+from kactors.actors.supervision import RestartPolicy
 from kactors.entities.messages import EntityConfigError
 from kactors.entities.record import VALUE_LIMITS, Reminder
 from kactors.wire import REGISTRY, encode, tag_of
@@ -127,7 +132,7 @@ class Kind:
 
     Attributes:
         admits, has_on_stop: whether the class overrides `Actor.admit` and `Actor.on_stop`.
-        initial: the encoded state of an entity that was never stored.
+        initial: one encoded first state; those of entities differ if a default is random.
 
     Raises:
         EntityConfigError: the class cannot be used.
@@ -148,13 +153,19 @@ class Kind:
                     f"{cls.__qualname__}.{handler.method} would outlast the commit of its changes: "
                     "mark the handlers of an entity with @serves or @handles"
                 )
+        for setting in ("mailbox", "restart_policy"):
+            value = getattr(cls, setting)
+            if isinstance(value, MailboxPolicy | RestartPolicy) and value is not Actor.mailbox:
+                raise EntityConfigError(
+                    f"{cls.__qualname__}.{setting} has no effect on an entity: remove it"
+                )
         self.admits = cls.admit is not Actor.admit and not is_handler(cls, "admit")
         self.has_on_stop = cls.on_stop is not Actor.on_stop
-        state_type = _state_type(cls)
-        # With the declared type the data needs no names of classes, so these can be moved.
-        self._holder: Any = NamedTuple(cls.__name__, [("state", state_type)])  # type: ignore[misc] # its name is for errors
         try:
-            self.initial = self.encode(state_type())
+            self._state_type = _state_type(cls)
+            # With the declared type the data needs no paths of classes, so these can be moved.
+            self._holder: Any = NamedTuple(cls.__name__, [("state", self._state_type)])  # type: ignore[misc] # its name is for errors
+            self.initial = self.encode(self._state_type())
         except Exception as error:
             raise EntityConfigError(
                 f"{cls.__qualname__} has no usable first state ({text_of(error)}): derive it from "
@@ -167,6 +178,8 @@ class Kind:
 
     def decode(self, data: bytes) -> Any:
         """Return a new state from its stored form; raises `WireError` if it does not fit."""
+        if not data:
+            return self._state_type()
         return _STRICT.decode_record(data, self._holder, VALUE_LIMITS).state
 
 
@@ -174,10 +187,16 @@ def _state_type(cls: type) -> Any:
     """Return the argument that a class gives to ``Entity``, also through a generic base."""
     for base in vars(cls).get("__orig_bases__", cls.__bases__):
         origin = get_origin(base) or base
-        if origin is Entity:
-            return next(iter(get_args(base)), Any)
         if isinstance(origin, type) and issubclass(origin, Entity):
-            state = _state_type(origin)
-            arguments = zip(origin.__parameters__, get_args(base), strict=False)  # type: ignore[attr-defined] # it is generic
-            return next((given for variable, given in arguments if variable is state), state)
+            state: Any = StateT if origin is Entity else _state_type(origin)
+            if not get_args(base):
+                return state
+            given = dict(zip(origin.__parameters__, get_args(base), strict=True))  # type: ignore[attr-defined] # it is generic
+            # As the item of a tuple, a lone variable is replaced in the same way as a nested one.
+            whole: Any = tuple[state]
+            if whole.__parameters__:
+                whole = whole[tuple(given[variable] for variable in whole.__parameters__)]
+            annotated = SimpleNamespace(__annotations__={"state": whole})
+            names = getattr(sys.modules.get(cls.__module__), "__dict__", {})
+            return get_args(get_type_hints(annotated, names, {})["state"])[0]
     return Any

@@ -88,9 +88,9 @@ class FindLost(Request[list[int]]):
 
 @message("entities.remind")
 class Remind(Request[bool]):
-    """Asks an activation to handle a reminder that is due; it answers whether to ask again."""
+    """Asks an activation to handle a reminder that was due at a poll, and whether to go on."""
 
-    now_ms: int
+    polled_ms: int
 
 
 @remote_error("entities.try-again")

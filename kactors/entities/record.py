@@ -40,7 +40,7 @@ class Receipt(NamedTuple):
 
 
 class Record(NamedTuple):
-    """Everything that is stored about an entity."""
+    """Everything that is stored about an entity; an empty ``state`` stands for its first one."""
 
     state: bytes
     reminders: dict[str, Reminder]

@@ -171,9 +171,9 @@ class Region(Actor):
     def check_placement(self, key: str, epoch: int) -> None:
         """Raise `TryAgain` if a client with a view of an epoch has to ask another host."""
         view = self._placement.view
-        # A network may duplicate a request that an earlier life has executed.
+        # A network may duplicate a request that an earlier life has executed, or refused.
         if epoch < self._first_epoch:
-            raise TryAgain("it has just started", view=view)
+            raise TryAgain("it has just started", in_doubt=True, view=view)
         # A client with a later view knows better; either way, the store prevents any harm.
         if epoch < view.epoch and self._has_moved(key):
             self.stop_child(key)

@@ -1,11 +1,12 @@
 """An entity for the tests, and a simulated world that runs it."""
 
 from dataclasses import dataclass, field
+from functools import partial
 from typing import ClassVar
 
 from kactors.actors import Request, World, handles, message, remote_error, serves
 from kactors.entities import Entity, EntityClient, deploy_entities
-from kactors.runtime import sleep
+from kactors.runtime import open_nursery, sleep
 
 MEMBERS = ("a", "b", "c")
 HOSTS = (*MEMBERS, "d")
@@ -132,3 +133,30 @@ class Site:
         self.ask(Read(), entity_id)
         [host] = self.active()[f"{self.kind.__name__}:{entity_id}"]
         return host
+
+
+def tables(site):
+    return site.world.hosts["a"].system.cells["entity-store"].actor.machine
+
+
+def together(site, *calls):
+    """Run some calls at the same time; return their results or errors."""
+    results = [None] * len(calls)
+
+    async def one(position):
+        try:
+            results[position] = await calls[position]()
+        except Exception as error:  # noqa: BLE001 - the test looks at it
+            results[position] = error
+
+    async def everything():
+        async with open_nursery() as nursery:
+            for position in range(len(calls)):
+                nursery.start_soon(one, position)
+
+    site.run(everything)
+    return results
+
+
+def call(site, entity_id, request, **options):
+    return partial(site.client.ref(site.kind, entity_id).request, request, **options)

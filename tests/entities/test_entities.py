@@ -1,24 +1,26 @@
-"""The life of an entity in a simulated world: activation, failures, moves and reminders."""
+"""The life of an entity in a simulated world: activation, failures and moves."""
 
 import asyncio
 import sys
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Generic, TypeVar
 
 import pytest
 
-from kactors.actors import Request, RequestCycleError, World, message, serves, serves_later
+from kactors.actors import (
+    Request,
+    RequestCycleError,
+    message,
+    serves,
+)
 from kactors.entities import (
     ClusterUnavailable,
     Entity,
     EntityClient,
-    EntityConfigError,
     EntityFailed,
     OutcomeUnknown,
     deploy_entities,
 )
-from kactors.entities.record import FORMAT
 from kactors.faults import At, Bounce, ClockJump, Drop, For, Isolate, Messages, Pause
 from kactors.replication import ReplicaClient, ReplicaConfig, SnapshotPolicy
 from kactors.runtime import open_nursery, sleep
@@ -32,15 +34,16 @@ from tests.entities.notebooks import (
     Missing,
     Note,
     Notebook,
-    Page,
     Read,
     Schedule,
     Site,
+    call,
+    tables,
+    together,
 )
 
 pytestmark = pytest.mark.slow
 
-T = TypeVar("T")
 NOW = At(0)
 
 
@@ -107,45 +110,11 @@ class Eventful(Notebook):
         return self.id + await other.request(Forward(request.ids[1:]))
 
 
-@pytest.fixture(autouse=True)
-def _close_worlds():
-    yield
-    while Site.worlds:
-        Site.worlds.pop().close()
-
-
 def eventful_site(**options):
     events = []
     site = Site(partial(Eventful, events), **options)
     site.kind = Eventful
     return site, events
-
-
-def tables(site):
-    return site.world.hosts["a"].system.cells["entity-store"].actor.machine
-
-
-def together(site, *calls):
-    """Run some calls at the same time; return their results or errors."""
-    results = [None] * len(calls)
-
-    async def one(position):
-        try:
-            results[position] = await calls[position]()
-        except Exception as error:  # noqa: BLE001 - the test looks at it
-            results[position] = error
-
-    async def everything():
-        async with open_nursery() as nursery:
-            for position in range(len(calls)):
-                nursery.start_soon(one, position)
-
-    site.run(everything)
-    return results
-
-
-def call(site, entity_id, request, **options):
-    return partial(site.client.ref(site.kind, entity_id).request, request, **options)
 
 
 def test_each_id_has_its_own_state_and_all_hosts_get_a_share():
@@ -266,6 +235,14 @@ def test_a_handler_that_fails_changes_nothing_and_harms_nobody(how, problem, cap
     assert sum(bool(record.exc_info) for record in caplog.records) == 12
 
 
+def test_a_burst_of_failing_requests_is_answered_soon():
+    site = Site()
+    began = site.world.time
+    errors = together(site, *[call(site, "1", Erase("a"))] * 60)
+    assert {type(error) for error in errors} == {Missing}
+    assert site.world.time - began < 2
+
+
 def test_a_handler_that_hangs_is_cancelled_with_its_request():
     site, _ = eventful_site()
     with pytest.raises(OutcomeUnknown, match="Eventful:1 within 5 s"):
@@ -281,27 +258,64 @@ def test_a_failed_start_and_an_unknown_message_are_errors_of_the_request():
         site.ask(Missing())
 
 
-def test_a_failed_assertion_fails_a_simulation():
+@pytest.mark.parametrize("in_task", [False, True])
+def test_a_failed_assertion_fails_a_simulation(in_task):
+    async def fail():
+        raise AssertionError("a bug")
+
     class Doubtful(Notebook):
-        def read(self, _: Read) -> str:
-            raise AssertionError("a bug")
+        async def read(self, _: Read) -> str:
+            if in_task:
+                async with open_nursery() as nursery:
+                    nursery.start_soon(fail)
+            await fail()
 
     with pytest.raises(AssertionError, match="a bug"):
         Site(Doubtful).ask(Read())
 
 
-def test_a_change_outside_of_a_handler_is_reported_when_it_is_lost(caplog):
-    class Restless(Notebook):
-        async def on_start(self):
-            self.after(1, self.state.lines.append, "late")
+class Restless(Notebook):
+    """Changes its state in a timer."""
 
-    site = Site(Restless, idle_seconds=2)
+    async def on_start(self):
+        self.after(1, self.state.lines.append, "late")
+
+
+class Tardy(Notebook):
+    """Changes its state when it stops."""
+
+    async def on_stop(self):
+        self.state.lines.append("late")
+
+
+class Careless(Tardy):
+    """Loses its state in a timer."""
+
+    async def on_start(self):
+        self.after(1, delattr, self, "state")
+
+
+@pytest.mark.parametrize("kind", [Restless, Tardy, Careless])
+def test_a_change_outside_of_a_handler_is_reported_when_it_is_lost(kind, caplog):
+    site = Site(kind, idle_seconds=2)
     site.ask(Read())
     site.world.run_for(5)
-    assert "changed outside of a handler" in caplog.text
+    assert caplog.text.count("changed outside of a handler") == 1
 
 
-def test_a_random_first_state_is_stored_before_it_is_shown():
+def test_an_exit_in_on_stop_ends_no_host(caplog):
+    class Quitting(Notebook):
+        async def on_stop(self):
+            sys.exit("bye")
+
+    site = Site(Quitting, idle_seconds=1)
+    site.ask(Append("a"))
+    site.world.run_for(3)
+    assert site.ask(Read()) == "a"
+    assert "bye" in caplog.text
+
+
+def test_each_entity_gets_its_own_first_state_which_is_stored_before_it_is_shown():
     numbers = iter(range(1000))
 
     @dataclass
@@ -312,9 +326,11 @@ def test_a_random_first_state_is_stored_before_it_is_shown():
         read = Notebook.read
 
     site = Site(Ticket, idle_seconds=1)
-    first = site.ask(Read())
+    calls = [call(site, str(number), Read()) for number in range(10)]
+    first = together(site, *calls)
+    assert len(set(first)) == 10
     site.world.run_for(5)
-    assert site.ask(Read()) == first
+    assert together(site, *calls) == first
 
 
 def test_a_handler_can_use_asyncio():
@@ -419,6 +435,32 @@ def test_a_delayed_attempt_has_no_effect_after_its_repetition_had_none():
     assert site.ask(Read()) == "a"
 
 
+def test_the_refusal_of_a_duplicate_after_a_restart_does_not_deny_the_original():
+    site = Site()
+    host, hooks = site.world.hosts[site.host_of()], site.world.network
+
+    def duplicate(envelope):
+        if envelope.target.name.startswith("entities/") and not hooks.held:
+            host.system.receiver.deliver(envelope)
+            return Verdict.HOLD
+        return Verdict.DROP if envelope.target.host == "client" else Verdict.PASS
+
+    async def restart_without_a_majority():
+        await sleep(0.1)
+        assert tables(site).versions == {"Notebook:1": 1}
+        for name in HOSTS:
+            site.world.crash(name)
+        host.machine.restart()
+        await sleep(0.1)
+        hooks.on_deliver.remove(duplicate)
+        hooks.release(*hooks.held)
+
+    hooks.on_deliver.append(duplicate)
+    error, _ = together(site, call(site, "1", Append("a"), timeout=5), restart_without_a_majority)
+    assert isinstance(error, OutcomeUnknown)
+    assert "just started" in str(error)
+
+
 def test_a_lost_answer_is_repeated_from_the_receipt():
     site = Site()
     site.world.inject(
@@ -440,178 +482,3 @@ def test_a_client_whose_clock_is_far_behind_is_served():
     site.world.run_for(0.1)
     site.client = EntityClient(site.world.hosts["client"].system, MEMBERS)
     assert site.ask(Append("c")) == "abc"
-
-
-def test_a_reminder_outlives_its_activation_and_all_hosts():
-    site = Site(idle_seconds=1, replicas=ReplicaConfig(snapshots=SnapshotPolicy(entries=5)))
-    site.ask(Schedule("a", 20))
-    site.world.run_for(5)
-    for host in HOSTS:
-        site.world.hosts[host].machine.crash()
-        site.world.hosts[host].machine.restart()
-    site.world.run_for(14)
-    assert site.ask(Read()) == ""
-    site.world.run_for(2.1)
-    assert site.ask(Read()) == "a"
-    site.world.run_for(3)
-    assert not tables(site).due
-
-
-def test_a_reminder_repeats_until_it_is_cancelled():
-    site = Site()
-    site.ask(Schedule("a", 100))
-    site.ask(Schedule("a", 2, every=3))
-    site.world.run_for(9.5)
-    site.ask(Schedule("a", None))
-    site.world.run_for(10)
-    assert site.ask(Read()) == "aaa"
-
-
-def test_a_reminder_that_fails_is_repeated_and_holds_up_no_other(caplog):
-    class Choosy(Notebook):
-        def note(self, note: Note) -> None:
-            super().note(note)
-            if self.state.lines == ["a"]:
-                raise ValueError("not first")
-
-    site = Site(Choosy)
-    site.ask(Schedule("a", 1))
-    site.ask(Schedule("b", 1))
-    site.world.run_for(5)
-    assert site.ask(Read()) == "b"
-    assert "not first" in caplog.text
-    site.world.run_for(30)
-    assert site.ask(Read()) == "ba"
-
-
-def test_more_reminders_than_one_poll_returns_are_handled_without_delay():
-    site = Site()
-    for host in HOSTS[1:]:
-        site.world.hosts[host].undeploy("entities")
-    together(site, *(call(site, str(number), Schedule("a", 2)) for number in range(800)))
-    site.world.run_for(3.5)
-    assert not tables(site).due
-
-
-@dataclass
-class LaterPage:
-    """`Page` in a later version, and under another name."""
-
-    title: str = "none"
-    lines: list[str] = field(default_factory=list)
-
-
-class LaterNotebook(Entity[LaterPage]):
-    """`Notebook` in a later version."""
-
-    kind = "Notebook"
-
-    @serves
-    def append(self, request: Append) -> str:
-        self.state.title = request.text or self.state.title
-        return f"{self.state.title}: {''.join(self.state.lines)}"
-
-
-def upgrade(site, kind, **options):
-    for name in HOSTS:
-        site.world.hosts[name].undeploy("entities")
-    site.world.run_for(1)
-    deploy_entities(site.world.add_host(f"new-{site.world.time}"), [kind], MEMBERS, **options)
-
-
-def test_a_state_opens_after_a_field_was_added_and_old_code_does_not_drop_the_field():
-    site = Site()
-    site.ask(Append("a"))
-    site.ask(Append("b"), "untitled")
-    upgrade(site, LaterNotebook)
-    assert site.ask(Append(""), "untitled") == "none: b"
-    assert site.ask(Append("Title")) == "Title: a"
-    site.world.hosts[list(site.world.hosts)[-1]].undeploy("entities")
-    upgrade(site, Notebook)
-    assert site.ask(Read(), "untitled") == "b"
-    with pytest.raises(EntityFailed, match="a field that this program does not know"):
-        site.ask(Append("c"))
-
-
-def test_a_record_of_a_later_format_is_left_alone(monkeypatch):
-    site = Site(idle_seconds=0)
-    with monkeypatch.context() as patch:
-        patch.setattr("kactors.entities.record.FORMAT", FORMAT + 1)
-        site.ask(Append("a"))
-    site.world.run_for(2)
-    with pytest.raises(ClusterUnavailable, match=r"stored in format 2.*upgrade kactors"):
-        site.ask(Append("b"), timeout=1)
-
-
-def test_a_host_with_another_store_is_refused():
-    class Other:
-        name, load, versions, save = "another store", None, None, None
-
-        def close(self):
-            pass
-
-    site = Site()
-    deploy_entities(site.world.add_host("e"), [Notebook], MEMBERS, store=Other)
-    site.world.run_for(1)
-    [(host, reason)] = site.world.given_up
-    assert host == "e"
-    assert "another store, but they are in the built-in store" in reason
-
-
-@dataclass
-class Unready:
-    """A state without a first value."""
-
-    name: str
-
-
-class Stateless(Entity):
-    """An entity without the type of its state."""
-
-
-class Unborn(Entity[Unready]):
-    """An entity without a first state."""
-
-
-class Late(Entity[Page]):
-    """An entity that would answer after its turn."""
-
-    @serves_later
-    def read(self, request: Read, reply) -> None:
-        pass
-
-
-@pytest.mark.parametrize(
-    ("kinds", "options", "problem"),
-    [
-        ([Stateless], {}, r"derive it from Entity\[State\]"),
-        ([Unborn], {}, "no usable first state"),
-        ([Late], {}, "Late.read would outlast"),
-        ([Notebook, LaterNotebook], {}, "two classes are the kind Notebook"),
-        ([lambda: Notebook()], {}, "functools.partial"),  # noqa: PLW0108 - that is the mistake
-        ([Notebook], {"active_max": 0}, "active_max is 0"),
-        ([Notebook], {"store": "postgresql://"}, "lambda"),
-    ],
-)
-def test_a_mistake_is_reported_at_deployment(kinds, options, problem):
-    with World(1) as world, pytest.raises(EntityConfigError, match=problem):
-        deploy_entities(world.add_host("a"), kinds, ["a"], **options)
-
-
-@pytest.mark.parametrize(
-    ("kind", "entity_id", "problem"),
-    [(Notebook, 1, "str()"), (Notebook, "x" * 2000, "too long"), (Page, "1", "not a kind")],
-)
-def test_a_wrong_reference_is_refused(kind, entity_id, problem):
-    with World(1) as world, pytest.raises(EntityConfigError, match=problem):
-        EntityClient(world.add_host("a").system, ["a"]).ref(kind, entity_id)
-
-
-def test_the_type_of_the_state_can_come_through_a_generic_base():
-    class Readable(Entity[T], Generic[T]):
-        read = Notebook.read
-
-    class Book(Readable[Page]):
-        pass
-
-    assert Site(Book).ask(Read()) == ""
