@@ -41,6 +41,7 @@ from kactors.actors.system_messages import (
 from kactors.evidence.trace import Recorder
 from kactors.runtime import Host, Nursery, cancel_scope, open_nursery, sleep, sleep_forever
 from kactors.runtime.clock import NANOSECONDS
+from kactors.runtime.sim import SimHost
 from kactors.transport.envelope import Address, Envelope, Kind, Transport
 from kactors.wire import encode, tag_of
 from kactors.wire.sharing import encode_shared
@@ -142,6 +143,11 @@ class System:
     def running(self) -> bool:
         """True if actors can be started."""
         return self._nursery is not None
+
+    @property
+    def is_simulated(self) -> bool:
+        """True if the host belongs to a simulated world."""
+        return isinstance(self.host, SimHost)
 
     @property
     def silent(self) -> bool:

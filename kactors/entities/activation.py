@@ -20,7 +20,6 @@ from kactors.entities.record import VALUE_LIMITS, Record, Reminder
 from kactors.entities.store import Row
 from kactors.replication.values import pack
 from kactors.runtime import current_effective_deadline, fail_after
-from kactors.runtime.sim import SimHost
 from kactors.transport.envelope import Address
 from kactors.wire import WireError, decode
 
@@ -66,7 +65,7 @@ class Activation(Actor):
 
     async def on_start(self) -> None:
         """Keep the bugs of the entity's tasks from ending a live host."""
-        self.life.cell.is_isolated = not isinstance(self.host, SimHost)
+        self.life.cell.is_isolated = not self.life.system.is_simulated
 
     @serves
     async def deliver(self, request: Deliver, sender: Address) -> bytes:
