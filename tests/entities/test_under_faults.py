@@ -11,7 +11,7 @@ from hypothesis import Phase, given, settings
 from kactors.actors import Actor, World
 from kactors.checking.object_models import AppendStore, Call
 from kactors.checking.operation import Operation
-from kactors.entities import ClusterUnavailable, EntityClient, OutcomeUnknown
+from kactors.entities import ClusterUnavailable, EntityClient, EntityFailed, OutcomeUnknown
 from kactors.faults import (
     At,
     Clog,
@@ -28,7 +28,17 @@ from kactors.replication import ReplicaConfig, SnapshotPolicy
 from kactors.runtime import open_nursery, sleep
 from kactors.testing import KINDS, check, fault_plans, seeds, sweep
 from kactors.testing.mutants import Edit, edited
-from tests.entities.notebooks import HOSTS, MEMBERS, Append, Notebook, Read, Schedule, deploy
+from tests.entities.notebooks import (
+    HOSTS,
+    MEMBERS,
+    Append,
+    Erase,
+    Missing,
+    Notebook,
+    Read,
+    Schedule,
+    deploy,
+)
 from tests.seeds import usually
 
 pytestmark = pytest.mark.slow
@@ -37,6 +47,8 @@ SECONDS = 10
 IDS = ("1", "2", "3")
 #: Its host is not in the Raft group, so all its calls of the store cross the network.
 OUTSIDER = "2"
+#: Both change the state, and then raise a declared or another error.
+POISON = (Erase("nothing"), Append("poison", seconds=-1))
 SMALL = {
     "idle_seconds": 3,
     "active_max": 2,
@@ -75,12 +87,13 @@ class History:
             self.operations[position] = ended = attrs.evolve(begun, return_ns=now(), result=result)
             # The answer to an append is also a read.
             self.operations.append(attrs.evolve(ended, action=Call("get", key=entity_id)))
+            return result
+        return None
 
     async def check(self, system):
         client = EntityClient(system, MEMBERS, timeout=120)
         for entity_id in IDS:
-            await self.perform(client, entity_id)
-            assert self.operations[-1].result is not None, "the entities have recovered"
+            assert await self.perform(client, entity_id) is not None, "the entities have recovered"
         verdict = check(self.operations, AppendStore())
         assert verdict, f"not linearizable: {verdict.failure}"
 
@@ -101,7 +114,13 @@ class User(Actor):
             text = f"{self.host.name}{history.world.time:.6f} " if random.chance(0.5) else None
             seconds = random.choice((0.0, 0.3))  # so that faults also begin during a handler
             self.start_soon(history.perform, self.client, random.choice(IDS), text, seconds)
+            if random.chance(0.15):
+                self.start_soon(self.fail, random.choice(IDS), random.choice(POISON))
             await sleep(random.uniform(0.1, 0.9))
+
+    async def fail(self, entity_id, request):
+        with pytest.raises((Missing, EntityFailed, ClusterUnavailable, OutcomeUnknown)):
+            await self.client.ref(Notebook, entity_id).request(request)
 
 
 def survivable(plan):
