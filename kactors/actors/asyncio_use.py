@@ -70,7 +70,7 @@ def with_loop_if_needed(host: Host, async_fn: AsyncFunction, *code: object) -> A
         run = partial(_run_owned, async_fn) if _is_users(code) else async_fn
         return _beside_guest_if_needed(host, run, code)
     run = async_fn
-    if find_use(*code) & Use.ASYNCIO:
+    if (use := find_use(*code)) is not Use.NOTHING and use & Use.ASYNCIO:  # `&` is slow
         from kactors.programs.loops.host_loop import run_on_host_loop
 
         run = partial(run_on_host_loop, host, async_fn)

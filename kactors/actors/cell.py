@@ -178,6 +178,8 @@ class Cell(Watched):
                 error = await self._live()
                 if self._is_resting:
                     return
+                if self._dismissed and self.may_rest:
+                    return  # as below, but sooner
                 await checkpoint()  # if it failed while being cancelled, that is its end
                 has_given_up = True
                 pause = self._pause_before_restart(error)
@@ -299,7 +301,7 @@ class Cell(Watched):
         life, context = self.life, self.context
         if not self._is_resting or life is None or context is None:
             return False
-        if life.needs_task_to_stop and not self.system.is_down:
+        if not (self.system.is_down or life.stop_at_rest()):
             return False
         self._is_resting = False
         self.note_end(None, is_cancelled=self.family.is_cancelled)

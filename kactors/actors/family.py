@@ -21,8 +21,11 @@ STOPPING_MAX: Final = 2_000
 With no limit, their last requests would exceed what a host may send and an actor may serve at once.
 """
 
-_STARTING_MAX: Final = 1_000
-"""The number of actors that start without letting other tasks run."""
+_BATCH: Final = 20
+"""The number of actors that begin to start or to stop before other tasks run.
+
+Their tasks then end while they are young, which spares the garbage collector much work.
+"""
 
 POLL_SECONDS: Final = 0.001
 """The interval at which a shutdown polls, which keeps its bookkeeping out of each request."""
@@ -83,7 +86,8 @@ class Family:
         try:
             while True:
                 await checkpoint()
-                for _ in range(min(len(new), _STARTING_MAX)):
+                # More if many wait, or starts would fall behind on a busy loop.
+                for _ in range(max(min(len(new), _BATCH), len(new) // 8)):
                     cell, caller = new.popleft()
                     cell.start_at_rest(caller.run(context_for_child, home))
                 if not new:
@@ -122,7 +126,7 @@ async def stop_together(cells: Iterable[Cell]) -> None:
             stopping.append(cell)
         if len(stopping) >= STOPPING_MAX:
             await stopping.popleft().wait_until_ended()
-        if count % STOPPING_MAX == 0:
+        if count % _BATCH == 0:
             await checkpoint()
     while stopping:
         await stopping.popleft().wait_until_ended()

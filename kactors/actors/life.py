@@ -7,7 +7,6 @@ from contextvars import copy_context
 from math import inf
 from typing import TYPE_CHECKING, Any, Final
 
-from kactors.actors.actor import Actor
 from kactors.actors.dispatch import AsyncMessages, BoundHandler, PlainMessages, QueuedRequest, bind
 from kactors.actors.errors import OverloadedError, leaves
 from kactors.actors.family import POLL_SECONDS, Family, stop_siblings
@@ -23,6 +22,7 @@ from kactors.transport.envelope import Address, Envelope
 from kactors.wire import encode, tag_of
 
 if TYPE_CHECKING:
+    from kactors.actors.actor import Actor
     from kactors.actors.cell import Cell
     from kactors.actors.pending_reply import PendingReply
     from kactors.runtime.interface import AsyncFunction
@@ -89,11 +89,6 @@ class Life(LifeTasks):
         """The number of requests in flight."""
         return self.serving - self.streaming
 
-    @property
-    def needs_task_to_stop(self) -> bool:
-        """True if replies are owed, or if the actor has an `Actor.on_stop`."""
-        return bool(self.owed) or getattr(self.actor.on_stop, "__func__", None) is not Actor.on_stop
-
     # -- from the beginning to the end --------------------------------------------------
 
     def start_at_rest(self) -> None:
@@ -110,6 +105,19 @@ class Life(LifeTasks):
         else:
             self._started = True
             self.cell.begin_running()
+
+    def stop_at_rest(self) -> bool:
+        """Run an `Actor.on_stop` that never waits; return whether the life needs no task to end."""
+        if self.owed or not never_waits(self.actor.on_stop):
+            return False
+        self._stopping = True
+        self.cell.note_end(None)
+        self._close_mailbox()
+        try:
+            self.call(run_to_end, self._context, self.actor.on_stop())
+        except Exception as error:  # noqa: BLE001 - the supervisor gets it, whatever it is
+            self.fail(error)
+        return self._unstarted is None
 
     async def run(self) -> bool:
         """Run until the actor stops or rests; return whether it rests.
@@ -137,7 +145,7 @@ class Life(LifeTasks):
                 self.cell.note_end(failure, is_cancelled=failure is None)
                 self._fail_unanswered()
                 # Not for a failure, nor for a crash.
-                if failure is None and self._started and not (self._stopping or self.system.silent):
+                if failure is None and self._started and not self.system.silent:
                     await self._run_on_stop()
             finally:
                 self.end()
@@ -165,7 +173,7 @@ class Life(LifeTasks):
                 await (self._take_turn(start) if self.actor.serial is True else start())
                 self._started = True
                 self.cell.begin_running()
-            if not self._is_idle():
+            if self.requests if self.mailbox.closed else not self._is_idle():
                 await self._work()
             if self._is_idle():
                 self._rest()
@@ -181,8 +189,8 @@ class Life(LifeTasks):
         finally:
             if self._nursery is not None:
                 self.cell.end_running()
-                if self._watches is not None:
-                    self._watches.close()
+                self._watches = self._watches or Watches(self)  # also to ignore later watches
+                self._watches.close()
         if self.children is not None and self.children.cells:
             self.children.is_stopping = True
             if self.system.shutdown_deadline is not None:
@@ -249,6 +257,8 @@ class Life(LifeTasks):
                     await self.mailbox.wait()
 
     async def _run_on_stop(self) -> None:
+        if self._stopping:
+            return
         self._stopping = True
         with move_on_after(STOP_GRACE, shield=True) as scope:
             await self.actor.on_stop()
@@ -270,7 +280,7 @@ class Life(LifeTasks):
         """
         deadline = self.system.shutdown_deadline
         self.cell.refuse_requests()
-        if deadline is None or not self._started:
+        if deadline is None or not self._started or (self.mailbox.idle and not self.requests):
             self.refuses_requests = True
             # The turn of a serial actor cannot wait for a message.
             if not (self.owed if self.actor.serial is True else self.requests) or not seconds:

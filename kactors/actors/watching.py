@@ -65,6 +65,7 @@ class Watches:
         self._ended.setdefault(target, []).append(reason)
 
     async def _report_ends(self) -> None:
+        await self._life.runtime.checkpoint_if_cancelled()
         while self._ended:
             for target in tuple(self._ended):
                 for reason in self._ended.pop(target, ()):

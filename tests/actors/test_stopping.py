@@ -6,6 +6,7 @@ from kactors.actors import (
     Actor,
     ActorFailedError,
     ActorStoppedError,
+    Address,
     GaveUpError,
     LiveWorld,
     NameTakenError,
@@ -19,7 +20,7 @@ from kactors.actors import (
     handles,
     serves_later,
 )
-from kactors.runtime import cancel_scope, sleep, sleep_forever
+from kactors.runtime import cancel_scope, current_host, sleep, sleep_forever
 from tests.actors.cast import (
     Answer,
     Ask,
@@ -254,6 +255,7 @@ def broken_factory():
     raise ValueError("no")
 
 
+@pytest.mark.slow
 @every_world
 @pytest.mark.parametrize(
     ("make", "stop_after", "reason"),
@@ -286,6 +288,32 @@ def test_a_parent_learns_how_a_short_life_has_ended_when_the_name_is_free(make, 
 
     assert parent.downs == [(CHILD, reason)]
     assert ask(world, Ask(1), to=CHILD) == Answer(1)
+
+
+@every_world
+@pytest.mark.parametrize("is_graceful", [True, False])
+@pytest.mark.parametrize("fails", [True, False])
+def test_an_on_stop_without_await_runs_once_on_its_own_host(is_graceful, fails):
+    hosts = []
+
+    class Brief(Actor):
+        async def on_stop(self):
+            hosts.append(current_host().name)
+            if fails:
+                raise ValueError("no")
+
+    world = small_world()
+    _, parent = with_parent(world, Brief)
+    watcher = watched(world, Address("b", "parent/child")).last
+
+    now(world, parent.stop if is_graceful else lambda: parent.life.fail(ValueError()))
+    world.run_for(0.05)
+
+    stopped = "stopped" if is_graceful else "stopped; an ancestor has failed"
+    assert hosts == ["b"]
+    assert watcher.downs == [
+        (CHILD, "failed: ValueError: no; it is not restarted" if fails else stopped)
+    ]
 
 
 @every_world
@@ -344,6 +372,7 @@ def test_siblings_stop_together_up_to_a_limit_and_before_an_earlier_class(monkey
     assert not world.hosts["b"].has_actor("shop")
 
 
+@pytest.mark.slow
 @pytest.mark.ordinary_way("the world is live")
 @pytest.mark.parametrize("loop", ["asyncio", "trio"])
 @pytest.mark.parametrize("are_children", [True, False])
