@@ -223,7 +223,7 @@ class Life(LifeTasks):
                     self._is_hot = False
                     continue
                 bound, message, sender = item
-                if is_serial and type(bound) is not PlainMessages:
+                if is_serial and not isinstance(bound, PlainMessages):
                     handle = bound.serve if isinstance(bound, QueuedRequest) else bound.handle
                     await self._take_turn(handle, message, sender)
                 elif type(bound) is AsyncMessages:
@@ -395,8 +395,10 @@ class Life(LifeTasks):
 
     def _fail_unanswered(self) -> None:
         interrupted, self._interrupted = self._interrupted or (), None
-        for send in (*interrupted, *(reply.send_failure for reply in self.owed)):
+        for send in interrupted:
             send(self.cell.encode_end())
+        for reply in tuple(self.owed):
+            reply.stop()
 
     # -- methods for the actor ----------------------------------------------------------
 

@@ -30,6 +30,9 @@ class Supervised(Protocol):
     def note_end(self, error: BaseException | None) -> bool | None:
         """Record that the present life fails; return whether the actor is restarted."""
 
+    def encode_end(self) -> bytes:
+        """Encode the error for a request that the end of the present life has interrupted."""
+
 
 class ServingLife(Protocol):
     """The protocol of a life that owes replies; `kactors.actors.life.Life` implements it."""
@@ -103,6 +106,10 @@ class PendingReply(Generic[AnswerT]):
             self.send_failure(payload)
             if not declared:
                 life.fail(error)
+
+    def stop(self) -> None:
+        """Reply with the error that the actor has ended."""
+        self.send_failure(self._life.cell.encode_end())
 
     def send_failure(self, payload: bytes) -> None:
         """Reply with an encoded error, unless the request has been answered."""
