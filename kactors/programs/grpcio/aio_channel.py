@@ -13,7 +13,7 @@ import grpc
 from grpc._cython import cygrpc
 
 from kactors.programs.grpcio.calls import Call, ClientCall, Status
-from kactors.programs.grpcio.channels import Channel, State
+from kactors.programs.grpcio.channels import Channel
 from kactors.programs.grpcio.engine import Action, Engine
 from kactors.transport.grpc.status import StatusCode
 
@@ -80,12 +80,13 @@ class AioChannel:
         self._is_closing = True
 
     def close(self) -> None:
-        """Release the connection."""
-        self._channel.close(StatusCode.CANCELLED, "Channel closed!")
+        """Refuse further calls; the present ones go on, because a finalizer calls this too."""
+        self._is_closing = True
+        self._channel.release()
 
     def closed(self) -> bool:
         """Return whether the channel refuses calls."""
-        return self._is_closing or self._channel.state is State.SHUTDOWN
+        return self._is_closing
 
     def call(
         self, method: bytes, deadline: float | None, credentials: object, waits: bool, *_: object

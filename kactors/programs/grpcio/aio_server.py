@@ -194,8 +194,17 @@ class _Requests(AsyncIterator[Any]):
 class AioServer:
     """A server that runs a task for each call."""
 
-    def __init__(self, engine: Engine, loop: Loop, *arguments: Any) -> None:
-        self._pool, handlers, interceptors, options, self._calls_max = arguments
+    def __init__(
+        self,
+        engine: Engine,
+        loop: Loop,
+        pool: Any,
+        handlers: Iterable[Any],
+        interceptors: Iterable[Any] | None,
+        options: Any,
+        calls_max: int | None,
+    ) -> None:
+        self._pool, self._calls_max = pool, calls_max
         self._server = Server(engine, options, self._on_call)
         self._loop = loop
         self._generic = list(handlers)

@@ -7,7 +7,8 @@ from a queue. The names and the arguments are those of ``grpc._cython.cygrpc``.
 from __future__ import annotations
 
 from collections import defaultdict, deque
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
 from grpc._cython import cygrpc
@@ -233,6 +234,16 @@ class _ServerCall:
                 return
             self._has_status = True
         _start_batch(self._call, operations, self._queue, tag)
+
+    def take_request(self, deserialize: Callable[[bytes], Any] | None) -> Any:
+        """Remove and return the next request; None if it has not arrived or is not readable."""
+        call, request = self._call, None
+        with suppress(Exception):  # grpcio meets the error again, and reports it
+            request = deserialize(call.messages[0]) if deserialize else call.messages[0]
+        if request is not None and call.receive() is None:
+            request = None
+        call.engine.flush()
+        return request
 
     def cancel(self) -> None:
         """Cancel the call."""

@@ -63,6 +63,7 @@ class Call:
 
     Attributes:
         metadata: the initial metadata of the other side, once they have arrived.
+        messages: those that have arrived, and were not read.
         status: the outcome, once the call is over.
         watchers: called after each change; one that returns True is removed.
     """
@@ -78,7 +79,7 @@ class Call:
         self._link: Link | None = None
         self._stream: Stream | None = None
         self._reader = MessageReader(2**32)
-        self._messages: deque[bytes] = deque()
+        self.messages: deque[bytes] = deque()
         self._is_input_over = self._is_pausing = False
         self._sent = self._changes = 0
         self._timer = Timer()
@@ -116,7 +117,7 @@ class Call:
         if self.status is None:
             self.status, self._timer.action = status, None
             self._is_input_over = True
-            self._messages.clear()
+            self.messages.clear()
             if self._stream is not None and not self._link_has_stream():
                 del self._stream.owner  # or the cycle would keep the call until a collection
             self._changed()
@@ -167,16 +168,16 @@ class Call:
 
     def can_receive(self) -> bool:
         """Return whether a message has arrived, or none can."""
-        return bool(self._messages) or self._is_input_over
+        return bool(self.messages) or self._is_input_over
 
     def receive(self) -> bytes | None:
         """Remove and return the next message; None after the last."""
-        if not self._messages:
+        if not self.messages:
             return None
-        message = self._messages.popleft()
+        message = self.messages.popleft()
         if not self._fits(message, "receive", "Received"):
             return None
-        if not self._messages:
+        if not self.messages:
             self._on_all_read()
         return message
 
@@ -193,11 +194,11 @@ class Call:
         if self.status is not None or self._stream is None:
             return
         try:
-            self._messages += self._reader.feed(data)
+            self.messages += self._reader.feed(data)
         except GrpcError as error:
             self.engine.warn("a peer with gRPC's compression")
             self.cancel(error.code, error.text)
-        self._stream.is_paused = bool(self._messages)
+        self._stream.is_paused = bool(self.messages)
 
     def on_room(self) -> None:
         """Handle that all output was sent."""
@@ -262,6 +263,7 @@ class ClientCall(Call):
         try:
             self._stream = stream = link.http.open(headers + self._headers, self)
         except ConnectionClosed as error:
+            self.engine.warn_of_missing("exceeds a server's limit of calls", "would queue the call")
             self.cancel(StatusCode.UNAVAILABLE, str(error))
             return
         self._link, link.queue = link, self.queue
@@ -302,7 +304,7 @@ class ClientCall(Call):
             if self._stream.local_ended and not self._stream.waiting_bytes:
                 self._link.http.forget(self._stream)
             self._stream.reset()  # the server does not want the rest
-        if self._messages:
+        if self.messages:
             self._changed()
         else:
             self._end(outcome)
@@ -320,9 +322,10 @@ class ClientCall(Call):
             self.cancel(code, f"Received http2 header with status: {http}")
         elif ended:
             error = error_in(headers) or GrpcError(StatusCode.OK, "")
-            self._conclude(Status(int(error.code), error.text, decode_metadata(headers)))
+            metadata = decode_metadata(self.engine, headers)
+            self._conclude(Status(int(error.code), error.text, metadata))
         else:
-            self.metadata = decode_metadata(headers)
+            self.metadata = decode_metadata(self.engine, headers)
             self._changed()
 
     def on_data(self, data: bytes, *, ended: bool) -> None:
@@ -337,6 +340,8 @@ class ClientCall(Call):
         if self._link is not None and self._link.problem:
             self.cancel(StatusCode.UNAVAILABLE, self._link.problem)
         else:
+            if code == ErrorCode.REFUSED_STREAM:
+                self.engine.warn_of_missing("makes a call that a server refuses", "would retry it")
             codes: dict[Any, StatusCode] = CODES_OF_RESETS
             text = f"Received RST_STREAM with error code {int(code)}"
             self.cancel(codes.get(code, StatusCode.INTERNAL), text)
@@ -361,7 +366,7 @@ class ServerCall(Call):
         self.method = headers.get(":path", "")
         self.host = headers.get(":authority", "")
         self.peer = ""
-        self.metadata = decode_metadata(headers)
+        self.metadata = decode_metadata(engine, headers)
         self.is_cancelled = self.has_sent_metadata = False
         self.deadline: float | None = None
         with suppress(ValueError):

@@ -1,10 +1,13 @@
 """Channels with the policy ``pick_first``, and the connections that they share.
 
-Source: ``doc/connectivity-semantics-and-api.md`` and ``doc/connection-backoff.md`` of grpc/grpc.
+Source: ``doc/connectivity-semantics-and-api.md``, ``src/core/client_channel/subchannel.cc`` and
+``src/core/util/backoff.cc`` of grpc/grpc.
 """
 
 from __future__ import annotations
 
+import math
+import os
 import socket
 from collections.abc import Callable
 from contextlib import suppress
@@ -22,6 +25,8 @@ _JITTER: Final = 0.2
 _BACKOFF_MS_MIN: Final = 100
 _NEXT_ADDRESS_SECONDS: Final = 0.25
 """The time after which the next address of a target is tried as well."""
+_IDLE_SECONDS: Final = 30 * 60
+_PROXIES: Final = ("grpc_proxy", "https_proxy", "http_proxy")
 
 
 class State(IntEnum):
@@ -169,20 +174,30 @@ class Channel:
         self.watchers: list[Callable[[], bool]] = []
         self._calls: dict[ClientCall, None] = {}
         self._subchannel: Subchannel | None = None
+        self._is_released = False
+        self._unused_since = math.inf
+        # As in the original, an option counts even if it has its default value.
+        shared = (target.removeprefix(b"dns:///"), frozenset(map(tuple, options or ())))
+        self._shared_key = None if self.options["grpc.use_local_subchannel_pool"] else shared
+        if self.options.get("grpc.enable_http_proxy", True):
+            for name in filter(os.environ.get, _PROXIES):
+                engine.warn(f"gRPC with the environment variable {name}")
 
     def new_call(self, method: bytes, deadline: float | None, credentials: object) -> ClientCall:
         """Return a call that has not started yet."""
         if credentials is not None:
             refuse(self.engine.process, "gRPC's call credentials", "pass them as `metadata`")
-        return ClientCall(self, method, deadline)
+        is_idle = self.engine.process.monotonic() - self._unused_since > _IDLE_SECONDS
+        if is_idle and not self._calls and self.state is not State.IDLE:
+            self.engine.warn_of_missing("leaves a channel unused for 30 minutes", "would reconnect")
+        self._calls[call := ClientCall(self, method, deadline)] = None
+        return call
 
     def check_state(self, try_to_connect: bool) -> int:
         """Return the state; if that is ``IDLE``, optionally begin to connect."""
         state = self.state
         if try_to_connect and state is State.IDLE:
-            is_own = self.options["grpc.use_local_subchannel_pool"]
-            key = self if is_own else (self.addresses, frozenset(self.options.items()))
-            subchannels = self.engine.subchannels
+            key, subchannels = self._shared_key or self, self.engine.subchannels
             if key not in subchannels:
                 subchannels[key] = Subchannel(self, key)
             self._subchannel = subchannel = subchannels[key]
@@ -195,10 +210,8 @@ class Channel:
 
     def add(self, call: ClientCall) -> None:
         """Give a call a connection, let it wait for one, or fail it."""
-        self._calls[call] = self.waiting[call] = None
-        if self.state is State.SHUTDOWN:
-            call.cancel(StatusCode.CANCELLED, "Channel closed!")
-        elif self._subchannel is None:
+        self.waiting[call] = None
+        if self._subchannel is None:
             self.check_state(try_to_connect=True)
         else:
             self._serve(call, self._subchannel)
@@ -207,6 +220,9 @@ class Channel:
         """Forget a call that is over."""
         self._calls.pop(call, None)
         self.waiting.pop(call, None)
+        self._unused_since = self.engine.process.monotonic()
+        if self._is_released and not self._calls:
+            self.engine.soon(self.close)  # not while its connection is being read
 
     def _serve(self, call: ClientCall, subchannel: Subchannel) -> None:
         if subchannel.link is not None:
@@ -229,7 +245,13 @@ class Channel:
             self._subchannel = None
         self.watchers = [watcher for watcher in self.watchers if not watcher()]
 
-    def close(self, code: int, details: str) -> None:
+    def release(self) -> None:
+        """Close the channel as soon as all of its calls are over."""
+        self._is_released = True
+        if not self._calls:
+            self.close()
+
+    def close(self, code: int = StatusCode.CANCELLED, details: str = "") -> None:
         """Cancel all calls, and release the connection."""
         if self.state is not State.SHUTDOWN and not self.engine.process.dead:
             for call in tuple(self._calls):

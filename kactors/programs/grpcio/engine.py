@@ -39,7 +39,7 @@ Action = Callable[[], None]
 
 _LIMITS: Final = Http2Limits(stream_window=WINDOW_BYTES, resets=2**31)
 _VARIABLE: Final = re.compile(
-    r"grpc_proxy|GRPC_(?!VERBOSITY|TRACE|ENABLE_FORK_SUPPORT|DEFAULT_SSL|SINGLE_THREADED)"
+    r"GRPC_(?!VERBOSITY|TRACE|ENABLE_FORK_SUPPORT|DEFAULT_SSL|SINGLE_THREADED)"
 )
 """The environment variables that change the calls of the original core."""
 _engines: Final[WeakKeyDictionary[Process, ref[Engine]]] = WeakKeyDictionary()
@@ -88,6 +88,12 @@ class Engine:
         """Report that the program uses a feature of gRPC that has no effect."""
         self.process.sockets.rules.report_limit(
             f"uses {feature}, which has no effect here; what it changes in grpcio was not tested."
+        )
+
+    def warn_of_missing(self, event: str, reaction: str) -> None:
+        """Report an event to which grpcio would react in a way that is not simulated."""
+        self.process.sockets.rules.report_limit(
+            f"{event}; grpcio {reaction}, but that is not simulated."
         )
 
     def wall_time(self) -> float:

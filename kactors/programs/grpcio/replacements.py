@@ -8,11 +8,11 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 import grpc
 import grpc._channel
-from grpc import _common, _utilities, aio
+from grpc import _common, _server, _utilities, aio
 from grpc._cython import cygrpc
 
 from kactors.programs.current import current
@@ -24,6 +24,7 @@ from kactors.programs.grpcio.engine import Engine
 from kactors.programs.grpcio.settings import refuse
 from kactors.programs.patches.in_place import allow_changes
 from kactors.programs.patches.ordering import WeakList
+from kactors.programs.patches.refusals import unknown_grpcio
 from kactors.programs.patches.replacing import for_all_code, for_programs, replacements_in
 from kactors.programs.plain_code import NEEDS_LOOP
 
@@ -50,17 +51,30 @@ _SERVER_CREDENTIALS: Final = (
 """Functions that would start the real threads of the core."""
 
 _block: Final = _utilities._ChannelReadyFuture._block
+_unary_request: Final = _server._unary_request
 _initialize_channel: Final = aio._channel.Channel.__init__
 
 
 def _create(kind: Callable[..., Any], thread: ProgramThread, *arguments: Any) -> Any:
     if current.thread is None:
         raise NotSimulated(f"{thread.process!r} uses grpcio: {NEEDS_LOOP}")
-    return kind(Engine.of(thread.process), *arguments)
+    try:
+        return kind(Engine.of(thread.process), *arguments)
+    except TypeError as error:
+        if error.__traceback__ and error.__traceback__.tb_next:  # the arguments have fitted
+            raise
+    return _refuse_unknown(kind.__name__)
+
+
+def _refuse_unknown(name: str, *_: object, **__: object) -> NoReturn:
+    raise unknown_grpcio(grpc, f"it uses `{name}` of its core in another way")
 
 
 def _dispatching_class(original: type, kind: Callable[..., Any]) -> type:
     """Return a class, as annotations need one, whose calls create either kind of object."""
+    for name in vars(original):
+        if not (name.startswith("_") or hasattr(kind, name)):
+            setattr(kind, name, partial(_refuse_unknown, name))
     create = for_all_code(original, partial(_create, kind))
     return type(original.__name__, (), {"__new__": lambda _, *arguments: create(*arguments)})
 
@@ -106,6 +120,16 @@ def _wait_until_ready(thread: ProgramThread, future: Any, timeout: float | None)
     _block(future, None)
 
 
+def _read_directly(_: ProgramThread, event: Any, state: Any, deserialize: Any) -> Any:
+    """Let a handler's thread read its request, without two switches to the server's thread."""
+
+    def read() -> Any:
+        request = event.call.take_request(deserialize)
+        return _unary_request(event, state, deserialize)() if request is None else request
+
+    return read
+
+
 def _initialize_in_order(_: ProgramThread, channel: Any, *arguments: Any, **options: Any) -> None:
     """Let a channel cancel its calls in the order of their start, and not of their addresses."""
     _initialize_channel(channel, *arguments, **options)
@@ -136,6 +160,7 @@ def install() -> None:
         (aio, dict.fromkeys(("init_grpc_aio", "shutdown_grpc_aio"), _do_nothing)),
         (aio._channel.Channel, {"__init__": _initialize_in_order}),
         (_common, {"wait": _wait}),
+        (_server, {"_unary_request": _read_directly}),
         (_utilities._ChannelReadyFuture, {"_block": _wait_until_ready}),
         (grpc, no_tls),
     ]

@@ -46,6 +46,7 @@ _DEFAULT_PORT: Final = "443"
 
 _KEY: Final = re.compile(r"[0-9a-z_.-]+")
 _VALUE: Final = re.compile(r"[ -~]*")
+_METADATA_BYTES_MAX, _ENTRY_BYTES = 8 * 1024, 32
 _COMPRESSION_KEY: Final = "grpc-internal-encoding-request"
 _RESERVED: Final = frozenset(
     {
@@ -138,9 +139,14 @@ def encode_metadata(engine: Engine, metadata: Iterable[tuple[Any, Any]] | None) 
     return encode_headers(headers)
 
 
-def decode_metadata(headers: Headers) -> tuple[Metadatum, ...]:
+def decode_metadata(engine: Engine, headers: Headers) -> tuple[Metadatum, ...]:
     """Return the metadata among the headers that a peer has sent."""
     assert isinstance(headers, HeaderBlock), "a connection has decoded them"
+    size = sum(len(key) + len(value) + _ENTRY_BYTES for key, value in headers.pairs)
+    if size > _METADATA_BYTES_MAX:
+        engine.warn_of_missing(
+            "receives more than 8 KiB of metadata and status details", "may fail the call"
+        )
     return tuple(
         Metadatum(key, _binary(value) if key.endswith("-bin") else value)
         for key, value in headers.pairs

@@ -144,11 +144,49 @@ def _refuse_trio(module: ModuleType) -> None:
     replace(list(refusing), in_place=False)
 
 
+def unknown_grpcio(module: ModuleType, problem: str) -> NotSimulated:
+    """Return the error for a release of grpcio whose private interface is not the expected one."""
+    return NotSimulated(
+        f"grpcio {getattr(module, '__version__', '')} cannot be simulated, because {problem}: "
+        "install a release that is known to work, with `pip install 'grpcio>=1.66,<1.87'`"
+    )
+
+
 def _replace_core_of_grpcio(module: ModuleType) -> None:
-    if hasattr(module, "_cygrpc"):  # or else it is a user's module of that name
+    if not hasattr(module, "_cython"):  # it is a user's module of that name
+        return
+    try:
         from kactors.programs.grpcio.replacements import install
 
         install()
+    except (AttributeError, ImportError) as error:
+        problem = f"its core has another interface ({error})"
+
+        def refuse(*_: Any, **__: Any) -> None:
+            raise unknown_grpcio(module, problem)
+
+        functions = dict.fromkeys(("insecure_channel", "secure_channel", "server"), refuse)
+        for owner in (module, getattr(module, "aio", None)):
+            replace(list(replacements_in(owner, functions, for_all_code)), in_place=False)
+
+
+def _explain_clashes_of_protobuf(module: ModuleType) -> None:
+    pool = type(module.Default())
+    add_file = pool.AddSerializedFile
+
+    def add_or_explain(thread: "ProgramThread", self: object, file: bytes) -> Any:
+        try:
+            return add_file(self, file)
+        except TypeError as error:
+            if self is not module.Default() or "duplicate" not in str(error):
+                raise
+            raise NotSimulated(
+                f"{thread.process!r} loads a .proto file that clashes with an earlier one "
+                f"({error}). All simulated programs and runs share protobuf's descriptors: give "
+                f"the files different names and packages{or_as_executable(thread.process)}"
+            ) from None
+
+    pool.AddSerializedFile = for_programs(add_file, add_or_explain)
 
 
 def refuse_in_libraries() -> None:
@@ -156,6 +194,7 @@ def refuse_in_libraries() -> None:
     for name in _INSTEAD:
         when_imported(name, _refuse_connections)
     when_imported("grpc", _replace_core_of_grpcio)
+    when_imported("google.protobuf.descriptor_pool", _explain_clashes_of_protobuf)
     when_imported("trio._core._run", _refuse_trio)
     when_imported("concurrent.interpreters", _refuse_interpreters)
     # The workers of a pool that was created outside of the simulation may be running already.

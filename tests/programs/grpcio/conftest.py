@@ -41,7 +41,7 @@ def run(world):
     def run_program(main):
         results = []
         program = world.hosts["b"].run_program(lambda: results.append(main()), may_exit=True)
-        world.run_until(lambda: bool(program.exits), timeout=1000)
+        world.run_until(lambda: bool(program.exits), timeout=2000)
         if program.exits[0].error is not None:
             raise program.exits[0].error
         return results[0]

@@ -10,7 +10,9 @@ from concurrent.futures import ThreadPoolExecutor
 import grpc
 import pytest
 
+from kactors.programs.current import current
 from kactors.programs.errors import NotSimulated
+from kactors.programs.grpcio.engine import Engine
 from tests.programs.grpcio.conftest import code_of, serve
 
 TARGET = "a:50051"
@@ -288,6 +290,60 @@ def test_a_variable_of_the_core_is_a_warning_unless_it_only_affects_logs(world, 
 
     (warning,) = world.simulation.limits_met
     assert "GRPC_DNS_RESOLVER" in warning
+
+
+@pytest.mark.parametrize("is_enabled", [0, 1])
+def test_a_proxy_is_a_warning_unless_an_option_disables_it(world, run, is_enabled):
+    def main():
+        os.environ.update(https_proxy="http://a:3128", http_proxy="")
+        options = [] if is_enabled else [("grpc.enable_http_proxy", 0)]
+        grpc.insecure_channel(TARGET, options).close()
+
+    run(main)
+
+    assert ["https_proxy" in text for text in world.simulation.limits_met] == [True] * is_enabled
+
+
+@pytest.mark.usefixtures("server")
+@pytest.mark.parametrize(
+    ("size", "pause", "warnings"), [(7000, 1799, []), (9000, 0, ["8 KiB"]), (0, 1801, ["30 min"])]
+)
+def test_large_metadata_and_an_idle_channel_are_warnings(world, run, size, pause, warnings):
+    def main():
+        channel = grpc.insecure_channel(TARGET)
+        code_of(channel, metadata=[("k", "x" * size)])
+        time.sleep(pause)
+        return code_of(channel)
+
+    assert run(main) == "OK"
+    for part, text in zip(warnings, world.simulation.limits_met, strict=True):
+        assert part in text
+
+
+def test_a_call_that_grpcio_would_retry_is_a_warning(world, run):
+    def main():
+        server, channel = serve(), grpc.insecure_channel("b:50051")
+        code_of(channel)
+        running = channel.unary_unary("/S/Sleep").future(b"1")
+        time.sleep(0.1)
+        server.stop(2)
+        return code_of(channel), running.code().name
+
+    assert run(main) == ("UNAVAILABLE", "OK")
+    (warning,) = world.simulation.limits_met
+    assert "would retry" in warning
+
+
+@pytest.mark.parametrize("is_up", [False, True])
+def test_a_dropped_channel_is_closed_after_its_last_call(run, is_up):
+    async def main():
+        _server = is_up and serve()
+        call = grpc.aio.insecure_channel("b:50051").unary_unary("/S/Echo")(b"")
+        code = await call.code()
+        await asyncio.sleep(0.1)
+        return code.name, Engine.of(current.thread.process).subchannels
+
+    assert run(lambda: asyncio.run(main())) == ("OK" if is_up else "UNAVAILABLE", {})
 
 
 def test_a_handler_of_a_signal_stops_a_server_gracefully(run):

@@ -9,10 +9,11 @@ from pathlib import Path
 import grpc
 import pytest
 from click.testing import CliRunner
-from google.protobuf import descriptor_pb2, text_format
+from google.protobuf import descriptor_pb2, descriptor_pool, text_format
 
 from kactors.actors import World
 from kactors.cli.main import main
+from kactors.programs.errors import NotSimulated
 from kactors.programs.grpcio.descriptions import describe_packet
 from kactors.programs.native import NativeUnavailable, check_available
 from kactors.testing.raft import run as run_schedule
@@ -124,6 +125,50 @@ def test_generated_modules_work_in_each_life_and_runs_repeat(peer):
     assert any(
         b"".join(b"\x12\x05\n\x01%c\x10\x01" % key for key in b"abcdefg") in p for p in packets
     )
+
+
+def test_two_different_proto_files_of_one_name_are_refused_with_a_remedy(run):
+    def load(message):
+        file = descriptor_pb2.FileDescriptorProto(name="kactors_clash.proto", package="clash")
+        file.message_type.add(name=message)
+        descriptor_pool.Default().AddSerializedFile(file.SerializeToString())
+
+    run(lambda: [load("One"), load("One")])
+    with pytest.raises(NotSimulated, match=r"kactors_clash\.proto.*different names"):
+        run(lambda: load("Other"))
+
+
+OTHER_RELEASE = """
+import grpc, grpc._server
+from grpc._cython import cygrpc
+from kactors.actors import World
+{}
+def main():
+    try:
+        {}
+    except NotImplementedError as error:
+        print(error)
+with World(1) as world:
+    world.add_host("a").run_program(main, may_exit=True)
+    world.run_for(1)
+"""
+
+
+@pytest.mark.parametrize(
+    ("change", "use"),
+    [
+        ("del grpc._server._HandlerCallDetails", "grpc.insecure_channel('a:1')"),
+        ("del cygrpc.AioServer", "grpc.aio.server()"),
+        ("", "cygrpc.Channel(b'a:1', (), None, 'a new argument')"),
+        ("cygrpc.Server = type('Server', (), {'new': 1})", "cygrpc.Server(()).new()"),
+    ],
+)
+def test_a_release_with_another_core_is_refused_with_a_remedy(change, use):
+    command = [sys.executable, "-c", OTHER_RELEASE.format(change, use)]
+    end = subprocess.run(command, capture_output=True, text=True, check=True)
+
+    assert end.stdout.startswith(f"grpcio {grpc.__version__} cannot be simulated")
+    assert "pip install" in end.stdout
 
 
 @executables
