@@ -118,7 +118,7 @@ class Replica(Actor, Generic[MachineT]):
         self._addresses: tuple[tuple[str, str], ...] = ()
         self._book = AddressBook()
         self._comparison: Comparison | None = None
-        self._warned_of_other_id = False
+        self._warned_of_other_id = self._has_handed_over = False
 
     @property
     def machine(self) -> MachineT:
@@ -271,10 +271,14 @@ class Replica(Actor, Generic[MachineT]):
             self.logger.info("the members are %s", ", ".join(self._hosts) or "not known yet")
 
     def ticked(self) -> None:
-        """Let another member lead while this one's disk does not respond; compare states."""
+        """Let another member lead while this one cannot serve the others; compare states."""
         driver = self._running_driver()
         if driver.disk_hangs():
             driver.hand_over()
+        # A host that shuts down refuses other hosts long before this actor's turn to stop. Only
+        # once, because the next leader may be shutting down, too.
+        elif self.life.system.shutdown_deadline is not None and not self._has_handed_over:
+            self._has_handed_over = driver.hand_over()
         self._comparer.ticked()
 
     # Messages of other replicas ---------------------------------------------------------------

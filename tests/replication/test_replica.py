@@ -9,8 +9,9 @@ from typing import Any
 
 import pytest
 
-from kactors.actors import Request, System
+from kactors.actors import Actor, Request, System
 from kactors.actors.live_world import LiveWorld
+from kactors.actors.shutdown import shut_down
 from kactors.faults import At, Cut, For, Isolate, StalledDisk
 from kactors.replication import (
     ClusterUnavailable,
@@ -325,6 +326,21 @@ def test_a_leader_that_is_stopped_hands_over_before_an_election_timeout() -> Non
     began = group.world.time
     group.apply("second")
     assert group.world.time - began < 1
+
+
+def test_a_leader_hands_over_when_the_shutdown_of_its_host_begins() -> None:
+    group = Group()
+    group.apply("first")
+    host = group.world.hosts[group.leader()]
+
+    class Slow(Actor):
+        async def on_stop(self) -> None:
+            await sleep(4)
+
+    host.deploy(Slow, "slow")
+    host.machine.spawn(shut_down, [host], 20)
+    group.world.run_for(0.01)
+    assert group.apply("second", timeout=0.5) == 1
 
 
 class Asynchronous(Journal):
