@@ -21,6 +21,7 @@ import time  # noqa: TID251 - within a simulated program
 import warnings
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
+from functools import cache
 from importlib import import_module
 from itertools import islice
 from types import ModuleType
@@ -34,6 +35,7 @@ from kactors.programs.imports.module_space import Names, Spare, is_private
 from kactors.programs.imports.snapshots import Snapshot
 from kactors.programs.patches import chance, identity
 from kactors.programs.patches import files as file_patches
+from kactors.programs.processes.garbage import accept_growth
 from kactors.programs.program import ENVIRONMENT, SPARES, Program
 from kactors.runtime.frames import is_users_module
 
@@ -106,6 +108,10 @@ class ReusedSpares:
         """Return whether the program is known to use installed packages."""
         return self._imports is not None
 
+    def __getstate__(self) -> dict[str, object]:
+        """Return what another process needs to import spares of its own."""
+        return {"_imports": self._imports, "_spares": {}, "_wanted": {}}
+
     def of(self, host: str) -> list[Spare]:
         """Return the `Program.spares` for a host; call this before a world begins."""
         spares = self._spares.setdefault(host, [])
@@ -114,6 +120,8 @@ class ReusedSpares:
             imports = self._imports._replace(host=host, environment=environment)
             smaller = spares if self._wanted.get(host, 0) < imports.wanted else []
             self._imports, spare = _import_harmless(imports, 0, reused=smaller[:1])
+            if host not in self._wanted:  # or else an earlier spare may be garbage
+                accept_growth()
             spares[:], self._wanted[host] = [spare] if spare else [], self._imports.wanted
         return spares
 
@@ -166,11 +174,14 @@ def _import_harmless(
     """
     patches.install()
     file_patches.install()
+    reached = -1
     while imports.wanted:
         count, spare = _import_in_world(imports, seed, reused)
         if count == imports.wanted:
             return imports, spare
-        imports = imports._replace(wanted=count)
+        if count <= reached:  # else it may be the effect of a shared module, which is loaded now
+            imports = imports._replace(wanted=count)
+        reached = count
     return imports, None
 
 
@@ -204,8 +215,9 @@ def _import_in_world(imports: Imports, seed: int, reused: list[Spare] | None) ->
 
     def resolve(path: str, *, follow: bool = True) -> str:
         paths.append(path)
-        return HostFiles.resolve(host.files, path, follow=follow)
+        return resolve_once(host.files, path, follow=follow)
 
+    resolve_once = cache(HostFiles.resolve)  # the imports end at the first change of a file
     paths: list[str] = []
     roots: list[object] = []
     with warnings.catch_warnings(action="ignore"), World(seed, timing="ideal") as world:
@@ -227,6 +239,7 @@ def _import_in_world(imports: Imports, seed: int, reused: list[Spare] | None) ->
         if reused is not None and kept == imports.wanted:
             roots = [*roots, at_exit, *spare.loggers.values()]
             spare = spare._replace(snapshot=Snapshot(spare.modules.values(), roots, older))
+            gc.freeze()  # the collection at the end of this process would find nothing
         return kept, spare
 
 

@@ -16,6 +16,7 @@ import _thread
 import ctypes
 import gc
 import io
+import logging
 import sys
 import types
 from abc import ABCMeta
@@ -160,13 +161,14 @@ def _created(
     """Yield the mutable objects of an import, in a form in which reading does not change them."""
     pending: list[Any] = [*modules, *roots]
     new = set(map(id, gc.get_objects())).difference(map(id, older)).union(map(id, pending))
-    # The collector does not list a dictionary of texts, so the age of that is unknown.
-    seen = {
-        id(value)
-        for module in tuple(sys.modules.values())
-        if id(module) not in new and issubclass(type(module), ModuleType)
-        for value in (_attributes(module), *_attributes(module).values())
-    } - new
+    # Shared modules and loggers may be new, too. And the collector does not list a dictionary of
+    # texts, so the age of that is unknown.
+    own, seen = set(map(id, modules)), set(map(id, logging.root.manager.loggerDict.values()))
+    for module in tuple(sys.modules.values()):
+        if id(module) not in own and issubclass(type(module), ModuleType):
+            variables = _attributes(module)
+            seen.update(map(id, (module, variables, *variables.values())))
+    seen -= own
     leaves, immutable = set(map(id, _LEAVES)), set(map(id, _IMMUTABLE))
     while pending:
         # Level by level, so that most objects are dropped without a step of Python.
@@ -213,7 +215,8 @@ def _kind_of(kind: type) -> _Kind:
     bases = (OrderedDict, dict, list, set, deque)
     base: Any = next((base for base in bases if issubclass(kind, base)), None)
     owners = (vars(owner) for owner in kind.__mro__ if "__slots__" in vars(owner))
-    slots = [slot for own in owners for slot in own.values() if type(slot) is MemberDescriptorType]
+    values = (value for own in owners for value in own.values())
+    slots: list[Any] = [value for value in values if type(value) is MemberDescriptorType]
     slots += [vars(CellType)["cell_contents"]] if kind is CellType else []
     if not issubclass(kind, type):  # `threading.local` exchanges its whole dictionary
         places = (vars(owner).get("__dict__") for owner in kind.__mro__)

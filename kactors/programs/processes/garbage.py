@@ -37,6 +37,11 @@ def _collect_if_grown() -> None:
         _Garbage.blocks = blocks
 
 
+def accept_growth() -> None:
+    """Let the present size of the memory cause no collection, because its objects are to stay."""
+    _Garbage.blocks = sys.getallocatedblocks()
+
+
 @contextmanager
 def own_garbage() -> Iterator[None]:
     """Disable automatic garbage collection, and exempt objects that are older than the programs."""

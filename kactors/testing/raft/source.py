@@ -55,7 +55,10 @@ class RaftSource(SubjectSource):
 
     def job(self) -> tuple[Callable[..., RaftSubject], tuple[Any, ...]]:
         """Return the class of the subject, and its arguments."""
-        return RaftSubject, (self.implementation, self.scope)
+        tested = load_implementation(self.implementation)
+        # A Raft on simulated hosts is sent with its calibration, which a worker would repeat.
+        is_hosted = hasattr(tested, "world_class")
+        return RaftSubject, (tested if is_hosted else self.implementation, self.scope)
 
     def modules(self) -> tuple[str, ...]:
         """Return the modules that the workers need."""

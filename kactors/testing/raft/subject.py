@@ -145,6 +145,8 @@ class RaftSubject(Subject[Schedule, RaftOutcome]):
         )
         self.name = self.implementation.name
         self.scope = scope
+        if getattr(self.implementation, "libraries", None):  # which each new worker imports
+            self.together = 500
         if hasattr(self.implementation, "world_class"):  # programs have their own limits of steps
             self.limit_s *= 10
         self.parts = (_removable_faults,)

@@ -7,6 +7,7 @@ import sys
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
+from itertools import takewhile
 from types import FrameType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -169,7 +170,9 @@ class Suspect:
         if state is not None and self._has_happened(state):
             self.lines = self._running
         else:  # without a state, the change may be of any line since the last one that had none
-            self._running = () if state is None else lines_of(filter(is_foreign, calling(frame)))
+            # The line that assigns an attribute says more than the code of pydantic or attrs.
+            frames = takewhile(lambda one: one.f_code.co_name != "__setattr__", calling(frame))
+            self._running = () if state is None else lines_of(filter(is_foreign, frames))
 
 
 @contextmanager

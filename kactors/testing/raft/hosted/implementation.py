@@ -94,6 +94,10 @@ class HostedRaft(Adapter):
         self._is_timed = bool(measured_ms or found.timeout)
         self.limits = self._limits(found)
 
+    def __repr__(self) -> str:
+        """Return that of the name, by which a journal knows the runs of a hunt."""
+        return repr(self.name)
+
     def _survey(self) -> Survey:
         """Survey three members, or else five, which is the other size that Rafts have built in."""
         try:

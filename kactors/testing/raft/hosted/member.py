@@ -225,11 +225,11 @@ class Life:
         self._exit: TracebackType | None = None
         self.glue: Glue | None = None
         self.node: Any = None
-        self.program: Any = make_program(
+        program: Any = make_program(
             member.host, self._main, name="member", environment={}, restart_after=None, files={},
             own_modules=True,
         )  # fmt: skip
-        self.program.spares = self._world.spares[member.member]
+        self.program, program.spares = program, self._world.spares[member.member]
 
     async def live(self) -> None:
         """Run the program until it is killed; any other end is a failure."""

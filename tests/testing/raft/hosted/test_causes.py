@@ -89,6 +89,14 @@ def test_a_commit_without_a_quorum_names_the_line_that_advanced_it(tmp_path, mon
     assert "removed" not in text
 
 
+def test_the_line_of_an_assignment_is_named_and_not_a_hook_of_its_class(tmp_path, monkeypatch):
+    hook = "def __setattr__(node, name, value): vars(node)[name] = value\n"
+    glue = f"{hook}Node.__setattr__ = __setattr__"
+    raft = load_variant(tmp_path, monkeypatch, MISTAKES["minority commits"], glue=glue)
+
+    assert f"s, in {place(raft, 'commit_index += 1')}, from" in opening(raft, tmp_path)
+
+
 def test_a_truncated_log_names_the_line_that_cut_it(tmp_path, monkeypatch):
     """A follower keeps only what it knows to be committed after the first term."""
     cut = "if self.term > 1 and self.role != 'leader': del self.log[self.commit_index :]"

@@ -1,11 +1,13 @@
 """Installed libraries are imported once for each member, and no life can tell."""
 
+import pickle
 import sys
 
 import pytest
 
 from kactors.testing.raft import Calm, Fault, Kind, Knobs, Schedule, run
 from kactors.testing.raft.hosted.implementation import HostedRaft
+from kactors.testing.raft.source import RaftSource
 from tests.testing.raft.hosted.variants import load_variant
 from tests.work import lines_executed
 
@@ -63,6 +65,18 @@ def test_no_run_imports_a_library_or_meets_what_another_life_has_left(
     assert (first.violation, first.limits, imports) == (None, (), [])
     assert first.acknowledged > 0
     assert first.digest == second.digest == run(RESTARTS, HostedRaft(raft.name)).digest
+
+
+def test_a_worker_gets_the_calibration_and_makes_the_same_runs(tmp_path, monkeypatch, imports):
+    raft = load_variant(tmp_path, monkeypatch, glue=USER)
+    make, arguments = pickle.loads(pickle.dumps(RaftSource(raft.name).job()))
+    imports.clear()
+
+    outcome = make(*arguments).run(RESTARTS)
+
+    assert len(imports) == 3
+    assert outcome.digest == run(RESTARTS, raft).digest
+    assert repr(arguments[0]) == repr(raft.name)  # so a journal still finds its runs
 
 
 @pytest.mark.parametrize(
