@@ -317,11 +317,11 @@ class ModuleSpace:
         """
         if not other._modules.items() <= sys.modules.items():  # it has replaced one
             other._modules = {name: sys.modules[name] for name in other._modules}
-        if other._modules.keys() != self._modules.keys():
+        other._path, shared = list(sys.path), len(sys.modules) - len(other._modules)
+        sys.modules.update(self._modules)
+        if len(sys.modules) != shared + len(self._modules):
             for name in other._modules.keys() - self._modules.keys():
                 del sys.modules[name]
-        other._path = list(sys.path)
-        sys.modules.update(self._modules)
         sys.path[:] = self._path
         _TABLE.owner, _TABLE.seen = self, _import_state()
         # The owner keeps the settings of the outside in place of its own.
