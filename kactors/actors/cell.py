@@ -121,16 +121,22 @@ class Cell(Watched):
             AssertionError, HandlerError: a bug; no supervisor may hide it.
         """
         if self.context is not None:
-            await InContext(self.context.copy(), self._supervise())
+            await self._resume()
             return
         if self.may_rest:
             self.context = copy_context()
+            if stays_on_loop(self.run):  # the context has all that the wrappers would set up again
+                self.run = self._resume
             if self._is_resting:  # see `start_at_rest`
                 self._begin_at_rest()
                 return
         else:
             self._restart_history()  # now, so that `World.reseed` does not change its jitter
         await self._supervise()
+
+    def _resume(self) -> InContext:
+        assert self.context is not None, f"{self!r} rests without a context"
+        return InContext(self.context.copy(), self._supervise())
 
     def start_at_rest(self, context: Context) -> None:
         """Start an actor that may rest; it gets a task only if it needs one."""
@@ -356,7 +362,7 @@ class Cell(Watched):
 
     def kill(self, reason: str) -> bool:
         """Make the actor fail at once, as if it had raised; return whether it was running."""
-        if self.life is None:
+        if self.life is None or self._was_cancelled:
             return False
         self.life.fail(KilledError(reason))
         return True

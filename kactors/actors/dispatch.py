@@ -21,7 +21,7 @@ from kactors.actors.peers import Peer
 from kactors.actors.pending_reply import DirectReply, PendingReply, encode_failure
 from kactors.actors.stream_writer import StreamKey, StreamWriter
 from kactors.actors.system_messages import SYSTEM
-from kactors.actors.turns import outside_of_turn, run_in_turn
+from kactors.actors.turns import in_turn, outside_of_turn
 from kactors.runtime import CancelScope
 from kactors.runtime.clock import NANOSECONDS
 from kactors.transport.envelope import Address, Envelope
@@ -227,7 +227,7 @@ class AsyncRequests(BoundHandler):
     ) -> None:
         turn = peer.turns[envelope.id] = {}
         try:
-            await run_in_turn(turn, self.serve, message, envelope, peer, scope)
+            await in_turn(turn, self.serve(message, envelope, peer, scope))
         finally:
             del peer.turns[envelope.id]
 

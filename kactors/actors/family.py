@@ -110,17 +110,24 @@ async def stop_siblings(cells: Iterable[Cell]) -> None:
     by_class: dict[type, list[Cell]] = {}
     for cell in cells:
         by_class.setdefault(type(cell.actor), []).append(cell)
-    for siblings in reversed(by_class.values()):
-        await stop_together(siblings)
+    for index, siblings in enumerate(reversed(by_class.values())):
+        if index:
+            await sleep(POLL_SECONDS)  # for the last messages of the others to arrive
+        await _stop_together(siblings)
 
 
-async def stop_together(cells: Iterable[Cell]) -> None:
+async def wait_for_start(cell: Cell) -> None:
+    """In a shutdown, wait until an actor for which messages wait has started."""
+    system = cell.system
+    while cell.is_awaited() and system.now() < (system.shutdown_deadline or 0.0):
+        await sleep(POLL_SECONDS)
+
+
+async def _stop_together(cells: Iterable[Cell]) -> None:
     """Stop some actors gracefully and permanently, and wait until they have ended."""
     stopping: deque[Cell] = deque()
     for count, cell in enumerate(cells, 1):
-        system = cell.system
-        while cell.is_awaited() and system.now() < (system.shutdown_deadline or 0.0):
-            await sleep(POLL_SECONDS)
+        await wait_for_start(cell)
         if not cell.end_at_rest():
             cell.dismiss()
             stopping.append(cell)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from contextvars import copy_context
 from math import inf
 from typing import TYPE_CHECKING, Any, Final
@@ -14,7 +15,7 @@ from kactors.actors.handlers import handlers_of
 from kactors.actors.mailbox import Mailbox
 from kactors.actors.resting import LINGER_SECONDS, LifeTasks, never_waits, run_to_end
 from kactors.actors.timer import Timer
-from kactors.actors.turns import Turn, run_in_turn
+from kactors.actors.turns import Turn, in_turn
 from kactors.actors.watching import Watches
 from kactors.runtime import CancelScope, Nursery, checkpoint, move_on_after, sleep
 from kactors.runtime.contexts import end_leftovers
@@ -143,6 +144,7 @@ class Life(LifeTasks):
             failure = next((e for e in leaves(error) if not isinstance(e, cancelled)), None)
             try:
                 self.cell.note_end(failure, is_cancelled=failure is None)
+                self.cell.end_running()
                 self._fail_unanswered()
                 # Not for a failure, nor for a crash.
                 if failure is None and self._started and not self.system.silent:
@@ -181,6 +183,8 @@ class Life(LifeTasks):
                 return
             self.cell.end_running()
             await self._cut_off()
+            if self.cell.problem:  # the nursery has yet to see the task that has failed
+                await self.runtime.sleep_forever()
             await self._run_on_stop()
         except self.runtime.cancelled_class():
             if self.runtime.current_effective_deadline() != -inf:  # by asyncio's `Task.cancel`
@@ -239,7 +243,7 @@ class Life(LifeTasks):
     async def _take_turn(self, async_fn: AsyncFunction, *args: Any) -> None:
         self.turn = {}
         try:
-            await run_in_turn(self.turn, async_fn, *args)
+            await in_turn(self.turn, async_fn(*args))
         finally:
             self.turn = None
 
@@ -317,9 +321,11 @@ class Life(LifeTasks):
         self._require_life()
         self.cell.note_end(error)
         self.cell.end_running()
+        self.mailbox.closed = True  # or waiting messages would be handled before the task has run
         if not self._failing:
             self._failing = True
-            self.start_task(raise_it, name="failure")
+            with suppress(RuntimeError):  # the nursery is closed, so the life ends anyway
+                self.start_task(raise_it, name="failure")
 
     def _is_idle(self) -> bool:
         """Return whether the life can rest."""

@@ -7,7 +7,7 @@ from operator import contains, itemgetter
 from typing import Final
 
 from kactors.actors.cell import Cell
-from kactors.actors.family import POLL_SECONDS, stop_siblings, stop_together
+from kactors.actors.family import POLL_SECONDS, stop_siblings, wait_for_start
 from kactors.actors.life import Life
 from kactors.actors.logs import LOGGER
 from kactors.actors.system import System
@@ -38,7 +38,10 @@ async def shut_down(hosts: Collection[WorldHost], seconds: float) -> None:
                 [work for host in hosts for work in _in_flight(host.system)], deadline
             )
             while cells and current_time() < deadline:
-                await stop_together([cells.pop()])
+                # Not `end_at_rest`, after which the next would stop before a last message arrives.
+                await wait_for_start(cell := cells.pop())
+                cell.dismiss()
+                await cell.wait_until_ended()
             await stop_siblings(cells)  # one by one, the others might not get their turn
     if scope.cancelled_caught:
         left = [str(cell.address) for cell in _in_order_of_deployment(hosts)]

@@ -32,12 +32,12 @@ TURN: Final[ContextVar[Turn | None]] = ContextVar("TURN", default=None)
 """The turn to which the running code belongs."""
 
 
-async def run_in_turn(turn: Turn, async_fn: Callable[..., Awaitable[None]], *args: Any) -> None:
-    """Run a handler, and record its unanswered requests in ``turn``."""
+def in_turn(turn: Turn, handler: Awaitable[None]) -> InContext:
+    """Wrap the coroutine of a handler, so that it records its unanswered requests in ``turn``."""
     # The simulated tasks of kactors' own actors share one context, so the handler gets its own.
     context = copy_context()
     context.run(TURN.set, turn)
-    await InContext(context, async_fn(*args))
+    return InContext(context, handler)
 
 
 def outside_of_turn(function: Callable[..., T], *args: Any, **options: Any) -> T:

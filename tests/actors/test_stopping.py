@@ -216,6 +216,49 @@ def test_a_child_of_a_failed_parent_answers_nothing_after_on_stop():
 
 
 @every_world
+def test_on_stop_is_not_called_if_the_last_request_in_flight_fails():
+    class Failing(Saving):
+        async def slow_ask(self, request: SlowAsk) -> Answer:
+            await sleep(request.seconds)
+            raise ValueError("no")
+
+    world = small_world()
+    child, parent = with_parent(world, Failing)
+    later(world, 1, lambda: parent.stop_child("child"))
+
+    assert same(
+        ask(world, SlowAsk(1, 2), to=CHILD), ActorFailedError(CHILD, "ValueError: no", False)
+    )
+    assert child.entries == []
+
+
+@every_world
+def test_a_request_that_waits_behind_a_failure_is_not_executed():
+    class Failing(SerialSaving):
+        def ask(self, request: Ask) -> Answer:
+            return Answer(1 // request.number)
+
+    world = small_world()
+    serve(world, Failing)
+
+    outcomes = ask_together(world, *(("b/server", r, 9) for r in (SlowAsk(1, 1), Ask(0), Ask(1))))
+
+    assert [type(outcome) for outcome in outcomes] == [Answer, ActorFailedError, NotRunningError]
+
+
+@every_world
+def test_an_actor_that_was_cancelled_cannot_be_killed_during_on_stop():
+    world = small_world()
+    child, _ = with_parent(world)
+    system = world.hosts["b"].system
+    system.kill("parent", "a test")
+    world.run_for(0.5)
+
+    assert child.entries == ["on_stop"]
+    assert not system.kill("parent/child", "a test")
+
+
+@every_world
 def test_a_watcher_learns_that_a_stopped_actor_is_restarted():
     world = small_world()
     serve(world, Stopping, policy=RestartPolicy(RestartCondition.PERMANENT))
@@ -391,3 +434,33 @@ def test_a_shutdown_lets_more_actors_save_than_fit_one_after_another(loop, are_c
 
     assert sorted(stores.last.asked) == [-1, *range(20)]
     assert stores.last.cancelled == []
+
+
+@pytest.mark.ordinary_way("the world is live")
+@pytest.mark.parametrize("loop", ["asyncio", "trio"])
+@pytest.mark.parametrize("are_children", [True, False])
+def test_a_shutdown_delivers_the_last_message_to_an_earlier_actor(loop, are_children):
+    stores = Lives(Store)
+
+    class Sending(Actor):
+        async def on_stop(self):
+            self.send("b/shop/store", Note(1))
+
+    class Shop(Actor):
+        async def on_start(self):
+            self.spawn(stores, "store")
+            self.spawn(Sending, "cart")
+
+    async def main():
+        async with LiveWorld() as world:
+            host = world.add_host("b")
+            if are_children:
+                host.deploy(Shop, "shop")
+            else:
+                host.deploy(stores, "shop/store")
+                host.deploy(Sending, "cart")
+            await sleep(0.1)
+
+    run_on_loop(loop, main, jumping=True)
+
+    assert stores.last.notes == [1]
