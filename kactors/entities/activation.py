@@ -15,7 +15,7 @@ from kactors.actors.handlers import HandlerKind, serves
 from kactors.actors.request import check_plain_answer, is_answered_by
 from kactors.actors.supervision import RestartCondition, RestartPolicy
 from kactors.entities.entity import Entity, Kind, handler_for
-from kactors.entities.messages import Deliver, EntityFailed, Remind, TryAgain
+from kactors.entities.messages import Deliver, EntityConfigError, EntityFailed, Remind, TryAgain
 from kactors.entities.record import VALUE_LIMITS, Record, Reminder
 from kactors.entities.store import Row
 from kactors.replication.values import pack
@@ -28,6 +28,7 @@ if TYPE_CHECKING:
 
 #: The time for the handler of a reminder, and the pause before one that has failed is repeated.
 _REMINDER_SECONDS: Final = 30
+_CYCLE_PAUSE_MS: Final = 2000
 #: A library may call `sys.exit` for bad input, or await a cancelled task. If that ended the host,
 #: the request would go on to end the next one.
 _FAILURES: Final = (Exception, SystemExit, CancelledError)
@@ -105,9 +106,12 @@ class Activation(Actor):
                 with fail_after(_REMINDER_SECONDS):
                     _, record = await self._run(reminder.body, self.address, rest)
             except _FAILURES as error:
+                now_ms, pause_ms = self.host.clock.wall_ns() // 1_000_000, _REMINDER_SECONDS * 1000
+                if isinstance(error, RequestCycleError):  # at random, or both would meet again
+                    pause_ms = self.random("reminder", now_ms).below(_CYCLE_PAUSE_MS)
+                error.add_note(f"The reminder {name!r} is repeated in {pause_ms / 1000:g} s.")
                 self._roll_back(error, is_answer=False)
-                now_ms = self.host.clock.wall_ns() // 1_000_000
-                later = reminder._replace(due_ms=now_ms + _REMINDER_SECONDS * 1000)
+                later = reminder._replace(due_ms=now_ms + pause_ms)
                 record = before._replace(reminders={**before.reminders, name: later})
             await self._commit(record)
         finally:
@@ -173,6 +177,11 @@ class Activation(Actor):
 
     async def _start_entity(self, reminders: dict[str, Reminder]) -> Entity[Any]:
         entity = self._factory()
+        if hasattr(entity, "state"):
+            raise EntityConfigError(
+                f"{type(entity).__qualname__} sets `state` before the stored one is loaded: give "
+                "the state's class defaults instead"
+            )
         entity.life = self.life
         entity.id = unquote(self._key.partition(":")[2], errors="surrogatepass")
         entity.state = self._kind.decode(self._record.state)

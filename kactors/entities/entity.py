@@ -27,7 +27,8 @@ from kactors.actors.mailbox import MailboxPolicy
 from kactors.actors.supervision import RestartPolicy
 from kactors.entities.messages import EntityConfigError
 from kactors.entities.record import VALUE_LIMITS, Reminder
-from kactors.wire import REGISTRY, encode, tag_of
+from kactors.wire import REGISTRY, WireError, encode, tag_of
+from kactors.wire.errors import UnknownField
 
 if TYPE_CHECKING:
     from kactors.entities.client import EntityClient, EntityRef
@@ -76,16 +77,16 @@ class Entity(Actor, Generic[StateT]):
         Args:
             name: identifies the reminder; an earlier one with this name is replaced.
             after: the seconds until it is due, by the wall clock.
-            every: the seconds after which it is due again, until it is cancelled.
+            every: the seconds, at least one, after which it is due again until it is cancelled.
 
         Raises:
             ValueError: a time is out of range.
             UnhandledError: the entity has no handler for the message.
         """
-        if not (0 <= after < _SECONDS_MAX and (every is None or 0 < every < _SECONDS_MAX)):
+        if not (_is_seconds(after, 0) and (every is None or _is_seconds(every, 1))):
             raise ValueError(
-                f"after is {after!r} and every is {every!r}: give finite numbers of seconds, with "
-                "after from 0 on and every above 0"
+                f"after is {after!r} and every is {every!r}: give numbers of seconds, from 0 on "
+                "for after and from 1 on for every"
             )
         if not isinstance(name, str):
             raise TypeError(f"the name {name!r} of a reminder is not a string: use str()")
@@ -98,6 +99,10 @@ class Entity(Actor, Generic[StateT]):
         """Remove a reminder, if it exists. Call this in a handler."""
         reminders = self._entity_reminders
         self._entity_reminders = {key: reminders[key] for key in reminders if key != name}
+
+
+def _is_seconds(value: object, least: float) -> bool:
+    return isinstance(value, int | float) and least <= value < _SECONDS_MAX
 
 
 def handler_for(entity: Entity[Any], message: object) -> Handler:
@@ -177,10 +182,17 @@ class Kind:
         return _STRICT.encode_record(self._holder(state), VALUE_LIMITS)
 
     def decode(self, data: bytes) -> Any:
-        """Return a new state from its stored form; raises `WireError` if it does not fit."""
+        """Return a new state from its stored form; raises `EntityConfigError` if none fits."""
         if not data:
             return self._state_type()
-        return _STRICT.decode_record(data, self._holder, VALUE_LIMITS).state
+        try:
+            return _STRICT.decode_record(data, self._holder, VALUE_LIMITS).state
+        except WireError as error:
+            problem = f"a {error.tag} has another field" if type(error) is UnknownField else error
+            raise EntityConfigError(
+                f"the stored state does not fit its class ({problem}): upgrade this host, or undo "
+                "the change if a field was removed, renamed or given another type"
+            ) from error
 
 
 def _state_type(cls: type) -> Any:

@@ -88,7 +88,7 @@ def deploy_entities(
     if store is not None and not callable(store):
         raise EntityConfigError("store must return the store: pass `lambda: ...`")
     hosts = host_names(members)
-    if host.name in hosts:
+    if host.name in hosts and not host.has_actor(GROUP):
         host.deploy(partial(Replica, EntityTables, hosts, replicas), GROUP)
     region = partial(Region, by_name, hosts, idle_seconds, active_max, address, factory=store)
     host.deploy(region, REGION)

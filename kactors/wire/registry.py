@@ -129,6 +129,8 @@ class Registry:
         try:
             return self._tables.tags[cls]
         except KeyError:
+            if cls is type:
+                raise EncodeError("a class is not a message: call it to make one") from None
             raise EncodeError(
                 f"{_qualified_name(cls)} is not registered: decorate it with @message or "
                 "@remote_error"

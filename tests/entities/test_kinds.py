@@ -22,6 +22,7 @@ from kactors.entities import (
 )
 from kactors.entities.entity import Kind
 from kactors.entities.record import FORMAT
+from kactors.wire import EncodeError
 from tests.entities.notebooks import (
     HOSTS,
     MEMBERS,
@@ -56,11 +57,11 @@ class LaterNotebook(Entity[LaterPage]):
         return f"{self.state.title}: {''.join(self.state.lines)}"
 
 
-def upgrade(site, kind, **options):
+def upgrade(site, kind):
     for name in HOSTS:
         site.world.hosts[name].undeploy("entities")
-    site.world.run_for(1)
-    deploy_entities(site.world.add_host(f"new-{site.world.time}"), [kind], MEMBERS, **options)
+        site.world.run_for(1)
+        deploy_entities(site.world.hosts[name], [kind], MEMBERS)
 
 
 def test_a_state_opens_after_a_field_was_added_and_old_code_does_not_drop_the_field():
@@ -70,10 +71,9 @@ def test_a_state_opens_after_a_field_was_added_and_old_code_does_not_drop_the_fi
     upgrade(site, LaterNotebook)
     assert site.ask(Append(""), "untitled") == "none: b"
     assert site.ask(Append("Title")) == "Title: a"
-    site.world.hosts[list(site.world.hosts)[-1]].undeploy("entities")
     upgrade(site, Notebook)
     assert site.ask(Read(), "untitled") == "b"
-    with pytest.raises(EntityFailed, match="a field that this program does not know"):
+    with pytest.raises(EntityFailed, match=r"a Page has another field\): upgrade this host"):
         site.ask(Append("c"))
 
 
@@ -188,3 +188,17 @@ def test_the_type_of_the_state_can_be_a_string_or_come_through_a_generic_base(ba
 
     kind = Kind(Book)
     assert kind.decode(kind.encode(state)) == state
+
+
+def test_a_state_that_the_constructor_sets_is_not_silently_replaced():
+    class Eager(Notebook):
+        def __init__(self):
+            self.state = Page(["first"])
+
+    with pytest.raises(EntityFailed, match="Eager sets `state` before"):
+        Site(Eager).ask(Read())
+
+
+def test_the_class_of_a_message_is_not_taken_for_one():
+    with pytest.raises(EncodeError, match="a class is not a message"):
+        Site().ask(Read)

@@ -1,7 +1,11 @@
 """Reminders outlive activations and hosts, and hold up neither each other nor requests."""
 
+import re
+from math import inf
+
 import pytest
 
+from kactors.entities import EntityFailed
 from kactors.replication import ReplicaConfig, SnapshotPolicy
 from kactors.runtime import sleep
 from tests.entities.notebooks import (
@@ -109,3 +113,23 @@ def test_more_reminders_than_one_poll_returns_are_handled_without_delay():
     together(site, *(call(site, str(number), Schedule("a", 2)) for number in range(800)))
     site.world.run_for(3.5)
     assert not tables(site).due
+
+
+def test_reminders_that_meet_in_a_cycle_are_repeated_soon(caplog):
+    class Polite(Notebook):
+        async def note(self, note: Note) -> None:
+            await sleep(1.5)
+            await self.entity(Polite, note.text).request(Append(self.id))
+
+    site = Site(Polite)
+    together(site, call(site, "1", Schedule("2", 0)), call(site, "2", Schedule("1", 0)))
+    site.world.run_for(15)
+    assert [site.ask(Read(), one) for one in "12"] == ["2", "1"]
+    assert "RequestCycleError" in caplog.text
+    assert re.search(r"The reminder '[12]' is repeated in", caplog.text)
+
+
+@pytest.mark.parametrize(("after", "every"), [(-1, None), (inf, None), (1, 0.1)])
+def test_a_time_that_a_reminder_cannot_keep_is_refused(after, every):
+    with pytest.raises(EntityFailed, match="give numbers of seconds"):
+        Site().ask(Schedule("a", after, every))
