@@ -103,18 +103,16 @@ class PendingReply(Generic[AnswerT]):
         life = self._life
         if self in life.owed:
             payload, declared = encode_failure(life.cell, error)
-            self.send_failure(payload)
+            self._send_failure(payload)
             if not declared:
                 life.fail(error)
 
     def stop(self) -> None:
         """Reply with the error that the actor has ended."""
-        self.send_failure(self._life.cell.encode_end())
+        if self in self._life.owed:
+            self._send_failure(self._life.cell.encode_end())
 
-    def send_failure(self, payload: bytes) -> None:
-        """Reply with an encoded error, unless the request has been answered."""
-        if self not in self._life.owed:
-            return
+    def _send_failure(self, payload: bytes) -> None:
         self._mark_answered()
         self._life.sender.fail(self._request, payload)
 
@@ -172,8 +170,7 @@ class DirectReply(PendingReply[Any]):
             if self._pending.pop(self._number, None) is not None:
                 self._take(answer)
 
-    def send_failure(self, payload: bytes) -> None:
-        """Pass an encoded error to the requester."""
+    def _send_failure(self, payload: bytes) -> None:
         # Errors are encoded even here: the requester must get one that it has not raised.
         self.answer(decode(payload))
 
