@@ -12,7 +12,7 @@ class NotChecked(UserWarning):
 
 
 class Inconclusive(HarnessError):
-    """A run has ended at a limit before its cluster had recovered, so it has not passed."""
+    """A test has not passed, because a run has ended at a limit or the calibration has failed."""
 
 
 class InvalidSchedule(HarnessError, ValueError):

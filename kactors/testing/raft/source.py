@@ -21,13 +21,13 @@ from kactors.testing.raft.adapters.load import load_implementation
 from kactors.testing.raft.checks.adapter_check import (
     NOT_REPEATABLE,
     BrokenImplementation,
+    calibration_doubt,
     check_adapter,
     checks_of,
     purpose_of,
 )
 from kactors.testing.raft.run import RaftOutcome
 from kactors.testing.raft.schedules.schedule import Kind, Schedule
-from kactors.testing.raft.simulation.world import matching
 from kactors.testing.raft.subject import EVERYTHING, RaftSubject, Scope
 from kactors.testing.raft.survive import NoViolation, explain
 
@@ -137,10 +137,15 @@ class RaftSource(SubjectSource):
         for check in checks:
             if check.unfinished:
                 return f"one of the first checks was ended early: {check.unfinished}"
-        for violation in getattr(load_implementation(self.implementation), "violations", ()):
-            if not matching(self.scope.known, violation):
-                return f"no run has repeated this failure of the calibration: {violation}"
-        return ""
+        return calibration_doubt(load_implementation(self.implementation), self.scope.known)
+
+    def _with_size(self, text: str, schedule: Schedule) -> str:
+        """Return the text of a failure, with a caution if the cluster may have a wrong size."""
+        reason = getattr(load_implementation(self.implementation), "fixed_size", "")
+        if self.scope.members or not reason:
+            return text
+        caution = f"This failure may only be due to a cluster of {schedule.knobs.members}. {reason}"
+        return text.replace("\n\n", f"\n\n{caution}\n\n", 1)
 
     def explain(self, schedule: Schedule, outcome: RaftOutcome) -> Explanation:
         """Return the transcript of a failure, and draw its diagram in `pages`."""
@@ -155,7 +160,7 @@ class RaftSource(SubjectSource):
         except NoViolation:
             return Explanation(f"{outcome.violation}\n{_NOT_REPEATED}")
         page = "" if failure.page is None else failure.page.read_text(encoding="utf-8")
-        return Explanation(str(failure), page)
+        return Explanation(self._with_size(str(failure), schedule), page)
 
     def document(self, failed: FailedSchedule, seed: int) -> str:
         """Write the diagram of a hunt's failure and a text beside it; return that text."""
@@ -164,7 +169,8 @@ class RaftSource(SubjectSource):
             failure = explain(failed.schedule, tested, pages=self.pages, with_limits=False)
         except NoViolation:
             return f"{failed.outcome.violation}\n{_NOT_REPEATED}"
-        lines = [str(failure), "", *[_CHECK_FAILED] * (failed.number < 0)]
+        lines = [self._with_size(str(failure), failed.schedule), ""]
+        lines += [_CHECK_FAILED] * (failed.number < 0)
         lines += [f"Again: {failed.command}"] * bool(failed.command)
         lines += [f"The whole schedule again: {self.command_of(seed, failed.number)} --no-shrink"]
         text = "\n".join(lines)

@@ -17,9 +17,14 @@ from kactors.testing.raft.adapters.load import implementation_of, load_implement
 from kactors.testing.raft.adapters.ours import OURS
 from kactors.testing.raft.adapters.protocol import Implementation, Testable
 from kactors.testing.raft.adapters.traits import traits_of
-from kactors.testing.raft.checks.adapter_check import checks_of, untested_sizes, working_sizes
+from kactors.testing.raft.checks.adapter_check import (
+    calibration_doubt,
+    checks_of,
+    untested_sizes,
+    working_sizes,
+)
 from kactors.testing.raft.checks.specification import with_specification
-from kactors.testing.raft.errors import InvalidSchedule
+from kactors.testing.raft.errors import Inconclusive, InvalidSchedule
 from kactors.testing.raft.run import RaftOutcome, run
 from kactors.testing.raft.schedules.aimed_storm import aimed_storm
 from kactors.testing.raft.schedules.dice import Dice
@@ -248,7 +253,7 @@ def hunt(
         known: texts of failures to ignore; see `Schedule.known`.
 
     Raises:
-        Inconclusive: no run has failed, but one has ended at a limit.
+        Inconclusive: no run has failed, but one has ended at a limit, or the calibration failed.
     """
     scope = attrs.evolve(scope, known=(*scope.known, *known_texts(known)))
     subject = RaftSubject(implementation, scope)
@@ -260,6 +265,8 @@ def hunt(
     warn_of(result.limits)
     if result.found is None:
         require_finished(result.unfinished)
+        if doubt := calibration_doubt(subject.implementation, scope.known):
+            raise Inconclusive(f"the test is inconclusive, because {doubt}")
     return result
 
 

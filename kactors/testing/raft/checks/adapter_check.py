@@ -19,7 +19,7 @@ from kactors.testing.raft.run import RaftOutcome, run
 from kactors.testing.raft.schedules.knobs import Knobs
 from kactors.testing.raft.schedules.schedule import Calm, Kind, RaftFault, Schedule, Target, fitted
 from kactors.testing.raft.simulation.recorder import Recorder
-from kactors.testing.raft.simulation.world import STOPPED
+from kactors.testing.raft.simulation.world import STOPPED, matching
 
 _SIZES: Final = tuple(range(1, 8))
 #: With this seed, `Calm.MAJORITY` keeps the leader down in a cluster of any size.
@@ -64,6 +64,14 @@ def checks_of(implementation: Implementation, sizes: tuple[int, ...] = ()) -> tu
     checks = first_checks(working_sizes(implementation, sizes))
     further = getattr(implementation, "further_checks", None)
     return checks if further is None else (*checks, *further(checks[0].knobs))
+
+
+def calibration_doubt(implementation: Implementation, known: Iterable[str]) -> str:
+    """Return why a hunt without a failure has not passed after its calibration; empty if it has."""
+    for violation in getattr(implementation, "violations", ()):
+        if not matching(known, violation):
+            return f"no run has repeated this failure of the calibration: {violation}"
+    return ""
 
 
 def purpose_of(check: Schedule) -> str:

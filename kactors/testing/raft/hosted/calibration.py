@@ -73,6 +73,7 @@ class Survey:
         leader_ms: the time until a leader was seen; 0 if none was.
         answers, reads, saves: whether the members confirm writes, have ``read``, and write files.
         timeout: the user's ``ELECTION_TIMEOUT``.
+        uses_peers: whether ``start`` reads the argument from which it learns the cluster's size.
         sends_messages: whether they use UDP or ``rpc``, and not only TCP.
         file: the source file of the user's module.
         tolerated: the reasons why calls were refused that the members did without.
@@ -93,6 +94,7 @@ class Survey:
     tolerated: tuple[str, ...]
     errors: tuple[str, ...]
     shadowed: tuple[str, ...]
+    uses_peers: bool
 
 
 class _SurveyWorld(HostedWorld):
@@ -256,6 +258,7 @@ def survey(implementation: "HostedRaft", members: int) -> Survey:
             timeout=world.glue.election_timeout, sends_messages=world.network.sent > 0,
             file=world.glue.file, tolerated=tuple(world.refusals),
             errors=world.causes(), shadowed=world.glue.shadowed(),
+            uses_peers=world.glue.uses_peers(),
         )  # fmt: skip
 
 

@@ -5,6 +5,7 @@ the state has changed while it ran. If no cause is confirmed, none is given.
 """
 
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from itertools import groupby
 from typing import TYPE_CHECKING, Final
 
@@ -14,7 +15,7 @@ from kactors.search.user_code import lines_text
 from kactors.storage.disk_faults import DiskOperation
 from kactors.testing.raft.hosted.evidence import Change, Evidence, Lines, Loss, Suspect, tracing
 from kactors.testing.raft.hosted.promises import Durability
-from kactors.testing.raft.hosted.state import State
+from kactors.testing.raft.hosted.state import Entry, State
 from kactors.testing.raft.run import RaftOutcome, run
 from kactors.testing.raft.simulation.clients import Guarantee
 from kactors.testing.raft.simulation.world import STOPPED
@@ -124,7 +125,8 @@ class Inquiry:
         else:
             yield (
                 "Its Python code saved nothing from then until it went down, at "
-                f"{stop_ns / 1e9:.3f} s: write, flush and sync the {part} before a message is sent."
+                f"{stop_ns / 1e9:.3f} s. If the {part} was saved in advance or by code in C, it is "
+                "not read at the start; otherwise write, flush and sync it before sending."
             )
 
     # Calls and lines
@@ -172,11 +174,10 @@ class Inquiry:
                 if entry is None or entry in (after.entry(index), present.entry(index)):
                     continue
                 # The leader of an earlier term may replace an entry that is committed later.
-                is_wrong = entry == observer.decided(index) and (
-                    after.term in (entry[0], max(observer.leaders, default=0))
-                )
+                is_current = after.term in (entry.term, max(observer.leaders, default=0))
+                is_wrong = is_current and entry == observer.decided(index)
                 if is_wrong or (is_leader and member == self._violation.member):
-                    suspect = Suspect(change, lambda one, i=index, e=entry: one.entry(i) != e)  # type: ignore[misc]
+                    suspect = Suspect(change, partial(_lacks, index, entry))
                     return [(f"removed entry {index} from its log", suspect)]
         return []
 
@@ -197,6 +198,10 @@ class Inquiry:
         if suspects:
             with tracing(evidence := Evidence(), suspects):
                 run(self._outcome.schedule, self._raft, recorder=evidence)
+
+
+def _lacks(index: int, entry: Entry, state: State) -> bool:
+    return state.entry(index) != entry
 
 
 def _at(lines: Lines) -> str:

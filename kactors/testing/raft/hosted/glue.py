@@ -1,6 +1,7 @@
 """The user's module that connects a Raft to the harness, and the calls of its functions."""
 
 import asyncio
+import dis
 import inspect
 import re
 import sys
@@ -96,6 +97,16 @@ class Glue:
         timeout = self.election_timeout
         if timeout is not None and not (isinstance(timeout, int | float) and 0 < timeout < 3600):
             raise BadGlue(f"ELECTION_TIMEOUT in {name} has to be a number of seconds")
+
+    def uses_peers(self) -> bool:
+        """Return False if ``start`` is a function that never reads its second parameter."""
+        if not inspect.isfunction(self.start) or (code := self.start.__code__).co_argcount < 2:
+            return True
+        name = code.co_varnames[1]
+        loads = (one.argval for one in dis.get_instructions(code) if "LOAD_FAST" in one.opname)
+        return name in code.co_cellvars or any(
+            name in (names if isinstance(names, tuple) else (names,)) for names in loads
+        )
 
     def shadowed(self) -> tuple[str, ...]:
         """Return the packages on the module's own search path that were loaded from elsewhere."""

@@ -30,6 +30,11 @@ _OF_DISKS: Final = frozenset(
 _INSTEAD: Final = (Kind.ISOLATE, Kind.STOP, Kind.PROPOSE_AND_ISOLATE)
 #: The number of first checks that try to repeat a failure of the calibration.
 _REPETITIONS: Final = 4
+_FIVE: Final = "It does not work with three members, so it may need --members 5."
+_NO_PEERS: Final = (
+    "start() does not use its peers, so the members may expect a fixed number of them: give that "
+    "with --members."
+)
 #: The rules that need each part of the state.
 _RULES: Final = {
     "role": "one leader in a term, leader completeness, leader append-only and commits on a quorum",
@@ -58,6 +63,7 @@ class HostedRaft(Adapter):
         without_effect: kinds of faults that cannot affect it, such as repeated packets of TCP.
         tolerated: the reasons why calls are refused that the members do without.
         limits: sentences about what cannot be checked.
+        fixed_size: the reason to think that only one size of cluster works; empty without one.
         libraries: the members' installed packages, which are imported only once for each.
         violations, unhandled: the failures and the exceptions that the calibration has seen.
 
@@ -90,7 +96,7 @@ class HostedRaft(Adapter):
             self.capabilities = frozenset({Capability.READS})
         measured_ms = None if found.timeout else failover_ms(self, found)
         self.timeout_ms = measured_ms or round(1000 * (found.timeout or 0)) or self.start_ms or 1000
-        self._needs_five = found.members == 5
+        self.fixed_size = _FIVE if found.members == 5 else "" if found.uses_peers else _NO_PEERS
         self._is_timed = bool(measured_ms or found.timeout)
         self.limits = self._limits(found)
 
@@ -107,8 +113,13 @@ class HostedRaft(Adapter):
                 return survey(self, 5)
             raise
         if not found.start_ms and not found.leader_ms:  # the members may wait for further ones
+            # The failures of the size that is not chosen may be those of a wrong size.
+            noticed = self.violations, self.unhandled
+            self.violations, self.unhandled = [], {}
             with suppress(BadGlue):
-                return larger if (larger := survey(self, 5)).start_ms else found
+                if (larger := survey(self, 5)).start_ms:
+                    return larger
+            self.violations, self.unhandled = noticed
         return found
 
     @property
@@ -169,8 +180,8 @@ class HostedRaft(Adapter):
         text += places or "no state found"
         if places and self.unobserved:
             text += f"; not observed: {', '.join(self.unobserved).replace('_', ' ')}"
-        if self._needs_five:
-            text += "\nIt does not work with three members, so it may need --members 5."
+        if self.fixed_size:
+            text += f"\n{self.fixed_size}"
         if not self.start_ms:
             causes = "".join(f"; {error}" for error in self._errors)
             text += f"\nNo command was replicated even without faults{causes}."

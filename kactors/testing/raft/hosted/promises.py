@@ -3,8 +3,9 @@
 Neither its messages nor its files can be read, and a correct member may send one thing while it
 still saves another. So a term, a vote or a committed entry counts as promised only in two cases:
 
-* The member has sent something to a peer since it has had it, and has then had half an election
-  timeout without a sync or a pause, in which any Raft that means to save it has done so.
+* Since the member has had it, it has led, or has sent something to the candidate or the leader of
+  that term. It has then had half an election timeout without a sync or a pause, in which any Raft
+  that means to save it has done so.
 * An election or a commit has depended on it: without it, no majority has the vote or the entry.
 
 ``start`` may return a member before that has read its files. So a member is judged only when it has
@@ -42,7 +43,7 @@ class Ballot(NamedTuple):
 
 
 class _Told(NamedTuple):
-    """The state in which a member has last sent something, and the last vote that it has sent."""
+    """The state in which a member has last led or answered its leader, and its last sent vote."""
 
     state: State = State()
     ballot: Ballot | None = None
@@ -106,10 +107,14 @@ class Promises:
             is_sent = ballot is not None and (
                 ballot.candidate in self._recipients or state.role is Role.LEADER
             )
-            # A candidate may raise its term only to ask for pre-votes.
-            has_leader = state.role is not Role.CANDIDATE and state.term in self._leaders
+            # A candidate may raise its term only to ask for pre-votes, and a follower promises
+            # nothing by what it sends to other followers.
+            leader = self._leaders.get(state.term)
+            is_told = state.role is not Role.CANDIDATE and (
+                leader in self._recipients or leader == self._member.member
+            )
             self._told = _Told(
-                state if has_leader else self._told.state, ballot if is_sent else self._told.ballot
+                state if is_told else self._told.state, ballot if is_sent else self._told.ballot
             )
             self._recipients.clear()
             self._judge(has_acted=True)
@@ -224,10 +229,13 @@ class Promises:
             if world.observer.decided(index) == before.entry(index)
             and not any(_has(state, index, before) for state in self._states)
         ]
+        settled = debt.settled.state
+        # A leader may send entries before it saves them, as long as it does not count itself.
+        last = settled.commit_index if settled.role is Role.LEADER else debt.committed
         promised = [
             index
             for index in lost
-            if (index <= debt.committed and debt.settled.state.entry(index) == before.entry(index))
+            if (index <= last and settled.entry(index) == before.entry(index))
             or not self._is_majority(sum(other._may_have(index, before) for other in self._all()))
         ]
         if promised:

@@ -248,14 +248,15 @@ class HostedWorld(World):
             else:
                 self.check()
         if self.is_exhausted:
-            self.unfinished = self.unfinished or _OUT_OF_STEPS
+            # A call may also have been refused between two runs of the kernel, in a crash.
+            refusal = self.unsupported
+            self.unfinished = _OUT_OF_STEPS if refusal is None else reason_of(refusal)
 
     def give_up(self, error: BaseException) -> None:
         """End the run without a verdict, because the fault may be the simulation's."""
         if isinstance(error, BadGlue):
             self.stopped_by(1, HarnessError(error))  # whose text names no member
         self.observer.broken = None
-        self.unfinished = reason_of(error)
 
     def refused(self, error: NotSimulated) -> None:
         """Take note of a call that cannot be simulated; libraries merely probe for some."""

@@ -129,6 +129,18 @@ def test_members_that_wait_for_further_ones_are_surveyed_as_five(tmp_path, monke
 
 
 @pytest.mark.slow
+def test_the_failures_of_a_cluster_that_is_too_small_are_not_held_against_five(
+    tmp_path, monkeypatch
+):
+    needs_five = "self.votes = 0\n", "self.votes = 0 if len(self.peers) == 4 else os._exit(1)\n"
+
+    raft = load_variant(tmp_path, monkeypatch, needs_five)
+
+    assert "--members 5" in raft.summary
+    assert raft.violations == []
+
+
+@pytest.mark.slow
 def test_trio_is_refused_by_name(tmp_path, monkeypatch):
     with pytest.raises(NoImplementation, match="its loop is not simulated"):
         load_variant(tmp_path, monkeypatch, glue="import trio\ntrio.run(trio.sleep, 1)")

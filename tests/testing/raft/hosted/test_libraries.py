@@ -1,5 +1,6 @@
 """Installed libraries are imported once for each member, and no life can tell."""
 
+import gc
 import pickle
 import sys
 
@@ -7,6 +8,7 @@ import pytest
 
 from kactors.testing.raft import Calm, Fault, Kind, Knobs, Schedule, run
 from kactors.testing.raft.hosted.implementation import HostedRaft
+from kactors.testing.raft.hosted.world import HostedWorld
 from kactors.testing.raft.source import RaftSource
 from tests.testing.raft.hosted.variants import load_variant
 from tests.work import lines_executed
@@ -33,10 +35,18 @@ class Client:
         USERS.append("finalized")
 """
 USER = """
-import logging, library
+import logging, typing, library
 assert not library.USERS and len(logging.getLogger("library").handlers) == 1
 logging.getLogger("library").addHandler(logging.NullHandler())
 library.USERS.append(client := library.Client())
+
+class Own(library.Client, logging.Filter):
+    def filter(self, record):
+        return True
+
+assert library.Client.__subclasses__() == [Own] and not logging.getLogger("own").filters
+logging.getLogger("own").addFilter(Own())
+typing.Optional[Own]
 """
 
 
@@ -100,6 +110,16 @@ def test_a_variable_that_no_library_reads_does_not_matter(tmp_path, monkeypatch,
     imports.clear()
 
     assert (run(RESTARTS, raft).violation, imports) == (None, [])
+
+
+def test_no_world_outlives_its_run(tmp_path, monkeypatch, imports):
+    raft = load_variant(tmp_path, monkeypatch, glue=USER)
+    run(RESTARTS, raft)
+
+    gc.collect()
+
+    worlds = [one for one in gc.get_objects() if issubclass(type(one), HostedWorld)]
+    assert not [world for world in worlds if world.implementation is raft]
 
 
 def test_fastapi_and_httpx_add_less_than_half_to_the_work_of_a_run(tmp_path, monkeypatch):

@@ -7,7 +7,7 @@ from kactors.testing.raft import Calm, Fault, Kind, Knobs, Moment, Schedule, Tar
 from kactors.testing.raft.hosted.damage import forgetful_election
 from kactors.testing.raft.hosted.promises import Durability
 from tests.seeds import usually
-from tests.testing.raft.hosted.variants import FORGETS, MISTAKES, load_variant
+from tests.testing.raft.hosted.variants import FORGETS, MISTAKES, NO_FAILOVER, load_variant
 
 pytestmark = pytest.mark.slow
 
@@ -148,6 +148,36 @@ def test_a_member_that_keeps_its_promises_passes(tmp_path, monkeypatch, style):
         storm = Schedule(faults=faults, calm=Calm.NONE, warm_up_ms=0, wind_down_ms=2000, seed=seed)
         for schedule in (storm, raft.fit(forgetful_election(3, seed))):
             assert run(schedule, raft).violation is None
+
+
+#: After the first term, member 5 adopts terms without an answer, and only greets other followers.
+_LISTENS = """
+class Node(Node):
+    async def serve(self, reader, writer):
+        if not self.address.endswith("5") or not self.log:
+            return await super().serve(reader, writer)
+        self.heard.set()
+        request = json.loads(await reader.read() or "{}")
+        if "leader" in request:
+            self.term = max(self.term, request["term"])
+            peer = next(peer for peer in self.peers if peer != request["leader"])
+            _, greeting = await asyncio.open_connection(*peer.split(":"))
+            greeting.write(b"hello")
+            greeting.close()
+        return writer.close()
+"""
+
+
+def test_a_term_is_not_promised_by_a_message_to_another_follower(tmp_path, monkeypatch):
+    names_leader = LEGAL["shows its leader as its vote, and does not save that"][1:3]
+    never_campaigns = NO_FAILOVER[0], NO_FAILOVER[0].replace(":", ' and self.address[-1] != "5":')
+    raft = load_variant(tmp_path, monkeypatch, *names_leader, never_campaigns, glue=_LISTENS)
+    faults = (Fault(Kind.ISOLATE, span_ms=1500), Fault(Kind.BOUNCE_ALL, after_ms=2500))
+    schedule = Schedule(Knobs(members=5), faults, Calm.NONE, warm_up_ms=1500, wind_down_ms=1000)
+
+    outcome = run(schedule, raft)
+
+    assert (outcome.violation, outcome.terms > 1) == (None, True)
 
 
 def test_a_raft_without_files_has_made_no_promise(tmp_path, monkeypatch):

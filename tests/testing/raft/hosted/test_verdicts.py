@@ -85,6 +85,25 @@ def test_the_first_checks_repeat_a_failure_of_the_calibration(tmp_path, monkeypa
     assert run(repetition, raft).violation.invariant == raft.violations[0].invariant
     assert "failure of the calibration: Member" in source.doubt([])
     assert not RaftSource(raft.name, Scope(known="ProcessExit")).doubt([])
+    with pytest.raises(Inconclusive, match="failure of the calibration"):
+        hunt(0, range(0), raft, Scope(members=(3,)))
+
+
+def test_a_report_names_the_size_if_the_members_cannot_know_it(tmp_path, monkeypatch):
+    listed = (
+        "for peer in peers], folder)",
+        "for peer in map(address.of, (1, 2, 3, 4, 5)) if peer != address], folder)",
+    )
+    raft = load_variant(tmp_path, monkeypatch, listed)
+    outcome = run(check := raft.fit(first_checks()[-1]), raft)
+
+    def report(*members):
+        return RaftSource(raft.name, Scope(members=members), tmp_path).explain(check, outcome).text
+
+    assert "with --members" in raft.summary
+    assert "may only be due to a cluster of 3" in report().split("\n\n")[1]
+    assert "--members" not in report(3)
+    assert not load_variant(tmp_path, monkeypatch).fixed_size
 
 
 def test_a_failed_check_is_reported_before_it_is_repeated(tmp_path, monkeypatch):

@@ -117,7 +117,8 @@ class ClassRaft(Adapter):
                 return source
         self.limits.append(
             f"{guess}, because its parameter is named {parameter!r}, but no experiment with "
-            f"{self.name} has confirmed that; name it 'now' or 'elapsed'"
+            f"{self.name} has confirmed that; 'now' stands for the time, and 'elapsed' for the "
+            "time since the last call"
         )
         return guess
 

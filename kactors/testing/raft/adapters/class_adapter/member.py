@@ -212,13 +212,11 @@ class ClassMember:
     def tick_at(self, now: float, source: TimeSource) -> None:
         """Advance the class's time to a given value."""
         elapsed, self.now = now - self.now, now
-        match source:
-            case TimeSource.NOW:
-                self._handle_result(self._call(self.tick_method, now))
-            case TimeSource.ELAPSED:
-                self._handle_result(self._call(self.tick_method, elapsed))
-            case _:
-                self._handle_result(self._call(self.tick_method))
+        if source is TimeSource.NOW or source is TimeSource.ELAPSED:
+            argument = now if source is TimeSource.NOW else elapsed
+            self._handle_result(self._call(self.tick_method, argument))
+        else:
+            self._handle_result(self._call(self.tick_method))
 
     def receive(self, sender: int, message: bytes) -> None:
         """Pass a copy of a message to the member."""
@@ -440,8 +438,7 @@ class ClassMember:
                 self._send_all(result)
             return
         state, messages = field(result, _TO_SAVE, None), field(result, _TO_SEND, None)
-        if state is not None:
-            self._save_state(state)
+        self._save_state(state)
         if messages is not None:
             self._send_all(messages)
         elif self._is_addressed(result):
