@@ -332,7 +332,10 @@ class Life(LifeTasks):
         cell = self.cell
         if not cell.may_rest or cell.problem is not None or cell.family.is_cancelled:
             return False
-        return not (self._is_hot or self.mailbox or self.serving or self._tasks or self.children)
+        if self._is_hot or self.mailbox or self.serving or self._tasks or self.children:
+            return False
+        # `on_start` may have entered a task group, which `on_stop` must leave in the same task.
+        return never_waits(self.actor.on_start) or never_waits(self.actor.on_stop)
 
     # -- incoming messages --------------------------------------------------------------
 

@@ -2,6 +2,7 @@
 
 import gc
 import tracemalloc
+from contextlib import AsyncExitStack
 from functools import partial
 
 import pytest
@@ -9,6 +10,7 @@ import pytest
 from kactors.actors import Actor, Address, Inspect, RestartCondition, RestartPolicy, World, peers
 from kactors.actors import system as systems
 from kactors.evidence import digest, supervision_log
+from kactors.runtime import open_nursery
 from kactors.transport.link import LinkRule
 from tests.actors.cast import Fail, Idle, Server, SlowAsk, ask, now, serve, small_world
 from tests.loops import every_world
@@ -50,6 +52,32 @@ def test_an_idle_actor_takes_less_than_3_kib():
         tracemalloc.stop()
 
     assert size_bytes / len(numbers) < 3 * 1024
+
+
+@every_world
+def test_one_of_many_actors_can_keep_a_nursery_from_on_start_to_on_stop():
+    closed = []
+
+    class Keeper(Server):
+        async def on_start(self):
+            self.stack = AsyncExitStack()
+            await self.stack.enter_async_context(open_nursery())
+
+        async def on_stop(self):
+            await self.stack.aclose()
+            closed.append(self.name)
+
+    world = small_world()
+    parent = serve(world, Idle, at="b/parent").last
+    now(world, partial(spawn_all, parent, range(200), Keeper))
+    world.run_for(2)
+    world.call("a", ask_all, range(190, 200))
+    world.run_for(2)
+    now(world, partial(parent.stop_child, "199"))
+    world.run_for(1)
+
+    assert closed == ["parent/199"]
+    assert not world.hosts["b"].system.failures
 
 
 def reachable(world: World) -> int:
