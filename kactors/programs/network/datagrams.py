@@ -71,17 +71,22 @@ def is_broadcast(stack: TcpStack, address: str) -> bool:
 
 
 class Datagrams:
-    """All UDP sockets of a simulated world.
-
-    Attributes:
-        carrier: takes each datagram instead of the links, for a harness with a network of its own.
-    """
+    """All UDP sockets of a simulated world."""
 
     def __init__(self, network: TcpNetwork) -> None:
         # Weak, or this value of `_networks` would keep its own key alive.
         self._network = weakref.proxy(network)
         self._hosts_at: dict[int, dict[str, None]] = {}  # by port, for multicasts and broadcasts
-        self.carrier: Callable[[TcpStack, Datagram], None] | None = None
+        self._carrier: Callable[[], Callable[[TcpStack, Datagram], None] | None] = lambda: None
+
+    @property
+    def carrier(self) -> Callable[[TcpStack, Datagram], None] | None:
+        """The method of a harness that takes each datagram instead of the links."""
+        return self._carrier()
+
+    @carrier.setter
+    def carrier(self, method: Callable[[TcpStack, Datagram], None]) -> None:
+        self._carrier = weakref.WeakMethod(method)  # the harness leads to the network, too
 
     @staticmethod
     def of(network: TcpNetwork) -> Datagrams:
