@@ -93,6 +93,7 @@ class ReusedSpares:
         self._imports: Imports | None = None
         self._spares: dict[str, list[Spare]] = {}
         self._wanted: dict[str, int] = {}
+        self._latest: dict[str, Spare | None] = {}
 
     def learn_from(self, programs: Iterable[Program]) -> None:
         """Add what that program has imported on some hosts to the spares of later worlds."""
@@ -103,6 +104,7 @@ class ReusedSpares:
             self._imports = known._replace(files=files, wanted=wanted, changed=changed)
             if changed != known.changed:
                 self._spares.clear()
+                self._latest.clear()
 
     def __bool__(self) -> bool:
         """Return whether the program is known to use installed packages."""
@@ -110,11 +112,14 @@ class ReusedSpares:
 
     def __getstate__(self) -> dict[str, object]:
         """Return what another process needs to import spares of its own."""
-        return {"_imports": self._imports, "_spares": {}, "_wanted": {}}
+        return {"_imports": self._imports, "_spares": {}, "_wanted": {}, "_latest": {}}
 
     def of(self, host: str) -> list[Spare]:
         """Return the `Program.spares` for a host; call this before a world begins."""
         spares = self._spares.setdefault(host, [])
+        if (latest := self._latest.get(host)) and latest.snapshot and latest.snapshot.is_spoiled:
+            latest.snapshot.collect_and_restore()  # the last world may have kept a life's objects
+            spares[:] = [] if latest.snapshot.is_spoiled else [latest]
         if self._imports and not (spares and self._wanted[host] == self._imports.wanted):
             environment = {**self._imports.environment, "HOSTNAME": host}
             imports = self._imports._replace(host=host, environment=environment)
@@ -123,6 +128,7 @@ class ReusedSpares:
             if host not in self._wanted:  # or else an earlier spare may be garbage
                 accept_growth()
             spares[:], self._wanted[host] = [spare] if spare else [], self._imports.wanted
+            self._latest[host] = spare
         return spares
 
 

@@ -46,6 +46,12 @@ def closure():
 count, cached, bounded = closure(), functools.cache(list), functools.lru_cache(4)(list)
 filled = functools.lru_cache(4)(list)
 filled("a")
+
+def two_steps():
+    yield
+    yield
+
+next(steps := two_steps())
 """
 
 
@@ -79,6 +85,8 @@ def library():
         ("function.__defaults__ = (1,)", "function() == []"),
         ("count()", "count() == 1"),
         ("cached('a').pop(); bounded('a').pop()", "cached('a') == bounded('a') == ['a']"),
+        ("filled('a').pop()", "filled('a') == ['a']"),
+        ("class Derived(Base): pass", "not Base.__subclasses__()"),
         ("empty[1] = cycle = Finalized(); cycle.own = cycle", "items == [1]"),
     ],
 )
@@ -100,6 +108,7 @@ def test_a_change_is_undone_every_time(library, change, fact):
     [
         "next(counter)",
         "next(letters)",
+        "next(steps)",
         "generator.random()",
         "lock.acquire()",
         "buffer[0] = 1",
@@ -117,6 +126,19 @@ def test_a_change_that_cannot_be_undone_spoils_the_snapshot(library, change):
     snapshot.collect_and_restore()
 
     assert snapshot.is_spoiled
+
+
+@pytest.mark.slow
+def test_a_snapshot_is_spoiled_for_as_long_as_a_new_subclass_is_alive(library):
+    variables, snapshot = library
+    kept = [type("Derived", (variables["Base"],), {})]
+
+    snapshot.collect_and_restore()
+    assert snapshot.is_spoiled
+
+    kept.clear()
+    snapshot.collect_and_restore()
+    assert not snapshot.is_spoiled
 
 
 def test_the_objects_of_other_modules_are_left_alone(library, monkeypatch):

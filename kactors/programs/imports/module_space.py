@@ -359,11 +359,12 @@ class ModuleSpace:
             _TABLE.alive -= 1
             self.review()
             self._shared = True
-            self._modules = {}
-            # These caches lead to the programs' classes, and so keep their connections until a
-            # later collection, which would warn of them in the middle of another test.
-            for clear in () if _TABLE.alive else getattr(typing, "_cleanups", ()):
-                clear()
+            self._modules, self._loggers = {}, None
+            # These caches keep the programs' objects until a later collection, which would warn of
+            # connections in the middle of another test, or run finalizers in a restored spare.
+            if self._snapshot or not _TABLE.alive:
+                for clear in getattr(typing, "_cleanups", ()):
+                    clear()
 
     def collect(self) -> None:
         """Collect the garbage of an ended process, and make its spare ready for the next one."""
@@ -401,8 +402,9 @@ def _exchange_loggers(own: Any) -> Any:
     before = {}
     for logger in (root, *root.manager.loggerDict.values()):
         if isinstance(logger, logging.Logger) and (
-            logger.handlers or logger.level or logger.disabled or not logger.propagate
-        ):
+            logger.handlers or logger.filters or logger.level or logger.disabled
+            or not logger.propagate
+        ):  # fmt: skip
             before[logger] = vars(logger).copy()
             logger.handlers, logger.filters = [], []
             logger.level, logger.disabled, logger.propagate = logging.NOTSET, False, True

@@ -45,6 +45,8 @@ _OF_FUNCTIONS: Final = (
     "__code__", "__defaults__", "__kwdefaults__", "__annotations__", "__doc__", "__name__",
     "__qualname__", "__module__", "__dict__",
 )  # fmt: skip
+#: A bounded cache refers to the key, the result and the type of each of its entries.
+_OF_CACHE_ENTRY: Final = 3
 _POINTER: Final = ctypes.sizeof(ctypes.c_void_p)
 #: The number of objects that are compared in one call.
 _GROUP: Final = 128
@@ -84,8 +86,10 @@ class Snapshot:
         self._kinds = {key: _kind_of(type(one)) for key, one in kinds.items()}
         self._saved = [self._kinds[key].save(one) for key, one in pairs]
         # The dictionary of a class has to be changed through the class, which caches its entries.
-        classes = (one for one in objects if issubclass(type(one), type))
+        classes = [one for one in objects if issubclass(type(one), type)]
         self._classes = {id(gc.get_referents(vars(one))[0]): one for one in classes}
+        # A class of a dead process that something keeps alive would show in `__subclasses__`.
+        self._hidden.append((classes, _subclasses, _subclasses(classes)))
         self._referents = list(map(gc.get_referents, objects))
         # With marks in between, or an item could move from one list to the next unnoticed.
         marked = [*chain.from_iterable(zip(objects, repeat((_ABSENT,))))]
@@ -150,6 +154,10 @@ def _addresses(items: list[Any]) -> bytes:
     return ctypes.string_at(array, len(items) * _POINTER)
 
 
+def _subclasses(classes: list[type]) -> list[type]:
+    return [*chain.from_iterable(map(type.__subclasses__, classes))]
+
+
 def _last_keys(tables: list[dict[Any, Any]]) -> bytes:
     """Return the addresses of the last keys; if a key takes the place of another, it comes last."""
     return _addresses(list(map(next, map(reversed, tables))))
@@ -175,6 +183,7 @@ def _created(
         is_leaf = map(leaves.__contains__, map(id, map(type, pending)))
         pending = list(compress(pending, map(not_, is_leaf)))
         level, opened, pending = dict(zip(map(id, pending), pending, strict=True)), [], []
+        owned: list[Any] = []
         for key in filterfalse(seen.__contains__, level):
             one = level[key]
             kind = type(one)
@@ -183,19 +192,21 @@ def _created(
                 continue
             # Python creates these dictionaries only when they are asked for.
             if kind is FunctionType:
-                pending += one.__dict__, one.__annotations__
+                owned += one.__dict__, one.__annotations__
             elif kind.__dictoffset__ and not is_class:
-                pending.append(_attributes(one))
+                owned.append(_attributes(one))
             if issubclass(kind, set):
                 _refill(set, one, list(set.__iter__(one)))  # into the order of a restored one
-            # The dictionary of a bounded cache has to agree with a list in C.
-            if kind is not _CACHED_FUNCTION or one.cache_info().maxsize is None:
+            if kind is _CACHED_FUNCTION and (size := one.cache_info()).maxsize is not None:
+                # Only the entries, which come first; the dictionary has to agree with a list in C.
+                pending += gc.get_referents(one)[: _OF_CACHE_ENTRY * size.currsize]
+            else:
                 opened.append(one)
             if id(kind) not in immutable:
                 yield one
         seen.update(level)
-        new.update(map(id, pending))
-        pending += gc.get_referents(*opened)
+        new.update(map(id, owned))
+        pending += owned + gc.get_referents(*opened)
 
 
 def _attributes(one: object) -> Any:
@@ -274,6 +285,8 @@ def _reader(one: Any) -> Callable[[Any], object] | None:
         return lambda abstract: _abc._get_dump(abstract)[0]  # the registered classes
     if kind is count:
         return repr
+    if kind is types.GeneratorType:
+        return lambda generator: generator.gi_frame and generator.gi_frame.f_lasti
     if issubclass(kind, Random):
         return Random.getstate
     if kind is _thread.LockType:
