@@ -117,9 +117,12 @@ class ReusedSpares:
     def of(self, host: str) -> list[Spare]:
         """Return the `Program.spares` for a host; call this before a world begins."""
         spares = self._spares.setdefault(host, [])
-        if (latest := self._latest.get(host)) and latest.snapshot and latest.snapshot.is_spoiled:
-            latest.snapshot.collect_and_restore()  # the last world may have kept a life's objects
-            spares[:] = [] if latest.snapshot.is_spoiled else [latest]
+        if (latest := self._latest.get(host)) and latest.snapshot:
+            if latest.snapshot.is_spoiled:  # the last world may only have kept a life's objects
+                latest.snapshot.collect_and_restore()
+                spares[:] = [latest]
+            if latest.snapshot.is_spoiled:
+                spares.clear()
         if self._imports and not (spares and self._wanted[host] == self._imports.wanted):
             environment = {**self._imports.environment, "HOSTNAME": host}
             imports = self._imports._replace(host=host, environment=environment)
