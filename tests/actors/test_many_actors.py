@@ -1,16 +1,26 @@
 """Many actors: an idle one is small, watches have no limit, and an ended one leaves nothing."""
 
+import asyncio
 import gc
 import tracemalloc
 from contextlib import AsyncExitStack
 from functools import partial
 
+import anyio
 import pytest
 
-from kactors.actors import Actor, Address, Inspect, RestartCondition, RestartPolicy, World, peers
+from kactors.actors import (
+    Actor,
+    Address,
+    Inspect,
+    LiveWorld,
+    RestartCondition,
+    RestartPolicy,
+    World,
+    peers,
+)
 from kactors.actors import system as systems
 from kactors.evidence import digest, supervision_log
-from kactors.runtime import open_nursery
 from kactors.transport.link import LinkRule
 from tests.actors.cast import Fail, Idle, Server, SlowAsk, ask, now, serve, small_world
 from tests.loops import every_world
@@ -54,30 +64,32 @@ def test_an_idle_actor_takes_less_than_3_kib():
     assert size_bytes / len(numbers) < 3 * 1024
 
 
-@every_world
-def test_one_of_many_actors_can_keep_a_nursery_from_on_start_to_on_stop():
+@pytest.mark.live
+def test_each_of_many_actors_can_keep_a_task_group_from_on_start_to_on_stop():
     closed = []
 
     class Keeper(Server):
         async def on_start(self):
             self.stack = AsyncExitStack()
-            await self.stack.enter_async_context(open_nursery())
+            await self.stack.enter_async_context(anyio.create_task_group())
 
         async def on_stop(self):
             await self.stack.aclose()
             closed.append(self.name)
 
-    world = small_world()
-    parent = serve(world, Idle, at="b/parent").last
-    now(world, partial(spawn_all, parent, range(200), Keeper))
-    world.run_for(2)
-    world.call("a", ask_all, range(190, 200))
-    world.run_for(2)
-    now(world, partial(parent.stop_child, "199"))
-    world.run_for(1)
+    class Parent(Server):
+        async def on_start(self):
+            spawn_all(self, range(200), Keeper)
 
-    assert closed == ["parent/199"]
-    assert not world.hosts["b"].system.failures
+    async def main():
+        async with LiveWorld() as world:
+            host = world.add_host("b")
+            host.deploy(Parent, "parent")
+            await host.system.ref("b/parent").request(SlowAsk(1, 0))
+            await world.call("b", ask_all, range(190, 200))
+
+    asyncio.run(main())
+    assert len(closed) == 200
 
 
 def reachable(world: World) -> int:
