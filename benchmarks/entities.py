@@ -12,6 +12,7 @@ Run with ``python -m benchmarks.entities [--quick] [--json]``.
 """
 
 import asyncio
+import os
 import statistics
 import time  # noqa: TID251 - a benchmark measures the machine
 from collections.abc import Awaitable, Callable, Iterator
@@ -152,6 +153,7 @@ async def xoscar(actors: int) -> Figures:
 
 async def ray(actors: int) -> Figures:
     """Measure a few of Ray's actors, with as many updates as the others get."""
+    os.environ["RAY_USAGE_STATS_ENABLED"] = "0"
     library = import_module("ray")
     library.init(include_dashboard=False, _node_ip_address="127.0.0.1", logging_level="ERROR")
     counter, references = library.remote(num_cpus=0)(_PeerCounter), {}
