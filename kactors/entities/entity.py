@@ -29,6 +29,7 @@ from kactors.entities.messages import EntityConfigError
 from kactors.entities.record import VALUE_LIMITS, Reminder
 from kactors.wire import REGISTRY, WireError, encode, tag_of
 from kactors.wire.errors import UnknownField
+from kactors.wire.records import record_of
 
 if TYPE_CHECKING:
     from kactors.entities.client import EntityClient, EntityRef
@@ -137,7 +138,7 @@ class Kind:
 
     Attributes:
         admits, has_on_stop: whether the class overrides `Actor.admit` and `Actor.on_stop`.
-        initial: one encoded first state; those of entities differ if a default is random.
+        initial: the encoded first state; None if it may differ between entities or with time.
 
     Raises:
         EntityConfigError: the class cannot be used.
@@ -170,7 +171,8 @@ class Kind:
             self._state_type = _state_type(cls)
             # With the declared type the data needs no paths of classes, so these can be moved.
             self._holder: Any = NamedTuple(cls.__name__, [("state", self._state_type)])  # type: ignore[misc] # its name is for errors
-            self.initial = self.encode(self._state_type())
+            data = self.encode(first := self._state_type())
+            self.initial = data if _is_constant(first) else None
         except Exception as error:
             raise EntityConfigError(
                 f"{cls.__qualname__} has no usable first state ({text_of(error)}): derive it from "
@@ -193,6 +195,22 @@ class Kind:
                 f"the stored state does not fit its class ({problem}): upgrade this host, or undo "
                 "the change if a field was removed, renamed or given another type"
             ) from error
+
+
+def _is_constant(value: object) -> bool:
+    """Return whether the class of a new object always makes that value.
+
+    Comparing two objects would not do: a random choice or today's date is often the same twice.
+    """
+    record = record_of(type(value))
+    for name, default in record.defaults.items() if record else ():
+        part = getattr(value, name)
+        if default is None:
+            return False
+        factory: object = default.factory
+        if not (_is_constant(part) if factory is type(part) else default.matches(part)):
+            return False
+    return True
 
 
 def _state_type(cls: type) -> Any:

@@ -4,6 +4,7 @@ import asyncio
 import sys
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import cycle
 
 import pytest
 
@@ -315,8 +316,9 @@ def test_an_exit_in_on_stop_ends_no_host(caplog):
     assert "bye" in caplog.text
 
 
-def test_each_entity_gets_its_own_first_state_which_is_stored_before_it_is_shown():
-    numbers = iter(range(1000))
+@pytest.mark.parametrize("choices", [3, 1000])
+def test_each_entity_gets_its_own_first_state_which_is_stored_before_it_is_shown(choices):
+    numbers = cycle(range(choices))
 
     @dataclass
     class Numbered:
@@ -328,7 +330,7 @@ def test_each_entity_gets_its_own_first_state_which_is_stored_before_it_is_shown
     site = Site(Ticket, idle_seconds=1)
     calls = [call(site, str(number), Read()) for number in range(10)]
     first = together(site, *calls)
-    assert len(set(first)) == 10
+    assert len(set(first)) == min(choices, 10)
     site.world.run_for(5)
     assert together(site, *calls) == first
 

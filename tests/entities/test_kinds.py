@@ -1,6 +1,6 @@
 """The classes of entities: the types of their states, later versions, and mistakes."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, make_dataclass
 from typing import Generic, TypeVar
 
 import pydantic
@@ -188,6 +188,19 @@ def test_the_type_of_the_state_can_be_a_string_or_come_through_a_generic_base(ba
 
     kind = Kind(Book)
     assert kind.decode(kind.encode(state)) == state
+
+
+@pytest.mark.parametrize(
+    ("part", "factory", "is_constant"),
+    [(list[int], list, True), (Page, Page, True), (int, lambda: 7, False)],
+)
+def test_only_a_first_state_without_a_computed_default_needs_no_row(part, factory, is_constant):
+    state = make_dataclass("State", [("part", part, field(default_factory=factory))])
+
+    class Book(Entity[state]):
+        pass
+
+    assert (Kind(Book).initial is not None) == is_constant
 
 
 def test_a_state_that_the_constructor_sets_is_not_silently_replaced():
