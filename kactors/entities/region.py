@@ -65,7 +65,7 @@ def deploy_entities(
     Args:
         kinds: subclasses of `Entity`, or a `functools.partial` with the arguments for each.
         members: the hosts of the Raft group, usually three or five, which need a disk. This host
-            gets a replica if it is one of them.
+            gets a replica if it is one of them; one from an earlier call keeps its settings.
         store: returns the store, such as a `PostgresStore`; by default the Raft group is the store.
         idle_seconds: the time without a message after which an entity leaves memory.
         active_max: the number of entities in memory beyond which the idlest one leaves.
