@@ -9,13 +9,15 @@ import sys
 import httpx
 import pytest
 
+from kactors.faults import At, ClockJump
+from tests.entities.notebooks import Site
 from tests.guides.programs import GUIDES
 from tests.guides.test_replicated_service import free_ports
 from tests.pytest_plugin.inner_runs import WITHOUT_LITERALS
 from tests.seeds import usually
 
 GUIDE = (GUIDES / "entities.md").read_text(encoding="utf-8")
-CARTS, TEST, SHOP = re.findall(r"```python\n(.*?)```", GUIDE, re.DOTALL)
+CARTS, TEST, SHOP, EXPIRY = re.findall(r"```python\n(.*?)```", GUIDE, re.DOTALL)
 
 
 def test_the_carts_have_at_most_thirty_lines():
@@ -32,6 +34,19 @@ def test_the_carts_pass_their_test(tmp_path):
     env = {**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
     done = subprocess.run(command, cwd=tmp_path, env=env, capture_output=True, check=False)
     assert done.returncode == 0, done.stdout.decode()[-3000:]
+
+
+@pytest.mark.slow
+def test_a_cart_expires_when_the_clocks_jump():
+    carts = {"__name__": __name__}
+    exec(CARTS + EXPIRY, carts)
+    site = Site(carts["ExpiringCart"])
+    with site.worlds.pop() as world:
+        assert site.ask(carts["Add"]("tea")) == {"tea": 1}
+        for host in world.hosts:
+            world.inject(ClockJump(host, 3600, start=At(0)))
+        world.run_for(2)
+        assert site.ask(carts["Get"]()) == {}
 
 
 @pytest.mark.slow
