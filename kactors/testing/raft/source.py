@@ -145,6 +145,7 @@ class RaftSource(SubjectSource):
         if self.scope.members or not reason:
             return text
         caution = f"This failure may only be due to a cluster of {schedule.knobs.members}. {reason}"
+        caution += " Give their number with --members."
         return text.replace("\n\n", f"\n\n{caution}\n\n", 1)
 
     def explain(self, schedule: Schedule, outcome: RaftOutcome) -> Explanation:

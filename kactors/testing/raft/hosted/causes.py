@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from kactors.checking.raft_invariants import Invariant
 from kactors.checking.raft_view import members_text
+from kactors.runtime.frames import is_users_module
 from kactors.search.user_code import lines_text
 from kactors.storage.disk_faults import DiskOperation
 from kactors.testing.raft.hosted.evidence import Change, Evidence, Lines, Loss, Suspect, tracing
@@ -109,25 +110,25 @@ class Inquiry:
         stop_ns = evidence.stops[member]
         if (suspect := self._suspect(member, has_it, stop_ns)) is None:
             return
+        if rule is Durability.VOTE:
+            suspect = _of_vote(suspect)
         self._trace([suspect])
         yield f"Member {member} got this {part} {_when(suspect)}"
-        writes = [
-            write
+        paths = {
+            write.path
             for write in evidence.writes
             if write.member == member and suspect.change.at_ns <= write.at_ns <= stop_ns
             if write.operation is DiskOperation.WRITE
-        ]
-        if writes:
-            yield (
-                f"No unsynced write explains its loss, so the {part} is either not saved or not "
-                f"read at the start. The member last wrote {writes[-1].path}{_at(writes[-1].lines)}"
-            )
-        else:
-            yield (
-                "Its Python code saved nothing from then until it went down, at "
-                f"{stop_ns / 1e9:.3f} s. If the {part} was saved in advance or by code in C, it is "
-                "not read at the start; otherwise write, flush and sync it before sending."
-            )
+        }
+        files = ", ".join(sorted(paths)[:_FILES_MAX]) or "no file"
+        if len(paths) > _FILES_MAX:
+            files += f" and {len(paths) - _FILES_MAX} more"
+        # Neither Python's buffers nor the meaning of a file's bytes are observed.
+        yield (
+            f"From then until it went down, at {stop_ns / 1e9:.3f} s, writes of its Python code "
+            f"reached {files}. The {part} was not written, not flushed, not synced, or not read "
+            "again at the start; this run does not show which."
+        )
 
     # Calls and lines
 
@@ -156,7 +157,7 @@ class Inquiry:
                 suspects.append((f"advanced its commit index to {index}", suspect))
             elif invariant == Invariant.VOTE_ONCE:
                 suspect = self._suspect(member, lambda one: one[1:3] == state[1:3])
-                suspects.append(("cast its second vote", suspect))
+                suspects.append(("cast its second vote", suspect and _of_vote(suspect)))
         self._trace([suspect for _, suspect in suspects if suspect])
         for action, suspect in suspects:
             if suspect and suspect.lines:
@@ -204,8 +205,19 @@ def _lacks(index: int, entry: Entry, state: State) -> bool:
     return state.entry(index) != entry
 
 
+def _of_vote(suspect: Suspect) -> Suspect:
+    """Return a suspect for the line that sets the vote, which may not be that of its term."""
+    return Suspect(suspect.change, lambda state: state.vote == suspect.change.after.vote)
+
+
 def _at(lines: Lines) -> str:
-    """Return the end of a sentence: the place in the code, and below it the innermost line."""
+    """Return the end of a sentence: the place in the code, and below it the innermost line.
+
+    If that line is in a library, the caller that is named is the innermost line of the user.
+    """
+    own = [line for line in lines if is_users_module({"__file__": line[0]})]
+    if own and own[-1] != lines[-1]:
+        lines = own[-1], lines[-1]
     return f", in {lines_text(lines, with_source=True)}" if lines else "."
 
 

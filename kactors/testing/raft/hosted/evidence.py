@@ -150,7 +150,7 @@ class Suspect:
         has_happened: whether a state has the change.
 
     Attributes:
-        lines: those that were running when the change happened; empty until they are found.
+        lines: those that were running when the change last happened; empty until they are found.
     """
 
     def __init__(self, change: Change, has_happened: Callable[[State], bool]) -> None:
@@ -158,18 +158,21 @@ class Suspect:
         self.lines: Lines = ()
         self._has_happened = has_happened
         self._running: Lines = ()
+        self._is_awaited = False
 
     def look(self, world: "HostedWorld", frame: FrameType | None) -> None:
         """Read the state between two lines; ``frame`` is the one that goes on."""
         member = world.member(self.change.member)
-        if self.lines or current.thread is None or member.core is None:
+        if current.thread is None or member.core is None:
             return
         if current.thread.process.observer is not member.core:
             return
         state = member.watch.peek()
         if state is not None and self._has_happened(state):
-            self.lines = self._running
+            if self._is_awaited:
+                self.lines, self._is_awaited = self._running, False
         else:  # without a state, the change may be of any line since the last one that had none
+            self._is_awaited |= state is not None
             # The line that assigns an attribute says more than the code of pydantic or attrs.
             frames = takewhile(lambda one: one.f_code.co_name != "__setattr__", calling(frame))
             self._running = () if state is None else lines_of(filter(is_foreign, frames))

@@ -30,10 +30,9 @@ _OF_DISKS: Final = frozenset(
 _INSTEAD: Final = (Kind.ISOLATE, Kind.STOP, Kind.PROPOSE_AND_ISOLATE)
 #: The number of first checks that try to repeat a failure of the calibration.
 _REPETITIONS: Final = 4
-_FIVE: Final = "It does not work with three members, so it may need --members 5."
+_FIVE: Final = "It does not work with three members, so it may need five."
 _NO_PEERS: Final = (
-    "start() does not use its peers, so the members may expect a fixed number of them: give that "
-    "with --members."
+    "start() does not use its peers, so the members may expect a fixed number of them."
 )
 #: The rules that need each part of the state.
 _RULES: Final = {
@@ -148,7 +147,8 @@ class HostedRaft(Adapter):
         elif not self.answers:
             limits.append(
                 "submit() confirmed no write, so the answers to clients were not checked, and each "
-                "commit counts as one: let it return True once its command is committed"
+                "commit counts as one: let it return True only if the Raft says that the command "
+                "is committed; None is right if it only says that it has accepted it"
             )
         limits += [DID_WITHOUT + reason for reason in self.tolerated]
         if found.shadowed:

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 from itertools import count, groupby
-from typing import Any
+from typing import Any, Final
 
 import attrs
 
@@ -16,10 +16,14 @@ from kactors.testing.raft.adapters.protocol import Capability
 from kactors.testing.raft.adapters.traits import traits_of
 from kactors.testing.raft.checks.adapter_check import untested_sizes
 from kactors.testing.raft.checks.coverage import possible_states
+from kactors.testing.raft.hosted.implementation import HostedRaft
 from kactors.testing.raft.run import ENDED_EARLY, KNOWN
 from kactors.testing.raft.schedules.schedule import Kind
 from kactors.testing.raft.source import RaftSource
 from kactors.testing.raft.subject import unmatched
+
+#: The number of schedules within which most bugs of a Raft appear.
+_SCHEDULES_MIN: Final = 100
 
 
 def conclude(
@@ -50,6 +54,12 @@ def conclude(
     warnings = [*untested_faults(campaign, labels), *unmatched(scope.known, body["known"])]
     if any(result.seed >= 0 for result in campaign.results):  # and not only a failed first check
         warnings += untested_sizes(tested, scope.members)
+    is_short = runner.out_of_time and campaign.runs < _SCHEDULES_MIN
+    if is_short and isinstance(tested, HostedRaft) and not campaign.failures:
+        warnings.append(
+            f"the time limit allowed too few schedules ({campaign.runs}), because even common bugs "
+            f"can take {_SCHEDULES_MIN} to appear: raise --max-time or --jobs"
+        )
     # A cluster that does nothing is safe, and its liveness may have been left out.
     idle = "no write was ever committed" * bool(source.implementation and not body["acknowledged"])
     # The runs that are stuck take longest, so those that have reached a limit may be the failures.

@@ -124,7 +124,7 @@ def test_members_that_wait_for_further_ones_are_surveyed_as_five(tmp_path, monke
 
     raft = load_variant(tmp_path, monkeypatch, only_five, glue="read = None")
 
-    assert "--members 5" in raft.summary
+    assert "may need five" in raft.summary
     assert raft.start_ms
 
 
@@ -136,7 +136,7 @@ def test_the_failures_of_a_cluster_that_is_too_small_are_not_held_against_five(
 
     raft = load_variant(tmp_path, monkeypatch, needs_five)
 
-    assert "--members 5" in raft.summary
+    assert "may need five" in raft.summary
     assert raft.violations == []
 
 

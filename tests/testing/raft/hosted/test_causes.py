@@ -57,7 +57,24 @@ def test_a_file_that_has_lost_data_is_not_blamed_for_another_mistake(tmp_path, m
     text = opening(raft, tmp_path, BLACKOUT)
 
     assert "power" not in text
-    assert "either not saved or not read at the start" in text
+    assert "reached /var/lib/raft/diary, /var/lib/raft/state." in text
+    assert "not written, not flushed, not synced, or not read again" in text
+
+
+def test_a_lost_vote_names_its_own_line_and_not_that_of_the_term(tmp_path, monkeypatch):
+    term_last = (
+        "        self.voted_for = candidate\n",
+        (
+            "        term, self.term = self.term, 0\n"
+            "        self.voted_for = candidate\n"
+            "        self.term = term\n"
+        ),
+    )
+    raft = load_variant(tmp_path, monkeypatch, FORGETS["vote"], term_last)
+
+    text = opening(raft, tmp_path, (Fault(Kind.BOUNCE, Target.MOST_BEHIND),))
+
+    assert text.splitlines()[1] == "    self.voted_for = candidate"
 
 
 def test_an_entry_that_is_never_saved_names_the_line_that_took_it(tmp_path, monkeypatch):
@@ -66,7 +83,7 @@ def test_an_entry_that_is_never_saved_names_the_line_that_took_it(tmp_path, monk
     text = opening(raft, tmp_path, (Fault(Kind.BOUNCE, Target.MOST_BEHIND),))
 
     assert place(raft, "self.log[start:] = entries") in text
-    assert "saved nothing from then" in text
+    assert "reached no file" in text
 
 
 def test_a_term_that_goes_back_names_the_line_that_set_it(tmp_path, monkeypatch):
@@ -128,6 +145,22 @@ def test_a_connect_without_a_timeout_names_the_line_that_is_blocked(tmp_path, mo
         f"connects to a host that is down, in {place(raft, 'create_connection')}"
         in text.splitlines()[0]
     )
+
+
+def test_a_call_that_is_blocked_in_a_library_also_names_the_users_line(tmp_path, monkeypatch):
+    (packages := tmp_path / "site-packages").mkdir()
+    (packages / "dialer.py").write_text(
+        "import socket\ndef dial(to): return connect(to)\n"
+        "def connect(to): return socket.create_connection(to)\n"
+    )
+    monkeypatch.syspath_prepend(packages)
+    dials = ("__import__('socket').create_connection", "dialer.dial")
+    imports = ("import asyncio\n", "import asyncio, dialer\n")
+    raft = load_variant(tmp_path, monkeypatch, _BLOCKING, dials, imports)
+
+    text = str(explain(raft.fit(first_checks()[-1]), raft, pages=tmp_path))
+
+    assert f"in dialer.py:3, from {place(raft, 'dialer.dial')}" in text.splitlines()[0]
 
 
 def test_a_connect_is_not_blamed_if_a_refusal_does_not_help(tmp_path, monkeypatch):

@@ -33,7 +33,7 @@ def test_one_restart_shows_a_broken_promise_and_a_schedule_its_damage(
 
     assert failure.violation.invariant == rule
     assert damage in str(failure).split("shows the damage: ")[1].splitlines()[0]
-    assert "either not saved or not read at the start" in str(failure)
+    assert "not written, not flushed, not synced, or not read again" in str(failure)
 
 
 def test_a_term_is_a_promise_even_if_votes_are_not_observed(tmp_path, monkeypatch):
@@ -55,7 +55,7 @@ def test_a_vote_that_an_election_has_needed_is_a_promise_at_once(tmp_path, monke
     text = str(explain(check, raft, pages=tmp_path))
 
     assert text.splitlines()[1].strip() == "self.voted_for = candidate"
-    assert "saved nothing from then" in text
+    assert "reached no file" in text
     assert "without the vote that it had sent" in text
 
 

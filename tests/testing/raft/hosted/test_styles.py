@@ -296,7 +296,7 @@ def test_a_raft_for_five_members_is_surveyed_with_five(tmp_path, monkeypatch):
         tmp_path, monkeypatch, ("await node.start()", "peers[3]\n    await node.start()")
     )
 
-    assert "--members 5" in raft.summary
+    assert "may need five" in raft.summary
     assert run(Schedule(Knobs(members=5), warm_up_ms=0), raft).violation is None
 
 

@@ -4,11 +4,13 @@ import pytest
 from click.testing import CliRunner
 
 from kactors.cli.raft import raft as raft_command
+from kactors.search.campaign import Campaign
 from kactors.search.runner import Runner
 from kactors.testing.raft import Calm, Inconclusive, Knobs, Schedule, Scope, hunt, run, survives
 from kactors.testing.raft.checks import adapter_check
 from kactors.testing.raft.checks.adapter_check import first_checks
 from kactors.testing.raft.hosted.world import HostedWorld
+from kactors.testing.raft.report.hunt_report import conclude
 from kactors.testing.raft.simulation.recorder import Recorder
 from kactors.testing.raft.source import RaftSource
 from tests.testing.raft.hosted.variants import MISTAKES, NO_FAILOVER, load_variant
@@ -100,10 +102,27 @@ def test_a_report_names_the_size_if_the_members_cannot_know_it(tmp_path, monkeyp
     def report(*members):
         return RaftSource(raft.name, Scope(members=members), tmp_path).explain(check, outcome).text
 
-    assert "with --members" in raft.summary
+    assert "a fixed number" in raft.summary
+    assert "--members" not in raft.summary
+    assert "--members" in report().split("\n\n")[1]
     assert "may only be due to a cluster of 3" in report().split("\n\n")[1]
     assert "--members" not in report(3)
     assert not load_variant(tmp_path, monkeypatch).fixed_size
+
+
+def test_a_time_limit_that_allows_few_schedules_is_a_warning(tmp_path, monkeypatch):
+    source = RaftSource(load_variant(tmp_path, monkeypatch).name)
+
+    def warns(runs, *, out_of_time):
+        runner = Runner()
+        runner.out_of_time = out_of_time
+        monkeypatch.setattr(Campaign, "runs", runs)
+        _, judgement = conclude(source, Campaign(), runner, runs, "")
+        return any(f"too few schedules ({runs})" in text for text in judgement.warnings)
+
+    assert warns(4, out_of_time=True)
+    assert not warns(100, out_of_time=True)
+    assert not warns(4, out_of_time=False)
 
 
 def test_a_failed_check_is_reported_before_it_is_repeated(tmp_path, monkeypatch):
