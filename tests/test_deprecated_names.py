@@ -166,3 +166,9 @@ def test_nothing_is_imported_for_the_aliases() -> None:
 
     aliases = {"kactors.deprecated_names", "kactors.deprecated_names.tables"}
     assert set(printed.stdout.split()) == aliases
+
+
+@pytest.mark.slow
+def test_the_earlier_name_of_a_module_does_not_replace_a_function_of_that_name():
+    code = "import kactors.testing.raft.storm; assert callable(kactors.testing.raft.storm)"
+    subprocess.run([sys.executable, "-c", code], check=True)

@@ -97,8 +97,17 @@ class _Aliasing(SourceFileLoader):
         # The first import of a moved module would replace a function of the same name.
         for old, new in MODULES.items():
             package, _, last = old.rpartition(".")
-            if package == name and last in module.__dict__:
+            if package == name and _defines(module, last):
                 sys.modules[_ROOT + old] = import_module(_ROOT + new)
+
+
+def _defines(module: ModuleType, name: str) -> bool:
+    """Return whether a module has a name, without making it load any on demand."""
+    try:
+        object.__getattribute__(module, name)
+    except AttributeError:
+        return False
+    return True
 
 
 def _of_module(
