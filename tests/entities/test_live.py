@@ -14,7 +14,6 @@ from kactors.actors import GaveUpError, LiveWorld, serves
 from kactors.entities import (
     EntityClient,
     EntityFailed,
-    OutcomeUnknown,
     PostgresStore,
     Row,
     deploy_entities,
@@ -22,7 +21,7 @@ from kactors.entities import (
 from kactors.entities.placement import shard_of
 from kactors.entities.replicated_store import EntityTables, ReplicatedStore
 from kactors.replication import LiveDisk, ReplicaConfig
-from kactors.runtime import Event
+from kactors.runtime import Event, fail_after
 from tests.entities.notebooks import MEMBERS, Append, Erase, Note, Notebook, Read, Schedule
 
 pytestmark = [pytest.mark.slow, pytest.mark.live]
@@ -33,8 +32,8 @@ LOOPS = {"asyncio": lambda main: asyncio.run(main()), "trio": trio.run}
 class Ringing(Notebook):
     """Tells the test about its notes, and has bugs."""
 
-    def __init__(self, rung):
-        self.rung = rung
+    def __init__(self, rung, crashed):
+        self.rung, self.crashed = rung, crashed
 
     def note(self, note: Note) -> None:
         super().note(note)
@@ -43,11 +42,15 @@ class Ringing(Notebook):
     @serves
     async def erase(self, request: Erase) -> None:
         self.state.lines.clear()
-        if request.text == "task":
-            self.after(0, self.fail)
+        if request.text == "task" and not self.crashed.is_set():  # then the client tries again
+            self.after(0, self.crash)
             await Event().wait()
         if request.text == "cancelled":
             raise asyncio.CancelledError
+        self.fail()
+
+    def crash(self):
+        self.crashed.set()
         self.fail()
 
     def fail(self):
@@ -58,8 +61,8 @@ async def live_story(folder, store=None, meanwhile=lambda: None):
     quick = ReplicaConfig(election_seconds=0.2)
     with LiveDisk(folder / "a") as a, LiveDisk(folder / "b") as b, LiveDisk(folder / "c") as c:
         for expected in ("ab", "abab"):  # the second world has the disks of the first
-            rung = Event()
-            kinds = [partial(Ringing, rung)]
+            rung, crashed = Event(), Event()
+            kinds = [partial(Ringing, rung, crashed)]
             async with LiveWorld() as world:
                 for name, disk in zip(MEMBERS, (a, b, c), strict=True):
                     host = world.add_host(name, disk=disk)
@@ -67,14 +70,17 @@ async def live_story(folder, store=None, meanwhile=lambda: None):
                 notebook = EntityClient(host.system, MEMBERS).ref(Ringing, "1")
                 await notebook.request(Append("a"))
                 meanwhile()
-                for how in ("handler", "cancelled"):
+                for how in ("handler", "cancelled", "task"):
                     with pytest.raises(EntityFailed):
                         await notebook.request(Erase(how))
-                with pytest.raises(OutcomeUnknown):
-                    await notebook.request(Erase("task"), timeout=0.2)
+                assert crashed.is_set()
                 await notebook.request(Schedule("b", 0))
                 await rung.wait()
-                assert await notebook.request(Read()) == expected
+                # The note is not committed yet, and while hosts join, another one may be asked.
+                with fail_after(60):
+                    while (text := await notebook.request(Read())) == expected[:-1]:
+                        pass
+                assert text == expected
                 assert not world.given_up
 
 

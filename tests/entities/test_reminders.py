@@ -1,15 +1,19 @@
 """Reminders outlive activations and hosts, and hold up neither each other nor requests."""
 
 import re
+from collections import Counter
+from functools import partial
 from math import inf
 
 import pytest
 
-from kactors.entities import EntityFailed
+from kactors.actors import World
+from kactors.entities import EntityClient, EntityFailed
 from kactors.replication import ReplicaConfig, SnapshotPolicy
 from kactors.runtime import sleep
 from tests.entities.notebooks import (
     HOSTS,
+    MEMBERS,
     Append,
     Missing,
     Note,
@@ -18,6 +22,7 @@ from tests.entities.notebooks import (
     Schedule,
     Site,
     call,
+    deploy,
     tables,
     together,
 )
@@ -133,3 +138,24 @@ def test_reminders_that_meet_in_a_cycle_are_repeated_soon(caplog):
 def test_a_time_that_a_reminder_cannot_keep_is_refused(after, every):
     with pytest.raises(EntityFailed, match="give numbers of seconds"):
         Site().ask(Schedule("a", after, every))
+
+
+def test_a_reminder_that_runs_on_several_joining_hosts_takes_effect_once():
+    runs = Counter()
+
+    class Counting(Notebook):
+        def note(self, note: Note) -> None:
+            runs[note.text] += 1
+            super().note(note)
+
+    async def remind(text, system):
+        notebook = EntityClient(system, MEMBERS).ref(Counting, "1")
+        await notebook.request(Schedule(text, 0))
+        await sleep(3)
+        return await notebook.request(Read())
+
+    for seed in range(8):
+        with World(seed) as world:
+            deploy(world, [Counting])
+            assert world.call("a", partial(remind, str(seed))) == str(seed)
+    assert max(runs.values()) > 1
