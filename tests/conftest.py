@@ -6,6 +6,7 @@ import json
 import os
 import re
 import time  # noqa: TID251 - no test sees it
+import warnings
 from collections.abc import Generator
 from contextlib import nullcontext
 from functools import partial
@@ -20,6 +21,7 @@ from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
 from kactors import platforms
+from kactors.faults.untested import UntestedWarning, report_pending
 from kactors.forks.forked_process import in_copy
 from kactors.preloading import modules_on_demand, preload
 from kactors.runtime.sim.huge_pages import heap_ranges
@@ -183,6 +185,14 @@ def _worlds_are_closed() -> Generator[None, None, None]:
     collecting = gc.isenabled()
     yield
     assert gc.isenabled() or not collecting, "a world with programs or asyncio was not closed"
+
+
+@pytest.fixture
+def faults_may_miss() -> Generator[None, None, None]:
+    """Keep faults that missed, or came after a planted bug, out of a later test's report."""
+    yield
+    with warnings.catch_warnings(action="ignore", category=UntestedWarning):
+        report_pending()
 
 
 @pytest.fixture

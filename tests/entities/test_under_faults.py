@@ -1,6 +1,5 @@
 """The histories of entities are linearizable under any faults, and not without the safeguards."""
 
-import warnings
 from contextlib import contextmanager
 from functools import partial
 
@@ -21,9 +20,7 @@ from kactors.faults import (
     LoseDisk,
     Loss,
     SlowDisk,
-    UntestedWarning,
 )
-from kactors.faults.untested import report_pending
 from kactors.replication import ReplicaConfig, SnapshotPolicy
 from kactors.runtime import open_nursery, sleep
 from kactors.testing import KINDS, check, fault_plans, seeds, sweep
@@ -41,7 +38,7 @@ from tests.entities.notebooks import (
 )
 from tests.seeds import usually
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("faults_may_miss")]
 
 SECONDS = 10
 IDS = ("1", "2", "3")
@@ -54,14 +51,6 @@ SMALL = {
     "active_max": 2,
     "replicas": ReplicaConfig(snapshots=SnapshotPolicy(entries=30)),
 }
-
-
-@pytest.fixture(autouse=True)
-def _faults_may_miss():
-    """Keep faults that missed, or came after a planted bug, out of a later test's report."""
-    yield
-    with warnings.catch_warnings(action="ignore", category=UntestedWarning):
-        report_pending()
 
 
 class History:

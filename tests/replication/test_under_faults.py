@@ -1,7 +1,5 @@
 """Commands are applied exactly once, and queries are linearizable, under any faults."""
 
-import warnings
-from collections.abc import Iterator
 from contextlib import suppress
 
 import pytest
@@ -17,9 +15,7 @@ from kactors.faults import (
     Partition,
     Reboot,
     SlowDisk,
-    UntestedWarning,
 )
-from kactors.faults.untested import report_pending
 from kactors.replication import ClusterUnavailable, OutcomeUnknown
 from kactors.runtime import current_time, open_nursery, sleep
 from kactors.testing.actors import fault_plans, seeds
@@ -29,19 +25,11 @@ from tests.replication.group import HOSTS, Group
 from tests.replication.test_members import lose_the_only_reachable_copy
 from tests.seeds import usually
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("faults_may_miss")]
 
 SECONDS = 10
 #: Two lost disks stop a group for good, and two slowdowns of one disk multiply to many minutes.
 SURVIVABLE = [kind for kind in KINDS if kind not in (LoseDisk, SlowDisk)]
-
-
-@pytest.fixture(autouse=True)
-def _faults_may_miss() -> Iterator[None]:
-    """Keep faults that missed, or came after a planted bug, out of a later test's report."""
-    yield
-    with warnings.catch_warnings(action="ignore", category=UntestedWarning):
-        report_pending()
 
 
 def check_journal(seed: int, plan: FaultPlan) -> None:
