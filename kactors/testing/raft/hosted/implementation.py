@@ -85,19 +85,19 @@ class HostedRaft(Adapter):
         self.unhandled: dict[str, str] = {}
         self.libraries = ReusedSpares()
         learn_imports(self)
-        found = self._survey()
-        self.tolerated, self._errors = found.tolerated, found.errors
-        self.layout, self.start_ms = found.layout, found.start_ms
-        self.answers, self.saves, self.always_leases = found.answers, found.saves, found.reads
-        self.file = found.file
-        self.without_effect = () if found.sends_messages else (Kind.REPLAY, Kind.DUPLICATE)
-        if found.reads:
+        facts = self._survey()
+        self.tolerated, self._errors = facts.tolerated, facts.errors
+        self.layout, self.start_ms = facts.layout, facts.start_ms
+        self.answers, self.saves, self.always_leases = facts.answers, facts.saves, facts.reads
+        self.file = facts.file
+        self.without_effect = () if facts.sends_messages else (Kind.REPLAY, Kind.DUPLICATE)
+        if facts.reads:
             self.capabilities = frozenset({Capability.READS})
-        measured_ms = None if found.timeout else failover_ms(self, found)
-        self.timeout_ms = measured_ms or round(1000 * (found.timeout or 0)) or self.start_ms or 1000
-        self.fixed_size = _FIVE if found.members == 5 else "" if found.uses_peers else _NO_PEERS
-        self._is_timed = bool(measured_ms or found.timeout)
-        self.limits = self._limits(found)
+        measured_ms = None if facts.timeout else failover_ms(self, facts)
+        self.timeout_ms = measured_ms or round(1000 * (facts.timeout or 0)) or self.start_ms or 1000
+        self.fixed_size = _FIVE if facts.members == 5 else "" if facts.uses_peers else _NO_PEERS
+        self._is_timed = bool(measured_ms or facts.timeout)
+        self.limits = self._limits(facts)
 
     def __repr__(self) -> str:
         """Return that of the name, by which a journal knows the runs of a hunt."""
@@ -106,12 +106,12 @@ class HostedRaft(Adapter):
     def _survey(self) -> Survey:
         """Survey three members, or else five, which is the other size that Rafts have built in."""
         try:
-            found = survey(self, 3)
+            facts = survey(self, 3)
         except BadGlue:
             with suppress(BadGlue):
                 return survey(self, 5)
             raise
-        if not found.start_ms and not found.leader_ms:  # the members may wait for further ones
+        if not facts.start_ms and not facts.leader_ms:  # the members may wait for further ones
             # The failures of the size that is not chosen may be those of a wrong size.
             noticed = self.violations, self.unhandled
             self.violations, self.unhandled = [], {}
@@ -119,7 +119,7 @@ class HostedRaft(Adapter):
                 if (larger := survey(self, 5)).start_ms:
                     return larger
             self.violations, self.unhandled = noticed
-        return found
+        return facts
 
     @property
     def has_clients(self) -> bool:
@@ -131,7 +131,7 @@ class HostedRaft(Adapter):
         """The parts of the members' state that were not found."""
         return [part for part in _RULES if part not in self.layout.paths]
 
-    def _limits(self, found: Survey) -> list[str]:
+    def _limits(self, facts: Survey) -> list[str]:
         paths = self.layout.paths
         limits = [
             f"the {part.replace('_', ' ')} of {self.name} is not observed, so these rules were not "
@@ -151,10 +151,10 @@ class HostedRaft(Adapter):
                 "is committed; None is right if it only says that it has accepted it"
             )
         limits += [DID_WITHOUT + reason for reason in self.tolerated]
-        if found.shadowed:
+        if facts.shadowed:
             limits.append(
                 "the members used the installed versions of these packages, which they share with "
-                f"kactors, and not their own: {', '.join(found.shadowed)}"
+                f"kactors, and not their own: {', '.join(facts.shadowed)}"
             )
         if not self.saves:
             limits.append(
