@@ -272,6 +272,11 @@ class Cell(Watched):
         try:
             self._is_resting = await (self.life or self._new_life()).run()
         except Exception as error:  # noqa: BLE001 - whatever it is, the policy decides
+            if self.life is not None and self.life.stops_children and not self._is_hopeless:
+                # A task that uses a stopped child must not turn the stop into a restart.
+                self.log.warn(f"has cancelled its children after on_stop: {self.problem}")
+                self.problem = ""
+                return None
             reason = self._note_failure(error)
             if not self.is_isolated:
                 raise_bugs(error)

@@ -89,7 +89,7 @@ class Watched:
 
     @property
     def restarts(self) -> bool | None:
-        """Whether another life follows the one that ends; None if that is not known yet."""
+        """True if another life follows the one that ends; None if that is not known yet."""
         if self._dismissed or self._was_cancelled or self.state is CellState.ENDED:
             return False
         if self._was_put_down or self.is_between_lives:

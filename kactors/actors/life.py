@@ -55,8 +55,9 @@ class Life(LifeTasks):
 
     __slots__ = (
         "__weakref__", "_failing", "_interrupted", "_requests_max", "_scope", "_started",
-        "_stop_by", "_stopping", "_watches", "actor", "bound", "children", "is_cut_off", "owed",
-        "refuses_requests", "scopes", "sender", "serving", "streaming", "turn",
+        "_stop_by", "_stopping", "_watches", "_winds_down", "actor", "bound", "children",
+        "is_cut_off", "owed", "refuses_requests", "scopes", "sender", "serving", "streaming",
+        "turn",
     )  # fmt: skip
 
     mailbox: Mailbox[tuple[Message, object, Address]]
@@ -77,6 +78,7 @@ class Life(LifeTasks):
         self._started = self._stopping = self._failing = False
         self._scope: CancelScope | None = None  # of the handling of messages
         self._stop_by = inf
+        self._winds_down = False  # whether a stop has begun, whose deadline may be infinite
         self._interrupted: list[Callable[[bytes], None]] | None = None
         actor.life = self
 
@@ -84,6 +86,11 @@ class Life(LifeTasks):
     def is_running(self) -> bool:
         """True if `Actor.on_start` has returned, and messages are still handled."""
         return self._started and not (self._has_ended or self.mailbox.closed)
+
+    @property
+    def stops_children(self) -> bool:
+        """True if `Actor.on_stop` has returned, and the life goes on only for its children."""
+        return self._started and self.children is not None and self.children.is_stopping
 
     @property
     def requests(self) -> int:
@@ -213,7 +220,7 @@ class Life(LifeTasks):
         mailbox, is_serial, may_rest = self.mailbox, self.actor.serial is True, self.cell.may_rest
         with self.runtime.cancel_scope(deadline=self._stop_by, shield=False) as self._scope:
             while not mailbox.closed:
-                if self._stop_by != inf:
+                if self._winds_down:
                     if not self.requests:
                         self.cell.end_running()
                         if self.system.shutdown_deadline is None or not mailbox:
@@ -306,7 +313,8 @@ class Life(LifeTasks):
 
     def _begin_to_stop(self, deadline: float) -> None:
         self.cell.note_end(None)
-        self._stop_by, self._awaits_quiet = min(self._stop_by, deadline), True
+        self._stop_by = min(self._stop_by, deadline)
+        self._winds_down = self._awaits_quiet = True
         if self._scope is not None:
             self._scope.deadline = self._stop_by
         self.mailbox.interrupt()

@@ -1,5 +1,7 @@
 """A graceful stop finishes what is in flight, and everybody learns how an actor has ended."""
 
+from math import inf
+
 import pytest
 
 from kactors.actors import (
@@ -127,6 +129,16 @@ def test_work_in_flight_is_cancelled_after_five_seconds(make):
 
 
 @every_world
+def test_a_stop_without_a_time_limit_ends_after_the_last_request():
+    world = small_world()
+    child, _ = with_parent(world)
+    later(world, 1, lambda: world.hosts["b"].system.stop("parent/child", seconds=inf))
+
+    assert ask(world, SlowAsk(1, 8), to=CHILD) == Answer(1)
+    assert child.entries[-1] == "on_stop"
+
+
+@every_world
 def test_a_handler_that_outlasts_its_cancellation_is_not_acknowledged():
     class Stubborn(Saving):
         async def slow_ask(self, request: SlowAsk) -> Answer:
@@ -230,6 +242,21 @@ def test_on_stop_is_not_called_if_the_last_request_in_flight_fails():
         ask(world, SlowAsk(1, 2), to=CHILD), ActorFailedError(CHILD, "ValueError: no", False)
     )
     assert child.entries == []
+
+
+@every_world
+def test_a_task_that_misses_a_stopped_child_does_not_restart_its_actor(caplog):
+    world = small_world()
+    child, parent = with_parent(world)
+    watcher = watched(world, parent.address).last
+    now(world, lambda: parent.after(0.5, parent.start_soon, parent.request, CHILD, Ask(1)))
+
+    now(world, parent.stop)
+    world.run_for(3)
+
+    assert watcher.downs == [("b/parent", "stopped")]
+    assert child.entries == ["on_stop"]
+    assert "has cancelled its children after on_stop: NotRunningError" in caplog.text
 
 
 @every_world
