@@ -1,6 +1,5 @@
 """Many actors: an idle one is small, watches have no limit, and an ended one leaves nothing."""
 
-import asyncio
 import gc
 import tracemalloc
 from contextlib import AsyncExitStack
@@ -23,7 +22,7 @@ from kactors.actors import system as systems
 from kactors.evidence import digest, supervision_log
 from kactors.transport.link import LinkRule
 from tests.actors.cast import Fail, Idle, Server, SlowAsk, ask, now, serve, small_world
-from tests.loops import every_world
+from tests.loops import every_world, run_on_loop
 
 pytestmark = [pytest.mark.slow, pytest.mark.ordinary_way("shortcuts keep nothing for an actor")]
 
@@ -64,7 +63,6 @@ def test_an_idle_actor_takes_less_than_3_kib():
     assert size_bytes / len(numbers) < 3 * 1024
 
 
-@pytest.mark.live
 def test_each_of_many_actors_can_keep_a_task_group_from_on_start_to_on_stop():
     closed = []
 
@@ -88,7 +86,7 @@ def test_each_of_many_actors_can_keep_a_task_group_from_on_start_to_on_stop():
             await host.system.ref("b/parent").request(SlowAsk(1, 0))
             await world.call("b", ask_all, range(190, 200))
 
-    asyncio.run(main())
+    run_on_loop("asyncio", main, jumping=True)
     assert len(closed) == 200
 
 
