@@ -13,7 +13,7 @@ from contextvars import Context, copy_context
 from functools import lru_cache
 from inspect import CO_COROUTINE
 from math import inf
-from types import CodeType
+from types import CodeType, FunctionType
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.actors.errors import NotAliveError
@@ -85,6 +85,11 @@ class LifeTasks:
         """Run a task that ends with this life."""
         name = name or name_of(async_fn)
         if self.cell.may_rest:
+            if type(async_fn) is FunctionType and not async_fn.__code__.co_flags & CO_COROUTINE:
+                # At once, as a nursery does, because the variables of a lambda may change.
+                self._require_life()
+                coroutine = outside_of_turn(async_fn, *args)
+                async_fn, args = (lambda: coroutine), ()
             self._tasks += 1
             async_fn, args = self._run_counted, (async_fn, args)
         outside_of_turn(self.start_task, async_fn, *args, name=name)

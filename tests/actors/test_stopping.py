@@ -403,6 +403,16 @@ def test_a_resting_actor_handles_messages_and_timers_and_can_be_killed():
     assert len(lives) == 2
 
 
+@every_world
+def test_start_soon_calls_a_lambda_before_its_variables_change():
+    class Starter(Server):
+        async def on_start(self):
+            for number in range(2):
+                self.start_soon(lambda: self.slow_ask(SlowAsk(number, 0)))  # noqa: B023
+
+    assert sorted(serve(small_world(), Starter).last.asked) == [0, 1]
+
+
 class Cart(Actor):
     """Needs a second to save itself."""
 
