@@ -6,6 +6,7 @@ Source: ``doc/PROTOCOL-HTTP2.md`` of grpc/grpc.
 from __future__ import annotations
 
 import math
+from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
@@ -58,7 +59,7 @@ class Status(NamedTuple):
         return f"{StatusCode(self.code).name}:{self.details}" if self.code else ""
 
 
-class Call:
+class Call(ABC):
     """The state that both sides of a call have.
 
     Attributes:
@@ -109,9 +110,9 @@ class Call:
     def _expire(self) -> None:
         self.cancel(StatusCode.DEADLINE_EXCEEDED, "Deadline Exceeded")
 
+    @abstractmethod
     def cancel(self, code: int, details: str) -> None:
         """End the call at once, and drop the messages that were not read."""
-        raise NotImplementedError
 
     def _end(self, status: Status) -> None:
         if self.status is None:
