@@ -216,7 +216,7 @@ class _AioCall:
 
     async def _open_responses(self) -> None:
         self._call.watch(on_loop(self._loop, self._call.is_over, self._take_status))
-        await self.initial_metadata()
+        await self._until(self._call.has_metadata)  # a call that has failed at once is done by then
 
     async def unary_unary(self, request: bytes, metadata: Any, *_: object) -> bytes | None:
         self._start_with(request, metadata)

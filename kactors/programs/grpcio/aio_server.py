@@ -56,6 +56,10 @@ class _ServicerContext:
         if self.done():
             raise cygrpc.UsageError("RPC already finished.")
 
+    def _check_client(self) -> None:
+        if self._call.is_cancelled:
+            raise cygrpc.ExecuteBatchError("Failed grpc_call_start_batch: the call was cancelled")
+
     def _send(self, response: Any) -> None:
         serialize = self._handler.response_serializer
         message = serialize(response) if serialize else response
@@ -78,11 +82,13 @@ class _ServicerContext:
 
     async def write(self, message: Any) -> None:
         self._check_running()
+        self._check_client()
         self._send(message)
         await until(self._loop, self._call.watch, self._call.is_sent)
 
     async def send_initial_metadata(self, metadata: Any) -> None:
         self._check_running()
+        self._check_client()
         if self._call.has_sent_metadata:
             raise cygrpc.UsageError("Send initial metadata failed: already sent")
         self._call.send_metadata(metadata)
@@ -295,6 +301,8 @@ class AioServer:
             pass
         except Exception as error:
             kind = type(error)
+            if kind is cygrpc.ExecuteBatchError and call.is_cancelled:
+                return
             _LOGGER.exception(
                 "Unexpected [%s] raised by servicer method [%s]", kind.__name__, call.method
             )

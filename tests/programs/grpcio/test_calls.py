@@ -6,6 +6,7 @@ import os
 import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 
 import grpc
 import pytest
@@ -238,6 +239,44 @@ def test_asynchronous_calls_read_write_and_are_intercepted(run):
     assert events == [
         *("/S/Double", b"aa", "RESOURCE_EXHAUSTED", "cancelled", "done", "DEADLINE_EXCEEDED")
     ]
+
+
+def test_a_write_to_a_client_that_has_gone_fails(run, caplog):
+    errors = []
+
+    async def publish(_, context):
+        await context.write(b"first")
+        with suppress(asyncio.CancelledError):
+            await asyncio.sleep(9)
+        try:
+            await context.write(b"second")
+        except grpc.aio.InternalError as error:
+            errors.append(type(error).__name__)
+            raise
+
+    async def main():
+        server, handler = grpc.aio.server(), grpc.unary_stream_rpc_method_handler(publish)
+        server.add_registered_method_handlers("S", {"Publish": handler})
+        server.add_insecure_port("[::]:50051")
+        await server.start()
+        async with grpc.aio.insecure_channel("b:50051") as channel:
+            await channel.unary_stream("/S/Publish")(b"").read()
+        await asyncio.sleep(1)
+        await server.stop(None)
+
+    run(lambda: asyncio.run(main()))
+    assert errors == ["ExecuteBatchError"]
+    assert "Unexpected" not in caplog.text
+
+
+def test_a_stream_gets_no_connection_during_the_back_off(run):
+    async def main():
+        async with grpc.aio.insecure_channel(TARGET) as channel:
+            for _ in range(2):
+                with pytest.raises(grpc.aio.AioRpcError, match="UNAVAILABLE"):
+                    await channel.unary_stream("/S/Endless")(b"").wait_for_connection()
+
+    run(lambda: asyncio.run(main()))
 
 
 @pytest.mark.parametrize(
