@@ -15,7 +15,7 @@ import asyncio, logging, queue, re, socket
 from concurrent.futures import ThreadPoolExecutor
 import grpc
 logging.disable()
-Code, LONG, SHORT = grpc.StatusCode, 10, 0.05
+Code, LONG, SHORT = grpc.StatusCode, 40, 0.05
 KINDS = ("unary_unary", "unary_stream", "stream_unary", "stream_stream")
 loop, hanging = asyncio.new_event_loop(), queue.Queue()
 threading.Thread(target=loop.run_forever, daemon=True).start()
@@ -52,11 +52,12 @@ def steps(context, plan):
             yield f"{address} {sorted(context.auth_context().items())}".encode()
         elif word == "hang":
             yield hang(context)
+        elif word == "announce":
+            hanging.put(None)
         else:
             yield b"x" * int(word) if word.isdigit() else word.encode()
 
 def hang(context):
-    hanging.put(None)
     if hasattr(context, "is_active"):
         ended = threading.Event()
         context.add_callback(ended.set) and context.is_active() and ended.wait(LONG)
@@ -127,10 +128,11 @@ def reopen():
     do(channel.close)
     channel = connect()
 
-def ready(timeout=LONG):
+def ready():
+    timeout = LONG if is_up else SHORT
     if api is grpc:
-        return grpc.channel_ready_future(channel).result(timeout if is_up else SHORT)
-    return run(asyncio.wait_for(channel.channel_ready(), timeout if is_up else SHORT))
+        return grpc.channel_ready_future(channel).result(timeout)
+    return run(asyncio.wait_for(channel.channel_ready(), timeout))
 
 def stop(grace):
     global is_up
@@ -194,18 +196,15 @@ def direct(kind, plans, **options):
         return type(error).__name__, status(error)
     return short(response), status(call)
 
-def expire(kind, **options):
-    return can_hang and outcome(begin(kind, ["hang"], timeout=SHORT, **options), 0)
+def expire(kind, wait_for_ready=None):
+    timeout = SHORT if is_up or wait_for_ready else LONG  # or it would race with the refusal
+    return can_hang and outcome(begin(kind, ["hang"], None, timeout, wait_for_ready=wait_for_ready))
 
 def interrupt(kind, action):
     """Do something while the handler of a call waits."""
     if not (is_up and can_hang):
         return None
-    call("unary_unary", ["x"])  # by now, earlier handlers have begun
-    time.sleep(0.02)
-    while not hanging.empty():
-        hanging.get()
-    begun, done = begin(kind, ["hang"]), threading.Event()
+    begun, done = begin(kind, ["announce hang"]), threading.Event()
     do(begun[0].add_done_callback, lambda _: done.set())
     hanging.get(timeout=LONG)
     before = begun[0].done(), round(begun[0].time_remaining() / LONG)

@@ -6,6 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 import grpc
 import pytest
 
+from kactors.programs.native import NativeUnavailable, check_available
+
 
 def endless(request, context):
     while True:
@@ -32,6 +34,14 @@ def serve(address="[::]:50051", workers=4, **options):
 def code_of(channel, method="Echo", request=b"", **options):
     """Return the name of the status with which a call ends."""
     return channel.unary_unary(f"/S/{method}").future(request, **options).code().name
+
+
+@pytest.fixture
+def tracer():
+    try:
+        check_available()
+    except NativeUnavailable as reason:
+        pytest.skip(str(reason))
 
 
 @pytest.fixture

@@ -1,14 +1,18 @@
-"""The back-off, sharing and lifetime of connections are those of the real grpcio."""
+"""The back-off, sharing and lifetime of connections are those of the real grpcio.
+
+The original runs as an executable on a simulated host, so that its times are virtual, too.
+"""
+
+import sys
 
 import pytest
 
 from tests.differential.grpcio import DEFINITIONS
-from tests.differential.scripts import runners
 
-pytestmark = [pytest.mark.slow, pytest.mark.live]
+pytestmark = pytest.mark.slow
 
 CONNECTIONS = r'''
-import itertools, statistics
+import itertools
 
 def open_channel(port, prefix="", api=grpc, **options):
     named = [(f"grpc.{name}", value) for name, value in options.items()]
@@ -30,15 +34,14 @@ def listen(is_silent=False):
     return listener.getsockname()[1], times
 
 def backs_off(expected, is_silent=False, **options):
-    """Return whether the pauses fit; the median ignores single delays of a busy machine."""
+    """Return whether all pauses are as expected, apart from their jitter."""
     port, times = listen(is_silent)
     options = {f"{name}_reconnect_backoff_ms": value for name, value in options.items()}
     with open_channel(port, **options) as channel:
         code(channel)
         attempts = [times.get(timeout=LONG) for _ in range(len(expected) + 1)]
     pauses = [later - earlier for earlier, later in itertools.pairwise(attempts)]
-    ratio = statistics.median(pause / usual for pause, usual in zip(pauses, expected))
-    return 0.75 < ratio < 1.3 or pauses
+    return all(0.75 < pause / usual < 1.3 for pause, usual in zip(pauses, expected)) or pauses
 
 def shares(prefix="", **options):
     """Return whether a second channel joins the back-off of the first, or connects itself."""
@@ -74,12 +77,17 @@ EXPECTED = {
 }
 
 
-@pytest.mark.parametrize(
-    "runner", runners(DEFINITIONS + CONNECTIONS, "{}"), ids=lambda runner: runner.__name__
-)
-def test_the_original_and_the_replacement_connect_alike(runner):
-    results = runner(["", *EXPECTED, "os._exit(0)"], 1)
+@pytest.mark.parametrize("is_original", [True, False])
+def test_the_original_and_the_replacement_connect_alike(world, tmp_path, request, is_original):
+    if is_original:
+        request.getfixturevalue("tracer")
+    steps = [f"print('=>', {line}, flush=True)" for line in EXPECTED]
+    lines = ["import os, sys, threading, time", DEFINITIONS, CONNECTIONS, *steps, "os._exit(0)"]
+    (script := tmp_path / "script.py").write_text("\n".join(lines))
+    python = f"env {sys.executable}" if is_original else "python"
 
-    assert [text for _, text in results[: len(EXPECTED)]] == [
-        f"{line} => {value}" for line, value in EXPECTED.items()
-    ]
+    program = world.hosts["a"].run_program(f"{python} {script}", may_exit=True)
+    world.run_until(lambda: bool(program.exits), timeout=60)
+
+    results = [line for line in program.output.splitlines() if line.startswith("=>")]
+    assert results == [f"=> {value}" for value in EXPECTED.values()]

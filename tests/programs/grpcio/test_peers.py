@@ -15,7 +15,6 @@ from kactors.actors import World
 from kactors.cli.main import main
 from kactors.programs.errors import NotSimulated
 from kactors.programs.grpcio.descriptions import describe_packet
-from kactors.programs.native import NativeUnavailable, check_available
 from kactors.testing.raft import run as run_schedule
 from tests.programs.grpcio.conftest import code_of
 from tests.testing.raft.hosted.test_styles import STORM
@@ -80,14 +79,6 @@ for term in range(4):
     threading.Thread(target=ask, args=(term,)).start()
 server.wait_for_termination()
 """
-
-
-@pytest.fixture
-def tracer():
-    try:
-        check_available()
-    except NativeUnavailable as reason:
-        pytest.skip(str(reason))
 
 
 @pytest.fixture
@@ -221,10 +212,11 @@ async def ask():
 
 with World(1) as world:
     server = serve("127.0.0.1:0")
-    channel = grpc.insecure_channel(target := f"127.0.0.1:{server.port}")
+    channel = grpc.insecure_channel(f"127.0.0.1:{server.port}")
     world.add_host("a").run_program(main, may_exit=True)
     world.run_for(1)
-server = serve(target)
+server = serve("127.0.0.1:0")
+target = f"127.0.0.1:{server.port}"
 print(code_of(grpc.insecure_channel(target)), type(server._state.server).__module__)
 asyncio.run(ask())
 """
