@@ -211,6 +211,22 @@ class RaftObserver:
             self._check_release(member, view, log)
         seen.view = view
 
+    def recheck_committed(self, member: int, log: LogView) -> None:
+        """Read a member's committed entries again, because `stepped` looks only at a log's end."""
+        view = self._seen[member].view
+        for index in range(view.first_index, view.commit_index + 1):
+            entry, decided = log.entry(index), self.decided(index)
+            if entry is None or decided is None or entry == decided:
+                continue
+            if entry[1] or entry[0] != decided[0]:  # it may discard a command that it has applied
+                self.note(
+                    Invariant.STATE_MACHINE_SAFETY,
+                    f"Member {member} replaced the committed entry {index}, "
+                    f"{_short_repr(decided[1])} of term {decided[0]}, by {_short_repr(entry[1])} "
+                    f"of term {entry[0]}.",
+                    member,
+                )
+
     def _breaks_vote(self, term: int, first: int | None, then: int | None) -> bool:
         """Return whether a change of a member's vote within a term can lead to a second leader.
 

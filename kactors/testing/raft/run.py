@@ -114,6 +114,7 @@ def run(
                 _run_chaos_phase(world, schedule)
                 if liveness:
                     recover(world, schedule.calm)
+                world.check_logs()
             world.clients.check_history()
         except Broken as broken:
             violation = broken.violation

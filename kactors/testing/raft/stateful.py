@@ -209,6 +209,7 @@ class RaftMachine(RuleBasedStateMachine):
             return
         with self._opened:
             self._step(recover, self.world, Calm.ALL)
+            self._step(self.world.check_logs)
             self._step(self.world.clients.check_history)
         warn_of((*untested_sizes(self._tested, self._scope.members), *self.world.limits))
         require_finished(self.world.unfinished * (not self.broken))

@@ -139,6 +139,16 @@ def test_a_commit_index_may_go_back_only_if_nothing_is_applied_again():
     assert run(schedule, legal.LiteralCommit).violation is None
 
 
+def test_a_committed_entry_in_the_middle_of_a_log_must_not_change():
+    class Copying(Plain):
+        def tick(self):
+            if self.state == "follower" and self.commit_index > 6:
+                self.log[2] = self.log[3]
+            super().tick()
+
+    assert "replaced the committed entry 3" in run(Schedule(), Copying).violation.text
+
+
 def test_the_commit_index_of_a_leader_must_not_go_back():
     class Wavering(legal.LiteralCommit):
         def tick(self):

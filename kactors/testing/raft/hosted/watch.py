@@ -149,6 +149,8 @@ class Watch:
         )  # fmt: skip
         member.view = view
         self._tell_observer(view, is_new=is_new)
+        if state.log[: len(before.log)] != before.log:
+            world.observer.recheck_committed(member.member, state)
         world.coverage.stepped(member.member, view)
         rewritten = world.observer.rewritten(member.member) if state.log != before.log else range(0)
         if is_new and member.boot > 1:

@@ -252,6 +252,9 @@ class HostedWorld(World):
             refusal = self.unsupported
             self.unfinished = _OUT_OF_STEPS if refusal is None else reason_of(refusal)
 
+    def check_logs(self) -> None:
+        """Do nothing, because `Watch` has seen each change of a log."""
+
     def give_up(self, error: BaseException) -> None:
         """End the run without a verdict, because the fault may be the simulation's."""
         if isinstance(error, BadGlue):

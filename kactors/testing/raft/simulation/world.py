@@ -285,6 +285,15 @@ class World:
             if _term_of(process) > 0 >= process.storage.term and not process.storage.last_index
         ]
 
+    def check_logs(self) -> None:
+        """Check the committed entries of all members, which would be too slow after each step."""
+        for process in self.running:
+            try:
+                self.observer.recheck_committed(process.member, process.core)
+            except Exception as problem:  # noqa: BLE001 - whatever it raises is a finding
+                self.stopped_by(process.member, problem)
+        self.check()
+
     def stopped_by(self, member: int, problem: Exception) -> None:
         """End the run because a member raised an exception; after a known one, restart it.
 
