@@ -2,6 +2,7 @@
 
 import signal
 import sys
+import sys
 from functools import partial
 from time import monotonic  # noqa: TID251 - the limits are real time
 
@@ -27,6 +28,21 @@ def test_either_limit_interrupts_an_endless_loop_and_leaves_the_earlier_handler(
     with pytest.raises(TimeUp), Limits(**{name: clock()}, grace_s=0).enforced():
         spin()
     assert signal.getsignal(signal.SIGALRM) is before
+
+
+@pytest.mark.slow
+def test_the_trace_function_of_interrupted_code_is_not_restored():
+    def spin_traced():
+        sys.settrace(lambda *_: None)
+        try:
+            spin()
+        finally:
+            sys.settrace(before)
+
+    before = sys.gettrace()
+    with pytest.raises(TimeUp), Limits(until=monotonic(), grace_s=0).enforced():
+        spin_traced()
+    assert sys.gettrace() is before
 
 
 def test_the_cpu_time_of_a_copy_counts_and_its_run_is_named():

@@ -35,7 +35,9 @@ class Interrupter:
 
     raised: BaseException | None = None
     pending: ClassVar[BaseException | None] = None
-    _trace_before: Any = None
+
+    def __init__(self) -> None:
+        self._trace_before = sys.gettrace()  # the interrupted code may have one of its own
 
     def interrupt(self, error: BaseException, frame: FrameType | None) -> NoReturn:
         """Raise an error; if an earlier one was caught, also within the user's ``except`` clause.
@@ -52,7 +54,7 @@ class Interrupter:
         if isinstance(error, KeyboardInterrupt | StepTooLong):
             Interrupter.pending = error
         if self.raised is None:
-            self.raised, self._trace_before = error, sys.gettrace()
+            self.raised = error
         else:
             for caller in filter(is_users, calling(frame)):
                 caller.f_trace = raise_again
