@@ -17,6 +17,8 @@ import grpc
 logging.disable()
 Code, LONG, SHORT = grpc.StatusCode, 40, 0.05
 KINDS = ("unary_unary", "unary_stream", "stream_unary", "stream_stream")
+METHODS = sorted({*vars(grpc.ServicerContext), *vars(grpc.aio.ServicerContext)})
+METHODS = [name for name in (*METHODS, "is_active", "add_callback") if name[0] != "_"]
 loop, hanging = asyncio.new_event_loop(), queue.Queue()
 threading.Thread(target=loop.run_forever, daemon=True).start()
 
@@ -50,6 +52,8 @@ def steps(context, plan):
         elif word == "peer":
             address = context.peer().rpartition(":")[0]
             yield f"{address} {sorted(context.auth_context().items())}".encode()
+        elif word == "methods":
+            yield bytes(hasattr(context, name) for name in METHODS)
         elif word == "hang":
             yield hang(context)
         elif word == "announce":
@@ -228,7 +232,7 @@ TEMPLATES = split(
     call($KIND, ['metadata'], metadata=$METADATA); direct($UNARY, [$PLAN])
     direct($UNARY, ['time metadata'], timeout=LONG, metadata=$METADATA)
     direct($UNARY, ['x'], metadata=[$INVALID])
-    call($KIND, ['y' * $SIZE]); call($KIND, ['$SIZE'])
+    call($KIND, ['y' * $SIZE]); call($KIND, ['$SIZE']); call($KIND, ['methods'])
     call($KIND, ['x'], timeout=-1); expire($KIND); expire($KIND, wait_for_ready=True)
     interrupt($KIND, lambda call: do(call.cancel)); interrupt($KIND, lambda _: reopen())
     interrupt($KIND, lambda _: stop($GRACE)); stop($GRACE); restart(); restart(); reopen(); ready()

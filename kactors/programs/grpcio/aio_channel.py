@@ -12,7 +12,7 @@ from typing import Any
 import grpc
 from grpc._cython import cygrpc
 
-from kactors.programs.grpcio.calls import Call, ClientCall, Status
+from kactors.programs.grpcio.calls import INVALID_METADATA, Call, ClientCall, Status
 from kactors.programs.grpcio.channels import Channel
 from kactors.programs.grpcio.engine import Action, Engine
 from kactors.transport.grpc.status import StatusCode
@@ -49,6 +49,15 @@ async def receive(loop: Loop, call: Call) -> bytes | None:
     message = call.receive()
     call.engine.flush()
     return message
+
+
+async def drain(loop: Loop, call: Call) -> None:
+    """Wait until a message was sent; fail if its call ends while flow control holds it back."""
+    call.engine.flush()
+    was_blocked = call.is_blocked()
+    await until(loop, call.watch, call.is_sent)
+    if was_blocked and call.is_over():
+        raise cygrpc.ExecuteBatchError('Failed "execute_batch": the call has ended')
 
 
 class AioChannel:
@@ -147,8 +156,9 @@ class _AioCall:
         self._is_locally_cancelled = True
         self._end(StatusCode.CANCELLED, details)
 
-    def set_internal_error(self, details: str) -> None:
-        self._end(StatusCode.INTERNAL, details)
+    def set_internal_error(self, _error: str) -> None:
+        self._status = None  # as in the original, the true status is lost
+        self._end(StatusCode.INTERNAL, "Internal error from Core")
 
     def add_done_callback(self, callback: Action) -> None:
         if self.done():
@@ -190,7 +200,7 @@ class _AioCall:
 
     async def send_serialized_message(self, message: bytes) -> None:
         self._call.send(_checked(message))
-        await self._until(self._call.is_sent)
+        await drain(self._loop, self._call)
 
     async def send_receive_close(self) -> None:
         self._call.end_output()
@@ -220,6 +230,8 @@ class _AioCall:
 
     async def unary_unary(self, request: bytes, metadata: Any, *_: object) -> bytes | None:
         self._start_with(request, metadata)
+        if self._call.status == INVALID_METADATA:
+            raise cygrpc.ExecuteBatchError('Failed "execute_batch": invalid metadata')
         return await self._response()
 
     async def initiate_unary_stream(self, request: bytes, metadata: Any, *_: object) -> None:

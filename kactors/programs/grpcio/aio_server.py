@@ -17,7 +17,7 @@ import grpc
 from grpc._cython import cygrpc
 from grpc._server import _HandlerCallDetails
 
-from kactors.programs.grpcio.aio_channel import Loop, on_loop, receive, until
+from kactors.programs.grpcio.aio_channel import Loop, drain, on_loop, receive, until
 from kactors.programs.grpcio.calls import ServerCall
 from kactors.programs.grpcio.engine import Engine
 from kactors.programs.grpcio.servers import Server
@@ -35,14 +35,21 @@ def auth_context() -> dict[str, list[bytes]]:
 def _number(code: Any) -> int:
     if isinstance(code, grpc.StatusCode):
         return int(code.value[0])
-    return code if isinstance(code, int) and 0 <= code < len(StatusCode) else StatusCode.UNKNOWN
+    is_known = isinstance(code, int) and 0 <= code <= StatusCode.DATA_LOSS
+    return int(code if is_known else StatusCode.UNKNOWN)
+
+
+def _check_type(name: str, value: object, kind: type) -> None:
+    if value is not None and not isinstance(value, kind):
+        types = f"expected {kind.__name__}, got {type(value).__name__}"
+        raise TypeError(f"Argument '{name}' has incorrect type ({types})")
 
 
 class _ServicerContext:
     """The context of an asynchronous handler; see `grpc.aio.ServicerContext`."""
 
-    def __init__(self, loop: Loop, call: ServerCall) -> None:
-        self._loop, self._call = loop, call
+    def __init__(self, loop: Loop, call: ServerCall, stopped: asyncio.Future[None]) -> None:
+        self._loop, self._call, self._stopped = loop, call, stopped
         self._handler: Any = None
         self._code: Any = None
         self._details = ""
@@ -55,6 +62,8 @@ class _ServicerContext:
             raise self._abortion
         if self.done():
             raise cygrpc.UsageError("RPC already finished.")
+        if self._stopped.done():
+            raise cygrpc._ServerStoppedError("Server already stopped.")
 
     def _check_client(self) -> None:
         if self._call.is_cancelled:
@@ -62,13 +71,14 @@ class _ServicerContext:
 
     def _send(self, response: Any) -> None:
         serialize = self._handler.response_serializer
+        response = response.encode() if isinstance(response, str) else response
         message = serialize(response) if serialize else response
         message = cygrpc.SendMessageOperation(message, 0)._message  # checks its type
         self._call.send_metadata()
         self._call.send(message)
 
-    def _finish(self, code: Any, details: str) -> None:
-        self._call.finish(_number(code), details, self._trailers)
+    def _finish(self, code: int, details: str | None) -> None:
+        self._call.finish(code, details or "", self._trailers)
         self._call.engine.flush()
 
     async def read(self) -> Any:
@@ -84,7 +94,7 @@ class _ServicerContext:
         self._check_running()
         self._check_client()
         self._send(message)
-        await until(self._loop, self._call.watch, self._call.is_sent)
+        await drain(self._loop, self._call)
 
     async def send_initial_metadata(self, metadata: Any) -> None:
         self._check_running()
@@ -95,18 +105,24 @@ class _ServicerContext:
         await until(self._loop, self._call.watch, self._call.is_sent)
 
     async def abort(self, code: Any, details: str = "", trailing_metadata: Any = ()) -> NoReturn:
+        _check_type("details", details, str)
+        _check_type("trailing_metadata", trailing_metadata, tuple)
         if self._abortion is not None:
             raise cygrpc.UsageError("Abort already called!")
         self._abortion = cygrpc.AbortError("Locally aborted.")
         self._code, self._details = code, details or self._details
         self._trailers = trailing_metadata or self._trailers
-        self._finish(code, self._details)
+        self._check_client()
+        if _number(code) == StatusCode.OK:
+            self._call.engine.warn_of_missing("aborts a call with OK", "would never end the call")
+        self._finish(_number(code), self._details)
         raise self._abortion
 
     async def abort_with_status(self, status: Any) -> NoReturn:
         await self.abort(status.code, status.details, status.trailing_metadata)
 
     def set_trailing_metadata(self, metadata: Any) -> None:
+        cygrpc.raise_if_not_valid_trailing_metadata(metadata)
         self._trailers = tuple(metadata)
 
     def trailing_metadata(self) -> Any:
@@ -122,6 +138,7 @@ class _ServicerContext:
         return self._code
 
     def set_details(self, details: str) -> None:
+        _check_type("details", details, str)
         self._details = details
 
     def details(self) -> str:
@@ -151,7 +168,7 @@ class _ServicerContext:
         self._callbacks.append(callback)
 
     def done(self) -> bool:
-        return self._call.is_over() and not self._call.is_cancelled
+        return self._abortion is not None or (self._call.is_over() and not self._call.is_cancelled)
 
     def cancelled(self) -> bool:
         return self._code is not None and _number(self._code) == StatusCode.CANCELLED
@@ -163,8 +180,13 @@ class _SyncServicerContext:
     def __init__(self, context: _ServicerContext) -> None:
         self._context = context
         self._callbacks: list[Callable[[], None]] = []
+        self._has_yielded = False
 
     def __getattr__(self, name: str) -> Any:
+        original = cygrpc._SyncServicerContext
+        if not hasattr(original, name):
+            kind = f"{original.__module__}.{original.__name__}"
+            raise AttributeError(f"{kind!r} object has no attribute {name!r}")
         return getattr(self._context, name)
 
     def _run(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
@@ -172,6 +194,12 @@ class _SyncServicerContext:
 
     def abort(self, code: Any, details: str = "", trailing_metadata: Any = ()) -> None:
         """End the call; as in the original, the handler goes on."""
+        _check_type("details", details, str)
+        _check_type("trailing_metadata", trailing_metadata, tuple)
+        if self._has_yielded:
+            self._context._call.engine.warn_of_missing(
+                "aborts a call of `grpc.aio` after a synchronous `yield`", "may never end the call"
+            )
         self._run(self._context.abort(code, details, trailing_metadata)).exception()
 
     def send_initial_metadata(self, metadata: Any) -> None:
@@ -183,6 +211,11 @@ class _SyncServicerContext:
     def _requests(self) -> Iterator[Any]:
         while (request := self._run(self._context.read()).result()) is not cygrpc.EOF:
             yield request
+
+    def _responses(self, responses: Iterable[Any]) -> Iterator[Any]:
+        for response in responses:
+            self._has_yielded = True
+            yield response
 
 
 class _Requests(AsyncIterator[Any]):
@@ -210,6 +243,8 @@ class AioServer:
         options: Any,
         calls_max: int | None,
     ) -> None:
+        if calls_max is not None and calls_max <= 0:
+            raise ValueError("maximum_concurrent_rpcs should be a positive integer")
         self._pool, self._calls_max = pool, calls_max
         self._server = Server(engine, options, self._on_call)
         self._loop = loop
@@ -266,7 +301,7 @@ class AioServer:
         self._soon(self._start_task, call)
 
     def _start_task(self, call: ServerCall) -> None:
-        context = _ServicerContext(self._loop, call)
+        context = _ServicerContext(self._loop, call, self._stopped)
         if self._calls_max is not None and len(self._tasks) >= self._calls_max:
             context._finish(StatusCode.RESOURCE_EXHAUSTED, "Concurrent RPC limit exceeded!")
             return
@@ -299,6 +334,8 @@ class AioServer:
                 await self._run_handler(context)
         except cygrpc.AbortError:
             pass
+        except cygrpc._ServerStoppedError:
+            _LOGGER.warning("Aborting method [%s] due to server stop.", call.method)
         except Exception as error:
             kind = type(error)
             if kind is cygrpc.ExecuteBatchError and call.is_cancelled:
@@ -340,13 +377,16 @@ class AioServer:
 
     async def _run_in_pool(self, function: Any, request: Any, context: _ServicerContext) -> Any:
         blocking = _SyncServicerContext(context)
-        in_pool = partial(self._loop.run_in_executor, self._pool)
         requests = blocking._requests() if isinstance(request, _Requests) else request
-        response = await in_pool(function, requests, blocking)
         if context._handler.response_streaming:
-            messages = iter(response)
-            while (message := await in_pool(next, messages, cygrpc.EOF)) is not cygrpc.EOF:
+            # As in the original, only the iteration is in the pool, and no callback is called.
+            stream = blocking._responses(function(requests, blocking))
+            async for message in cygrpc.generator_to_async_generator(
+                stream, self._loop, self._pool
+            ):
                 await context.write(message)
+            return None
+        response = await self._loop.run_in_executor(self._pool, function, requests, blocking)
         for callback in blocking._callbacks:
             callback()
         return response

@@ -41,6 +41,8 @@ _CODES_OF_HTTP: Final = {
 }
 _NEVER: Final = 1e9
 """A timeout of so many seconds is none."""
+_DEADLINE_MAX: Final = 2**63 / 1e9
+"""In the original on x86-64, the nanoseconds of a later deadline overflow into the past."""
 #: A sender pauses after each burst of messages. Computing takes no virtual time, so an endless
 #: stream would otherwise fill the whole window before its cancellation can arrive.
 _BURST_MESSAGES, _BURST_SECONDS = 32, 0.001
@@ -57,6 +59,9 @@ class Status(NamedTuple):
     def debug_text(self) -> str:
         """The text that grpcio calls the debug error string."""
         return f"{StatusCode(self.code).name}:{self.details}" if self.code else ""
+
+
+INVALID_METADATA: Final = Status(StatusCode.INTERNAL, "Invalid metadata")
 
 
 class Call(ABC):
@@ -128,7 +133,7 @@ class Call(ABC):
         try:
             return encode_metadata(self.engine, metadata)
         except ValueError:
-            self.cancel(StatusCode.INTERNAL, "Invalid metadata")
+            self.cancel(INVALID_METADATA.code, INVALID_METADATA.details)
             return b""
 
     def _link_has_stream(self) -> bool:
@@ -160,6 +165,10 @@ class Call(ABC):
     def _end_pause(self) -> None:
         self._is_pausing = False
         self._changed()
+
+    def is_blocked(self) -> bool:
+        """Return whether output waits for the other side to read."""
+        return self._stream is not None and self._stream.waiting_bytes > 0
 
     def is_sent(self) -> bool:
         """Return whether the connection has taken all output, or the call is over."""
@@ -240,6 +249,8 @@ class ClientCall(Call):
         self._unsent: list[bytes] = []
         self._is_output_over = False
         self._outcome: Status | None = None  # it counts when all messages were read
+        if deadline is not None and not deadline < _DEADLINE_MAX:
+            deadline = 0
         seconds = math.inf if deadline is None else deadline - self.engine.wall_time()
         self._due = self.engine.process.monotonic() + seconds
 

@@ -6,7 +6,7 @@ import socket
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import Any
+from typing import Any, Final
 
 from kactors.programs.grpcio.calls import ServerCall
 from kactors.programs.grpcio.engine import Action, Engine, Link, Queue
@@ -17,6 +17,8 @@ from kactors.transport.grpc.status import StatusCode
 from kactors.transport.http2.headers import Headers
 from kactors.transport.http2.stream import Stream
 from kactors.transport.streams.sim.ports import ANY_V4, ANY_V6
+
+_PENDING_CALLS_MAX: Final = 1000
 
 
 class Server:
@@ -76,6 +78,11 @@ class Server:
             call = ServerCall(self.engine, self._options, link, stream, headers)
             call.peer, calls[call] = peer, None
             call.watchers.append(partial(_forget_if_over, calls, call))
+            # Computing takes no virtual time, so any of them might really still be in the queue.
+            if sum(map(len, self._links.values())) > _PENDING_CALLS_MAX:
+                self.engine.warn_of_missing(
+                    f"serves more than {_PENDING_CALLS_MAX:,} calls at once", "may cancel some"
+                )
             self._on_call(call)
             return call
 

@@ -1,0 +1,154 @@
+"""Mistakes and late operations have the outcome that they have in grpcio 1.86, or a warning."""
+
+import asyncio
+import math
+import threading
+
+import grpc
+import pytest
+
+from kactors.programs.grpcio import servers
+
+ABORTED = grpc.StatusCode.ABORTED
+
+
+async def echo(request, _):
+    return request
+
+
+async def hang(*_):
+    await asyncio.sleep(9)
+
+
+@pytest.fixture
+def ask(run):
+    """Return a function that serves a handler, and runs a client with its stub and its server."""
+
+    async def main(handler, client=lambda stub, _: stub(b""), kind="unary_unary"):
+        server, wrap = grpc.aio.server(), getattr(grpc, f"{kind}_rpc_method_handler")
+        server.add_registered_method_handlers("S", {"M": wrap(handler)})
+        server.add_insecure_port("[::]:50051")
+        await server.start()
+        async with grpc.aio.insecure_channel("b:50051") as channel:
+            try:
+                return await client(getattr(channel, kind)("/S/M"), server)
+            except grpc.RpcError as error:
+                return f"{error.code().name} {error.details()}"
+            except grpc.aio.BaseError as error:
+                return type(error).__name__
+            finally:
+                await server.stop(None)
+
+    return lambda *arguments: run(lambda: asyncio.run(main(*arguments)))
+
+
+@pytest.mark.parametrize(
+    ("options", "outcome"),
+    [
+        ({"timeout": 2e9}, b"x"),
+        ({"timeout": 1e10}, "DEADLINE_EXCEEDED Deadline Exceeded"),
+        ({"timeout": math.inf}, "DEADLINE_EXCEEDED Deadline Exceeded"),
+        ({"metadata": [("Upper", "v")]}, "ExecuteBatchError"),
+    ],
+)
+def test_a_huge_timeout_and_invalid_metadata_fail_a_call(ask, options, outcome):
+    assert ask(echo, lambda stub, _: stub(b"x", **options)) == outcome
+
+
+@pytest.mark.parametrize(
+    ("mistake", "text"),
+    [
+        (lambda context: context.abort_with_status(None), "no attribute 'abort_with_status'"),
+        (lambda context: context.abort(ABORTED, b"x"), "expected str, got bytes"),
+        (lambda context: context.abort(ABORTED, "", [("k", "v")]), "expected tuple, got list"),
+        (lambda context: context.set_details(b"x"), "expected str, got bytes"),
+        (lambda context: context.set_trailing_metadata({"ab": "c"}), "Invalid trailing metadata"),
+        (lambda context: context.set_code(16), "UNKNOWN"),
+    ],
+)
+def test_a_wrong_use_of_the_context_fails_a_call(ask, mistake, text):
+    assert text in ask(lambda _, context: mistake(context))
+
+
+def test_a_server_needs_room_for_a_call(run):
+    async def main():
+        with pytest.raises(ValueError, match="positive"):
+            grpc.aio.server(maximum_concurrent_rpcs=0)
+
+    run(lambda: asyncio.run(main()))
+
+
+def test_a_response_may_be_a_string(ask):
+    assert ask(lambda *_: "é") == "é".encode()
+
+
+@pytest.mark.parametrize(
+    ("operation", "error"),
+    [
+        (lambda context: context.read(), "_ServerStoppedError"),
+        (lambda context: context.write(b""), "_ServerStoppedError"),
+        (lambda context: context.abort(ABORTED), "ExecuteBatchError"),
+    ],
+)
+def test_a_context_fails_after_its_server_has_stopped(ask, operation, error):
+    contexts = []
+
+    async def keep(_, context):
+        contexts.append(context)
+        await context.write(b"")
+        await hang()
+
+    async def client(stub, server):
+        await stub().read()
+        await server.stop(None)
+        await operation(*contexts)
+
+    assert ask(keep, client, "stream_stream") == error
+
+
+@pytest.mark.parametrize("kind", ["stream_unary", "stream_stream"])
+def test_a_blocked_write_loses_the_status_of_its_call(ask, kind):
+    async def client(stub, _):
+        call = stub(timeout=1)
+        while True:
+            await call.write(bytes(100_000))
+
+    assert ask(hang, client, kind) == "INTERNAL Internal error from Core"
+
+
+async def read_all(stub, _):
+    return [message async for message in stub(b"")]
+
+
+def test_a_synchronous_stream_begins_on_the_loop_and_gets_no_callback(ask):
+    events = []
+
+    def handle(_, context):
+        events.append(threading.current_thread().name)
+        context.add_callback(lambda: events.append("callback"))
+        return [b"x"]
+
+    assert ask(handle, read_all, "unary_stream") == [b"x"]
+    assert events == ["MainThread"]
+
+
+@pytest.mark.parametrize(
+    ("count", "code", "warnings"), [(0, ABORTED, 0), (1, ABORTED, 1), (0, grpc.StatusCode.OK, 1)]
+)
+def test_an_abort_that_may_hang_is_a_warning(world, ask, count, code, warnings):
+    def handle(_, context):
+        yield from [b""] * count
+        context.abort(code)
+
+    ask(handle, read_all, "unary_stream")
+
+    assert ["never end" in text for text in world.simulation.limits_met] == [True] * warnings
+
+
+@pytest.mark.parametrize("excess", [0, 1])
+def test_too_many_calls_at_once_are_a_warning(world, ask, monkeypatch, excess):
+    monkeypatch.setattr(servers, "_PENDING_CALLS_MAX", 3)
+
+    ask(hang, lambda stub, _: asyncio.gather(*(stub(b"") for _ in range(3 + excess))))
+
+    assert ["may cancel" in text for text in world.simulation.limits_met] == [True] * excess
