@@ -38,7 +38,9 @@ def _message_text(message: bytes, path: str, other: Callable[[bytes], str]) -> s
     with suppress(DecodeError):
         fields: Any = UnknownFieldSet(empty_pb2.Empty.FromString(message))
         if all(isinstance(field.data, int | bytes) for field in fields):
-            return " ".join(f"#{field.field_number}={field.data!r}" for field in fields)
+            text = " ".join(f"#{field.field_number}={field.data!r}" for field in fields)
+            # Protobuf does not send default values, such as `success=False`.
+            return f"{text} (others 0/false)" if text else "(all fields 0/false)"
     return other(message)
 
 
@@ -46,7 +48,7 @@ def _headers_text(headers: Headers) -> str:
     if "grpc-status" not in headers:
         return headers.get(":path", "").rpartition("/")[2]
     error = error_in(headers)
-    return "OK" if error is None else f"{error.code.name} {error.text}"
+    return "end" if error is None else f"{error.code.name} {error.text}"
 
 
 def describe_packet(data: bytes, other: Callable[[bytes], str]) -> str | None:

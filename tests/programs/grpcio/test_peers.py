@@ -111,7 +111,7 @@ def test_generated_modules_work_in_each_life_and_runs_repeat(peer):
     assert answers == [[term, "abcdefg"] for term in "11223344"]
     texts = {describe_packet(packet, repr) for packet in packets}
     tags = " ".join(f'tags {{ key="{key}" value=1 }}' for key in "abcdefg")
-    assert {"", "#1=4 OK"} <= texts
+    assert {"", "#1=4 (others 0/false) end"} <= texts
     assert any(f"Tell term=3 {tags}" in text for text in texts)
     assert any(
         b"".join(b"\x12\x05\n\x01%c\x10\x01" % key for key in b"abcdefg") in p for p in packets
