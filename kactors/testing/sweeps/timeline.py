@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kactors.faults.points import Operation, Points
 from kactors.faults.watcher import tag_of
+from kactors.programs.current import outside_of_programs
 from kactors.runtime.frames import calling, is_users
 from kactors.search.user_code import Line, lines_of, lines_text
 from kactors.transport.envelope import Envelope, Kind
@@ -143,10 +144,34 @@ def _subject_of(operation: Operation) -> str:
         return ""
     if _TLS_RECORD.match(subject):
         return "encrypted data"
+    if (call := _grpc_text(subject)) is not None:
+        return _quoted(call) if call else "control frames of HTTP/2"
     line = _HTTP_LINE.match(subject)
     if line is None and _HEADER.match(subject, 0, 4096):
         return "headers"
-    text = _BINARY.sub(b" ", line[0] if line else subject[:1024]).strip().decode()
+    return _quoted(_printable(line[0] if line else subject))
+
+
+def _grpc_text(data: bytes) -> str | None:
+    """Describe a packet of gRPC; other programs are spared the import of protobuf and HTTP/2."""
+    text: str | None = None
+
+    def describe() -> None:
+        nonlocal text
+        from kactors.programs.grpcio.descriptions import describe_packet
+
+        text = describe_packet(data, lambda message: _printable(message) or "binary data")
+
+    if "grpc" in sys.modules:
+        outside_of_programs(describe)  # or the sender would do the import
+    return text and _printable(text.encode())
+
+
+def _printable(data: bytes) -> str:
+    return _BINARY.sub(b" ", data[:1024]).strip().decode()
+
+
+def _quoted(text: str) -> str:
     if len(text) > _SUBJECT_LENGTH:
         text = f"{text[:_SUBJECT_LENGTH]}..."
     return f"`{text}`" if text else "binary data"

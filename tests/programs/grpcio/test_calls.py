@@ -14,6 +14,7 @@ import pytest
 from kactors.programs.current import current
 from kactors.programs.errors import NotSimulated
 from kactors.programs.grpcio.engine import Engine
+from kactors.testing.sweeps.timeline import Timeline
 from tests.programs.grpcio.conftest import code_of, serve
 
 TARGET = "a:50051"
@@ -403,3 +404,19 @@ def test_a_function_of_the_test_calls_a_server(world):
             return await channel.unary_unary("/S/Echo")(b"x")
 
     assert world.call("b", ask) == b"x"
+
+
+@pytest.mark.usefixtures("server")
+def test_the_timeline_of_a_sweep_shows_methods_messages_and_statuses(world, run):
+    timeline = Timeline(world)
+
+    def main():
+        channel = grpc.insecure_channel(TARGET)
+        return code_of(channel, "Number", b"7"), code_of(channel, "Missing")
+
+    run(main)
+
+    assert {event.subject for event in timeline.events if event.kind == "delivery"} >= {
+        *("control frames of HTTP/2", "`Number 7`", "`7 end`"),
+        *("`Missing (all fields 0/false)`", "`UNIMPLEMENTED Method not found!`"),
+    }
