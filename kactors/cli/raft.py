@@ -233,13 +233,16 @@ def hunt_command(
         raise click.UsageError(str(problem)) from None
     checks_s = cpu_s() - began_s
 
+    explained: dict[int, str] = {}
+
     @cache  # a failure that is not shrunk is explained only once
     def document(number: int, schedule: Schedule, outcome: RaftOutcome, file: Path | None) -> str:
         failed = FailedSchedule(number, schedule, outcome, file)
         text = f"{failed.outcome.violation}" + f"\nAgain: {failed.command}" * bool(failed.command)
         with in_time(runner, "the explanation of the failure"):
-            text = source.document(failed, search.seed)
-        return text  # noqa: RET504 - the limit may skip the assignment
+            explained[number] = source.document(failed, search.seed)
+            return explained[number]
+        return f"{text}\n\nBefore shrinking:\n{explained[number]}" if number in explained else text
 
     def announce(failed: FailedSchedule) -> None:
         news = [failed.outcome.violation.text] * (failed.number >= 0)

@@ -10,6 +10,7 @@ from itertools import chain, count, islice, repeat
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from click.testing import CliRunner, Result
@@ -17,6 +18,7 @@ from click.testing import CliRunner, Result
 from kactors.cli import progress
 from kactors.cli.main import main
 from kactors.search import runner
+from kactors.search.limits import TimeUp
 from kactors.search.workers import JobResult
 from kactors.testing.mutants.corpus import load_corpus
 from kactors.testing.raft import hunt
@@ -228,6 +230,16 @@ def test_a_failure_is_on_disk_before_it_is_shrunk(
     assert result.exit_code == 1
     assert "Interrupted: the schedule below is not fully shrunk." in result.stderr
     assert "Schedule(" in result.stdout
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("jobs_here")
+def test_the_first_explanation_is_shown_if_the_last_is_cut_off(monkeypatch):
+    monkeypatch.setattr(RaftSource, "document", Mock(side_effect=["The first one.", TimeUp()]))
+    with MUTANT.apply():
+        result = run("hunt")
+
+    assert "Before shrinking:\nThe first one." in result.stdout
 
 
 @pytest.mark.slow

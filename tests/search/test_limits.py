@@ -2,7 +2,6 @@
 
 import signal
 import sys
-import sys
 from functools import partial
 from time import monotonic  # noqa: TID251 - the limits are real time
 
