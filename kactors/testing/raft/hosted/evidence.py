@@ -3,16 +3,18 @@
 Only the runs that explain a failure collect this, so it costs a hunt nothing.
 """
 
+import asyncio
 import sys
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
+from inspect import getclosurevars, isfunction
 from itertools import takewhile
 from types import FrameType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from kactors.programs.current import current
-from kactors.runtime.frames import calling
+from kactors.runtime.frames import awaiting, calling
 from kactors.search.user_code import Line, is_foreign, lines_of
 from kactors.storage.disk_faults import DiskOperation
 from kactors.storage.medium import Content
@@ -104,7 +106,8 @@ class Evidence(Recorder):
     def _note_operation(self, member: "HostedProcess", operation: DiskOperation, path: str) -> None:
         if operation in (DiskOperation.SYNC, DiskOperation.SYNC_DIRECTORY) or not path:
             return
-        lines = lines_of(filter(is_foreign, calling(sys._getframe())))
+        frames = calling(sys._getframe())
+        lines = lines_of(filter(is_foreign, [*_submitter(frames), *frames]))
         content = member.host.files.mirror.file(path)
         # A thread of a pool may run nothing but the write; the file was opened elsewhere.
         opening = self._named.get((member.member, path))
@@ -141,6 +144,18 @@ class Evidence(Recorder):
             if loss[:3] in self._spared:
                 files.refresh()
                 files.write(path, before)
+
+
+def _submitter(frames: Sequence[FrameType]) -> Iterator[FrameType]:
+    """Yield the frames of the task that waits for a thread of a pool, given that thread's own."""
+    items = (one.f_locals["self"] for one in frames if one.f_code.co_qualname == "_WorkItem.run")
+    # Only the callback of `asyncio.wrap_future` connects the pool's future with that of the task.
+    for callback in (callback for item in items for callback in item.future._done_callbacks):
+        future = isfunction(callback) and getclosurevars(callback).nonlocals.get("destination")
+        if isinstance(future, asyncio.Future):
+            for task in asyncio.all_tasks(future.get_loop()):
+                if getattr(task, "_fut_waiter", None) is future:
+                    yield from awaiting(task.get_coro())
 
 
 class Suspect:

@@ -43,6 +43,16 @@ def test_a_missing_fsync_names_the_power_the_file_and_the_line(tmp_path, monkeyp
     assert "diary" not in text
 
 
+def test_a_write_in_a_thread_of_a_pool_is_shown_at_the_line_that_awaits_it(tmp_path, monkeypatch):
+    marks = """mark = self.file.with_name("mark")
+        assert not self.term or mark.read_text()
+        await asyncio.to_thread(mark.write_text, "started")
+        self.server ="""
+    raft = load_variant(tmp_path, monkeypatch, ("self.server =", marks))
+
+    assert f"an fsync, in {place(raft, 'to_thread')}" in opening(raft, tmp_path, BLACKOUT)
+
+
 def test_a_missing_fsync_of_the_folder_names_the_rename(tmp_path, monkeypatch):
     raft = load_variant(tmp_path, monkeypatch, MISTAKES["no fsync of the folder"])
 
