@@ -5,6 +5,7 @@ attributes with a usual name, those are chosen that have behaved as their part d
 run the leader is isolated a few times, to see how long the others wait for it.
 """
 
+import os
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
@@ -52,6 +53,8 @@ _STEPS_ENOUGH: Final = 4000
 _ALONE_NS: Final = 30_000 * _MS
 _STEPS_ALONE: Final = 50
 _COMMANDS: Final = 3
+#: With a longer log from an earlier run, even the calibration can take minutes.
+_OLD_ENTRIES_MAX: Final = 1000
 _MISTAKES_MAX: Final = 100
 _FAILOVERS: Final = 3
 #: As a known failure, this matches every violation. They are left to the tests, which explain them.
@@ -79,6 +82,7 @@ class Survey:
         tolerated: the reasons why calls were refused that the members did without.
         errors: clauses about the members' exceptions.
         shadowed: the members' own packages in whose place they got those of kactors.
+        leftovers: a warning about files of an earlier run; empty if there are none.
     """
 
     layout: Layout
@@ -95,6 +99,7 @@ class Survey:
     errors: tuple[str, ...]
     shadowed: tuple[str, ...]
     uses_peers: bool
+    leftovers: str
 
 
 class _SurveyWorld(HostedWorld):
@@ -151,6 +156,21 @@ class _SurveyWorld(HostedWorld):
         printed = {text: None for one in self.running for text in one.core.printed_mistakes()}
         unhandled = [f"a member did not handle {text}" for text in self.errors.values()]
         return tuple(unhandled or (f"a member printed {text}" for text in printed))[:3]
+
+    def written(self) -> list[str]:
+        """Return the files that the first member has written."""
+        files = self.member(1).host.files
+        files.adopt_changes()  # those of SQLite
+        entries = files.mirror.entries()
+        return sorted(name for name in entries if entries[name] and "__pycache__" not in name)
+
+    def leftovers(self) -> str:
+        """Return a warning if the machine has some of those files, too."""
+        names = ", ".join([*filter(os.path.isfile, self.written())][:3])
+        return names and (
+            f"the members write files that already exist, such as {names}, so they may begin with "
+            "the state of an earlier run: move these files away"
+        )
 
     def _sample(self, life: Life) -> Sample:
         assert life.glue is not None, "the member has started"
@@ -217,6 +237,9 @@ def survey(implementation: "HostedRaft", members: int) -> Survey:
         world.begin()
         span_ns, start_ns, latest = 20 * _MS, 0, world.sample_all()
         while world.now_ns < end_ns and world.running and not world.is_exhausted:
+            lengths = (len(logs[0]) for logs in _columns(latest, "log").values())
+            if max(lengths, default=0) > _OLD_ENTRIES_MAX and (leftovers := world.leftovers()):
+                raise BadGlue(f"{implementation.name} cannot be tested: {leftovers}")
             replicated = max(world.clients.acknowledged, _replicated(latest))
             start_ns = start_ns or (world.now_ns if replicated else 0)
             if replicated >= _COMMANDS or world.cannot_start():
@@ -248,17 +271,14 @@ def survey(implementation: "HostedRaft", members: int) -> Survey:
             if pointer and not any((part, None) in sample for sample in latest):
                 raise BadGlue(f"STATE[{part!r}] cannot be read: {world.problems.get(part)}")
         implementation.libraries.learn_from(process.core.program for process in world.running)
-        files = world.member(1).host.files
-        files.adopt_changes()  # those of SQLite
-        written = [name for name, content in files.mirror.entries().items() if content]
         return Survey(
             _layout_of(world.samples, latest), members, start_ns // _MS, leader_ns // _MS,
             answers=world.clients.acknowledged > 0, reads=world.glue.read is not None,
-            saves=any("__pycache__" not in name for name in written),
+            saves=bool(world.written()),
             timeout=world.glue.election_timeout, sends_messages=world.network.sent > 0,
             file=world.glue.file, tolerated=tuple(world.refusals),
             errors=world.causes(), shadowed=world.glue.shadowed(),
-            uses_peers=world.glue.uses_peers(),
+            uses_peers=world.glue.uses_peers(), leftovers=world.leftovers(),
         )  # fmt: skip
 
 

@@ -151,6 +151,8 @@ class HostedRaft(Adapter):
                 "is committed; None is right if it only says that it has accepted it"
             )
         limits += [DID_WITHOUT + reason for reason in self.tolerated]
+        if facts.leftovers:
+            limits.append(facts.leftovers)
         if facts.shadowed:
             limits.append(
                 "the members used the installed versions of these packages, which they share with "

@@ -9,7 +9,7 @@ from enum import Enum
 from functools import cache, lru_cache
 from inspect import isroutine
 from itertools import pairwise
-from operator import attrgetter, is_, itemgetter
+from operator import attrgetter, is_, itemgetter, methodcaller
 from types import ModuleType
 from typing import Any, Final, NamedTuple
 
@@ -221,11 +221,20 @@ def _commands_text(entry: Any) -> str:
     return " ".join(map(command_text, commands_in(entry)))
 
 
-def _content(entry: Any) -> Any:
-    """Return the attributes of an entry; the entry itself if it has items, or only slots."""
+def _itself(entry: Any) -> Any:
+    return entry
+
+
+def _content_getter(entry: Any) -> Callable[[Any], Any]:
+    """Return a fast function for the content of such entries, whose ``==`` may ignore parts."""
     if isinstance(entry, _CONTAINERS):
-        return entry
-    return getattr(entry, "__dict__", None) or entry
+        return _itself
+    if hasattr(entry, "SerializeToString"):  # the `__dict__` of protobuf is that of its class
+        return methodcaller("SerializeToString")
+    if getattr(entry, "__dict__", None):
+        return vars
+    slots = [name for name in fields_of(entry) if hasattr(entry, str(name))]
+    return attrgetter(*slots) if slots else _itself
 
 
 def _counts_up(numbers: list[int | None]) -> bool:
@@ -292,6 +301,7 @@ class StateReader:
         self._pointers = {part: path or pointers[part] for part, path in layout.paths.items()}
         #: Shortcuts for the parts that have turned out to be plain attributes.
         self._getters: dict[str, Callable[[Any], Any]] = {}
+        self._content_getters: dict[type, Callable[[Any], Any]] = {}
         self._entries: list[Any] = []
         self._contents: list[Any] = []
         self._fields: list[Any] = []
@@ -330,12 +340,24 @@ class StateReader:
             self._read_log(layout.shape)
         return State(
             role or (Role.CANDIDATE if layout.roles else Role.FOLLOWER),
-            max(0, self._get("term") or 0),
+            self._get("term") or 0,
             None if vote == layout.no_vote else vote,
             0 if commit is None else commit + layout.commit_offset,
             self._dropped,
             self._log,
         )
+
+    def _contents_of(self, entries: list[Any]) -> list[Any]:
+        getters = self._content_getters
+        if len(entries) != len(self._entries) or not all(map(is_, entries, self._entries)):
+            self._entries = entries
+            for entry in entries:
+                if type(entry) not in getters:
+                    getters[type(entry)] = _content_getter(entry)
+        elif {*getters.values()} <= {_itself, vars}:  # their results change with the entries
+            return self._contents
+        self._contents = [getters[type(entry)](entry) for entry in entries]
+        return self._contents
 
     def _read_log(self, shape: LogShape) -> None:
         log = self._get("log")
@@ -344,9 +366,7 @@ class StateReader:
             ([], raw) if not isinstance(log, Mapping) else (sorted(log), [*map(itemgetter(1), raw)])
         )
         # Compared with copies, because an entry may be changed in place.
-        if len(values) != len(self._entries) or not all(map(is_, values, self._entries)):
-            self._entries, self._contents = values, list(map(_content, values))
-        fields = self._contents
+        fields = self._contents_of(values)
         if fields != self._fields or keys != self._keys:
             count = len(self._fields)
             is_longer = fields[:count] == self._fields and keys[:count] == self._keys

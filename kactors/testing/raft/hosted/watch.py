@@ -75,7 +75,7 @@ class Watch:
             return
         self._is_looking = True
         try:
-            latest = self._reader.read()
+            latest = self._with_placeholder_filled(self._reader.read())
         except (Exception, _Blocked) as error:  # noqa: BLE001 - it may be missing for a moment
             if self._world.now_ns - self._read_ns > self._world.timeout_ns:
                 why = "it waits for a lock" if isinstance(error, _Blocked) else located(error)
@@ -102,6 +102,14 @@ class Watch:
                 self._world.after(_REST_NS, self._accept_at_rest, self._reader)
         else:
             self._accept()
+
+    def _with_placeholder_filled(self, state: State) -> State:
+        """Restore the commands of a first entry that only marks the end of a snapshot."""
+        if state.dropped and state.log and not state.log[0].commands:
+            decided = self._world.observer.decided(state.dropped + 1)
+            if decided is not None and decided[0] == state.log[0].term:
+                return state._replace(log=(Entry(*decided), *state.log[1:]))
+        return state
 
     def peek(self) -> State | None:
         """Return the member's state in the middle of a step; None if it cannot be read now."""

@@ -36,6 +36,15 @@ def test_one_restart_shows_a_broken_promise_and_a_schedule_its_damage(
     assert "not written, not flushed, not synced, or not read again" in str(failure)
 
 
+def test_a_vote_in_term_zero_is_a_promise_if_the_terms_begin_below(tmp_path, monkeypatch):
+    raft = load_variant(tmp_path, monkeypatch, FORGETS["term"], ("0, None,", "-1, None,"))
+
+    violation = run(FOLLOWER_RESTARTS, raft).violation
+
+    assert violation.invariant == Durability.VOTE
+    assert violation.text.endswith("in term 0.")
+
+
 def test_a_term_is_a_promise_even_if_votes_are_not_observed(tmp_path, monkeypatch):
     stale = ("self.term, self.voted_for, self.log]", "min(self.term, 1), self.voted_for, self.log]")
     raft = load_variant(tmp_path, monkeypatch, stale, glue="STATE = {'vote': None}")

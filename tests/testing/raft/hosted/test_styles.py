@@ -1,6 +1,7 @@
 """Correct Rafts pass, however they do their I/O and keep their state."""
 
 import copyreg
+import json
 import re
 import signal
 import sys
@@ -317,6 +318,68 @@ def test_a_replaced_entry_is_read_again_whatever_its_class(base, term):
     member["log"][0] = kind((2, command_text(2)))
 
     assert reader.read().log == ((2, command_text(2)),)
+
+
+class _Equal(_Slotted):
+    __slots__ = ()
+    __hash__ = None
+
+    def __eq__(self, other):
+        return True
+
+
+def _protobuf(parts):
+    return import_module("google.protobuf.type_pb2").Field(number=parts[0], name=parts[1])
+
+
+@pytest.mark.parametrize(("kind", "field"), [(_Equal, "command"), (_protobuf, "name")])
+def test_entries_without_a_dictionary_are_read_again_after_any_change(kind, field):
+    log = [kind((1, command_text(1)))]
+    layout = Layout({"log": ("log",)}, shape=LogShape(("term",), None, 0))
+    reader = StateReader(layout, {}, {"log": log})
+    reader.read()
+
+    log[0] = kind((1, command_text(2)))
+    assert reader.read().log[0].commands == command_text(2)
+    setattr(log[0], field, command_text(3))
+    assert reader.read().log[0].commands == command_text(3)
+
+
+@pytest.mark.slow
+def test_a_change_in_the_middle_of_a_log_is_seen_without_faults(tmp_path, monkeypatch):
+    copies = "  if self.commit_index > 6: self.log[2] = self.log[3]\n        if start"
+    raft = load_variant(tmp_path, monkeypatch, ("  if start", copies))
+
+    assert "replaced the committed entry 3" in run(Schedule(), raft).violation.text
+
+
+@pytest.mark.slow
+def test_a_member_may_restart_with_a_placeholder_for_its_snapshot(tmp_path, monkeypatch):
+    glue, *replacements = STYLES["compaction with a placeholder"]
+    raft = load_variant(tmp_path, monkeypatch, *replacements, glue=glue)
+
+    outcome = run(Schedule(faults=(Fault(Kind.BOUNCE_ALL),), warm_up_ms=5000), raft)
+
+    assert (outcome.violation, outcome.limits) == (None, ())
+
+
+@pytest.mark.slow
+def test_files_of_an_earlier_run_are_named(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "state.json").write_text("[7, null, []]")
+
+    raft = load_variant(tmp_path, monkeypatch, ("Path(folder, ", "Path("))
+
+    assert f"already exist, such as {tmp_path}/state.json" in raft.limits[0]
+
+
+@pytest.mark.slow
+def test_a_long_log_of_an_earlier_run_is_refused(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "state.json").write_text(json.dumps([1, None, [{"term": 1, "command": {}}] * 1001]))
+
+    with pytest.raises(NoImplementation, match="move these files away"):
+        load_variant(tmp_path, monkeypatch, ("Path(folder, ", "Path("))
 
 
 @pytest.mark.slow

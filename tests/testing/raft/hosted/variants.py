@@ -185,6 +185,18 @@ STATE = {"log": lambda node: [
 ][max(0, node.commit_index // 8 * 8 - 8):]}
 """
 
+#: Keeps the last entry of its snapshot as a placeholder without a command, also after a restart.
+_WITH_PLACEHOLDER = """
+def log(node):
+    first = max(0, node.commit_index // 8 * 8 - 8)
+    return [
+        (index, entry["term"], entry["command"] if index > first else None)
+        for index, entry in enumerate([{"term": 0}, *node.log])
+    ][first:]
+
+STATE = {"log": log}
+"""
+
 #: For each legal style, further code and the replacements.
 STYLES = {
     "rpc": (_RPC,),
@@ -199,6 +211,19 @@ STYLES = {
     ),
     "a callback": (_CALLBACK,),
     "compaction": (_COMPACTING,),
+    "compaction with a placeholder": (
+        _WITH_PLACEHOLDER,
+        ("self.voted_for, self.log]", "self.voted_for, self.log, self.commit_index]"),
+        ("(0, None, [])", "(0, None, [], 0)"),
+        ("self.log = saved", "self.log, committed = saved"),
+        (
+            '"follower", 0, {}',
+            (
+                '"follower", committed, {}\n'
+                '        for entry in self.log[:committed]: self.data |= entry["command"] or {}'
+            ),
+        ),
+    ),
     "numbers as roles": (
         "",
         ('"follower"', "7"),
