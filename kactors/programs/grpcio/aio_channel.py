@@ -54,9 +54,15 @@ async def receive(loop: Loop, call: Call) -> bytes | None:
 async def drain(loop: Loop, call: Call) -> None:
     """Wait until a message was sent; fail if its call ends while flow control holds it back."""
     call.engine.flush()
-    was_blocked = call.is_blocked()
-    await until(loop, call.watch, call.is_sent)
-    if was_blocked and call.is_over():
+    was_blocked, is_lost = call.is_blocked(), False
+
+    def is_sent() -> bool:
+        nonlocal is_lost
+        is_lost = was_blocked and call.is_over()  # now, because the loop may go on much later
+        return call.is_sent()
+
+    await until(loop, call.watch, is_sent)
+    if is_lost:
         raise cygrpc.ExecuteBatchError('Failed "execute_batch": the call has ended')
 
 

@@ -35,6 +35,7 @@ class Server:
         self._on_call = on_call
         self._listeners: dict[socket.socket, TcpSocket] = {}
         self._links: dict[Link, dict[ServerCall, None]] = {}
+        self._call_count = 0
         self._on_stopped: Action | None = None
 
     def add_port(self, address: bytes, credentials: object = None) -> int:
@@ -77,9 +78,10 @@ class Server:
         def begin_call(stream: Stream, headers: Headers) -> ServerCall:
             call = ServerCall(self.engine, self._options, link, stream, headers)
             call.peer, calls[call] = peer, None
-            call.watchers.append(partial(_forget_if_over, calls, call))
+            call.watchers.append(partial(self._forget_if_over, calls, call))
+            self._call_count += 1
             # Computing takes no virtual time, so any of them might really still be in the queue.
-            if sum(map(len, self._links.values())) > _PENDING_CALLS_MAX:
+            if self._call_count > _PENDING_CALLS_MAX:
                 self.engine.warn_of_missing(
                     f"serves more than {_PENDING_CALLS_MAX:,} calls at once", "may cancel some"
                 )
@@ -120,8 +122,8 @@ class Server:
                 call.cancel(StatusCode.UNAVAILABLE, "Cancelling all calls")
             link.close("Cancelling all calls")
 
-
-def _forget_if_over(calls: dict[ServerCall, None], call: ServerCall) -> bool:
-    if call.status is not None:
-        del calls[call]
-    return call.status is not None
+    def _forget_if_over(self, calls: dict[ServerCall, None], call: ServerCall) -> bool:
+        if call.status is not None:
+            del calls[call]
+            self._call_count -= 1
+        return call.status is not None

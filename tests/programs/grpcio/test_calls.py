@@ -257,7 +257,8 @@ def test_a_write_to_a_client_that_has_gone_fails(run, caplog):
 
     async def main():
         server, handler = grpc.aio.server(), grpc.unary_stream_rpc_method_handler(publish)
-        server.add_registered_method_handlers("S", {"Publish": handler})
+        service = grpc.method_handlers_generic_handler("S", {"Publish": handler})
+        server.add_generic_rpc_handlers([service])
         server.add_insecure_port("[::]:50051")
         await server.start()
         async with grpc.aio.insecure_channel("b:50051") as channel:

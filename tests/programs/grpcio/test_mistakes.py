@@ -3,6 +3,7 @@
 import asyncio
 import math
 import threading
+import time
 
 import grpc
 import pytest
@@ -26,7 +27,8 @@ def ask(run):
 
     async def main(handler, client=lambda stub, _: stub(b""), kind="unary_unary"):
         server, wrap = grpc.aio.server(), getattr(grpc, f"{kind}_rpc_method_handler")
-        server.add_registered_method_handlers("S", {"M": wrap(handler)})
+        service = grpc.method_handlers_generic_handler("S", {"M": wrap(handler)})
+        server.add_generic_rpc_handlers([service])
         server.add_insecure_port("[::]:50051")
         await server.start()
         async with grpc.aio.insecure_channel("b:50051") as channel:
@@ -114,6 +116,19 @@ def test_a_blocked_write_loses_the_status_of_its_call(ask, kind):
             await call.write(bytes(100_000))
 
     assert ask(hang, client, kind) == "INTERNAL Internal error from Core"
+
+
+@pytest.mark.usefixtures("server")
+def test_a_write_succeeds_if_its_call_ends_only_after_it_but_before_the_loop_goes_on(run):
+    async def main():
+        async with grpc.aio.insecure_channel("a:50051") as channel:
+            call = channel.stream_unary("/S/Echo")(timeout=2)
+            await call.wait_for_connection()
+            asyncio.get_running_loop().call_soon(time.sleep, 3)
+            await call.write(bytes(3_000_000))
+            return await call.code()
+
+    assert run(lambda: asyncio.run(main())) == grpc.StatusCode.DEADLINE_EXCEEDED
 
 
 async def read_all(stub, _):
