@@ -239,10 +239,10 @@ def hunt_command(
     def document(number: int, schedule: Schedule, outcome: RaftOutcome, file: Path | None) -> str:
         failed = FailedSchedule(number, schedule, outcome, file)
         text = f"{failed.outcome.violation}" + f"\nAgain: {failed.command}" * bool(failed.command)
+        text += f"\n\nBefore shrinking:\n{explained[number]}" if number in explained else ""
         with in_time(runner, "the explanation of the failure"):
-            explained[number] = source.document(failed, search.seed)
-            return explained[number]
-        return f"{text}\n\nBefore shrinking:\n{explained[number]}" if number in explained else text
+            text = explained[number] = source.document(failed, search.seed)
+        return text
 
     def announce(failed: FailedSchedule) -> None:
         news = [failed.outcome.violation.text] * (failed.number >= 0)
