@@ -233,8 +233,8 @@ def _content_getter(entry: Any) -> Callable[[Any], Any]:
         return methodcaller("SerializeToString")
     if getattr(entry, "__dict__", None):
         return vars
-    slots = [name for name in fields_of(entry) if hasattr(entry, str(name))]
-    return attrgetter(*slots) if slots else _itself
+    slots = [name for name in fields_of(entry) if hasattr(type(entry), str(name))]
+    return (lambda one: [getattr(one, name, None) for name in slots]) if slots else _itself
 
 
 def _counts_up(numbers: list[int | None]) -> bool:

@@ -345,6 +345,14 @@ def test_entries_without_a_dictionary_are_read_again_after_any_change(kind, fiel
     assert reader.read().log[0].commands == command_text(3)
 
 
+def test_an_entry_may_leave_a_slot_empty():
+    log = [_Slotted((1, command_text(1))), _Slotted((2, None))]
+    del log[1].command
+    layout = Layout({"log": ("log",)}, shape=LogShape(("term",), None, 0))
+
+    assert StateReader(layout, {}, {"log": log}).read().log == ((1, command_text(1)), (2, ""))
+
+
 @pytest.mark.slow
 def test_a_change_in_the_middle_of_a_log_is_seen_without_faults(tmp_path, monkeypatch):
     copies = "  if self.commit_index > 6: self.log[2] = self.log[3]\n        if start"
