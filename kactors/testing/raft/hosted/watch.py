@@ -2,8 +2,8 @@
 
 Unlike a class that the harness calls, such a member can be caught in the middle of an update: it
 may raise its term, wait for the disk, and only then give up its vote or its office. So a change of
-the role, the term or the vote, and a shorter log, count once the member has come to rest. A change
-that a crash interrupts does not count at all.
+the role, the term or the vote, a shorter log, and half of a compaction count once the member has
+come to rest. A change that a crash interrupts does not count at all.
 """
 
 from typing import TYPE_CHECKING, Any, Final
@@ -96,7 +96,10 @@ class Watch:
         if latest.vote != self._latest.vote:
             self.has_sent = False
         self._latest, before = latest, self.state
-        if self._is_new or latest[:3] != before[:3] or latest.last_index < before.last_index:
+        is_cutting = latest.last_index < before.last_index or (
+            latest.dropped > before.dropped and len(latest.log) >= len(before.log)
+        )
+        if self._is_new or latest[:3] != before[:3] or is_cutting:
             if not self._is_waiting:
                 self._is_waiting = True
                 self._world.after(_REST_NS, self._accept_at_rest, self._reader)
@@ -104,11 +107,13 @@ class Watch:
             self._accept()
 
     def _with_placeholder_filled(self, state: State) -> State:
-        """Restore the commands of a first entry that only marks the end of a snapshot."""
-        if state.dropped and state.log and not state.log[0].commands:
-            decided = self._world.observer.decided(state.dropped + 1)
-            if decided is not None and decided[0] == state.log[0].term:
-                return state._replace(log=(Entry(*decided), *state.log[1:]))
+        """Restore a first entry that stands for a snapshot: it has the right term, or is blank."""
+        if state.dropped and state.log:
+            first, index = state.log[0], state.dropped + 1
+            # One step may both commit and compact the entry.
+            known = self._world.observer.decided(index) or self.state.entry(index)
+            if known is not None and (first.term == known[0] or not any(first)):
+                return state._replace(log=(Entry(*known), *state.log[1:]))
         return state
 
     def peek(self) -> State | None:
@@ -176,7 +181,9 @@ class Watch:
     def _tell_observer(self, view: MemberView, *, is_new: bool) -> None:
         observer, member = self._world.observer, self._member.member
         has_terms = "term" in self._world.implementation.layout.paths
-        view = view._replace(vote=None, role=view.role if has_terms else Role.FOLLOWER)
+        role = view.role if has_terms else Role.FOLLOWER
+        # A first term of -1 may follow None or 0, once the member has read its disk.
+        view = view._replace(vote=None, role=role, term=max(0, view.term))
         if is_new:
             disk: Any = _Stored(self)
             observer.started(member, view, self.state, disk)

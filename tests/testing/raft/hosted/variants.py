@@ -197,6 +197,34 @@ def log(node):
 STATE = {"log": log}
 """
 
+#: Compacts in the step that commits, and keeps its first placeholder, which has no term.
+_WITH_BLANK = """
+STATE = {"first_index": "base", "log": lambda node: [None, *node.log[node.base:]]}
+Node.base = 0
+"""
+
+#: Raises its first index, saves, and only then drops the entries.
+_IN_TWO_STEPS = """
+STATE = {"first_index": "base", "log": lambda node: node.log[node.cut:]}
+Node.base = Node.cut = 0
+
+def compact(node):
+    if node.commit_index > node.base + 8:
+        node.base += 4
+        node.save()
+        node.cut += 4
+"""
+
+_LATE_TERM = """
+async def start(address, peers, folder):
+    node = Node(str(address), [str(peer) for peer in peers], folder)
+    term, node.term = node.term, None
+    yield node
+    node.term = await asyncio.sleep(0.01, term)
+    await node.start()
+    await node.server.serve_forever()
+"""
+
 #: For each legal style, further code and the replacements.
 STYLES = {
     "rpc": (_RPC,),
@@ -224,6 +252,21 @@ STYLES = {
             ),
         ),
     ),
+    "compaction with a blank placeholder": (
+        _WITH_BLANK,
+        (
+            "while self.commit_index <",
+            (
+                "if commit == self.commit_index + 1 > self.base + 8: self.base = commit\n"
+                "        while self.commit_index <"
+            ),
+        ),
+    ),
+    "compaction in two steps": (
+        _IN_TWO_STEPS,
+        ("while self.commit_index <", "compact(self)\n        while self.commit_index <"),
+    ),
+    "a term of None, and then of -1": (_LATE_TERM, ("0, None,", "-1, None,")),
     "numbers as roles": (
         "",
         ('"follower"', "7"),
