@@ -133,6 +133,8 @@ class Promises:
             # It has given up that vote by itself, which `Watch` judges.
             self._told = self._told._replace(ballot=None)
         self._state, self._ballot = state, None
+        if state.term == self._first_term == 0:  # it also shows this term before it reads its disk
+            return
         for other in self._all():
             # Not a vote that is given to a known leader, or that lingers from an earlier term.
             if state.vote is not None and other._state[:3] == (Role.CANDIDATE, *state[1:3]):

@@ -97,7 +97,7 @@ class Watch:
             self.has_sent = False
         self._latest, before = latest, self.state
         is_cutting = latest.last_index < before.last_index or (
-            latest.dropped > before.dropped and len(latest.log) >= len(before.log)
+            latest.dropped > before.dropped and latest.last_index > before.last_index
         )
         if self._is_new or latest[:3] != before[:3] or is_cutting:
             if not self._is_waiting:

@@ -7,7 +7,7 @@ from kactors.testing.raft import Calm, Fault, Kind, Knobs, Moment, Schedule, Tar
 from kactors.testing.raft.hosted.damage import forgetful_election
 from kactors.testing.raft.hosted.promises import Durability
 from tests.seeds import usually
-from tests.testing.raft.hosted.variants import FORGETS, MISTAKES, NO_FAILOVER, load_variant
+from tests.testing.raft.hosted.variants import FORGETS, MISTAKES, NO_FAILOVER, STYLES, load_variant
 
 pytestmark = pytest.mark.slow
 
@@ -43,6 +43,18 @@ def test_a_vote_in_term_zero_is_a_promise_if_the_terms_begin_below(tmp_path, mon
 
     assert violation.invariant == Durability.VOTE
     assert violation.text.endswith("in term 0.")
+
+
+def test_a_term_that_is_not_read_yet_is_not_taken_for_term_zero(tmp_path, monkeypatch):
+    glue, *replacements = STYLES["a term of None, and then of -1"]
+    raft = load_variant(tmp_path, monkeypatch, *replacements, glue=glue)
+    faults = (
+        Fault(Kind.ISOLATE, span_ms=1500),
+        Fault(Kind.DROP, after_ms=1400),
+        Fault(Kind.BOUNCE_ALL, after_ms=1600),
+    )
+
+    assert run(Schedule(faults=faults, warm_up_ms=1500, seed=1), raft).violation is None
 
 
 def test_a_term_is_a_promise_even_if_votes_are_not_observed(tmp_path, monkeypatch):

@@ -203,16 +203,16 @@ STATE = {"first_index": "base", "log": lambda node: [None, *node.log[node.base:]
 Node.base = 0
 """
 
-#: Raises its first index, saves, and only then drops the entries.
+#: Raises its first index, saves, and only then drops the entries; twice in a row.
 _IN_TWO_STEPS = """
 STATE = {"first_index": "base", "log": lambda node: node.log[node.cut:]}
 Node.base = Node.cut = 0
 
 def compact(node):
-    if node.commit_index > node.base + 8:
-        node.base += 4
+    for _ in range(2 if node.commit_index > node.base + 8 else 0):
+        node.base += 2
         node.save()
-        node.cut += 4
+        node.cut += 2
 """
 
 _LATE_TERM = """
