@@ -96,15 +96,19 @@ class Watch:
         if latest.vote != self._latest.vote:
             self.has_sent = False
         self._latest, before = latest, self.state
-        is_cutting = latest.last_index < before.last_index or (
-            latest.dropped > before.dropped and latest.last_index > before.last_index
-        )
-        if self._is_new or latest[:3] != before[:3] or is_cutting:
+        if self._is_new or latest[:3] != before[:3] or self._is_cutting(before, latest):
             if not self._is_waiting:
                 self._is_waiting = True
                 self._world.after(_REST_NS, self._accept_at_rest, self._reader)
         else:
             self._accept()
+
+    def _is_cutting(self, before: State, state: State) -> bool:
+        """Return whether a log may be in the middle of a truncation or of a compaction."""
+        if "first_index" in self._world.implementation.layout.paths:
+            # That number and the log may not fit each other yet, after anything but an append.
+            return (state.dropped, state.log[: len(before.log)]) != (before.dropped, before.log)
+        return state.last_index < before.last_index
 
     def _with_placeholder_filled(self, state: State) -> State:
         """Restore a first entry that stands for a snapshot: it has the right term, or is blank."""

@@ -215,6 +215,19 @@ def compact(node):
         node.cut += 2
 """
 
+#: Drops entries in the step that appends others, saves, and only then raises its first index.
+_WHILE_SAVING = """
+STATE = {"first_index": "base", "log": lambda node: node.log[node.cut:]}
+
+class Node(Node):
+    base = cut = 0
+
+    def save(self):
+        self.cut = max(self.cut, self.commit_index - 8)
+        super().save()
+        self.base = self.cut
+"""
+
 _LATE_TERM = """
 async def start(address, peers, folder):
     node = Node(str(address), [str(peer) for peer in peers], folder)
@@ -266,6 +279,7 @@ STYLES = {
         _IN_TWO_STEPS,
         ("while self.commit_index <", "compact(self)\n        while self.commit_index <"),
     ),
+    "compaction while it saves": (_WHILE_SAVING,),
     "a term of None, and then of -1": (_LATE_TERM, ("0, None,", "-1, None,")),
     "numbers as roles": (
         "",
