@@ -2,8 +2,8 @@
 
 Unlike a class that the harness calls, such a member can be caught in the middle of an update: it
 may raise its term, wait for the disk, and only then give up its vote or its office. So a change of
-the role, the term or the vote, a shorter log, and half of a compaction count once the member has
-come to rest. A change that a crash interrupts does not count at all.
+the role, the term or the vote, a shorter log, and what may be half of a compaction count once the
+member has come to rest. A change that a crash interrupts does not count at all.
 """
 
 from typing import TYPE_CHECKING, Any, Final
