@@ -246,5 +246,6 @@ def test_random_plans_object_without_a_safeguard(safeguard):
     def search(seed, plan):
         check_plan(seed, plan)
 
-    with without(safeguard), pytest.raises(AssertionError, match="not linearizable"):
+    # A stale read may also be that of the reminders' entity, which is not in the history.
+    with without(safeguard), pytest.raises(AssertionError, match=r"not linearizable|effect once"):
         search()
