@@ -408,7 +408,7 @@ def test_start_soon_calls_a_lambda_before_its_variables_change():
     class Starter(Server):
         async def on_start(self):
             for number in range(2):
-                self.start_soon(lambda: self.slow_ask(SlowAsk(number, 0)))  # noqa: B023
+                self.start_soon(lambda: self.slow_ask(SlowAsk(number, 0)))  # noqa: B023 - under test
 
     assert sorted(serve(small_world(), Starter).last.asked) == [0, 1]
 

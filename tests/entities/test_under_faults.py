@@ -247,5 +247,6 @@ def test_random_plans_object_without_a_safeguard(safeguard):
         check_plan(seed, plan)
 
     # A stale read may also be that of the reminders' entity, which is not in the history.
-    with without(safeguard), pytest.raises(AssertionError, match=r"not linearizable|effect once"):
+    objection = "not linearizable" + "|effect once" * (safeguard == "the fencing of reads")
+    with without(safeguard), pytest.raises(AssertionError, match=objection):
         search()
