@@ -16,7 +16,7 @@ from tools.real_cluster.comparison import RECORDINGS, SEEDS, Comparison, recorde
 from tools.real_cluster.milestones import Run
 from tools.real_cluster.picture import picture
 from tools.real_cluster.programs import Programs
-from tools.real_cluster.scenarios import SCENARIOS
+from tools.real_cluster.scenarios import SCENARIOS, scenario_named
 from tools.real_cluster.simulation import simulate
 from tools.real_cluster.timeline import Row, read
 
@@ -29,7 +29,7 @@ Final states that differ: {wrong_ends}, with {runs} real runs
 Outages that are missing or invented: {wrong_outages}, with {outages} real ones
 One run of each scenario: {real_s:.0f} s on real clusters, {simulated_s:.0f} CPU s simulated"""
 _FOLDER: Final = click.Path(file_okay=False, resolve_path=True, path_type=Path)
-_NAME: Final = click.Choice(list(SCENARIOS))
+_NAME: Final = click.types.FuncParamType(lambda name: scenario_named(name).name)
 _names: Callable[..., Callable[..., None]] = click.argument(
     "names", nargs=-1, type=_NAME, metavar="[SCENARIO]..."
 )
@@ -41,7 +41,10 @@ _detail = click.option("--detail", type=click.Choice(DETAILS), default=EXACT, sh
 
 @click.group()
 def main() -> None:
-    """Record scenarios on a real Kubernetes cluster, and compare the simulation with them."""
+    """Record scenarios on a real Kubernetes cluster, and compare the simulation with them.
+
+    A SCENARIO is a name from scenarios.py, or generated-SEED for any number.
+    """
 
 
 @main.command()
@@ -54,7 +57,7 @@ def record(names: tuple[str, ...], recordings: Path, programs: Path, runs: int, 
     """Record the runs that have no file yet. This needs root and an otherwise idle machine."""
     Cgroups.below_own("")  # refuses an unsuitable machine before the download
     wanted = [
-        (SCENARIOS[name], file)
+        (scenario_named(name), file)
         for number in range(1, runs + 1)
         for name in names or SCENARIOS
         if not (file := recordings / f"{name}.{number}.jsonl").exists()
@@ -80,8 +83,8 @@ def compare(names: tuple[str, ...], recordings: Path, detail: str, *, shows_all:
             print(f"{name}: not compared, because it has no recording")
             totals["missing"] += 1
             continue
-        simulated = [Run(simulate(SCENARIOS[name], seed, detail)) for seed in SEEDS]
-        counts = _report(Comparison(SCENARIOS[name], real, simulated), shows_all=shows_all)
+        simulated = [Run(simulate(scenario_named(name), seed, detail)) for seed in SEEDS]
+        counts = _report(Comparison(scenario_named(name), real, simulated), shows_all=shows_all)
         for key, count in counts.items():
             totals[key] += count
     print(_TOTALS.format_map(totals))
@@ -131,7 +134,7 @@ def show(name: str, recordings: Path, detail: str, run: int, seed: int | None) -
     rows: list[Row] = (
         read(recordings / f"{name}.{run}.jsonl")
         if seed is None
-        else simulate(SCENARIOS[name], seed, detail)
+        else simulate(scenario_named(name), seed, detail)
     )
     for row in rows:
         words = f"{row.pop('t', 0):7.2f}", row.pop("kind"), row.pop("name", "")
@@ -145,9 +148,12 @@ def show(name: str, recordings: Path, detail: str, run: int, seed: int | None) -
 @click.option("--seed", default=0, show_default=True)
 def draw(name: str, recordings: Path, detail: str, seed: int) -> None:
     """Print an SVG picture of the first real run above a simulated one."""
-    real, simulated = read(recordings / f"{name}.1.jsonl"), simulate(SCENARIOS[name], seed, detail)
+    real, simulated = (
+        read(recordings / f"{name}.1.jsonl"),
+        simulate(scenario_named(name), seed, detail),
+    )
     timelines = {f"Kubernetes {real[0]['kubernetes']}": real, f"kactors, seed {seed}": simulated}
-    print(picture(SCENARIOS[name], timelines), end="")
+    print(picture(scenario_named(name), timelines), end="")
 
 
 if __name__ == "__main__":

@@ -8,6 +8,7 @@ import asyncio
 import itertools
 import json
 import random
+import re
 import socket
 import sys
 import time
@@ -28,8 +29,7 @@ async def _connect(address: str, port: int, kind: int = socket.SOCK_STREAM) -> s
     return connection
 
 
-async def _exchange(connection: socket.socket, request: bytes) -> bytes:
-    connection.send(request)
+async def _receive(connection: socket.socket) -> bytes:
     return await asyncio.get_running_loop().sock_recv(connection, 4096)
 
 
@@ -41,7 +41,8 @@ async def _resolve(name: str, server: str) -> str:
     question = b"".join(bytes([len(label)]) + label for label in labels) + b"\0\1\0\1"
     try:
         with await _connect(server, 53, socket.SOCK_DGRAM) as connection:
-            answer = await _exchange(connection, b"\0\1\1\0\0\1\0\0\0\0\0\0" + question)
+            connection.send(b"\0\1\1\0\0\1\0\0\0\0\0\0" + question)
+            answer = await _receive(connection)
     except OSError:
         return ""
     return socket.inet_ntoa(answer[-4:]) if answer[7] else ""
@@ -64,8 +65,15 @@ async def _attempt(calls: dict[str, Any], idle: list[socket.socket]) -> str:
         connection = await _connect(address, calls["port"])
     else:
         return "lookup failed"
-    if not await _exchange(connection, b"GET / HTTP/1.0\r\n\r\n"):
-        return "refused"
+    connection.send(b"\n" if calls["keep_alive"] else b"GET / HTTP/1.0\r\n\r\n")
+    answer = b""
+    while not (app := re.search(rb"app=(.*)\n", answer)):
+        if not (part := await _receive(connection)):
+            return "refused"
+        answer += part
+    # After a reboot, a stale endpoint can have the address of another application's pod.
+    if app[1].decode() != calls["app"]:
+        return "wrong pod"
     if calls["keep_alive"]:
         idle.append(connection)
     return "served"

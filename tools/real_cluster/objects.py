@@ -64,6 +64,25 @@ def template_of(
     return pod_template(name, image="server:1", behaviour=does, container=container, **spec)
 
 
+def init_container(name: str = "init", port: int = 9000) -> Object:
+    """Return a further container of a pod, with a port of its own."""
+    env = [{"name": "PORT", "value": str(port)}]
+    return {"name": name, "image": "server:1", "ports": [{"containerPort": port}], "env": env}
+
+
+def sidecar(*probes: str) -> Object:
+    """Return the sidecar ``side``, with probes of the given kinds."""
+    port = 9090
+    probe = {"httpGet": {"port": port}, "periodSeconds": 2, "failureThreshold": 6}
+    return init_container("side", port) | {"restartPolicy": "Always"} | dict.fromkeys(probes, probe)
+
+
+def out_of_memory() -> dict[str, Any]:
+    """Return arguments of `template_of` for a container that exceeds its memory limit."""
+    limits = {"resources": {"limits": {"memory": "32Mi"}}}
+    return {"does": {"memory-bytes": 64_000_000}, "container": limits}
+
+
 def workload_of(
     name: str, replicas: int, kind: str = "Deployment", spec: Object | None = None, **pods: Any
 ) -> Object:
