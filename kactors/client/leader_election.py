@@ -3,12 +3,13 @@
 Theory of operation
 ===================
 
-The holder of the Lease renews it every `retry_period`. If renewals fail for `renew_deadline`, it
-stops leading. Another candidate may acquire the Lease after it has seen no renewal for
-`lease_duration`. Both measure with their own monotonic clocks; the times in the object are only
-informative.
+The holder of the Lease renews it every `retry_period`. If a renewal has not succeeded
+`renew_deadline` after its start, the holder stops leading. So a leader that was paused between two
+renewals goes on, unless another has taken over. Another candidate may acquire the Lease after it
+has seen no renewal for `lease_duration`. Both measure with their own monotonic clocks; the times in
+the object are only informative.
 
-* The holder counts both times from the moment *before* it sent the renewal that succeeded.
+* The holder writes for `term_seconds` from the moment *before* it sent the renewal that succeeded.
 * A candidate counts `lease_duration` from the moment *after* it had read that renewal, which is
   later.
 
@@ -23,10 +24,12 @@ sent too late, and a server drops it when its deadline has passed. No Lease can 
 remaining cases: a write that was sent in time is executed late because the network has delayed it,
 or because the server was executing it when its deadline passed.
 
-Source: client-go ``tools/leaderelection/leaderelection.go``; the guard is ours.
+Source: client-go ``tools/leaderelection/leaderelection.go``. The guard is ours, and so is the
+immediate end of a term when the Lease has another holder; client-go goes on until its deadline.
 """
 
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from math import ceil
 from typing import Any, Final
 
@@ -34,7 +37,7 @@ import attrs
 
 from kactors import classes
 from kactors.actors.supervision import above
-from kactors.api.errors import AlreadyExists, ApiError, Conflict, NotFound
+from kactors.api.errors import ApiError, Conflict, NotFound
 from kactors.api.objects import Object, field
 from kactors.api.times import format_micro_time
 from kactors.client.errors import ClientError, NotLeading
@@ -43,7 +46,6 @@ from kactors.client.resources import GroupVersionResource
 from kactors.client.rest import Client
 from kactors.runtime import (
     CancelScope,
-    cancel_scope,
     current_host,
     current_time,
     move_on_after,
@@ -91,8 +93,8 @@ class LeaderElectionConfig:
             become the leader.
         renew_deadline: the time after which a leader stops if it cannot renew the Lease.
         lease_duration: the time that other candidates wait after the last observed renewal.
-        release_on_cancel: whether a leader releases the Lease at a regular end, so that the next
-            one need not wait. Schedulers do so; kube-controller-manager does not.
+        release_on_cancel: whether a leader releases the Lease at the end of its term, unless it is
+            killed, so that the next need not wait. Schedulers do so; controller managers do not.
     """
 
     name: str
@@ -137,20 +139,23 @@ class LeaderElector:
         self.client = client.guarded(self.remaining)
         self.leader = ""
         # Two replicas can be silent before a term is over. Source: ``NewFromKubeconfig``.
-        self._leases = client.impatient(config.renew_deadline / 2).resource(LEASES)
+        self._leases = client.impatient(max(1.0, config.renew_deadline / 2)).resource(LEASES)
         self._random = client.session.requester.random("leader election", config.name, identity)
         self._recorder = recorder
         self._on_new_leader = on_new_leader
         self._observed: Object | None = None
         self._observed_at = 0.0
         self._leading = False
-        self._until = 0.0  # when the term ends if it is not renewed
-        self._term: CancelScope | None = None
+        self._until = 0.0  # when writes are refused if the Lease is not renewed
 
     @property
     def leading(self) -> bool:
         """Return whether this candidate may act now. Ask again after each ``await``."""
-        return self._leading and current_time() < self._until
+        return self.leads_at(current_time())
+
+    def leads_at(self, time: float) -> bool:
+        """Return `leading` for code outside of the host, given the host's monotonic time."""
+        return self._leading and time < self._until
 
     def remaining(self) -> float:
         """Return the seconds for which this candidate may act without another renewal.
@@ -177,12 +182,15 @@ class LeaderElector:
         self._record_event("became leader")
         try:
             await self._serve_term(lead)
+        except BaseException:
+            with move_on_after(_RELEASE_SECONDS, shield=True):
+                await self._end_term()
+            raise
+        else:
+            with move_on_after(self.config.renew_deadline):
+                await self._end_term()
         finally:
             self._record_event("stopped leading")
-            if self.leading and self.config.release_on_cancel:
-                with move_on_after(_RELEASE_SECONDS, shield=True):
-                    await self._release()
-            self._leading = False
 
     def _record_event(self, change: str) -> None:
         if self._recorder is not None and self._observed is not None:
@@ -192,41 +200,41 @@ class LeaderElector:
     # -- a term ------------------------------------------------------------------------------
 
     async def _acquire_lease(self) -> None:
-        while True:
-            with move_on_after(self.config.renew_deadline):
-                if await self._try_acquire_or_renew():
-                    return
+        while not await self._try_acquire_or_renew():
             stretch = 1.0 + JITTER_FACTOR * self._random.random()
             await sleep(self.config.retry_period * stretch)
 
     async def _serve_term(self, lead: Callable[[], Awaitable[None]]) -> None:
-        with cancel_scope(deadline=self._until) as term:
-            self._term = term
-            try:
-                async with open_nursery() as nursery:
-                    nursery.start_soon(self._renew, name="renew the lease")
-                    await lead()
-                    nursery.cancel_scope.cancel("the leader has done its work")
-            finally:
-                self._term = None
-        sometimes(_LOST, term.cancelled_caught)
+        async with open_nursery() as nursery:
+            nursery.start_soon(self._keep_lease, nursery.cancel_scope, name="renew the lease")
+            await lead()
+            nursery.cancel_scope.cancel("the leader has done its work")
 
-    async def _renew(self) -> None:
-        """Renew the Lease until another candidate holds it.
-
-        The first renewal is immediate, because acquiring the Lease may have taken long.
-        """
-        while True:
-            with move_on_after(max(0.0, self._until - current_time())):
-                renewed = await self._try_acquire_or_renew()
-                if not renewed and self.leader not in {"", self.identity}:
-                    self._until = current_time()
-                    self._end_term()
+    async def _keep_lease(self, term: CancelScope) -> None:
+        """Renew the Lease, at once and then periodically; end the term when that fails."""
+        while await self._renew():
             await sleep(self.config.retry_period)
+        sometimes(_LOST)
+        self._leading = False
+        term.cancel("the lease was not renewed")
 
-    def _end_term(self) -> None:
-        if self._term is not None:
-            self._term.cancel("another candidate holds the lease")
+    async def _renew(self) -> bool:
+        """Try to renew the Lease until the deadline; source: ``PollUntilContextTimeout``."""
+        period, tick = self.config.retry_period, current_time()
+        with move_on_after(self.config.renew_deadline):
+            while not await self._try_acquire_or_renew():
+                if self.leader not in {"", self.identity}:
+                    return False
+                # A ticker keeps one tick, so a slow attempt is repeated at once.
+                tick += period * max(1.0, (current_time() - tick) // period)
+                await sleep(max(0.0, tick - current_time()))
+            return True
+        return False
+
+    async def _end_term(self) -> None:
+        self._leading = False
+        if self.config.release_on_cancel:
+            await self._release()
 
     # -- the Lease ---------------------------------------------------------------------------
 
@@ -242,31 +250,27 @@ class LeaderElector:
         self._observe(stored)
         self._leading = True
         self._until = sent_at + self.config.term_seconds
-        if self._term is not None:
-            self._term.deadline = self._until
         return True
 
     async def _write(self) -> Object | None:
         """Return the Lease with this candidate as its holder, or None if another's is valid."""
-        config = self.config
-        if self._leading and self._observed is not None:
-            try:
+        config, now = self.config, current_time()
+        if self.leader == self.identity and self._is_valid(now):
+            with suppress(ApiError, ClientError):  # it may have been written meanwhile: look again
                 return await self._leases.update(self._renewal(self._observed))
-            except (Conflict, NotFound):
-                pass  # it was written meanwhile: look again
         try:
             lease = await self._leases.get(config.name, config.namespace)
         except NotFound:
-            try:
-                return await self._leases.create(self._renewal(None))
-            except AlreadyExists:
-                return None
+            return await self._leases.create(self._renewal(None))
         self._observe(lease)
-        if self.leader not in {"", self.identity}:
-            duration = field(lease, "spec", "leaseDurationSeconds", default=config.lease_duration)
-            if current_time() < self._observed_at + duration:
-                return None
+        if self.leader not in {"", self.identity} and self._is_valid(now):
+            return None
         return await self._leases.update(self._renewal(lease))
+
+    def _is_valid(self, now: float) -> bool:
+        """Return whether the observed Lease has not expired yet."""
+        duration: int = field(self._observed or {}, "spec", "leaseDurationSeconds", default=0)
+        return now < self._observed_at + duration
 
     def _renewal(self, lease: Object | None) -> Object:
         """Return the Lease as this candidate writes it."""
@@ -310,7 +314,6 @@ class LeaderElector:
 
     async def _release(self) -> None:
         """Release the Lease; if that fails, other candidates wait until it expires."""
-        self._leading = False
         config = self.config
         try:
             # The last renewal may have been stored without an answer.
@@ -319,6 +322,7 @@ class LeaderElector:
                 return
             lease = self._renewal(current)
             lease["spec"] |= {"holderIdentity": "", "leaseDurationSeconds": 1}
+            lease["spec"]["acquireTime"] = lease["spec"]["renewTime"]
             self._observe(await self._leases.update(lease))
         except Conflict:  # a renewal was still under way
             await self._release()

@@ -302,6 +302,11 @@ class ControllerManager(Actor):
         self.start_soon(recorder.run, name="events")
         self.start_soon(self._run, name="manager")
 
+    @property
+    def may_write(self) -> bool:
+        """False while its Lease has expired, as between a pause and the next renewal."""
+        return self._elector.leads_at(self.life.system.now())
+
     def _on_new_leader(self, leader: str) -> None:
         self._led_by_another |= leader not in {"", self._elector.identity}
 

@@ -268,6 +268,11 @@ class Scheduler(Actor):
         """Return whether this replica is the leader and schedules pods."""
         return self._state == "working"
 
+    @property
+    def may_write(self) -> bool:
+        """False while its Lease has expired, as between a pause and the next renewal."""
+        return self._elector is None or self._elector.leads_at(self.life.system.now())
+
     # -- what is known ---------------------------------------------------------------------
 
     def _add_informer_handlers(self, informers: SharedInformerFactory) -> None:

@@ -8,7 +8,7 @@ import pytest
 
 from kactors.actors import Actor, System, World
 from kactors.actors.requester import HostRequester
-from kactors.api.errors import ApiError
+from kactors.api.errors import ApiError, Forbidden
 from kactors.api.requests import ApiRequest
 from kactors.client.config import ClientConfig
 from kactors.client.errors import ClientError, NotLeading
@@ -228,6 +228,43 @@ def test_a_paused_leader_does_not_act_when_it_goes_on() -> None:
 
     assert not [act for act in witness.sent if act.who == first and act.at > paused]
     assert len(witness.terms) == 2
+
+
+def test_a_paused_leader_goes_on_if_nobody_has_taken_over() -> None:
+    """The deadline counts from the start of a renewal, and not from the last success."""
+    with FakeCluster() as cluster:
+        witness = candidates(cluster, 1)
+        cluster.world.run_for(5.0)
+        cluster.world.hosts["m1"].machine.pause()
+        cluster.world.run_for(25.0)
+        cluster.world.hosts["m1"].machine.resume()
+        cluster.world.run_for(0.5)
+
+    assert len(witness.terms) == 1
+    assert witness.carried_out[-1].at > 30.0
+
+
+@pytest.mark.parametrize(("releases", "holder"), [(True, ""), (False, "m1.1")])
+def test_a_lease_is_also_released_after_a_failed_renewal(*, releases: bool, holder: str) -> None:
+    """Each refused update is followed by a read and another update, every two seconds."""
+    verbs: list[str] = []
+
+    def refuse_renewals(request: ApiRequest) -> ApiError | None:
+        if request.resource != "leases":
+            return None
+        verbs.append(request.verb)
+        return Forbidden("leases", "acting", "no renewals") if b"m1.1" in request.body else None
+
+    with FakeCluster() as cluster:
+        candidates(cluster, 1, attrs.evolve(ELECTION, release_on_cancel=releases))
+        cluster.world.run_for(5.0)
+        for server in cluster.all:
+            server.before = refuse_renewals
+        cluster.world.run_for(4.0)
+        assert verbs == ["update", "get", "update"] * 2
+        cluster.world.run_for(8.0)
+
+        assert cluster.objects("leases")["kube-system/acting"]["spec"]["holderIdentity"] == holder
 
 
 def test_jumps_of_wall_clocks_change_nothing() -> None:

@@ -51,11 +51,11 @@ PLANTED: Final = (
         apply=edited(
             Edit(
                 ELECTION,
-                "LeaderElector._write",
-                "if current_time() < self._observed_at + duration:",
+                "LeaderElector._is_valid",
+                "return now < self._observed_at + duration",
                 "from kactors.api.meta import parse_time\n"
-                "        renewed = parse_time(lease['spec']['renewTime'])\n"
-                "        if current_host().clock.wall_ns() < renewed + duration * 1_000_000_000:",
+                "    renewed = parse_time(self._observed['spec']['renewTime'])\n"
+                "    return current_host().clock.wall_ns() < renewed + duration * 1_000_000_000",
             )
         ),
     ),
@@ -67,17 +67,11 @@ PLANTED: Final = (
         apply=edited(
             Edit(
                 ELECTION,
-                "LeaderElector._serve_term",
-                "cancel_scope(deadline=self._until)",
-                "cancel_scope()",
+                "LeaderElector._keep_lease",
+                "while await self._renew():",
+                "while await self._renew() or True:",
             ),
-            Edit(
-                ELECTION,
-                "LeaderElector._try_acquire_or_renew",
-                "if self._term is not None:",
-                "if False:",
-            ),
-            Edit(ELECTION, "LeaderElector._end_term", "if self._term is not None:", "if False:"),
+            Edit(ELECTION, "LeaderElector.leads_at", " and time < self._until", ""),
         ),
     ),
 )

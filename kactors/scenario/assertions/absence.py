@@ -64,7 +64,8 @@ class Gone(Predicate):
 class NoTwoLead(Predicate):
     """No two schedulers, and no two controller managers, act as leaders at the same time.
 
-    A paused component does not count, because it cannot know that its Lease has expired.
+    A paused component does not count, because it cannot know that its Lease has expired. Nor does
+    it count afterwards while its writes are refused for that reason.
     """
 
     def missing(self, view: View) -> str:
@@ -73,10 +74,14 @@ class NoTwoLead(Predicate):
         observer = view.cluster.observer
         led = {
             "schedulers": [
-                host for host, scheduler in observer.of_kind(Scheduler) if scheduler.leading
+                host
+                for host, scheduler in observer.of_kind(Scheduler)
+                if scheduler.leading and scheduler.may_write
             ],
             "controller managers": [
-                host for host, manager in observer.of_kind(ControllerManager) if manager.leading
+                host
+                for host, manager in observer.of_kind(ControllerManager)
+                if manager.leading and manager.may_write
             ],
         }
         for part, leading in led.items():
