@@ -115,7 +115,7 @@ class Actor(AsyncioUser):
         """Send a one-way message, which is delivered at most once."""
         if type(target) is not Address:
             target = as_address(target)
-        self.life.system.outgoing.send(self.life.address, target, message)
+        self.life.outgoing.send(self.life.address, target, message)
 
     def request(
         self, target: Target, message: Request[AnswerT], *, timeout: float | None = None
@@ -123,9 +123,7 @@ class Actor(AsyncioUser):
         """Send a request and wait for the response; see `Outgoing.request`."""
         if type(target) is not Address:
             target = as_address(target)
-        return self.life.system.outgoing.request(
-            self.life.address, target, message, timeout=timeout
-        )
+        return self.life.outgoing.request(self.life.address, target, message, timeout=timeout)
 
     def request_later(
         self,
@@ -155,7 +153,7 @@ class Actor(AsyncioUser):
         life = self.life
         if type(source) is not Address:
             source = life.address if source is None else as_address(source)
-        outgoing = life.system.outgoing
+        outgoing = life.outgoing
         ask = outgoing.request_directly if directly else outgoing.request_later
         return ask(source, target, message, partial(life.take_answer, take))
 
@@ -165,11 +163,14 @@ class Actor(AsyncioUser):
 
     def open_stream(self, target: Target, message: StreamRequest[EventT]) -> StreamReader[EventT]:
         """Open a stream; use the result with ``async with`` and ``async for``."""
-        return self.life.system.outgoing.open_stream(self.life.address, as_address(target), message)
+        return self.life.outgoing.open_stream(self.life.address, as_address(target), message)
 
     def ref(self, target: Target) -> Ref:
         """Return a reference to another actor, ``host/name``, for messages and requests."""
-        return self.life.system.ref(target, source=self.life.address)
+        life = self.life
+        return Ref(
+            life if life.cell.is_in_process else life.system, life.address, as_address(target)
+        )
 
     # -- living -------------------------------------------------------------------------
 

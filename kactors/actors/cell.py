@@ -111,6 +111,11 @@ class Cell(Watched):
         """True if its tasks get common names, because a simulated host remembers each name."""
         return self.may_rest or self.generation > 0
 
+    @property
+    def is_in_process(self) -> bool:
+        """True if the actor or an ancestor stands for a process; see `WorldHost.deploy_process`."""
+        return self.address.name.partition("/")[0] in self.system.processes
+
     # -- life after life ----------------------------------------------------------------
 
     async def supervise(self) -> None:
@@ -369,6 +374,8 @@ class Cell(Watched):
         """Make the actor fail at once, as if it had raised; return whether it was running."""
         if self.life is None or self._was_cancelled:
             return False
+        if self.is_in_process:
+            self.life.forbid_cleanup(reason)
         self.life.fail(KilledError(reason))
         return True
 

@@ -6,12 +6,13 @@ from collections.abc import Callable
 from contextlib import suppress
 from contextvars import copy_context
 from math import inf
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from kactors.actors.dispatch import AsyncMessages, BoundHandler, PlainMessages, QueuedRequest, bind
 from kactors.actors.errors import OverloadedError, leaves
 from kactors.actors.family import POLL_SECONDS, Family, stop_siblings
 from kactors.actors.handlers import handlers_of
+from kactors.actors.killed import KilledOutgoing
 from kactors.actors.mailbox import Mailbox
 from kactors.actors.resting import LINGER_SECONDS, LifeTasks, never_waits, run_to_end
 from kactors.actors.timer import Timer
@@ -25,6 +26,7 @@ from kactors.wire import encode, tag_of
 if TYPE_CHECKING:
     from kactors.actors.actor import Actor
     from kactors.actors.cell import Cell
+    from kactors.actors.outgoing import Outgoing
     from kactors.actors.pending_reply import PendingReply
     from kactors.runtime.interface import AsyncFunction
 
@@ -56,8 +58,8 @@ class Life(LifeTasks):
     __slots__ = (
         "__weakref__", "_failing", "_interrupted", "_requests_max", "_scope", "_started",
         "_stop_by", "_stopping", "_watches", "_winds_down", "actor", "bound", "children",
-        "is_cut_off", "owed", "refuses_requests", "scopes", "sender", "serving", "streaming",
-        "turn",
+        "is_cut_off", "outgoing", "owed", "refuses_requests", "scopes", "sender", "serving",
+        "streaming", "turn",
     )  # fmt: skip
 
     mailbox: Mailbox[tuple[Message, object, Address]]
@@ -65,6 +67,7 @@ class Life(LifeTasks):
     def __init__(self, cell: Cell, actor: Actor, number: int) -> None:
         super().__init__(cell, number, Mailbox(actor.mailbox))
         self.sender = cell.system.sender
+        self.outgoing: Outgoing = cell.system.outgoing
         self.actor: Actor = actor
         self.bound: dict[type, BoundHandler] = bind(self, handlers_of(type(actor)))
         self.serving = self.streaming = 0
@@ -116,7 +119,7 @@ class Life(LifeTasks):
 
     def stop_at_rest(self) -> bool:
         """Run an `Actor.on_stop` that never waits; return whether the life needs no task to end."""
-        if self.owed or not never_waits(self.actor.on_stop):
+        if self.owed or self._stopping or not never_waits(self.actor.on_stop):
             return False
         self._stopping = True
         self.cell.note_end(None)
@@ -334,6 +337,13 @@ class Life(LifeTasks):
             self._failing = True
             with suppress(RuntimeError):  # the nursery is closed, so the life ends anyway
                 self.start_task(raise_it, name="failure")
+
+    def forbid_cleanup(self, reason: str) -> None:
+        """Let this life and its descendants send nothing more, and skip their `Actor.on_stop`."""
+        self.outgoing, self._stopping = cast("Outgoing", KilledOutgoing(reason)), True
+        for child in self.children.cells if self.children else ():
+            if child.life is not None:
+                child.life.forbid_cleanup(reason)
 
     def _is_idle(self) -> bool:
         """Return whether the life can rest."""

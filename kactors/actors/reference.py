@@ -17,7 +17,7 @@ EventT = TypeVar("EventT")
 
 
 class SendingSystem(Protocol):
-    """The protocol of a system that sends; `kactors.actors.system.System` implements it."""
+    """What sends: the actor system of a host, or the life of an actor."""
 
     outgoing: Outgoing
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections import Counter
-from collections.abc import Callable, Set
+from collections.abc import Callable, Collection, Set
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
@@ -74,6 +74,7 @@ class System:
     Attributes:
         cells: the actors, by name.
         kept_down: the names of the actors that must not start; see `WorldHost.keep_down`.
+        processes: see `WorldHost.deploy_process`.
         outgoing: the outgoing messages, requests and streams of this host's actors.
         dead_letters: the messages that no actor has received.
         large_answers: answers that wait to be fetched.
@@ -100,6 +101,7 @@ class System:
         self.incarnation = host.incarnation
         self.cells: dict[str, Cell] = {}
         self.kept_down: Set[str] = frozenset()
+        self.processes: Collection[str] = ()
         self.failures = 0
         self.family: Family | None = None
         self.shutdown_deadline: float | None = None

@@ -118,8 +118,9 @@ class WorldHost:
         self._gave_up = gave_up
         self._deployments: dict[str, Deployment] = {}
         self._kept_down: set[str] = set()
+        self._processes: list[str] = []
         self.system = new_system()
-        self.system.kept_down = self._kept_down
+        self.system.kept_down, self.system.processes = self._kept_down, self._processes
         machine.boot = self._boot
         machine.on_crash.append(self._silence_system)
         if recorder is not None:
@@ -151,6 +152,17 @@ class WorldHost:
         elif name in self._deployments:
             raise NameTakenError(f"{self.name}/{name} already exists: choose another name")
         self._deployments[name] = Deployment(factory, name, policy)
+
+    def deploy_process(
+        self, factory: Callable[[], Actor], name: str, *, policy: RestartPolicy | None = None
+    ) -> None:
+        """Deploy an actor that stands for a process, such as a component of a cluster.
+
+        Once it is killed, it and its children send nothing, and no `Actor.on_stop` is called. The
+        fault `Reboot` stops it gracefully.
+        """
+        self.deploy(factory, name, policy=policy)
+        self._processes.append(name)
 
     def undeploy(self, name: str) -> None:
         """Stop an actor gracefully, and do not start it after restarts of the host."""
@@ -211,7 +223,7 @@ class WorldHost:
         """Run the host's actor system for one incarnation."""
         if self.machine.incarnation > self.system.incarnation:
             self.system = self._new_system()
-            self.system.kept_down = self._kept_down
+            self.system.kept_down, self.system.processes = self._kept_down, self._processes
         try:
             await self.system.run(self._start_deployments)
         except BaseExceptionGroup as group:

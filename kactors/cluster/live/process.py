@@ -238,7 +238,7 @@ class Hosts:
             machine.network = MachineNetwork(machine)
         self._plans[plan.name] = plan
         for actor in plan.actors:
-            host.deploy(actor.factory, actor.name, policy=actor.policy)
+            host.deploy_process(actor.factory, actor.name, policy=actor.policy)
         host.machine.on_crash.append(lambda: self._ended[0].send_nowait(plan.name))
 
     def _on_actor_died(self, address: Address) -> None:
