@@ -103,6 +103,8 @@ class LoadBalancer:
         second_ip: its address of the other family, if it has both.
         mode: ``VIP`` if connections arrive at nodes as they were sent; ``Proxy`` if they are made
             anew, to the node port.
+        service: ``namespace/name`` of its Service, by which clients outside find it.
+        local: whether only nodes with an endpoint of that Service pass its health checks.
     """
 
     name: str
@@ -111,6 +113,8 @@ class LoadBalancer:
     nodes: tuple[str, ...]
     second_ip: str = ""
     mode: str = "VIP"
+    service: str = ""
+    local: bool = False
 
     @property
     def ips(self) -> tuple[str, ...]:
@@ -126,12 +130,15 @@ class EnsureLoadBalancer(Request[LoadBalancer]):
         ports: the served ports.
         nodes: the names of the nodes.
         families: the IP families of its addresses, the main one first.
+        service, local: see `LoadBalancer`.
     """
 
     name: str
     ports: tuple[LoadBalancerPort, ...]
     nodes: tuple[str, ...]
     families: tuple[str, ...] = (IPV4,)
+    service: str = ""
+    local: bool = False
 
 
 @message("cloud.delete-load-balancer")

@@ -84,9 +84,14 @@ class CloudProvider:
         ports: tuple[LoadBalancerPort, ...],
         nodes: tuple[str, ...],
         families: tuple[str, ...] = (IPV4,),
+        *,
+        service: str = "",
+        local: bool = False,
     ) -> LoadBalancer:
         """Create or update a load balancer, with an address for each IP family."""
-        return await self._call_cloud_api(EnsureLoadBalancer(name, ports, nodes, families))
+        return await self._call_cloud_api(
+            EnsureLoadBalancer(name, ports, nodes, families, service, local)
+        )
 
     async def ensure_load_balancer_deleted(self, name: str) -> None:
         """Delete a load balancer."""

@@ -85,7 +85,7 @@ class CloudApi(Actor):
         """Create or change a load balancer."""
         await self._before("EnsureLoadBalancer")
         balancer = self._state.ensure_load_balancer(
-            call.name, call.ports, call.nodes, call.families
+            call.name, call.ports, call.nodes, call.families, service=call.service, local=call.local
         )
         await self._after()
         return balancer

@@ -19,6 +19,7 @@ from kactors.cloud.provider import CloudProvider
 
 FINALIZER: Final = "service.kubernetes.io/load-balancer-cleanup"
 _EXCLUDED: Final = "node.kubernetes.io/exclude-from-external-load-balancers"
+_FALSE: Final = ("0", "f", "F", "false", "False", "FALSE")  # for Go's strconv.ParseBool
 
 
 def wants_balancer(service: Object) -> bool:
@@ -43,7 +44,9 @@ def balanced_nodes(nodes: Iterable[Object]) -> tuple[str, ...]:
 def _is_balanced(node: Object) -> bool:
     labels = field(node, "metadata", "labels", default={})
     taints = field(node, "spec", "taints", default=())
-    if _EXCLUDED in labels or any(taint["key"] == TO_BE_DELETED for taint in taints):
+    if is_being_deleted(node) or labels.get(_EXCLUDED, "false") not in _FALSE:
+        return False
+    if any(taint["key"] == TO_BE_DELETED for taint in taints):
         return False
     return bool(field(node, "spec", "providerID", default=""))
 
@@ -107,7 +110,10 @@ class ServiceController(Controller):
         nodes = balanced_nodes(self._nodes.list())
         name = balancer_name(service)
         families = tuple(service["spec"].get("ipFamilies") or (IPV4,))
-        balancer = await self._provider.ensure_load_balancer(name, ports, nodes, families)
+        local = service["spec"].get("externalTrafficPolicy") == "Local"
+        balancer = await self._provider.ensure_load_balancer(
+            name, ports, nodes, families, service=key_of(service), local=local
+        )
         ingress = [{"ip": ip, "ipMode": balancer.mode} for ip in balancer.ips]
         if field(service, "status", "loadBalancer", "ingress", default=[]) != ingress:
             await self._update_balancer_status(service, {"ingress": ingress})

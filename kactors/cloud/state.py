@@ -85,7 +85,8 @@ class CloudState:
         self._public = dict.fromkeys(_PUBLIC, 0)  # the last that was given, by family
         self._balancer_of: dict[str, str] = {}  # names of load balancers by address
         self._turns: dict[str, int] = {}  # of load balancers, by name
-        self.unhealthy: dict[str, frozenset[str]] = {}
+        self.unhealthy: dict[str, set[str]] = {}
+        self._named: dict[str, str] = {}  # names of load balancers by Service
         # Made anew when they are next needed after a change.
         self._addresses: dict[str, str] | None = None
         self._ranges: dict[int, dict[int, str]] | None = None  # by mask, the narrowest first
@@ -193,6 +194,9 @@ class CloudState:
         ports: tuple[LoadBalancerPort, ...],
         nodes: tuple[str, ...],
         families: tuple[str, ...] = (IPV4,),
+        *,
+        service: str = "",
+        local: bool = False,
     ) -> LoadBalancer:
         """Create or update a load balancer. Raises: `QuotaExceeded`.
 
@@ -203,7 +207,14 @@ class CloudState:
             raise QuotaExceeded("load balancers")
         has = {} if existing is None else {family_of(ip): ip for ip in existing.ips}
         ips = [has.get(family) or self._public_ip(family) for family in families]
-        balancer = LoadBalancer(name, ips[0], ports, nodes, "".join(ips[1:]), self.ip_mode)
+        balancer = LoadBalancer(
+            name, ips[0], ports, nodes, "".join(ips[1:]), self.ip_mode, service, local
+        )
+        if existing is not None or local:
+            # A node that joins, or that may have no endpoint, must first pass a health check.
+            healthy = set(existing.nodes if existing else ()) - self.unhealthy.get(name, set())
+            self.unhealthy[name] = set(nodes) - healthy
+        self._named[service] = name
         for ip in has.values():
             del self._balancer_of[ip]
         self._balancer_of.update(dict.fromkeys(ips, name))
@@ -222,10 +233,16 @@ class CloudState:
     def delete_load_balancer(self, name: str) -> None:
         """Delete a load balancer; do nothing if it does not exist."""
         balancer = self.load_balancers.pop(name, None)
+        self.unhealthy.pop(name, None)
         for ip in () if balancer is None else balancer.ips:
             del self._balancer_of[ip]
 
     # -- the network ---------------------------------------------------------------------
+
+    def address_of(self, service: str) -> str:
+        """Return the public address of the Service ``namespace/name``; empty if it has none."""
+        balancer = self.load_balancers.get(self._named.get(service, ""))
+        return "" if balancer is None else balancer.ip
 
     def host_of(self, ip: str) -> str | None:
         """Return the host that receives packets for an address; ``None`` if there is no route.

@@ -28,8 +28,8 @@ from kactors.cluster.plan import (
 )
 from kactors.cluster.topology import CloudOptions, Topology
 from kactors.node.capacity import DEFAULT_CAPACITY
-from kactors.node.proxy.dataplane import NETWORK_ACTOR, CheckHealth
-from kactors.runtime import open_nursery, sleep
+from kactors.node.proxy.health_checks import CheckProxy
+from kactors.runtime import sleep
 from kactors.transport.envelope import Address
 
 #: Outside of the cluster.
@@ -108,6 +108,8 @@ def cloud_controller_manager(blueprint: Blueprint) -> Iterator[ActorPlan]:
 PERIOD_SECONDS: Final = 5.0
 _TIMEOUT_SECONDS: Final = 2.0
 _FAILURES: Final = 2
+NOTICE_SECONDS: Final = _FAILURES * PERIOD_SECONDS
+"""The longest time for which a load balancer uses a node that reports itself as unhealthy."""
 
 
 class BalancerHealthChecks(Actor):
@@ -130,31 +132,24 @@ class BalancerHealthChecks(Actor):
         """Check the nodes of all load balancers periodically."""
         while True:
             await sleep(PERIOD_SECONDS)
-            async with open_nursery() as nursery:  # a dead node delays no other's check
-                for balancer in tuple(self._state.load_balancers.values()):
-                    nursery.start_soon(self._check, balancer)
-            there = self._state.load_balancers
-            self._failures = {key: n for key, n in self._failures.items() if key[0] in there}
+            balancers = self._state.load_balancers
+            self._failures = {key: n for key, n in self._failures.items() if key[0] in balancers}
+            for balancer in balancers.values():
+                for node in balancer.nodes:  # a dead node delays no other check
+                    self.start_soon(self._check, balancer, node, name="health check")
 
-    async def _check(self, balancer: LoadBalancer) -> None:
-        """Check all nodes of a load balancer, and record the unhealthy ones."""
-        async with open_nursery() as nursery:
-            for node in balancer.nodes:
-                nursery.start_soon(self._ask, balancer, node)
-        self._state.unhealthy[balancer.name] = frozenset(
-            node
-            for node in balancer.nodes
-            if self._failures.get((balancer.name, node), 0) >= _FAILURES
-        )
-
-    async def _ask(self, balancer: LoadBalancer, node: str) -> None:
-        """Run one health check of a node, and count consecutive failures."""
-        port, key = balancer.ports[0], (balancer.name, node)
-        check = CheckHealth(port.node_port, port.protocol)
+    async def _check(self, balancer: LoadBalancer, node: str) -> None:
+        """Run one health check of a node, and record whether it gets connections."""
+        check = CheckProxy(balancer.service if balancer.local else "")
         try:
-            target = Address(node, NETWORK_ACTOR)
-            answer = await self.request(target, check, timeout=_TIMEOUT_SECONDS)
-            serves = answer.serves
+            target = Address(node, "kube-proxy")
+            healthy = (await self.request(target, check, timeout=_TIMEOUT_SECONDS)).healthy
         except RequestError:
-            serves = False
-        self._failures[key] = 0 if serves else self._failures.get(key, 0) + 1
+            healthy = False
+        key = balancer.name, node
+        self._failures[key] = 0 if healthy else self._failures.get(key, 0) + 1
+        unhealthy = self._state.unhealthy.setdefault(balancer.name, set())
+        if healthy:
+            unhealthy.discard(node)
+        elif self._failures[key] >= _FAILURES:
+            unhealthy.add(node)

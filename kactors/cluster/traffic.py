@@ -19,6 +19,7 @@ import attrs
 from kactors import classes
 from kactors.actors import Actor, RequestError
 from kactors.actors.supervision import above
+from kactors.api.names import is_ip
 from kactors.cluster.addresses import DNS_IP
 from kactors.node.dns.resolver import Dialer, ResolvConf
 from kactors.node.errors import ConnectionRefused, ConnectionTimedOut, LookupFailed, NoSuchName
@@ -27,6 +28,7 @@ from kactors.node.machine import Life, NodeMachine
 from kactors.node.proxy.dataplane import Attempt, Connection, DataPlane, Underlay
 from kactors.runtime import current_time, move_on_after, sleep
 from kactors.transport.streams import network_of
+from kactors.wire import evolve
 
 
 @classes.frozen
@@ -93,6 +95,14 @@ class CallOutcome(Enum):
     """No DNS server has answered."""
     FAILED = "failed"
     """The pod has accepted the connection, but not answered its HTTP request successfully."""
+
+
+def service_named(name: str, namespace: str = "default") -> str:
+    """Return ``namespace/name`` of the Service that a client calls; empty for an address."""
+    if not is_ip(name.strip("[]")):  # which returns the objections
+        return ""
+    service, _, rest = name.partition(".")
+    return f"{rest.partition('.')[0] or namespace}/{service}"
 
 
 @classes.frozen(kw_only=True)
@@ -287,6 +297,7 @@ class TrafficClient(Actor):
         traffic: the record, with the Service to call.
         underlay: the routes between nodes.
         dns_server: the address of the DNS Service.
+        public_address: for a client outside, returns the address of a Service's load balancer.
     """
 
     def __init__(
@@ -296,15 +307,18 @@ class TrafficClient(Actor):
         machine: NodeMachine,
         underlay: Underlay,
         dns_server: str = DNS_IP,
+        public_address: Callable[[str], str] | None = None,
     ) -> None:
+        self._public_address = public_address
         self._traffic = traffic
         self._node = node
         self._machine = machine
         self._underlay = underlay
         self._conf = ResolvConf.cluster_first(dns_server, traffic.target.namespace)
         self._turn = 0
-        #: The connections that are kept alive and not in use, by the client's address.
-        self._idle: dict[str, list[Connection]] = {}
+        #: The connections that are kept alive and not in use, by the client's address. Each has
+        #: the node that received its first packet.
+        self._idle: dict[str, list[tuple[Connection, str]]] = {}
         self._life: Life
 
     async def on_start(self) -> None:
@@ -357,7 +371,7 @@ class TrafficClient(Actor):
         finally:
             traffic.end(ticket)
         if target.keep_alive and connection is not None and outcome is CallOutcome.SERVED:
-            self._idle.setdefault(ip, []).append(connection)
+            self._idle.setdefault(ip, []).append((connection, dialer.attempt.host))
         attempt = None if outcome is CallOutcome.SERVED else dialer.attempt
         took_s = current_time() - began
         answered = ("", "", "", "")
@@ -371,9 +385,7 @@ class TrafficClient(Actor):
     ) -> tuple[CallOutcome, Connection | None]:
         try:
             kept = await self._kept_connection(dialer, target, ip) if target.keep_alive else None
-            connection = kept or await dialer.connect(
-                target.name, target.port, protocol=target.protocol, seconds=target.timeout_seconds
-            )
+            connection = kept or await self._new_connection(dialer, target)
         except NoSuchName:
             return CallOutcome.NO_SUCH_HOST, None
         except LookupFailed:
@@ -391,13 +403,30 @@ class TrafficClient(Actor):
                 return CallOutcome.FAILED, connection
         return (CallOutcome.MISROUTED if astray else CallOutcome.SERVED), connection
 
+    async def _new_connection(self, dialer: Dialer, target: TrafficTarget) -> Connection:
+        """Connect to the target; from outside of the cluster, through its load balancer."""
+        name, service = target.name, ""
+        if self._public_address and (service := service_named(name, target.namespace)):
+            name = self._public_address(service)
+            if not name:
+                raise NoSuchName(f"{service} has no load balancer")
+        connection = await dialer.connect(
+            name, target.port, protocol=target.protocol, seconds=target.timeout_seconds
+        )
+        return attrs.evolve(connection, service=service) if service else connection
+
     async def _kept_connection(
         self, dialer: Dialer, target: TrafficTarget, ip: str
     ) -> Connection | None:
         """Return the idle connection that was used last, of those that are still open."""
         while idle := self._idle.get(ip):
-            connection = idle.pop()
+            connection, entry = idle.pop()
+            if entry != connection.end.node:
+                # That node forwards every packet, so the call times out unless it answers.
+                first_hop = attrs.evolve(connection, end=evolve(connection.end, node=entry))
+                await self._plane.is_open(first_hop, ip, target.timeout_seconds, dialer.attempt)
             if await self._plane.is_open(connection, ip, target.timeout_seconds, dialer.attempt):
+                dialer.attempt.host = entry
                 return connection
         return None
 

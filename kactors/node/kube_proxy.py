@@ -10,7 +10,7 @@ from typing import Final
 import attrs
 
 from kactors import classes
-from kactors.actors import Actor
+from kactors.actors import Actor, serves
 from kactors.actors.supervision import at_least
 from kactors.api.meta import is_being_deleted, key_of, labels_of
 from kactors.api.objects import Object, field
@@ -21,6 +21,7 @@ from kactors.client.informer import ResourceEventHandlerFuncs, SharedInformer, S
 from kactors.client.rest import Client
 from kactors.node.machine import Life, NodeMachine
 from kactors.node.proxy.endpoint import service_key_of, slices_of_family
+from kactors.node.proxy.health_checks import CheckProxy, ProxyHealth
 from kactors.node.proxy.table import ServiceRule, ServiceTable, service_ports
 from kactors.runtime import current_time
 
@@ -82,6 +83,14 @@ class KubeProxy(Actor):
         client = Client.connect(self, self._config.client)
         self.informers = SharedInformerFactory(client, self.start_soon)
         self.start_soon(self._begin, self.informers)
+
+    @serves
+    def check_health(self, check: CheckProxy) -> ProxyHealth:
+        """Answer a load balancer. Terminating endpoints do not count, although they still serve."""
+        table = self._life.services
+        if check.service:
+            return ProxyHealth(self._complete and table.local_endpoints(check.service) > 0)
+        return ProxyHealth(self._complete and not table.node_leaves)
 
     async def _begin(self, informers: SharedInformerFactory) -> None:
         """Watch Services, EndpointSlices and the Node, and write the first rules."""

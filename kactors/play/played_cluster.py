@@ -189,10 +189,7 @@ class PlayedCluster:
             raise CannotPlay(problems or "the start was interrupted")
         environment.part(scenario, self.seed)
         environment.timeline.phases["chaos"] = 0.0
-        for calls in scenario.calls:
-            target = calls.fitted_to(environment.truth.get("services", *calls.service_key)).target
-            traffic = self.cluster.add_traffic(target, calls.hosts or None)
-            environment.traffic[calls.service] = traffic
+        environment.start_calls()
         self._load = ApiLoad(
             self.cluster, scenario.api_clients, self.seed, environment.scene.operations
         )

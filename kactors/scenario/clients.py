@@ -20,7 +20,7 @@ from kactors.checking.operation import Operation
 from kactors.client.errors import ClientError, WriteOutcomeUnknown
 from kactors.client.resource_client import ResourceClient
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
-from kactors.cluster.traffic import TrafficTarget
+from kactors.cluster.traffic import TrafficTarget, service_named
 from kactors.faults.checks import as_call
 from kactors.runtime import Random, current_time_ns, sleep
 from kactors.runtime.random import stream
@@ -45,7 +45,8 @@ class Calls:
 
     Attributes:
         service: the name of the Service as programs use it, such as ``web`` or ``web.default``.
-        hosts: the nodes on which the clients run; by default there is one on each node.
+        hosts: the nodes on which the clients run; by default there is one on each node. The
+            host ``admin`` is outside of the cluster, and calls through the Service's load balancer.
         port: the port of the Service. If that is 80, and the Service has only another one, that
             one is called.
         period_s: the mean time between two calls of a client; it varies by up to 50%.
@@ -96,6 +97,24 @@ class Calls:
         """The namespace and the name of the Service."""
         name, _, rest = self.service.partition(".")
         return rest.partition(".")[0] or _NAMESPACE, name
+
+    def check_reachable(self, service: Object | None, *, has_cloud: bool) -> None:
+        """Raise `InvalidScenario` if a client outside calls a Service without a load balancer."""
+        if ADMIN_HOST not in self.hosts or not service_named(self.service):
+            return
+        from kactors.cloud.service_controller import wants_balancer  # few runs have a cloud
+
+        needs = [] if has_cloud else ["the topology `cloud: true`"]
+        if service is not None and not wants_balancer(service):
+            has_class = field(service, "spec", "loadBalancerClass")
+            needs.append(
+                f"the Service {'no loadBalancerClass' if has_class else '`type: LoadBalancer`'}"
+            )
+        if needs:
+            raise InvalidScenario(
+                f"`{ADMIN_HOST}` is outside of the cluster, and `{self.service}` has no load "
+                f"balancer: give {' and '.join(needs)}, or omit `hosts` to call from the nodes"
+            )
 
     def fitted_to(self, service: Object | None) -> "Calls":
         """Return the calls with the only port of their Service in place of the default port."""

@@ -98,7 +98,10 @@ def test_which_nodes_are_behind_a_load_balancer() -> None:
     excluded["metadata"]["labels"] = {"node.kubernetes.io/exclude-from-external-load-balancers": ""}
     going = node("n4", providerID="x", taints=[{"key": "ToBeDeletedByClusterAutoscaler"}])
     also = node("n1", providerID="x")
-    assert balanced_nodes([good, excluded, going, also, node("n5")]) == ("n1", "n2")
+    also["metadata"]["labels"] = dict.fromkeys(excluded["metadata"]["labels"], "false")
+    deleted = node("n6", providerID="x")
+    deleted["metadata"]["deletionTimestamp"] = "2000-01-01T00:00:00Z"
+    assert balanced_nodes([good, excluded, going, deleted, also, node("n5")]) == ("n1", "n2")
 
 
 def test_which_services_have_a_load_balancer_and_what_it_is_called() -> None:

@@ -69,7 +69,11 @@ def _call_problems(records: Records, traffic: Traffic) -> dict[str, int]:
     alike: dict[tuple[object, ...], list[Call]] = {}
     for call in traffic.failures:
         attempt = call.attempt
-        way = None if attempt is None else (attempt.destination, bool(attempt.addresses))
+        way = (
+            None
+            if attempt is None
+            else (attempt.destination, attempt.host, bool(attempt.addresses))
+        )
         alike.setdefault((call.outcome, call.source, call.pod, way), []).append(call)
     largest = sorted(alike.values(), key=len, reverse=True)[:_WAYS_MAX]
     return most_frequent(_phases(records, largest))

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator, Sequence
 from fnmatch import fnmatchcase
-from ipaddress import ip_address
 from typing import TYPE_CHECKING, Final
 
 from kactors.api.gated_fields import gated_input
@@ -11,6 +10,8 @@ from kactors.api.objects import field
 from kactors.api.pods import all_containers
 from kactors.api.releases import FIELDS_SINCE, later_fields
 from kactors.cluster.pod_query import PodQuery
+from kactors.cluster.simulated import ADMIN_HOST
+from kactors.cluster.traffic import service_named
 from kactors.evidence.verdict import Coverage
 from kactors.faults.fault import Fault
 from kactors.faults.injector import Injector, WithoutEffect
@@ -203,12 +204,13 @@ def _untested_steps(environment: RunEnvironment) -> Untested:
 
 
 def _untested_clients(environment: RunEnvironment) -> Untested:
+    yield from _untested_routes(environment)
     for calls in environment.scenario.calls:
         traffic = environment.traffic.get(calls.service)
         if traffic is None or traffic.served_by:
             continue
         missing = environment.known.never_existed("services", *calls.service_key)
-        if not missing or _is_address(calls.service):
+        if not missing or not service_named(calls.service):
             was_called = any(traffic.counts.values())
             port = traffic.target.port
             missing = f"no pod answered on port {port}" if was_called else "none was made"
@@ -219,12 +221,33 @@ def _untested_clients(environment: RunEnvironment) -> Untested:
             yield f"client {name}", text
 
 
-def _is_address(text: str) -> bool:
-    try:
-        ip_address(text)
-    except ValueError:
-        return False
-    return True
+def _untested_routes(environment: RunEnvironment) -> Untested:
+    """Yield the calls that no goal can see, and the traffic policies that all clients bypass."""
+    scenario = environment.scenario
+    judged = {calls.service: calls for calls in scenario.calls}
+    outside = {calls.service_key for calls in scenario.calls if ADMIN_HOST in calls.hosts}
+    for calls in scenario.calls:
+        name = calls.service
+        if calls != judged[name]:
+            text = (
+                f"of several Calls of `{name}`, only the last was judged: list all hosts in one, "
+                "or spell the name differently in each, with and without its namespace"
+            )
+            yield f"several calls {name}", text
+        spec = field(
+            environment.truth.get("services", *calls.service_key) or {}, "spec", default={}
+        )
+        if spec.get("externalTrafficPolicy") == "Local" and calls.service_key not in outside:
+            needs = [f"the calls `hosts: [{ADMIN_HOST}]`"]
+            if scenario.topology.cloud is None:
+                needs.append("the topology `cloud: true`")
+            if spec["type"] != "LoadBalancer":
+                needs.append("the Service `type: LoadBalancer`")
+            text = (
+                f"externalTrafficPolicy: Local of `{name}` was not tested, because clients inside "
+                f"the cluster bypass the load balancer: give {' and '.join(needs)}"
+            )
+            yield f"load balancer {name}", text
 
 
 def _unused_images(environment: RunEnvironment) -> Untested:

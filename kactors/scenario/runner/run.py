@@ -359,11 +359,7 @@ class Course:
         self.injector.arm(until_s=now_s + 1)
 
     def _start_clients(self) -> None:
-        for calls in self.scenario.calls:
-            service = self.environment.truth.get("services", *calls.service_key)
-            target = calls.fitted_to(service).target
-            traffic = self.environment.cluster.add_traffic(target, calls.hosts or None)
-            self.environment.traffic[calls.service] = traffic
+        self.environment.start_calls()
         self.api_load.start()
         self.clients.start()
         self.environment.start_load()

@@ -242,6 +242,15 @@ class RunEnvironment:
         """Record the first reason for which the scenario is invalid."""
         self.admin.refused = self.admin.refused or problem
 
+    def start_calls(self) -> None:
+        """Start the calls of Services; call this at time 0. Raises: `InvalidScenario`."""
+        for calls in self.scenario.calls:
+            service = self.truth.get("services", *calls.service_key)
+            if isinstance(self.cluster, SimulatedCluster):  # live clients call the cluster IP
+                calls.check_reachable(service, has_cloud=self.cluster.cloud is not None)
+            target = calls.fitted_to(service).target
+            self.traffic[calls.service] = self.cluster.add_traffic(target, calls.hosts or None)
+
     def start_load(self) -> None:
         """Start the scenario's load; call this at time 0."""
         for load in self.scenario.load:
@@ -357,10 +366,19 @@ class RunEnvironment:
             if held >= _UP_HELD_S and setup:
                 self.admin.start([Apply(setup, at_s=0.0)])
                 held, setup, begins_s = 0, (), self.world.time + scenario.setup_s
-            elif held >= _UP_HELD_S and self.world.time >= begins_s:
+            elif held >= _UP_HELD_S + self._health_check_s() and self.world.time >= begins_s:
                 self._begin_scenario_time()
                 return
         self.object_to_waiting("never came up", waiting)
+
+    def _health_check_s(self) -> float:
+        """Return the time that load balancers need to find the pods of a settled workload."""
+        cloud = getattr(self.cluster, "cloud", None)  # which a live cluster lacks
+        if cloud is None or not cloud.load_balancers:
+            return 0.0
+        from kactors.cluster.cloud import PERIOD_SECONDS
+
+        return PERIOD_SECONDS
 
     def begin_unsettled(self) -> bool:
         """Start scenario time although the workload has not come up; return whether that can be.

@@ -10,7 +10,8 @@ from typing import Final
 
 from kactors.api.meta import is_being_deleted, is_true, labels_of, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
-from kactors.cluster.traffic import Call, CallOutcome
+from kactors.cluster.simulated import ADMIN_HOST
+from kactors.cluster.traffic import Call, CallOutcome, service_named
 from kactors.faults.services import PacketFault
 from kactors.node.proxy.dataplane import POD_NETWORK_FAULT, Attempt
 from kactors.node.proxy.routing import Destination, Verdict
@@ -28,10 +29,13 @@ def call_problem(records: Records, call: Call) -> str:
     """Return where and why a call failed; only the outcome if that is unknown."""
     attempt, zero_s = call.attempt or Attempt(), records.seconds(0)
     begin_s, end_s = zero_s + call.began_s, zero_s + call.began_s + call.seconds
-    way = _CallRoute(records, _node_of(records, call.source), begin_s, end_s)
+    if call.source == ADMIN_HOST and (service := service_named(call.name)):
+        way: _CallRoute = _BalancedRoute(records, attempt.host, begin_s, end_s, service)
+    else:
+        way = _CallRoute(records, _node_of(records, call.source), begin_s, end_s)
     match call.outcome:
         case CallOutcome.NO_SUCH_HOST:
-            return _no_such_name(records, call.name)
+            return _no_such_name(records, call)
         case CallOutcome.MISROUTED:
             return (
                 f"pod {_without_default_namespace(call.pod)} on {call.node} answered, which is "
@@ -48,7 +52,7 @@ def call_problem(records: Records, call: Call) -> str:
             return ""
     if not attempt.addresses and attempt.destination is not None:
         return f"the name {call.name} was not resolved: {way.problem(attempt, call.outcome)}"
-    return _no_such_port(records, call.name, attempt) or way.problem(attempt, call.outcome)
+    return _no_such_port(records, call, attempt) or way.problem(attempt, call.outcome)
 
 
 def api_problem(records: Records, begin_s: float, end_s: float) -> str:
@@ -83,6 +87,10 @@ def _without_default_namespace(name: str) -> str:
     return name.removeprefix("default/")
 
 
+def _is_ready(pod: Object) -> bool:
+    return is_true(pod, "Ready") and not is_being_deleted(pod)
+
+
 def _node_of(records: Records, source: str) -> str:
     """Return the node of a client, which is a node itself or a pod ``namespace/name``."""
     namespace, _, name = source.rpartition("/")
@@ -91,26 +99,30 @@ def _node_of(records: Records, source: str) -> str:
     return str(field(pods[-1], "spec", "nodeName", default="")) if pods else source
 
 
-def _no_such_name(records: Records, called: str) -> str:
-    name, _, rest = called.partition(".")
+def _no_such_name(records: Records, call: Call) -> str:
+    name, _, rest = call.name.partition(".")
     namespace = rest.partition(".")[0] or "default"
     for change in reversed(records.history("services", namespace, name)):
         if marks(change):
             author, at = author_text(records.author(change)), records.seconds(change.at_ns)
             return f"no such name: {author} deleted Service {name} {at_text(at)}"
     if records.history("services", namespace, name):
+        if call.source == ADMIN_HOST:
+            return f"no such name: Service {name} had no load balancer"
         return f"no such name: the DNS servers did not know Service {name} yet"
     return f"no such name: there is no Service {name} in namespace {namespace}"
 
 
-def _no_such_port(records: Records, called: str, attempt: Attempt) -> str:
+def _no_such_port(records: Records, call: Call, attempt: Attempt) -> str:
     """Describe a call to the address of a Service at a port that the Service does not have."""
-    name, _, rest = called.partition(".")
+    name, _, rest = call.name.partition(".")
     history = records.history("services", rest.partition(".")[0] or "default", name)
     spec = field(history[-1].after or {}, "spec", default={}) if history else {}
     ports = [port["port"] for port in spec.get("ports") or ()]
     destination = attempt.destination
-    if destination is None or destination.ip != spec.get("clusterIP") or destination.port in ports:
+    if destination is None or not ports or destination.port in ports:
+        return ""
+    if call.source != ADMIN_HOST and destination.ip != spec.get("clusterIP"):
         return ""
     return (
         f"Service {name} has no port {destination.port}, only {', '.join(map(str, ports))}: "
@@ -125,6 +137,7 @@ class _CallRoute:
         self._records = records
         self._node = node
         self._begin_s, self._end_s = begin_s, end_s
+        self._decided_s = end_s
 
     @property
     def stale(self) -> str:
@@ -177,9 +190,7 @@ class _CallRoute:
         namespace, _, name = service.rpartition("/")
         problem = f"no address behind Service {_without_default_namespace(service)}"
         pods = list(self._selected(namespace, name))
-        ready = [
-            name_of(pod) for pod in pods if is_true(pod, "Ready") and not is_being_deleted(pod)
-        ]
+        ready = [name_of(pod) for pod in pods if _is_ready(pod)]
         if ready:
             return f"{problem} in {self.stale}; pod {ready[0]} was ready"
         if not pods:
@@ -216,7 +227,7 @@ class _CallRoute:
     def _at_call_time(self, resource: str, namespace: str, name: str) -> Object | None:
         obj = None
         for change in self._records.history(resource, namespace, name):
-            if self._records.seconds(change.at_ns) <= self._end_s:
+            if self._records.seconds(change.at_ns) <= self._decided_s:
                 obj = change.after
         return obj
 
@@ -241,3 +252,56 @@ class _CallRoute:
 
     def _path_problem(self, host: str) -> str:
         return way_problem(self._records, self._node, host, self._begin_s, self._end_s)
+
+
+class _BalancedRoute(_CallRoute):
+    """The route of a call from outside, from the node that the load balancer has chosen.
+
+    The client does not learn which pod that node has chosen, so all candidates are examined.
+    """
+
+    def __init__(
+        self, records: Records, node: str, begin_s: float, end_s: float, service: str
+    ) -> None:
+        super().__init__(records, node, begin_s, end_s)
+        self._service = service
+        self._decided_s = begin_s  # a dropped call ends much later, with its timeout
+
+    def problem(self, attempt: Attempt, outcome: CallOutcome) -> str:
+        """Return the problem at the load balancer, at its node, or behind that."""
+        from kactors.cluster.cloud import NOTICE_SECONDS  # few runs have a cloud
+
+        node, (namespace, name) = self._node, self._service.split("/", 1)
+        is_kept = attempt.destination is not None and attempt.destination.service
+        sent = f"{'an open connection led' if is_kept else 'the load balancer sent it'} to {node}"
+        if trouble := way_problem(self._records, ADMIN_HOST, node, self._begin_s, self._end_s):
+            return f"{sent}, which did not answer: {trouble}"
+        pods = list(self._selected(namespace, name))
+        if not is_kept and not any(map(_is_ready, pods)):
+            return self._no_address(self._service)
+        if not node:
+            return f"no node had passed the health checks of the load balancer of Service {name}"
+        spec = field(self._at_call_time("services", namespace, name) or {}, "spec", default={})
+        if is_kept or spec.get("externalTrafficPolicy") == "Local":
+            pods = [pod for pod in pods if field(pod, "spec", "nodeName") == node]
+            if not is_kept and not any(map(_is_ready, pods)):
+                return (
+                    f"{sent}, which had no ready pod left (externalTrafficPolicy: Local); health "
+                    f"checks take up to {NOTICE_SECONDS:g} s to notice that, so a pod that is "
+                    "deleted needs a longer preStop hook than that"
+                )
+        suspects = [*filter(None, map(self._trouble_of, pods))][:_NAMED_MAX]
+        if attempt.problem == POD_NETWORK_FAULT:
+            suspects = [POD_NETWORK_FAULT]
+        elif ranges := spec.get("loadBalancerSourceRanges"):
+            suspects.append(f"the Service admitted only clients in {', '.join(ranges)}")
+        result = "was refused" if outcome is CallOutcome.REFUSED else "got no answer"
+        why = f"; at that time, {'; '.join(suspects)}" if suspects else ", for an unknown reason"
+        return f"{sent}, where it {result}{why}"
+
+    def _trouble_of(self, pod: Object) -> str:
+        """Return what could have kept a pod from answering; empty if nothing is known."""
+        host = field(pod, "spec", "nodeName", default="")
+        if trouble := self._path_problem(host):
+            return f"pod {name_of(pod)} on {host} could not answer: {trouble}"
+        return "" if _is_ready(pod) else state_of(self._records, pod, self._end_s)

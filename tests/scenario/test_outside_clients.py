@@ -1,0 +1,124 @@
+"""Clients outside of the cluster call a Service by name, through its load balancer."""
+
+import pytest
+
+from kactors.cluster.topology import CloudOptions
+from kactors.scenario import (
+    Always,
+    At,
+    Bounce,
+    Calls,
+    Delete,
+    Drain,
+    FaultPlan,
+    For,
+    Scale,
+    Served,
+    StopActor,
+    Topology,
+    deployment,
+    service,
+)
+from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.runner.run import run
+from tests.scenario.shared_starts import branched
+from tests.scenario.tiny import quick
+
+DRAIN = (Drain("n1", at_s=2),)
+
+
+def outside(**more):
+    return (Calls("web", ["admin"], period_s=0.2, **more),)
+
+
+def balanced(policy="Local", *, pods=2, hook_s=0, mode="VIP", **more):
+    hook = {"lifecycle": {"preStop": {"sleep": {"seconds": hook_s}}}} if hook_s else {}
+    fields = {
+        "topology": Topology.of(1, 2, cloud=CloudOptions(ip_mode=mode)),
+        "workload": (
+            deployment("web", pods, container=hook),
+            service("web", type="LoadBalancer", externalTrafficPolicy=policy),
+        ),
+        "calls": outside(),
+        "faults": FaultPlan(),
+        "goals": (Always("served", Served("web")),),
+        "chaos_s": 20,
+    }
+    return quick(**fields | more)
+
+
+def down(node):
+    return FaultPlan((Bounce(node, start=At(2), end=For(15)),))
+
+
+@pytest.mark.parametrize(
+    "scenario",
+    [
+        pytest.param(balanced("Cluster"), id="nothing happens"),
+        pytest.param(balanced("Cluster", calls=outside(path="/")), id="a page"),
+        pytest.param(balanced(pods=1, mode="Proxy"), id="a node never had a pod"),
+        pytest.param(balanced(hook_s=15, script=DRAIN), id="the hook outlasts the checks"),
+        pytest.param(
+            balanced(hook_s=15, script=DRAIN, calls=outside(keep_alive=True)), id="kept alive"
+        ),
+    ],
+)
+def test_every_call_is_served_from_time_0_on(scenario):
+    outcome = branched(scenario)
+    assert (outcome.violations, outcome.coverage.warnings) == ((), ())
+    assert outcome.timeline.availability[0].served == outcome.timeline.availability[0].calls > 80
+
+
+@pytest.mark.parametrize(
+    ("scenario", "cause"),
+    [
+        (balanced(script=DRAIN), "sent it to n1, which had no ready pod left"),
+        (balanced(script=DRAIN, hook_s=3), "needs a longer preStop hook"),
+        (balanced(faults=down("n1")), "sent it to n1, which did not answer"),
+        (balanced(script=(Scale("web", replicas=0, at_s=2),)), "no address behind Service web"),
+        (balanced(script=(Delete("web", kind="services", at_s=2),)), "deleted Service web"),
+        (balanced(calls=outside(port=81)), "Service web has no port 81, only 80"),
+    ],
+)
+def test_a_lost_call_is_explained_by_its_cause(scenario, cause):
+    (violation,) = branched(scenario).violations
+    assert cause in violation.text
+
+
+def test_a_healthy_node_forwards_calls_to_the_pod_of_a_lost_one():
+    outcome = branched(balanced("Cluster", faults=down("n1"), goals=()))
+    assert any(
+        "sent it to n2" in text and "on n1 could not answer" in text
+        for text in outcome.timeline.availability[0].problems
+    )
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_an_open_connection_needs_the_node_at_which_it_has_entered(seed):
+    """The first connection enters at n1, and the seed chooses its pod."""
+    scenario = balanced("Cluster", faults=down("n1"), calls=outside(keep_alive=True), goals=())
+    problems = branched(scenario, seed).timeline.availability[0].problems
+    assert any("an open connection led to n1, which did not answer" in text for text in problems)
+
+
+@pytest.mark.parametrize(
+    ("calls", "advice"),
+    [
+        ((Calls("web"),), "bypass the load balancer: give the calls `hosts: [admin]`"),
+        ((*outside(), Calls("web")), "of several Calls of `web`, only the last was judged"),
+    ],
+)
+def test_a_run_says_that_it_has_not_judged_the_load_balancer(calls, advice):
+    (warning,) = branched(balanced(calls=calls)).coverage.warnings
+    assert advice in warning
+
+
+def test_a_service_without_a_load_balancer_is_refused_with_advice():
+    with pytest.raises(InvalidScenario, match="`cloud: true` and the Service `type: LoadBalancer`"):
+        run(quick(calls=outside()), 0)
+
+
+def test_a_node_fails_its_health_checks_while_kube_proxy_is_down():
+    stops = [StopActor(f"{node}/kube-proxy", start=At(1), end=For(19)) for node in ("n1", "n2")]
+    (violation,) = branched(balanced("Cluster", faults=FaultPlan(tuple(stops)))).violations
+    assert "no node had passed the health checks" in violation.text
