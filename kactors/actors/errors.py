@@ -101,6 +101,19 @@ class LifeOverError(RequestError):
         )
 
 
+@remote_error("kactors.reset")
+class ResetError(RequestError):
+    """The fault `Reset` has broken the connection of a request in a simulated cluster."""
+
+    address: str
+
+    def __str__(self) -> str:
+        return (
+            f"the connection to {self.address} was reset; "
+            "whether the request was carried out is unknown"
+        )
+
+
 @remote_error("kactors.no-such-actor")
 class NoSuchActorError(RequestError):
     """No actor has that name there; nothing was carried out."""

@@ -11,6 +11,7 @@ from kactors.actors.errors import (
     DeadlineExceededError,
     LifeOverError,
     MessageTooLargeError,
+    ResetError,
     UnreadableAnswerError,
 )
 from kactors.actors.large_messages import LARGE_LIMITS, FetchAnswer, LargeAnswer
@@ -309,10 +310,21 @@ class Outgoing:
 
         Otherwise they would wait until their deadlines.
         """
+        self._fail_requests(LifeOverError, lambda to, number: to == host and number not in waiting)
+
+    def on_reset(self, is_parted: Callable[[str], bool]) -> bool:
+        """Fail the requests to some hosts; return whether there were any."""
+        return self._fail_requests(ResetError, lambda host, _: is_parted(host))
+
+    def _fail_requests(
+        self, error_of: Callable[[str], Exception], is_chosen: Callable[[str, int], bool]
+    ) -> bool:
+        found = False
         for number, (waiter, target) in tuple(self.pending.items()):
-            if target.host == host and number not in waiting:
-                error = encode(LifeOverError(str(target)))
+            if is_chosen(target.host, number):
+                found, error = True, encode(error_of(str(target)))
                 waiter.wake(Envelope(_FAILURE, target, 0, target, 0, number, 0, -1, error))
+        return found
 
 
 class _ReplyCallback:

@@ -244,6 +244,16 @@ class StreamTable:
         for stream_reader in tuple(self._readers.values()):
             stream_reader.on_life_over(host, last, change)
 
+    def on_reset(self, is_parted: Callable[[str], bool]) -> bool:
+        """Break the streams from and to some hosts; return whether there were any."""
+        writers = [writer for writer in self._writers.values() if is_parted(writer.key.host)]
+        readers = [reader for reader in self._readers.values() if is_parted(reader.target.host)]
+        for writer in writers:
+            writer.on_break("the connection was reset")
+        for reader in readers:
+            reader.on_lost("the connection was reset")
+        return bool(writers or readers)
+
     def close(self, reason: str) -> None:
         """Break every stream that is read here: the host's actors are being stopped."""
         for stream_reader in tuple(self._readers.values()):

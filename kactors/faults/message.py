@@ -83,7 +83,7 @@ def _check_messages(instance: object, field: Field, value: object) -> None:
 @kind_of_fault
 @attrs.frozen(repr=False)
 class Drop(Fault):
-    """Messages that match a pattern are lost.
+    """Messages that match a pattern are lost; TCP does not repeat them.
 
     Attributes:
         messages: the pattern of the messages.

@@ -1,6 +1,7 @@
 """Faults of links: partitions, and links that delay, lose, repeat or limit messages.
 
-Each consists of rules for links, which `kactors.transport.link` applies.
+Each consists of rules for links, which `kactors.transport.link` applies. They act on packets. A
+message of a plain actor is one packet; in a simulated cluster all but UDP travels as over TCP.
 """
 
 from abc import abstractmethod
@@ -77,7 +78,8 @@ class LinkFault(NetworkFault):
 class Cut(LinkFault):
     """Two hosts cannot reach each other, in both directions or in one.
 
-    Tests failure detection: which hosts consider which others dead, and why.
+    Tests failure detection: which hosts consider which others dead, and why. TCP stalls in both
+    directions, and goes on at its next retransmission after the cut, unless it was given up.
     """
 
     @property
@@ -96,7 +98,7 @@ def check_latency(instance: object, field: Field, value: object) -> None:
 @kind_of_fault
 @attrs.frozen(repr=False)
 class Delay(LinkFault):
-    """Messages between two hosts take longer."""
+    """Packets between two hosts take longer; a new connection needs a round trip more."""
 
     latency: Latency = attrs.field(validator=check_latency)
 
@@ -109,7 +111,11 @@ class Delay(LinkFault):
 @kind_of_fault
 @attrs.frozen(repr=False)
 class Loss(LinkFault):
-    """A share of the messages between two hosts is lost."""
+    """A share of the packets between two hosts is lost.
+
+    TCP repeats them, so a simulated cluster's requests, watches and calls are late. DNS queries and
+    the messages of plain actors are lost. `Drop` loses messages in a cluster, too.
+    """
 
     probability: float = attrs.field(validator=check_probability)
 
@@ -122,7 +128,9 @@ class Loss(LinkFault):
 @kind_of_fault
 @attrs.frozen(repr=False)
 class Duplicate(LinkFault):
-    """A share of the messages between two hosts arrives twice.
+    """A share of the packets between two hosts arrives twice.
+
+    TCP discards the copies, so only UDP and plain actors see them.
 
     Attributes:
         probability: the probability of a second copy.
@@ -141,7 +149,9 @@ class Duplicate(LinkFault):
 @kind_of_fault
 @attrs.frozen(repr=False)
 class Reorder(LinkFault):
-    """A share of the messages between two hosts arrives after later ones.
+    """A share of the packets between two hosts arrives after later ones.
+
+    TCP restores the order of each connection, so only UDP and plain actors see another.
 
     Attributes:
         probability: the probability of being overtaken.
@@ -171,7 +181,7 @@ class Throttle(LinkFault):
 
     Attributes:
         bytes_per_second: the capacity of the link.
-        backlog_bytes: the maximum size of the queue; further messages are lost.
+        backlog_bytes: the maximum size of the queue; further packets are lost.
     """
 
     bytes_per_second: float = attrs.field(validator=check_rate)
@@ -215,7 +225,8 @@ class _Resetting(Effect["Reset"]):
 class Reset(Fault):
     """The open TCP connections between two hosts are reset, as by a restart of a load balancer.
 
-    Data on their way are lost, and new connections work. Messages of actors are not affected.
+    Data on their way are lost, and new connections work. In a cluster, watches break, requests
+    fail, and kept-alive calls connect again. Plain actors are not affected.
 
     Attributes:
         source: a host, several, or ``*`` for every host.

@@ -137,6 +137,6 @@ def why_no_effect(fault: Fault) -> str:
         case ServiceFault():
             return "it affected no call while it lasted"
         case Reset():
-            return "these hosts had no open TCP connection; the messages of actors need none"
+            return "these hosts had no open TCP connection; actors outside a cluster need none"
     lasted = " while it lasted" if fault.lasting else ""
     return f"it affected nothing on {', '.join(fault.hosts())}{lasted}"

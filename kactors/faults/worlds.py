@@ -205,7 +205,22 @@ class SimTarget(WorldTarget):
         for endpoint in endpoints:
             endpoint.on_reset()
             endpoint.peer.on_reset()
-        return bool(endpoints)
+        return self._reset_messages(ones, others) or bool(endpoints)
+
+    def _reset_messages(self, ones: Collection[str], others: Collection[str]) -> bool:
+        """Do the same to the requests, streams and calls of a cluster."""
+        flows, tcp = self._world.network.flows, self._world.network.tcp
+        if flows is None:
+            return False
+        tcp.resets.append((frozenset(ones), frozenset(others)))
+        up = {name: host for name, host in self._world.hosts.items() if host.machine.up}
+        found = any(tcp.was_reset(*pair, -1) and {*pair} <= up.keys() for pair in tcp.kept_alive)
+        for name, host in up.items():
+            is_parted = partial(tcp.was_reset, name, since=-1)
+            found |= flows.reset(name, is_parted)
+            found |= host.system.streams.on_reset(is_parted)
+            found |= host.system.outgoing.on_reset(is_parted)
+        return found
 
     def points(self) -> Points:
         """Return the source of the trigger `Point`."""

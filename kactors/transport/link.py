@@ -51,6 +51,7 @@ class Link:
         source: the host that sends.
         target: the host that receives.
         rules: the active rules in the order in which they were set; usually empty.
+        flows: the number of `MessageFlow` objects between its hosts; no message may bypass them.
         horizon_ns: the arrival of the latest message that was not overtaken; no later
             message arrives before it unless it is reordered.
         shortcut_ns: the arrival of the latest message that took a shortcut.
@@ -64,6 +65,7 @@ class Link:
         "_latency",
         "_seed",
         "_sources",
+        "flows",
         "horizon_ns",
         "lost",
         "rules",
@@ -77,6 +79,7 @@ class Link:
         self.source = source
         self.target = target
         self.rules: tuple[AppliedRule, ...] = ()
+        self.flows = 0
         self.horizon_ns = self.shortcut_ns = -1
         self.lost: dict[str, int] = {}
         self.timing: Timing | None = None
@@ -126,10 +129,12 @@ class Link:
     @property
     def silent(self) -> bool:
         """True if the link drops or holds all messages."""
-        return any(
-            rule.cut or rule.clog or rule.loss >= 1.0
-            for rule in (applied.setting.rule for applied in self.rules)
-        )
+        return self.is_cut or self.clogged
+
+    @property
+    def is_cut(self) -> bool:
+        """True if the link drops all messages."""
+        return any(applied.setting.rule.loses_all for applied in self.rules)
 
     def judge(
         self,
@@ -242,7 +247,7 @@ class LinkRules:
         self._settings: list[OwnedRule] = []
         self._spared: frozenset[str] = frozenset()
         self._felt: dict[str, Felt] = {}
-        self.on_change: list[Callable[[Link], None]] = []
+        self.on_change: list[Callable[[Link], object]] = []
 
     @property
     def seed(self) -> int:

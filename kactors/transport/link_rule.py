@@ -65,6 +65,11 @@ class LinkRule:
     throughput: float | None = attrs.field(default=None, validator=_check_throughput)
     backlog_bytes: int = attrs.field(default=1 << 24, validator=_check_size)
 
+    @property
+    def loses_all(self) -> bool:
+        """True if every message is lost."""
+        return self.cut or self.loss >= 1.0
+
 
 class Felt:
     """The number of messages that were affected by the rules of one owner."""

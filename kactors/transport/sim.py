@@ -11,6 +11,8 @@ lost. So is what a host sends to another in one turn beyond the room of the live
 A message that was sent before a link was cut still arrives. If the receiver has restarted since,
 the incarnation in the envelope shows that the message was meant for its earlier life.
 
+In a cluster, `kactors.transport.message_flows` repeats what a link drops, as TCP does.
+
 If the link's timing varies, an answer within a host is handed over at once, as in the live world.
 """
 
@@ -19,7 +21,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from kactors.evidence.digest import Digest
 from kactors.evidence.trace import Level, Recorder, Value
@@ -32,6 +34,9 @@ from kactors.transport.link import HELD, LatencyOf, Link, LinkRules
 from kactors.transport.losses import BURST_BYTES_MAX, BURST_MAX
 from kactors.transport.streams.sim.network import SimStreamNetwork
 from kactors.transport.streams.sim.tcp_stack import TcpNetwork
+
+if TYPE_CHECKING:
+    from kactors.transport.message_flows import MessageFlows
 
 _REQUEST: Final = int(Kind.REQUEST)
 _ANSWERS: Final = frozenset({Kind.REPLY, Kind.FAILURE})
@@ -120,6 +125,9 @@ class Route:
 
     `SimTransport.send` and `arrive` are the fast path of a message; the other methods are used if
     rules, hooks, a trace or the state of the host matter.
+
+    Attributes:
+        back: the link that acknowledgements take; in a world without them, ``link`` itself.
     """
 
     __slots__ = (
@@ -128,6 +136,7 @@ class Route:
         "_scheduler",
         "_source",
         "_under_way",
+        "back",
         "link",
         "port",
         "sent",
@@ -139,11 +148,17 @@ class Route:
         self._scheduler = network.scheduler
         self._source = source
         self.link = link
+        self.back = link if network.flows is None else network.rules.link(link.target, link.source)
         self.port = port
         self.sent = 0
         self.turn = -1  # in which the latest message was sent
         self._under_way = 0  # messages of a host to itself
         self._burst = (-1, 0, 0)  # a turn with several messages, their number and their bytes
+
+    @property
+    def is_sender_frozen(self) -> bool:
+        """True if the sending host is paused with its kernel."""
+        return self._network.tcp.stack(self.link.source).paused
 
     def has_room(self, envelope: Envelope) -> bool:
         """Count a further message of the present turn; return whether a live queue takes it."""
@@ -174,6 +189,15 @@ class Route:
         self._send_over_link(envelope, flow)
 
     def _send_over_link(self, envelope: Envelope, flow: int, *, through_clog: bool = False) -> None:
+        link, flows = self.link, self._network.flows
+        if (
+            flows is not None
+            and (link.rules or link.flows or self.back.rules)
+            and self.port is not self._source
+            and (through_clog or not link.clogged)
+            and flows.take(self, envelope, flow)
+        ):
+            return
         now_ns = self._scheduler.now_ns
         size = len(envelope.payload)
         delays = self.link.judge(now_ns, envelope.kind, size, through_clog=through_clog)
@@ -182,7 +206,7 @@ class Route:
             self._hold_envelope("clogged", envelope, go_on)
             return
         if not delays:
-            self._trace_loss("lost", envelope, flow)
+            self.trace_loss("lost", envelope, flow)
         arrive: Deliver = self.arrive
         if self.link.timing is not None and self.port is self._source:
             is_first = not (self._under_way or self.link.rules) and self.link.shortcut_ns < now_ns
@@ -224,7 +248,7 @@ class Route:
         deliver(envelope)
 
     def arrive_as(self, envelope: Envelope, flow: int) -> None:
-        """Let a message arrive that has left on a shortcut, with its number in the trace."""
+        """Let a message arrive from a shortcut or a flow, with its number in the trace."""
         self._arrive_with_hooks(envelope, flow)
 
     def trace_sending(self, envelope: Envelope) -> int:
@@ -290,12 +314,13 @@ class Route:
 
     def _drop_envelope(self, reason: str, envelope: Envelope, flow: int) -> None:
         self.link.lose(reason)
-        self._trace_loss(reason, envelope, flow)
+        self.trace_loss(reason, envelope, flow)
 
     def _hold_envelope(self, reason: str, envelope: Envelope, go_on: Callable[[], None]) -> None:
         self._network.hold(envelope, reason, self.link, go_on)
 
-    def _trace_loss(self, reason: str, envelope: Envelope, flow: int) -> None:
+    def trace_loss(self, reason: str, envelope: Envelope, flow: int) -> None:
+        """Record that a message will never arrive."""
         recorder = self._network.recorder
         if recorder is not None:
             self._trace_envelope(recorder, self._source.host, "lost", envelope, flow, reason=reason)
@@ -341,6 +366,7 @@ class SimNetwork(MessageHooks):
 
     Attributes:
         rules: the rules of the links, by which faults affect messages.
+        flows: if set before the first host is added, messages travel as over TCP.
         describe: names a payload in the trace.
         tcp: the streams of bytes of this world, and the names of its hosts.
     """
@@ -364,7 +390,8 @@ class SimNetwork(MessageHooks):
         self.recorder = recorder
         self.describe: Callable[[bytes], str] | None = None
         self._ports: dict[str, Port] = {}
-        self._flows = 0
+        self.flows: MessageFlows | None = None
+        self._traced = 0
 
     def transport(self, host: NetworkHost) -> SimTransport:
         """Return a transport for one life of a host."""
@@ -372,7 +399,12 @@ class SimNetwork(MessageHooks):
         if port.host is not host:
             port.host = host
             host.on_crash.append(port.forget)
+            host.on_crash.append(partial(self._close_flows, host.name))
         return SimTransport(self, port)
+
+    def _close_flows(self, host: str) -> None:
+        if self.flows is not None:
+            self.flows.close(host)
 
     def streams(self, host: NetworkHost) -> SimStreamNetwork:
         """Return a host's network for byte streams; its `stack` must be notified of crashes."""
@@ -388,8 +420,8 @@ class SimNetwork(MessageHooks):
 
     def next_flow(self) -> int:
         """Return a number that names a message in the trace, from its sending to its end."""
-        self._flows += 1
-        return self._flows
+        self._traced += 1
+        return self._traced
 
 
 class SimTransport:
@@ -430,7 +462,8 @@ class SimTransport:
         link = route.link
         network = self._network
         is_within_host = link.timing and route.port is self._port
-        if link.rules or is_within_host or network.on_send or network.recorder is not None:
+        is_troubled = link.rules or link.flows or route.back.rules
+        if is_troubled or is_within_host or network.on_send or network.recorder is not None:
             route.send(envelope)
             return
         self._call_at(link.arrival_ns(self._scheduler.now_ns, kind), route.arrive, envelope)

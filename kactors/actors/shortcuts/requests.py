@@ -112,7 +112,7 @@ class Call:
             # With its payload, by which a plain answer is checked.
             sender.reply(sealed(self.header, self.message), answer)
             return
-        if back.link.rules or sender.silent or not back.is_received():
+        if sender.silent or not back.is_open():
             sender.reply(self.header, answer)
             return
         _, source, life, target, _, number, _, _, _ = self.header

@@ -72,8 +72,10 @@ class Way:
         self.back: Way = self
 
     def is_open(self) -> bool:
-        """Return whether neither direction has a rule, and the other host takes messages."""
-        return not (self.link.rules or self.back.link.rules) and self.is_received()
+        """Return whether neither direction has a rule or a backlog, and the other host listens."""
+        return (
+            not (self.link.rules or self.back.link.rules or self.link.flows) and self.is_received()
+        )
 
     def is_received(self) -> bool:
         """Return whether a message that arrives now goes straight to the host's actors."""

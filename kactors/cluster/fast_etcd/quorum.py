@@ -19,15 +19,18 @@ from collections.abc import Sequence
 from typing import Final, Protocol
 
 from kactors.actors.world import World
+from kactors.cluster.connections import PEER_PATIENCE_SECONDS
 from kactors.etcd.server.config import MemberConfig
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.random import stream
 from kactors.runtime.sim.host import SimHost
-from kactors.transport.link import HELD, Link
+from kactors.transport.link import Link
+from kactors.transport.retransmission import delivery_ns
 
 #: Links key their random streams by the kind of a message; no envelope has this one.
 _PEER_KIND: Final = 100
 _HEARTBEAT_BYTES: Final = 50
+_PATIENCE_NS: Final = round(PEER_PATIENCE_SECONDS * NANOSECONDS)
 
 
 class Seat:
@@ -162,11 +165,15 @@ class Quorum:
         """Return how long a message would take now; None if it would not arrive."""
         if not target.runs:
             return None
-        link = self._links[source, target]
+        link, now_ns = self._links[source, target], self._kernel.now_ns
+        if not self.steady and (back := self._links[target, source]).rules and back.is_cut:
+            link = back  # TCP sends nothing without acknowledgements
         if not link.rules:
             return link.draw(_PEER_KIND)
-        delays = link.judge(self._kernel.now_ns, _PEER_KIND, size, ordered=False)
-        return delays[0] if delays and delays is not HELD else None
+        if link.silent:
+            link.judge(now_ns, _PEER_KIND, size, ordered=False)  # which counts the fault's effect
+            return None
+        return delivery_ns(link, now_ns, _PEER_KIND, size, _PATIENCE_NS)
 
     def replicate_ns(self, leader: Seat, size: int = _HEARTBEAT_BYTES) -> int | None:
         """Send the leader's writes to its followers; return the time until a quorum has answered.

@@ -11,7 +11,7 @@ from ipaddress import ip_network
 from typing import Final, Protocol, TypeVar, runtime_checkable
 
 from kactors import classes
-from kactors.actors.errors import RequestError
+from kactors.actors.errors import RequestError, ResetError
 from kactors.actors.request import Request
 from kactors.actors.requester import Requester
 from kactors.api.service_addresses import canonical_ip, family_of, number_of
@@ -106,6 +106,7 @@ class Connected:
         namespace, pod, pod_uid, container: the container that has answered; empty unless connected.
         program: address of the actor that runs in that container, if one does.
         started_ns, port: the start of that container, and the port at which it listens.
+        is_datagram: whether it answers by UDP, so that a lost answer is not repeated.
     """
 
     outcome: Outcome
@@ -117,6 +118,7 @@ class Connected:
     program: Address | None = None
     started_ns: int = 0
     port: int = 0
+    is_datagram: bool = False
 
 
 @message("node.connect")
@@ -171,6 +173,9 @@ NETWORK_ACTOR: Final = "network"
 POD_NETWORK_FAULT: Final = "packets were lost or delayed in a pod's network"
 """The problem of an `Attempt` that has met a fault such as `PodLoss`."""
 
+CONNECTION_RESET: Final = "the connection was reset"
+"""The problem of an `Attempt` that was under way during a `Reset`."""
+
 _MISROUTED = "dataplane: a stale table sent a connection to another pod than was meant"
 declare(_MISROUTED)
 
@@ -184,6 +189,7 @@ class Connection:
         service: ``namespace/name``, if it was made through a Service.
         end: the program or container that has answered.
         misrouted: whether the address now belongs to another pod than in the table.
+        resets: the number of `Reset` faults before it was established.
     """
 
     ip: str
@@ -191,6 +197,7 @@ class Connection:
     service: str
     end: Connected
     misrouted: bool = False
+    resets: int = 0
 
 
 @classes.define
@@ -239,6 +246,7 @@ class DataPlane:
         self.underlay = underlay
         self._proxying = underlay if isinstance(underlay, Proxying) else None
         self._random = random
+        self._tcp = life.runtime.networks.tcp
 
     @property
     def families(self) -> tuple[str, ...]:
@@ -311,22 +319,19 @@ class DataPlane:
             attempt.problem = f"{join_endpoint(destination.ip, destination.port)} does not answer"
             return await self._time_out(endpoint, attempt.problem, until)
         links = self._life.runtime.networks.faulty_links if local else None
-        if links is not None:
-            # Noted before the wait, because the caller's own deadline may end it.
-            attempt.problem = POD_NETWORK_FAULT
-            if not await self._passes(links, sent, end, until):
-                return await self._time_out(endpoint, attempt.problem, until)
-            attempt.problem = ""
+        if links is not None and not await self._passes(links, sent, end, until, attempt):
+            return await self._time_out(endpoint, attempt.problem, until)
         if end.outcome != "connected":
             self.count("refused")
             end_point = join_endpoint(destination.ip, destination.port)
-            raise ConnectionRefused(f"{endpoint}: nothing listens on {end_point}")
+            problem = attempt.problem or f"nothing listens on {end_point}"
+            raise ConnectionRefused(f"{endpoint}: {problem}")
         return self._build_connection(destination, end)
 
     async def is_open(
         self, connection: Connection, source_ip: str, seconds: float, attempt: Attempt
     ) -> bool:
-        """Use an established connection; return False if its server has closed it.
+        """Use an established connection; return False if it has been closed or reset.
 
         Its packets follow conntrack, so neither Services nor NetworkPolicies are consulted.
 
@@ -335,6 +340,10 @@ class DataPlane:
         """
         ip, port, until = connection.ip, connection.port, current_time() + seconds
         server = connection.end
+        if self._tcp is not None:
+            if self._tcp.was_reset(self.node, server.node, connection.resets):
+                return False
+            self._tcp.kept_alive.add((self.node, server.node))
         sent = Connect(
             source_ip, ip, server.port, "TCP", seconds, server.pod_uid, server.started_ns
         )
@@ -347,10 +356,8 @@ class DataPlane:
             return False
         if end.outcome == "timed out":
             attempt.problem = f"{join_endpoint(ip, port)} does not answer on an open connection"
-        elif links is None or await self._passes(links, sent, end, until):
+        elif links is None or await self._passes(links, sent, end, until, attempt):
             return True
-        else:
-            attempt.problem = POD_NETWORK_FAULT
         await self._time_out(join_endpoint(ip, port), attempt.problem, until)
         return False
 
@@ -371,12 +378,20 @@ class DataPlane:
         port = sent.port, sent.protocol
         return await agent.allows(EGRESS, sent.source_ip, sent.ip, *port)
 
-    async def _passes(self, links: PodLinks, sent: Connect, end: Connected, until: float) -> bool:
+    async def _passes(
+        self, links: PodLinks, sent: Connect, end: Connected, until: float, attempt: Attempt
+    ) -> bool:
         """Return whether a connection gets through the faults of its pods' networks in time."""
         sandbox = self._life.runtime.sandbox_at(sent.source_ip)
         client = LinkEnd(self.node, "" if sandbox is None else sandbox.pod_uid)
         server = LinkEnd(end.node, end.pod_uid)
-        return await links.exchange(client, server, until, retry=sent.protocol != "UDP")
+        is_tcp = sent.protocol != "UDP"
+        # Noted before the wait, because the caller's own deadline may end it.
+        attempt.problem = POD_NETWORK_FAULT
+        handshake = is_tcp and not sent.pod_uid
+        if await links.exchange(client, server, until, handshake=handshake, retry=is_tcp):
+            attempt.problem = ""
+        return not attempt.problem
 
     def _build_connection(self, destination: Destination, end: Connected) -> Connection:
         meant = "" if destination.endpoint is None else destination.endpoint.pod_uid
@@ -384,8 +399,9 @@ class DataPlane:
         self.count("misrouted" if misrouted else "connected")
         if misrouted:
             sometimes(_MISROUTED)
+        resets = 0 if self._tcp is None else len(self._tcp.resets)
         return Connection(
-            destination.ip, destination.port, destination.service, end, misrouted=misrouted
+            destination.ip, destination.port, destination.service, end, misrouted, resets
         )
 
     async def _time_out(self, endpoint: str, why: str, until: float) -> Connection:
@@ -418,5 +434,8 @@ class DataPlane:
         target = Address(host, NETWORK_ACTOR)
         try:
             return await self._requester.request(target, sent, timeout=sent.seconds)
+        except ResetError:
+            attempt.problem = CONNECTION_RESET
+            return Connected("refused", host)
         except RequestError:
             return Connected("timed out", host)

@@ -24,7 +24,7 @@ from kactors.transport.streams.sim.endpoint import Backlog, Endpoint
 from kactors.transport.streams.sim.network import SimStream, SimStreamNetwork
 from kactors.transport.streams.sim.pod_links import LinkEnd, PodLinks
 from kactors.transport.streams.sim.pods import PodStack
-from kactors.transport.streams.sim.tcp_stack import TcpStack
+from kactors.transport.streams.sim.tcp_stack import TcpNetwork, TcpStack
 
 if TYPE_CHECKING:
     from kactors.node.runtime.shell import Terminal
@@ -119,11 +119,16 @@ class PodNetworks:
                 network.stack.crash(power=True)
 
     @property
+    def tcp(self) -> TcpNetwork | None:
+        """The connections of the simulated world; None on a live host."""
+        network = getattr(self._host, "network", None)
+        return network.stack.network if isinstance(network, SimStreamNetwork) else None
+
+    @property
     def faulty_links(self) -> PodLinks | None:
         """The rules for the packets of the world's pods; None while there are none."""
-        network = getattr(self._host, "network", None)
-        links = network.stack.network.pod_links if isinstance(network, SimStreamNetwork) else None
-        return links if links is not None and links.active else None
+        tcp = self.tcp
+        return tcp.pod_links if tcp is not None and tcp.pod_links.active else None
 
     def link_ends(self, pod_uid: str) -> tuple[LinkEnd, LinkEnd]:
         """Return the ends of the link between the node and one of its pods."""

@@ -484,8 +484,8 @@ class SimulatedRuntime:
         if "exec" not in probe and (links := self.networks.faulty_links) is not None:
             ends = self.networks.link_ends(container.first.pod_uid)
             until = current_time() + float(probe.get("timeoutSeconds") or 1)
-            trips = 1 if "tcpSocket" in probe else 2
-            container.unreachable = not await links.exchange(*ends, until, trips=trips)
+            request = "tcpSocket" not in probe
+            container.unreachable = not await links.exchange(*ends, until, request=request)
         return not container.unreachable and await container.probe(kind, probe, self._now_ns())
 
     def why_unhealthy(self, container_id: str, probe: Object) -> str:

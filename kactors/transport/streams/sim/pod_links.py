@@ -1,13 +1,16 @@
 """The rules for the packets of single pods, which apply in addition to those of hosts' links."""
 
 from collections.abc import Callable, Collection
+from itertools import pairwise
+from math import inf
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kactors.runtime import current_time, sleep
 from kactors.runtime.clock import NANOSECONDS
 from kactors.transport.latency import Constant
 from kactors.transport.link import ANY, HELD, Delays, Link, LinkRule, LinkRules
-from kactors.transport.streams.sim.flow import CONNECT_RETRY_SECONDS, KIND, RETRY_SECONDS
+from kactors.transport.retransmission import pauses_ns
+from kactors.transport.streams.sim.flow import KIND
 
 if TYPE_CHECKING:
     from kactors.transport.sim import EventScheduler
@@ -107,27 +110,39 @@ class PodLinks:
         return tuple(delay + more for delay in delays for more in own)
 
     async def exchange(
-        self, client: LinkEnd, server: LinkEnd, until: float, *, trips: int = 1, retry: bool = True
+        self,
+        client: LinkEnd,
+        server: LinkEnd,
+        until: float,
+        *,
+        handshake: bool = True,
+        request: bool = True,
+        retry: bool = True,
     ) -> bool:
         """Wait as long as the rules delay a simulated connection; return whether it succeeds.
 
-        Simulated containers send no packets, so each round trip is drawn here. After a loss the
-        client repeats its packet with the pauses of Linux. A failure returns at ``until``.
+        Simulated containers send no packets, so each one is drawn here, and repeated with the
+        pauses of Linux. A failure returns at ``until``.
 
         Args:
             until: the client's deadline, on its clock.
-            trips: the number of round trips: one for the handshake, and one for a request.
+            handshake: whether the connection has to be opened.
+            request: whether a request and its answer follow.
             retry: False for UDP.
         """
-        elapsed, left = 0.0, until - current_time()
-        for trip in range(trips):
-            pause = RETRY_SECONDS if trip else CONNECT_RETRY_SECONDS
-            while elapsed < left:
-                there = self.added_to((0,), client, server)
-                if there and (back := self.added_to(there[:1], server, client)):
-                    elapsed += back[0] / NANOSECONDS
+        paths: list[tuple[LinkEnd, ...]] = [(client, server, client)] if handshake else []
+        if request:
+            paths += [(client, server), (server, client)]
+        for path in paths:
+            for pause_ns in pauses_ns(is_syn=len(path) > 2):
+                delays: Delays = (0,)
+                for source, target in pairwise(path):
+                    delays = delays and self.added_to(delays[:1], source, target)
+                if seconds := (delays[0] if delays else pause_ns if retry else inf) / NANOSECONDS:
+                    left = until - current_time()
+                    await sleep(max(0.0, min(seconds, left)))
+                    if seconds >= left:
+                        return False
+                if delays:
                     break
-                elapsed, pause = elapsed + pause if retry else left, 2 * pause
-        if elapsed:
-            await sleep(max(0.0, min(elapsed, left)))
-        return elapsed < left or not elapsed
+        return True
