@@ -148,7 +148,10 @@ class DiskSyncError(OperationFault):
 @kind_of_fault
 @attrs.frozen(repr=False)
 class DiskFull(DiskFault):
-    """A disk is full: writes fail with ``ENOSPC``.
+    """A disk is full: writes fail with ``ENOSPC``, and a kubelet evicts its pods.
+
+    The kubelet does so if ``free_bytes`` is below its threshold. Its node then has the condition
+    ``DiskPressure``, and takes no pods until five minutes after the shortage.
 
     Attributes:
         free_bytes: the remaining free space.

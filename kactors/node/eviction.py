@@ -6,7 +6,8 @@ last shortage, so that the scheduler does not immediately assign pods like the e
 Source: kubernetes pkg/kubelet/eviction/eviction_manager.go (synchronize).
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Final
 
 from kactors.api.features import enabled
@@ -14,7 +15,8 @@ from kactors.api.objects import Object
 from kactors.api.quantity import value
 from kactors.client.events import WARNING
 from kactors.node.config import KubeletConfig
-from kactors.node.image_gc import ImageGarbageCollector, used_disk
+from kactors.node.image_gc import ImageGarbageCollector
+from kactors.node.machine import Life
 from kactors.node.node_status import huge_page_bytes
 from kactors.node.pod_context import PodContext
 from kactors.node.pods.pressure import (
@@ -33,11 +35,11 @@ from kactors.node.pods.pressure import (
     shortage_of,
 )
 from kactors.node.pods.status import PodFailure
-from kactors.node.runtime.cri import VolumeDir
-from kactors.node.runtime.simulated import SimulatedRuntime
 from kactors.runtime import current_time
 
 GRACE_SECONDS: Final = 1.0
+#: The longest wait for an evicted pod before the next eviction; source: ``podCleanupTimeout``.
+_CLEANUP_SECONDS: Final = 30.0
 _UNITS: Final = (MEMORY, DISK)
 
 
@@ -45,12 +47,11 @@ class EvictionManager:
     """Evicts pods when a node runs out of memory or disk space.
 
     Args:
-        runtime: reports the usage of containers.
+        life: reports the usage of containers, volumes and the disk.
         context: records events.
         active: returns the running pods.
         evict: evicts a pod, given the reason and the grace period.
         node: returns the Node, for events.
-        volumes: the mounted directories by pod uid and volume name.
 
     Attributes:
         images: removes those that are not needed.
@@ -59,16 +60,16 @@ class EvictionManager:
     def __init__(
         self,
         config: KubeletConfig,
-        runtime: SimulatedRuntime,
+        life: Life,
         context: PodContext,
         active: Callable[[], Sequence[Object]],
         evict: Callable[[Object, PodFailure, float], None],
         node: Callable[[], Object | None],
-        volumes: Mapping[str, Mapping[str, VolumeDir]] | None = None,
     ) -> None:
-        self._volumes: Mapping[str, Mapping[str, VolumeDir]] = {} if volumes is None else volumes
+        self._volumes = life.volumes
+        self._disk = life.disk
         self._config = config
-        self._runtime = runtime
+        self._runtime = runtime = life.runtime
         self._context = context
         self._active = active
         self._evict = evict
@@ -79,8 +80,13 @@ class EvictionManager:
         self._huge = (
             huge_page_bytes(config) if enabled("HugepageAwareEviction", config.minor) else 0
         )
-        self.images = ImageGarbageCollector(runtime, self._capacity[DISK], self._warn)
+        self._used_disk = partial(life.disk.used, self._capacity[DISK])
+        self.images = ImageGarbageCollector(
+            runtime, self._capacity[DISK], self._used_disk, self._warn
+        )
         self._observed: dict[str, float] = {}  # conditions, and when there was a shortage last
+        self._victim = ""  # the UID of the pod that was evicted last
+        self._cleanup_until = 0.0
 
     def look(self) -> None:
         """Check the available resources, and evict a pod if one is insufficient.
@@ -88,10 +94,16 @@ class EvictionManager:
         Pods above their own storage limits are evicted first, and all at once. If several resources
         are short, only the first is reclaimed: memory before disk space.
         """
+        if current_time() < self._cleanup_until and any(
+            container.running for container in self._runtime.containers(self._victim)
+        ):
+            return
         shortages = map(self._shortage_of, _UNITS) if self._short_at_most() else ()
         short = [shortage for shortage in shortages if shortage is not None]
         for shortage in short:
             self._observed[CONDITIONS[shortage.resource]] = current_time()
+            if shortage.resource == DISK:
+                self._disk.note_shortage()
         if (self._runtime.writes and self._evict_over_limits()) or not short:
             return
         self._warn("EvictionThresholdMet", f"Attempting to reclaim {short[0].resource}")
@@ -122,14 +134,14 @@ class EvictionManager:
         """Return whether a shortage is possible, from quick estimates that are never too low."""
         memory, disk = self._runtime.used_at_most
         short = zip(_UNITS, (memory + self._huge, disk), strict=True)
-        return any(
+        return self._disk.is_filled or any(
             shortage_of(name, self._config.eviction_hard, self._capacity[name], used)
             for name, used in short
         )
 
     def _shortage_of(self, resource: str) -> Shortage | None:
         if resource == DISK:
-            used = used_disk(self._runtime)
+            used = self._used_disk()
         else:
             used = self._huge + sum(
                 self._container_usage(container.id, resource)
@@ -159,6 +171,8 @@ class EvictionManager:
             if not is_critical(pod):
                 message = message_of(shortage, pod, self._usage_by_container(pod, resource))
                 self._evict(pod, PodFailure(EVICTED, message, disruption=True), GRACE_SECONDS)
+                self._victim = pod["metadata"]["uid"]
+                self._cleanup_until = current_time() + _CLEANUP_SECONDS
                 return
 
     def _warn(self, reason: str, message: str) -> None:

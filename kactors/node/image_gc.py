@@ -34,19 +34,9 @@ class DiskUsageSource(Protocol):
         """Return the size of each image in bytes."""
         ...
 
-    def written(self, container_id: str) -> int:
-        """Return the number of bytes that a container has written."""
-        ...
-
     def remove_unused_images(self, in_use: Iterable[str] = ()) -> None:
         """Remove unused images, except for ``in_use``."""
         ...
-
-
-def used_disk(runtime: DiskUsageSource) -> int:
-    """Return the total size of containers and images in bytes."""
-    written = sum(runtime.written(container.id) for container in runtime.containers())
-    return written + sum(runtime.images().values())
 
 
 @classes.define
@@ -61,14 +51,20 @@ class ImageGarbageCollector:
     Args:
         runtime: stores the images.
         capacity: the size of the disk in bytes; 0 if it is unknown.
+        used: returns the used bytes of the disk.
         tell: records a warning about the node, with a reason and a message.
     """
 
     def __init__(
-        self, runtime: DiskUsageSource, capacity: int, tell: Callable[[str, str], None]
+        self,
+        runtime: DiskUsageSource,
+        capacity: int,
+        used: Callable[[], int],
+        tell: Callable[[str, str], None],
     ) -> None:
         self._runtime = runtime
         self._capacity = capacity
+        self._used = used
         self._tell = tell
         self._records: dict[str, _Record] = {}
 
@@ -77,7 +73,7 @@ class ImageGarbageCollector:
         unused = self._unused()
         if not self._capacity:
             return
-        available = max(0, self._capacity - used_disk(self._runtime))
+        available = max(0, self._capacity - self._used())
         percent = 100 - available * 100 // self._capacity
         if percent < _HIGH_PERCENT:
             return

@@ -152,9 +152,8 @@ class Kubelet(Actor):
             began=began,
         )
         self._eviction = EvictionManager(
-            config, life.runtime, self._context, self._active_pods, self._evict_pod, self._node,
-            life.volumes,
-        )  # fmt: skip
+            config, life, self._context, self._active_pods, self._evict_pod, self._node
+        )
         self._shutdown = Shutdown(self._running_workers, self._shutdown_changed)
         self._agent = NodeAgent(
             config, client, life.runtime, self.host, self._node, self._look,

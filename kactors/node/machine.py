@@ -12,6 +12,7 @@ import attrs
 
 from kactors import classes
 from kactors.node.claimed_volumes import VolumeStore
+from kactors.node.disk_space import DiskSpace
 from kactors.node.proxy.network_policy import PolicyAgent
 from kactors.node.proxy.routing import AffinityTable
 from kactors.node.proxy.table import ServiceTable
@@ -67,6 +68,7 @@ class Life:
     """
 
     runtime: SimulatedRuntime
+    disk: DiskSpace
     volumes: dict[str, dict[str, VolumeDir]] = attrs.field(factory=dict)
     services: ServiceTable = attrs.field(factory=ServiceTable)
     affinity: AffinityTable = attrs.field(factory=AffinityTable)
@@ -109,7 +111,7 @@ class NodeMachine:
             if self._wipes != (wipes := getattr(host.disk, "wipes", 0)):
                 self._images, self._wipes = {}, wipes
             runtime.keep_images(self._images)
-            self._life = Life(runtime, services=services)
+            self._life = Life(runtime, DiskSpace(runtime, host.disk), services=services)
             runtime.know_volumes(self._life.volumes)
         return self._life
 

@@ -63,8 +63,7 @@ class NodeAgent:
         self._nodes = client.resource("nodes")
         heartbeat = client.impatient(min(config.status_seconds, config.lease_seconds))
         self._statuses = heartbeat.resource("nodes")
-        # A renewal that takes longer than its period is of no use.
-        self._leases = client.impatient(config.lease_seconds / _RENEWALS).resource(LEASES)
+        self._leases = heartbeat.resource(LEASES)
         self._runtime = runtime
         self._host = host
         self._known = known
@@ -139,6 +138,7 @@ class NodeAgent:
         again. So a node that can send but not receive stops reporting. If it still counted as
         ready, the scheduler would assign pods to it, and deleted pods there would never terminate.
         """
+        problem, pressure = self._look()  # first, because evictions need no API server
         if self._in_doubt:
             self._registered = await self._statuses.get(self._config.node)
             self._in_doubt, self._reported_at = False, -1.0e9
@@ -150,7 +150,6 @@ class NodeAgent:
             self._unschedulable = not self._unschedulable
             reason = "NodeNotSchedulable" if self._unschedulable else "NodeSchedulable"
             self._tell(*status_event(self._config.node, reason))
-        problem, pressure = self._look()
         problem = problem if self._runtime.network_ready else (
             "container runtime network not ready: NetworkReady=false reason:NetworkPluginNotReady "
             "message:no range of addresses for pods"
@@ -231,9 +230,12 @@ class NodeAgent:
         for _ in range(_TRIES):
             assert self._lease is not None, "a Lease is renewed once it is known"
             now = format_micro_time(self._host.clock.wall_ns())
-            spec = {**self._lease["spec"], "renewTime": now, "holderIdentity": self._config.node}
+            spec = {**self._lease["spec"], "renewTime": now}
+            metadata = self._new_lease(now)["metadata"] | self._lease["metadata"]  # adds an owner
             try:
-                self._lease = await self._leases.update({**self._lease, "spec": spec})
+                self._lease = await self._leases.update(
+                    {**self._lease, "metadata": metadata, "spec": spec}
+                )
             except Conflict:
                 await self._ensure_lease()
             except (ApiError, ClientError):

@@ -19,7 +19,6 @@ from kactors.api.objects import Object, field
 from kactors.api.quantity import value
 from kactors.api.times import format_time
 from kactors.node.config import KubeletConfig
-from kactors.node.image_gc import used_disk
 from kactors.node.machine import Life
 from kactors.node.node_status import KUBELET_PORT
 from kactors.node.pods.pressure import DISK, MEMORY
@@ -153,7 +152,7 @@ class KubeletServer:
     def _disk(self, used: int) -> Object:
         """Return the usage and the free space of the node's disk."""
         capacity = value(self._config.capacity.get(DISK, "0"))
-        left = max(0, capacity - used_disk(self._life.runtime))
+        left = max(0, capacity - self._life.disk.used(capacity))
         return {
             "time": format_time(self._clock.wall_ns()),
             "availableBytes": left,
@@ -175,7 +174,7 @@ class KubeletServer:
                 "startTime": format_time(self._began_ns),
                 **node,
                 **self._network(""),
-                "fs": self._disk(used_disk(runtime)),
+                "fs": self._disk(self._life.disk.used(value(self._config.capacity.get(DISK, "0")))),
                 "runtime": {"imageFs": images, "containerFs": images},
             },
             "pods": [

@@ -33,15 +33,15 @@ class Disk:
 
     def containers(self) -> tuple[ContainerStatus, ...]:
         """Return the containers."""
-        return tuple(using(image) for image in (*self.in_use, "elsewhere"))
+        return tuple(using(image) for image in self.in_use)
 
     def images(self) -> dict[str, int]:
         """Return the images."""
         return self.sizes
 
-    def written(self, container_id: str) -> int:
-        """Return what else is on the disk."""
-        return self.others if container_id == "of elsewhere" else 0
+    def used(self) -> int:
+        """Return the bytes of the images and of all else."""
+        return self.others + sum(self.sizes.values())
 
     def remove_unused_images(self, kept: Iterable[str] = ()) -> None:
         """Remove the others."""
@@ -55,7 +55,7 @@ def play(disk: Disk, capacity: int, story: Callable[[ImageGarbageCollector], obj
 
     async def main() -> None:
         told = [] if warnings is None else warnings
-        images = ImageGarbageCollector(disk, capacity, lambda _, text: told.append(text))
+        images = ImageGarbageCollector(disk, capacity, disk.used, lambda _, text: told.append(text))
         images.collect()
         await sleep(600)
         story(images)
@@ -108,7 +108,7 @@ def test_the_least_recently_used_goes_first() -> None:
     disk = Disk({"late": 300, "early": 300, "never": 300}, in_use=("late", "early"))
 
     async def main() -> None:
-        images = ImageGarbageCollector(disk, 1000, lambda *_: None)
+        images = ImageGarbageCollector(disk, 1000, disk.used, lambda *_: None)
         for in_use, left in (
             (("late", "early"), {"late", "early"}),
             (("late",), {"late", "early"}),

@@ -169,6 +169,22 @@ def test_a_full_disk_costs_unused_images_before_pods() -> None:
         assert get_condition({"status": status}, "DisruptionTarget") is None
 
 
+@pytest.mark.parametrize(("free_gib", "evicted"), [(16, 0), (14, 1), (0, 2)])
+def test_a_filled_disk_costs_pods_until_15_percent_are_free(free_gib: int, evicted: int) -> None:
+    with NodeCluster() as cluster:
+        for name in "ab":
+            cluster.run_pod(name, behaviour=QUICK | {"disk-bytes": str(2 * GIB)})
+        cluster.until_ready("a", "b")
+        for host in cluster.world.hosts.values():
+            host.machine.disk.faults.capacity_bytes = free_gib * GIB
+        cluster.world.run_for(30)
+        cluster.run_pod("late", behaviour=QUICK)
+        cluster.world.run_for(10)
+
+        assert [cluster.phase(name) for name in "ab"].count("Failed") == evicted
+        assert ("[DiskPressure]" in cluster.status("late").get("message", "")) is bool(evicted)
+
+
 def test_a_node_that_shuts_down_ends_its_pods_the_critical_ones_last() -> None:
     with NodeCluster() as cluster:
         slow = QUICK | {"stop-seconds": "5"}
