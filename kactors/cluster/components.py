@@ -51,6 +51,7 @@ from kactors.cluster.plan import (
 )
 from kactors.cluster.processes import (
     APISERVER_START,
+    ETCD_POLICY,
     ETCD_START,
     MANAGER_START,
     PROXY_START,
@@ -152,7 +153,8 @@ def _cloud_controllers(blueprint: Blueprint) -> Iterator[ActorPlan]:
 def etcd_member(blueprint: Blueprint, host: str) -> ActorPlan:
     """Return the plan of the etcd member on ``host``."""
     config, shared = etcd_config(blueprint, host), blueprint.shared_store
-    policy = process_policy(blueprint, ETCD_START, MEMBER_POLICY)
+    own = ETCD_POLICY if blueprint.has_upstream_delays else MEMBER_POLICY
+    policy = process_policy(blueprint, ETCD_START, own)
     if shared is not None:
         from kactors.cluster.fast_etcd.member import FastMember
 

@@ -25,6 +25,9 @@ _PROCESS_POLICY: Final = RestartPolicy(
     RestartCondition.PERMANENT, intensity=10, backoff=1, backoff_max=1
 )
 
+#: etcd exits at each error of its disk, however often. The other processes of its host run on.
+ETCD_POLICY: Final = RestartPolicy(intensity=1_000_000, backoff=1, backoff_max=5)
+
 
 def process_policy(
     blueprint: Blueprint, start: Duration, policy: RestartPolicy | None = None

@@ -17,6 +17,7 @@ from kactors.faults.checks import (
 )
 from kactors.faults.errors import UnsupportedFaultError
 from kactors.faults.fault import Effect, Fault, FaultTarget, Overlap, Overlaps, kind_of_fault
+from kactors.faults.when import Point
 from kactors.runtime.clock import NANOSECONDS
 from kactors.transport.envelope import Address
 
@@ -93,8 +94,7 @@ class _ShutDown(Down):
         """Stop the programs of the host, or the host at once if it has none."""
         target, host = self._target, self._fault.host
         self._incarnation = target.incarnation(host)
-        shut_down = getattr(target, "shut_down", None)  # only simulated hosts have programs
-        if shut_down and target.up(host) and shut_down(host, _STOP_NS, self._start_if_over):
+        if target.up(host) and self._end_processes():
             self._felt = True
             return True
         return super().begin()
@@ -108,6 +108,11 @@ class _ShutDown(Down):
         """Start the host if it is to be healed, now or as soon as it is down."""
         self._is_over |= core is None or self._fault.host in core
         super().heal(core)
+
+    def _end_processes(self) -> bool:
+        """Begin to end what runs on the host; return False if it can go down at once."""
+        shut_down = getattr(self._target, "shut_down", None)  # only simulated hosts have programs
+        return bool(shut_down and shut_down(self._fault.host, _STOP_NS, self._start_if_over))
 
     def _start_if_over(self) -> None:
         if self._is_over:
@@ -165,10 +170,14 @@ class Bounce(HostFault):
     effect = Down
 
 
-class _ProcessesKilled(Down):
-    """Stops a host without a loss of power."""
+class _ProcessesKilled(_ShutDown):
+    """Stops a host without a loss of power, and without a warning to its processes."""
 
-    loses_power = False
+    def _end_processes(self) -> bool:
+        if isinstance(self._fault.start, Point):  # the operation that follows must not happen
+            return False
+        kill = getattr(self._target, "kill_processes", None)
+        return bool(kill and kill(self._fault.host, self._start_if_over))
 
 
 @kind_of_fault
@@ -189,8 +198,9 @@ class Kill(HostFault):
 class Reboot(HostFault):
     """A host shuts down cleanly, and starts again when the fault ends; all writes are kept.
 
-    Its programs get SIGTERM, and are killed if they still run after 30 seconds. The host goes down
-    with its actors when the last program has ended, even if the fault is over by then.
+    Its programs get SIGTERM, and then the components of a cluster: a scheduler releases its Lease,
+    and etcd transfers its leadership. The host goes down with its containers and other actors when
+    these have ended or after 30 seconds, even if the fault is over by then.
     """
 
     live = True
@@ -285,7 +295,11 @@ class _Killed(Effect["KillActor"]):
 @kind_of_fault
 @classes.frozen(repr=False)
 class KillActor(Fault):
-    """One actor fails; its supervisor restarts it or gives up."""
+    """One actor fails; its supervisor restarts it or gives up.
+
+    For a component of a cluster this is SIGKILL: its connections are closed, but it runs no
+    cleanup, so that its Lease has to expire.
+    """
 
     lasting: ClassVar[bool] = False
     live = True

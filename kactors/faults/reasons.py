@@ -11,7 +11,13 @@ from kactors.actors.world_host import WorldHost
 from kactors.faults.fault import SYMBOL, Fault
 from kactors.faults.host import KillActor, Restart, StopActor
 from kactors.faults.network_fault import NetworkFault
-from kactors.faults.services import PacketFault, ServiceFault
+from kactors.faults.services import (
+    PacketFault,
+    ServiceFault,
+    VolumeFull,
+    VolumeLost,
+    VolumeReadOnly,
+)
 from kactors.faults.when import At, Until
 from kactors.wire import registered
 
@@ -134,6 +140,11 @@ def why_no_effect(fault: Fault) -> str:
             return "it selected no pod with a network of its own, or affected no packet"
         case ServiceFault() if query := getattr(fault, "pods", ""):
             return f"it found nothing to strike in a running pod of `{query}`"
+        case VolumeFull() | VolumeLost() | VolumeReadOnly():
+            return (
+                "it affected no call while it lasted; simulated containers do not read or write "
+                "their volumes by themselves, so run the real image to test that"
+            )
         case ServiceFault():
             return "it affected no call while it lasted"
         case Reset():

@@ -5,7 +5,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from kactors.actors.world import World
 from kactors.actors.world_host import WorldHost
@@ -23,8 +23,14 @@ from kactors.transport.hooks import MessageHooks
 from kactors.transport.link import LinkRules
 
 if TYPE_CHECKING:
+    from kactors.actors.cell import Cell
     from kactors.actors.live_world import LiveWorld
     from kactors.faults.points import Points
+
+#: The time for the requests in flight of each process that a reboot stops.
+_DRAIN_SECONDS: Final = 1.0
+#: From the kill of a host's processes until the host counts as down.
+_CLOSE_NS: Final = 1_000
 
 
 class WorldTarget(ABC):
@@ -229,7 +235,7 @@ class SimTarget(WorldTarget):
         return Points.of(self._world)
 
     def shut_down(self, host: str, limit_ns: int, is_down: Callable[[], None]) -> bool:
-        """Stop a host's programs, and then the host; return False if it has no programs.
+        """Stop a host's programs, its processes, and then the host; return False if it has none.
 
         Args:
             limit_ns: how long the programs may take; those that still run then are killed.
@@ -238,21 +244,62 @@ class SimTarget(WorldTarget):
         programs, life = self._hosts[host].programs, self.incarnation(host)
         kernel = self._world.simulation.kernel
 
-        def go_down(is_late: bool) -> None:
-            if is_late or not any(program.has_process for program in programs):
-                kernel.call_off(limit)
-                if self.up(host) and self.incarnation(host) == life:
-                    self.crash(host, power=False)
-                    for program in programs:
-                        program.sync()
-                    is_down()
+        def go_down(_: object = None) -> None:
+            kernel.call_off(limit)
+            if self.up(host) and self.incarnation(host) == life:
+                self.crash(host, power=False)
+                for program in programs:
+                    program.sync()
+                is_down()
 
-        if programs:
-            limit = kernel.call_at(kernel.now_ns + limit_ns, go_down, True)
-            for program in programs:
-                program.stop(partial(kernel.call_at, 0, go_down, False))
-            go_down(False)
-        return bool(programs)
+        async def stop_processes() -> None:
+            # The last first, so that a scheduler still has its API server, and that its etcd.
+            for cell in reversed(self._processes(host)):
+                cell.dismiss(_DRAIN_SECONDS)
+                await cell.wait_until_ended()
+            kernel.call_at(0, go_down, None)
+
+        def after_programs(_: object = None) -> None:
+            if self.incarnation(host) != life or any(program.has_process for program in programs):
+                return
+            if self._processes(host):
+                self._hosts[host].machine.spawn(stop_processes)
+            else:
+                go_down()
+
+        if not (programs or self._processes(host)):
+            return False
+        limit = kernel.call_at(kernel.now_ns + limit_ns, go_down, None)
+        for program in programs:
+            program.stop(partial(kernel.call_at, 0, after_programs, None))
+        after_programs()
+        return True
+
+    def kill_processes(self, host: str, is_down: Callable[[], None]) -> bool:
+        """Kill a host's processes, and then the host; return False if it has no processes.
+
+        In the moment between, their streams and requests break, as a kernel closes connections.
+        """
+        cells, life = self._processes(host), self.incarnation(host)
+
+        def go_down(_: object) -> None:
+            if self.up(host) and self.incarnation(host) == life:
+                self.crash(host, power=False)
+                is_down()
+
+        for cell in cells:
+            cell.put_down("killed by a fault")
+            cell.dismiss(0.0)
+        if cells:
+            self.call_at(self.now_ns() + _CLOSE_NS, go_down, None)
+        return bool(cells)
+
+    def _processes(self, host: str) -> list[Cell]:
+        """Return the actors of `WorldHost.deploy_process`, unless the host is down or paused."""
+        system = self._hosts[host].system
+        if system.is_down or self._hosts[host].machine.paused:
+            return []
+        return [system.cells[name] for name in system.processes if name in system.cells]
 
 
 class RealSockets:

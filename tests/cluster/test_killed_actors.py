@@ -8,9 +8,6 @@ from kactors.cluster.topology import NodePool, Topology
 
 pytestmark = pytest.mark.slow
 
-#: Its failure ends the process, which the host's supervisor starts again.
-FATAL = "etcd"
-
 
 @pytest.fixture(scope="module")
 def cluster():
@@ -26,7 +23,7 @@ def test_an_actor_runs_again_after_each_of_several_failures(
     cluster: SimulatedCluster, host: str
 ) -> None:
     system = cluster.world.hosts[host].system
-    names = [name for name in sorted(system.cells) if "/" not in name and name != FATAL]
+    names = [name for name in sorted(system.cells) if "/" not in name]
     for _ in range(2):
         for name in names:
             assert system.kill(name, "a test"), name

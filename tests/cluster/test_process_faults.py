@@ -6,7 +6,19 @@ import pytest
 
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import Topology
-from kactors.faults import At, Fault, FaultPlan, For, KillActor, Stop
+from kactors.faults import (
+    At,
+    DiskFull,
+    DiskSyncError,
+    DiskWriteError,
+    Fault,
+    FaultPlan,
+    For,
+    Kill,
+    KillActor,
+    Reboot,
+    Stop,
+)
 from kactors.scenario import deployment
 
 pytestmark = pytest.mark.slow
@@ -43,3 +55,52 @@ def test_the_only_leaders_go_on_after_a_pause(cluster: SimulatedCluster) -> None
     cluster.apply(deployment("web", replicas=1))
     cluster.world.run_for(2.0)
     assert nodes_of_pods(cluster) == ["n1"]
+
+
+@pytest.mark.parametrize(("kind", "is_released"), [(Reboot, True), (Kill, False)])
+def test_only_a_reboot_releases_a_lease_and_only_that_of_the_scheduler(
+    cluster: SimulatedCluster, kind: type[Reboot | Kill], *, is_released: bool
+) -> None:
+    strike(cluster, kind("m1", start=At(1), end=For(5)), 2.0)
+
+    assert not cluster.world.hosts["m1"].machine.up
+    assert (cluster.observer.lease_holder("kube-scheduler") == "") is is_released
+    assert cluster.observer.lease_holder("kube-controller-manager")
+
+
+def test_the_watches_of_a_killed_host_break_at_once(cluster: SimulatedCluster) -> None:
+    streams = cluster.world.hosts["n1"].system.streams
+    cluster.world.run_for(3.0)
+    assert streams.count > 0
+    strike(cluster, Kill("m1", start=At(0), end=For(5)), 0.1)
+    assert streams.count == 0
+
+
+@pytest.mark.parametrize("cluster", ["exact"], indirect=True)
+@pytest.mark.parametrize("kind", [DiskWriteError, DiskSyncError])
+def test_etcd_exits_alone_when_its_disk_fails(
+    cluster: SimulatedCluster, kind: type[DiskWriteError | DiskSyncError]
+) -> None:
+    strike(cluster, kind("m1", start=At(0), end=For(20)), 35.0)
+    cells = cluster.world.hosts["m1"].system.cells
+
+    assert (cells["etcd"].lives > 2, cells["kube-apiserver"].lives) == (True, 1)
+    assert cluster.apply(deployment("web", replicas=1))
+
+
+def test_a_full_disk_evicts_pods_and_taints_its_node(cluster: SimulatedCluster) -> None:
+    def taints() -> list[str]:
+        (node,) = cluster.observer.objects("nodes")
+        return [taint["key"] for taint in node["spec"].get("taints") or ()]
+
+    def states() -> list[str]:
+        pods = cluster.observer.objects("pods", "default")
+        return sorted(pod["status"].get("reason") or pod["status"]["phase"] for pod in pods)
+
+    cluster.apply(deployment("web", replicas=2))
+    cluster.world.run_for(15.0)
+    strike(cluster, DiskFull("n1", start=At(0), end=For(20)), 305.0)
+    assert taints() == ["node.kubernetes.io/disk-pressure"]
+    assert states() == ["Evicted"] * 2 + ["Pending"] * 2
+    cluster.world.run_for(45.0)
+    assert (taints(), states()) == ([], ["Evicted"] * 2 + ["Running"] * 2)

@@ -5,7 +5,7 @@ from functools import partial
 import pytest
 
 from kactors.actors import Actor, Request, World, handles, serves
-from kactors.faults import At, Fault, FaultPlan, For, Kill, KillActor, StopActor
+from kactors.faults import At, Fault, FaultPlan, For, Kill, KillActor, Reboot, StopActor
 from kactors.runtime import cancel_scope, sleep_forever
 from kactors.wire import message
 
@@ -71,6 +71,8 @@ ALL = {f"{name} {verb}" for name in ("top", "top/child") for verb in ("sends", "
         (KillActor("a/top/child", start=At(1)), True, set()),
         (StopActor("a/top", start=At(1), end=For(0.5)), True, set()),
         (Kill("a", start=At(1), end=For(0.5)), True, set()),
+        (Reboot("a", start=At(1), end=For(0.5)), True, ALL),
+        (Reboot("a", start=At(1), end=For(0.5)), False, set()),
     ],
 )
 def test_a_killed_process_runs_no_cleanup(

@@ -214,15 +214,16 @@ def test_crashed_hosts_come_back_when_the_world_is_healed() -> None:
 
 
 def test_what_gave_up_is_started_again() -> None:
-    """A member of etcd that fails takes its host's process along."""
+    """A component that fails too often takes its host along."""
+    kills = (1, 1.2, 1.5, 2, 3, 5)
     outcome = outcome_of(
-        faults=FaultPlan((KillActor("m1/etcd", start=At(1)),)),
-        goals=(Eventually("it leads", Leads("etcd"), after=2),),
+        faults=FaultPlan(tuple(KillActor("m1/system", start=At(at)) for at in kills)),
+        goals=(Eventually("it leads", Leads("etcd"), after=6),),
     )
     assert outcome.verdict == "held", outcome.violations
     (span,) = outcome.timeline.host_spans
     assert span.host == "m1"
-    assert 1 <= span.begin_s <= 4, "it is given a moment to end"
+    assert 5 <= span.begin_s <= 8, "it is given a moment to end"
     assert span.end_s is not None
     assert 5 <= span.end_s - span.begin_s <= 7
 
