@@ -53,6 +53,7 @@ from kactors.runtime import (
     sleep,
 )
 from kactors.runtime.probes import declare, sometimes
+from kactors.runtime.sim import SimHost
 
 JITTER_FACTOR: Final = 1.2
 """A pause between two tries to become the leader is stretched by up to this share of itself."""
@@ -60,6 +61,10 @@ JITTER_FACTOR: Final = 1.2
 LEASES: Final = GroupVersionResource("coordination.k8s.io", "v1", "leases")
 
 _RELEASE_SECONDS: Final = 2.0
+_FORMER_LEADER: Final = (
+    "A leader found that another had taken its Lease, and stopped at once. In Kubernetes it acts "
+    "until its renew deadline, so the effects of two leaders would go unnoticed."
+)
 
 _LATE = "leader election: a write was not sent because the time was up"
 _LOST = "leader election: a leader could not renew in time"
@@ -224,6 +229,8 @@ class LeaderElector:
         with move_on_after(self.config.renew_deadline):
             while not await self._try_acquire_or_renew():
                 if self.leader not in {"", self.identity}:
+                    if isinstance(host := current_host(), SimHost):
+                        host.report_limit(_FORMER_LEADER)
                     return False
                 # A ticker keeps one tick, so a slow attempt is repeated at once.
                 tick += period * max(1.0, (current_time() - tick) // period)

@@ -227,6 +227,7 @@ def test_a_paused_leader_does_not_act_when_it_goes_on() -> None:
         cluster.world.run_for(30.0)
 
     assert not [act for act in witness.sent if act.who == first and act.at > paused]
+    assert "the effects of two leaders would go unnoticed" in "".join(machine.limits_met)
     assert len(witness.terms) == 2
 
 
