@@ -109,9 +109,11 @@ def superfluous(
     Args:
         revisions: all revisions, oldest first.
         live: the names of those in use.
-        limit: ``spec.revisionHistoryLimit``; ten by default.
+        limit: ``spec.revisionHistoryLimit``; ten by default, and no limit if it is negative.
         count: the number to compare with the limit; that of the unused revisions by default.
     """
+    if limit is not None and limit < 0:
+        return []
     unused = [revision for revision in revisions if name_of(revision) not in live]
     count = len(unused) if count is None else count
     return unused[: max(0, count - (10 if limit is None else limit))]
@@ -147,7 +149,8 @@ async def sync_history(
         return RevisionHistory(renumbered, (*others, renumbered))
     if revisions and same_template(template_of(revisions[-1]), owner["spec"]["template"]):
         return RevisionHistory(revisions[-1], tuple(revisions))  # it was stored by another release
-    collisions: int | None = field(owner, "status", "collisionCount")
+    # A StatefulSet's first status adds a count of 0, which must not change the names.
+    collisions: int | None = field(owner, "status", "collisionCount") or None
     wanted = new_revision(owner, newest + 1, collisions)
     try:
         created = await client.create(wanted)

@@ -4,6 +4,7 @@ Source: kubernetes pkg/api/v1/pod/util.go, pkg/controller/controller_utils.go.
 """
 
 from collections.abc import Callable, Iterable, Sequence
+from math import inf
 from typing import Any, Final
 
 from kactors import classes
@@ -164,6 +165,24 @@ def deletion_order(on_node: dict[str, int], now_ns: int) -> Callable[[Object], A
         )
 
     return sort_key
+
+
+def progress_of(pod: Object) -> Any:
+    """Return a sorting key that puts those pods of a Job first that have done the least work.
+
+    Unlike `deletion_order`, it compares exact times, and ignores deletion costs.
+
+    Source: kubernetes pkg/controller/controller_utils.go, ActivePods.
+    """
+    return (
+        bool(node_of(pod)),
+        _PHASES.get(phase_of(pod), 2),
+        is_ready(pod),
+        -(ready_since(pod) or inf),
+        tuple(-count for count in restart_counts(pod)),
+        -creation_time_of(pod),
+        uid_of(pod),
+    )
 
 
 def deletion_cost(pod: Object) -> int:

@@ -105,3 +105,7 @@ def test_an_owner_that_is_made_anew() -> None:
 
         first, second = plane.call(work)
         assert first == second
+
+
+def test_a_negative_limit_keeps_all_revisions() -> None:
+    assert superfluous([new_revision(stateful_set(), 1)], (), -1) == []

@@ -14,6 +14,7 @@ from kactors.scenario import (
     For,
     Scale,
     Served,
+    SetImage,
     StopActor,
     Topology,
     deployment,
@@ -25,6 +26,7 @@ from tests.scenario.shared_starts import branched
 from tests.scenario.tiny import quick
 
 DRAIN = (Drain("n1", at_s=2),)
+ROLLOUT = (SetImage("web", image="web:2", at_s=2),)
 
 
 def outside(**more):
@@ -56,6 +58,7 @@ def down(node):
     [
         pytest.param(balanced("Cluster"), id="nothing happens"),
         pytest.param(balanced("Cluster", calls=outside(path="/")), id="a page"),
+        pytest.param(balanced(pods=1, hook_s=15, script=ROLLOUT), id="a rollout with a hook"),
         pytest.param(balanced(pods=1, mode="Proxy"), id="a node never had a pod"),
         pytest.param(balanced(hook_s=15, script=DRAIN), id="the hook outlasts the checks"),
         pytest.param(
@@ -74,6 +77,7 @@ def test_every_call_is_served_from_time_0_on(scenario):
     [
         (balanced(script=DRAIN), "sent it to n1, which had no ready pod left"),
         (balanced(script=DRAIN, hook_s=3), "needs a longer preStop hook"),
+        (balanced(script=ROLLOUT, pods=1), "needs a longer preStop hook"),
         (balanced(faults=down("n1")), "sent it to n1, which did not answer"),
         (balanced(script=(Scale("web", replicas=0, at_s=2),)), "no address behind Service web"),
         (balanced(script=(Delete("web", kind="services", at_s=2),)), "deleted Service web"),

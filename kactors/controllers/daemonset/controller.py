@@ -28,6 +28,8 @@ from kactors.client.informer import ResourceEventHandlerFuncs
 from kactors.client.rate_limiter import ItemExponentialFailureRateLimiter
 from kactors.controllers.daemonset.decisions import (
     BURST_REPLICAS,
+    GENERATION,
+    GENERATION_LABEL,
     Plan,
     calculate_status,
     fitness,
@@ -39,6 +41,7 @@ from kactors.controllers.daemonset.decisions import (
 from kactors.controllers.history import (
     HASH_LABEL,
     REVISIONS,
+    RevisionHistory,
     forget,
     revision_hash,
     superfluous,
@@ -48,9 +51,6 @@ from kactors.controllers.object_controller import ObjectController, adopters, ca
 from kactors.controllers.pods import PodExpectations, phase_of
 from kactors.controllers.replicaset.controller import next_check
 from kactors.runtime import current_time
-
-GENERATION = "deprecated.daemonset.template.generation"
-GENERATION_LABEL = "pod-template-generation"
 
 LONGEST_PAUSE = 900.0
 """Seconds between deletions of failed pods of a daemon on a node, at most."""
@@ -135,7 +135,8 @@ class DaemonSetController(ObjectController):
             return None
         claimable = candidates(self.pods, daemon_set)
         pods = await self.claim("daemonsets", "pods", daemon_set, selector, claimable)
-        digest = await self._digest(daemon_set, selector, pods)
+        history = await self._history(daemon_set, selector)
+        digest = revision_hash(history.update)
         nodes = {name_of(node): fitness(daemon_set, node) for node in self.nodes.list()}
         satisfied = self.expectations.satisfied_expectations(key)
         problem, wait = None, None
@@ -151,29 +152,34 @@ class DaemonSetController(ObjectController):
         await self.write_status("daemonsets", daemon_set, status, over_changes=True)
         if problem is not None:
             raise problem
+        if satisfied:
+            await self._truncate_history(daemon_set, history, pods)
         min_ready: int = field(daemon_set, "spec", "minReadySeconds", default=0)
         waits = [wait, next_check(pods, min_ready, now_ns),
                  None if satisfied else EXPECTATIONS_TIMEOUT]  # fmt: skip
         return min((wait for wait in waits if wait is not None), default=None)
 
-    async def _digest(self, daemon_set: Object, selector: LabelSelector, pods: list[Object]) -> str:
-        """Return the hash of the template, after storing it as the latest revision."""
+    async def _history(self, daemon_set: Object, selector: LabelSelector) -> RevisionHistory:
+        """Return the revisions, after storing the template as the latest one."""
         client = self.client.resource(REVISIONS)
         claimable = candidates(self.revisions, daemon_set)
         existing = await self.claim("daemonsets", REVISIONS, daemon_set, selector, claimable)
         try:
-            history = await sync_history(client, daemon_set, existing)
+            return await sync_history(client, daemon_set, existing)
         except AlreadyExists:
             count: int = field(daemon_set, "status", "collisionCount", default=0)
             counted = replaced(daemon_set, count + 1, "status", "collisionCount")
             await self.client.resource("daemonsets").update_status(counted)
             raise
+
+    async def _truncate_history(
+        self, daemon_set: Object, history: RevisionHistory, pods: list[Object]
+    ) -> None:
         live = {f"{name_of(daemon_set)}-{labels_of(pod).get(HASH_LABEL)}" for pod in pods}
         live.add(name_of(history.update))
         limit = field(daemon_set, "spec", "revisionHistoryLimit")
         old = len(history.all) - 1  # unlike for StatefulSets, those in use count
-        await forget(client, superfluous(history.all, live, limit, old))
-        return revision_hash(history.update)
+        await forget(self.client.resource(REVISIONS), superfluous(history.all, live, limit, old))
 
     async def _carry_out(
         self, key: str, daemon_set: Object, digest: str, step: Plan

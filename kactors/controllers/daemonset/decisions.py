@@ -8,8 +8,15 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from kactors import classes
-from kactors.api.meta import creation_time_of, generation_of, is_being_deleted, labels_of, name_of
-from kactors.api.objects import Object, deep_copy, field, put
+from kactors.api.meta import (
+    annotations_of,
+    creation_time_of,
+    generation_of,
+    is_being_deleted,
+    labels_of,
+    name_of,
+)
+from kactors.api.objects import Object, deep_copy, field, put, without
 from kactors.api.placement import NO_EXECUTE, RequiredNodeAffinity, find_untolerated
 from kactors.controllers.fields import scaled_value
 from kactors.controllers.history import HASH_LABEL
@@ -29,6 +36,8 @@ _TOLERATED: Final = (
     ("node.kubernetes.io/pid-pressure", "NoSchedule"),
     ("node.kubernetes.io/unschedulable", "NoSchedule"),
 )
+GENERATION: Final = "deprecated.daemonset.template.generation"
+GENERATION_LABEL: Final = "pod-template-generation"
 _REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
@@ -46,7 +55,13 @@ def _tolerations(spec: Object) -> list[Object]:
     if spec.get("hostNetwork"):
         added.append({"key": "node.kubernetes.io/network-unavailable", "operator": "Exists",
                       "effect": "NoSchedule"})  # fmt: skip
-    own: Sequence[Object] = spec.get("tolerations") or ()
+    # One of the template that differs only by a time limit loses that limit.
+    own = [
+        unlimited
+        if (unlimited := without(toleration, "tolerationSeconds")) in added
+        else toleration
+        for toleration in spec.get("tolerations") or ()
+    ]
     return [*own, *(toleration for toleration in added if toleration not in own)]
 
 
@@ -83,9 +98,7 @@ def pod_template_for(daemon_set: Object, node: str, labels: dict[str, str]) -> O
     spec: Object = template["spec"]
     spec["tolerations"] = _tolerations(spec)
     match = {"key": "metadata.name", "operator": "In", "values": [node]}
-    terms = field(spec, "affinity", "nodeAffinity", _REQUIRED, "nodeSelectorTerms") or [{}]
-    # Whatever else is required stays so; but a field other than the name would be refused anyway.
-    terms = [{**term, "matchFields": [match]} for term in terms]
+    terms = [{"matchFields": [match]}]  # `fitness` has checked those of the template
     put(spec, {"nodeSelectorTerms": terms}, "affinity", "nodeAffinity", _REQUIRED)
     return template
 
@@ -219,10 +232,21 @@ def _by_node(pods: Sequence[Object]) -> dict[str, list[Object]]:
     return by_node
 
 
+def _is_updated(daemon_set: Object, digest: str, pod: Object) -> bool:
+    """Return whether a pod has the hash or the generation of the template.
+
+    So a DaemonSet may keep the orphans of a predecessor that had another template.
+
+    Source: ``IsPodUpdated``.
+    """
+    labels, generation = labels_of(pod), annotations_of(daemon_set).get(GENERATION, "")
+    return labels.get(HASH_LABEL) == digest or labels.get(GENERATION_LABEL) == generation
+
+
 class _Step:
     def __init__(self, daemon_set: Object, digest: str, nodes: Mapping[str, Fitness],
                  pods: Sequence[Object], now_ns: int) -> None:  # fmt: skip
-        self.digest = digest
+        self.daemon_set, self.digest = daemon_set, digest
         self.nodes = nodes
         self.now_ns = now_ns
         self.min_ready: int = field(daemon_set, "spec", "minReadySeconds", default=0)
@@ -238,7 +262,7 @@ class _Step:
         return Plan(tuple(self.create), tuple(self.delete), tuple(self.ended))
 
     def is_new(self, pod: Object) -> bool:
-        return labels_of(pod).get(HASH_LABEL) == self.digest
+        return _is_updated(self.daemon_set, self.digest, pod)
 
     def is_available(self, pod: Object) -> bool:
         return is_available(pod, self.min_ready, self.now_ns)
@@ -273,8 +297,8 @@ class _Step:
         if not running and fit.should_run:
             self.create.append(name)
         # One old and one new may be there together, while the old one is ready and the new one not.
-        new = [pod for pod in running if self.is_new(pod)]
-        old = [pod for pod in running if not self.is_new(pod)]
+        new = [pod for pod in running if labels_of(pod).get(HASH_LABEL) == self.digest]
+        old = [pod for pod in running if pod not in new]
         self.delete.extend([*new[1:], *old[1:]])
         if new and old and (not is_ready(old[0]) or self.is_available(new[0])):
             self.delete.append(old[0])
@@ -352,7 +376,7 @@ def calculate_status(
         oldest = there[0]
         counts["ready"] += is_ready(oldest)
         counts["available"] += is_available(oldest, min_ready, now_ns)
-        counts["updated"] += labels_of(oldest).get(HASH_LABEL) == digest
+        counts["updated"] += _is_updated(daemon_set, digest, oldest)
     before: Object = daemon_set.get("status") or {}
     seen = generation_of(daemon_set) if observed else before.get("observedGeneration", 0)
     status: Object = {

@@ -2,7 +2,7 @@
 
 from typing import ClassVar
 
-from kactors.api.errors import AlreadyExists, NotFound
+from kactors.api.errors import AlreadyExists, ApiError, NotFound
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import (
     is_being_deleted,
@@ -17,6 +17,7 @@ from kactors.client.events import NORMAL, WARNING
 from kactors.client.indexer import BY_CONTROLLER, index_by_controller
 from kactors.controllers.deployment.plan import Plan, plan
 from kactors.controllers.deployment.revisions import equal_ignoring_hash, rollback
+from kactors.controllers.deployment.status import SET_REFUSED, refused_status
 from kactors.controllers.object_controller import (
     BEHIND_SECONDS,
     MAX_RETRIES,
@@ -148,6 +149,13 @@ class DeploymentController(ObjectController):
             count: int = field(deployment, "status", "collisionCount", default=0)
             counted = replaced(deployment, count + 1, "status", "collisionCount")
             await self.client.resource("deployments").update_status(counted)
+            raise
+        except ApiError as problem:
+            if not problem.has_cause("NamespaceTerminating"):
+                message = f'Failed to create new replica set "{name_of(wanted)}": {problem}'
+                self.recorder.event(deployment, WARNING, SET_REFUSED, message)
+                status = refused_status(deployment, message, self.now_ns())
+                await self.write_status("deployments", deployment, status)
             raise
         self.own_writes.note(key, created)
         if replicas := wanted["spec"]["replicas"]:

@@ -173,6 +173,8 @@ class _Step:
         }
         if active:
             return self._resize_olds(active)
+        if any(field(old, "status", "replicas") for old in self.olds):
+            return True
         new_uid = uid_of(self.new) if self.new else None
         if any(not is_terminal(pod) for uid, pods in self.pods.items() if uid != new_uid
                for pod in pods):  # fmt: skip
@@ -198,7 +200,9 @@ class _Step:
             latest = max(self.olds, key=creation_time_of, default=None)
             only_set = active[0] if active else self.new or latest
             if only_set is not None:
-                self._apply_sizes({name_of(only_set): self.limits.desired})
+                # If it has that size already, its annotation stays outdated, so that the Deployment
+                # still counts as just scaled, and its rollout stalls. Upstream's does too.
+                self._resize(only_set, self.limits.desired)
             return
         if self.new is not None and self._is_saturated(self.new):
             for old_set in self.olds:
@@ -227,17 +231,15 @@ class _Step:
 
     def _build_plan(self, *, rollout: bool, clean: bool = False) -> Plan:
         deployment, now_ns = self.deployment, self.now_ns
+        conditions = field(deployment, "status", "conditions", default=())
+        if self.create is not None:
+            conditions = status.set_created(deployment, conditions, self.create, now_ns)
+        elif self.new is not None:
+            conditions = status.set_found(deployment, conditions, self.new, now_ns)
+        deployment = replaced(deployment, conditions, "status", "conditions")
         new_status = status.calculate_status(
             deployment, self._all_replica_sets(), self.new, self.limits, now_ns
         )
-        if self.create is not None:
-            new_status["conditions"] = status.set_created(
-                deployment, new_status["conditions"], self.create, now_ns
-            )
-        elif self.new is not None:
-            new_status["conditions"] = status.set_found(
-                deployment, new_status["conditions"], self.new, now_ns
-            )
         settled = clean and status.is_complete(deployment, new_status)
         cleans = settled or field(deployment, "spec", "paused")
         if rollout and self.create is None:  # what it creates, it looks at next time

@@ -4,6 +4,7 @@ Source: kubernetes pkg/controller/deployment/util/deployment_util.go, sync.go
 (getNewReplicaSet, SetNewReplicaSetAnnotations).
 """
 
+import re
 from collections.abc import Iterable, Sequence
 from typing import Final
 
@@ -28,6 +29,7 @@ MAX: Final = "deployment.kubernetes.io/max-replicas"
 ROLLBACK_TO: Final = "deprecated.deployment.rollback.to"
 
 
+_NAME_MAX: Final = 253
 _NOT_COPIED: Final = (
     "kubectl.kubernetes.io/last-applied-configuration", REVISION, HISTORY, DESIRED, MAX,
     ROLLBACK_TO,
@@ -114,7 +116,7 @@ def new_replica_set(deployment: Object, revision: int, limits: Limits, replicas:
         "apiVersion": "apps/v1",
         "kind": "ReplicaSet",
         "metadata": {
-            "name": f"{name_of(deployment)}-{digest}",
+            "name": f"{name_of(deployment)[: _NAME_MAX - 1 - len(digest)]}-{digest}",
             "namespace": namespace_of(deployment),
             "labels": dict(labels),
             "annotations": annotations,
@@ -197,21 +199,19 @@ class Rollback:
 def rollback(deployment: Object, sets: Sequence[Object]) -> Rollback | None:
     """Return the result of the Deployment's rollback request; ``None`` without one.
 
-    Revision 0 means the one before the latest.
+    Revision 0 means the one before the latest. A malformed request is ignored, and that of a paused
+    Deployment waits.
     """
-    text = annotations_of(deployment).get(ROLLBACK_TO)
-    if text is None:
+    text = annotations_of(deployment).get(ROLLBACK_TO, "")
+    if not re.fullmatch("[-+]?[0-9]{1,18}", text) or field(deployment, "spec", "paused"):
         return None
     satisfied = without(deployment, "metadata", "annotations", ROLLBACK_TO)
-    if not text.isascii() or not text.isdigit():
-        return Rollback(satisfied, "DeploymentRollbackRevisionNotFound",
-                        f"Unable to understand the revision {text!r}.")  # fmt: skip
     revision = int(text) or _previous_revision(sets)
     for replica_set in sets:
         if revision and revision_of_set(replica_set) == revision:
-            return _roll_back_to(satisfied, replica_set["spec"]["template"], revision)
-    return Rollback(satisfied, "DeploymentRollbackRevisionNotFound",
-                    "Unable to find the revision to rollback to.")  # fmt: skip
+            return _roll_back_to(satisfied, replica_set, revision)
+    missing = "the revision to rollback to" if revision else "last revision"
+    return Rollback(satisfied, "DeploymentRollbackRevisionNotFound", f"Unable to find {missing}.")
 
 
 def _previous_revision(sets: Sequence[Object]) -> int:
@@ -219,15 +219,16 @@ def _previous_revision(sets: Sequence[Object]) -> int:
     return max_revision([older for older in sets if revision_of_set(older) != newest])
 
 
-def _roll_back_to(deployment: Object, template: Object, revision: int) -> Rollback:
+def _roll_back_to(deployment: Object, replica_set: Object, revision: int) -> Rollback:
+    name, template = name_of(deployment), replica_set["spec"]["template"]
     if equal_ignoring_hash(deployment["spec"]["template"], template):
-        message = (
-            f"The rollback revision contains the same template as current deployment "
-            f"(revision {revision})"
-        )
+        message = f'The rollback revision contains the same template as current deployment "{name}"'
         return Rollback(deployment, "DeploymentRollbackTemplateUnchanged", message)
     earlier = deep_copy(template)
     labels = {key: value for key, value in labels_of(earlier).items() if key != HASH_LABEL}
     earlier["metadata"] = {**earlier["metadata"], "labels": labels}
+    own = {key: value for key, value in annotations_of(deployment).items() if key in _NOT_COPIED}
+    annotations = own | _copied_annotations(replica_set)
+    deployment = replaced(deployment, annotations, "metadata", "annotations")
     return Rollback(replaced(deployment, earlier, "spec", "template"), "DeploymentRollback",
-                    f"Rolled back deployment to revision {revision}")  # fmt: skip
+                    f'Rolled back deployment "{name}" to revision {revision}')  # fmt: skip

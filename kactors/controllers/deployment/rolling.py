@@ -153,10 +153,9 @@ def proportional_replicas(
         share = _share(limits, replica_set, status_replicas, to_add - added) if to_add else 0
         sizes[replica_set.name] = replica_set.replicas + share
         added += share
-    for replica_set in ordered:
-        rest = max(to_add - added, -sizes[replica_set.name])
-        sizes[replica_set.name] += rest
-        added += rest
+    if ordered:
+        largest = ordered[0].name
+        sizes[largest] = max(0, sizes[largest] + to_add - added)
     return sizes
 
 

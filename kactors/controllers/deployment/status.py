@@ -17,6 +17,7 @@ from kactors.controllers.pods import SECOND
 NEW_SET_AVAILABLE: Final = "NewReplicaSetAvailable"
 NEW_SET_CREATED: Final = "NewReplicaSetCreated"
 NEW_SET_FOUND: Final = "FoundNewReplicaSet"
+SET_REFUSED: Final = "ReplicaSetCreateError"
 SET_UPDATED: Final = "ReplicaSetUpdated"
 TIMED_OUT: Final = "ProgressDeadlineExceeded"
 PAUSED: Final = "DeploymentPaused"
@@ -134,14 +135,13 @@ def rollout_status(
         and current.get("reason") == NEW_SET_AVAILABLE
     ):
         conditions = _with_progress_condition(deployment, new, status, current, now_ns)
-    conditions = without_condition(conditions, "ReplicaFailure")
     newest_first = ([new] if new else []) + list(sets)
     for replica_set in newest_first:
         if failure := get_condition(replica_set, "ReplicaFailure"):
             since = failure.get("lastTransitionTime")
-            conditions.append({**failure, "lastUpdateTime": since} if since else failure)
-            break
-    return {**status, "conditions": conditions}
+            copied = {**failure, "lastUpdateTime": since} if since else failure
+            return {**status, "conditions": set_condition(conditions, copied)}
+    return {**status, "conditions": without_condition(conditions, "ReplicaFailure")}
 
 
 def _with_progress_condition(
@@ -178,6 +178,15 @@ def set_created(deployment: Object, conditions: Sequence[Object], new: Object,
     return set_condition(
         conditions, _new_condition("Progressing", "True", NEW_SET_CREATED, message, now_ns)
     )
+
+
+def refused_status(deployment: Object, message: str, now_ns: int) -> Object:
+    """Return the status after the new ReplicaSet could not be created."""
+    status: Object = deployment.get("status") or {}
+    if not has_deadline(deployment):
+        return status
+    refused = _new_condition("Progressing", "False", SET_REFUSED, message, now_ns)
+    return {**status, "conditions": set_condition(status.get("conditions") or (), refused)}
 
 
 def set_found(deployment: Object, conditions: Sequence[Object], new: Object,

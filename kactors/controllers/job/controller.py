@@ -126,9 +126,11 @@ class JobController(ObjectController):
             self._failures[uid_of(job)] = step.failures
         problem = await self._manage(key, job, step)
         if problem is not None:
+            if step.check_in is not None:  # the deadline may come before the retry
+                self.queue.add_after(key, step.check_in)
             # The status is written in spite of the error, but must not count actions that have
             # failed.
-            step = decide(job, pods, self.now_ns(), acts=False)
+            step = decide(job, pods, self.now_ns(), acts=False, failed_to_act=True)
         await self._account(key, job, step, pods, acts=satisfied and problem is None)
         if problem is not None:
             raise problem
@@ -338,7 +340,7 @@ def pod_template(job: Object, index: int | None = None, replaced: Object | None 
         }
         put(template, {**labels_of(template), **labels}, "metadata", "labels")
     finalizers = field(template, "metadata", "finalizers", default=[])
-    put(template, [*finalizers, TRACKING_FINALIZER], "metadata", "finalizers")
+    put(template, [*dict.fromkeys([*finalizers, TRACKING_FINALIZER])], "metadata", "finalizers")
     if index is None:
         return template
     annotations = {**annotations_of(template), COMPLETION_INDEX: str(index)}

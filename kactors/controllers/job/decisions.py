@@ -13,7 +13,7 @@ from kactors.api.features import MINOR, enabled
 from kactors.api.meta import get_condition, is_being_deleted, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.times import format_time, parse_time
-from kactors.client.events import NORMAL
+from kactors.client.events import NORMAL, WARNING
 from kactors.controllers.job.backoff import (
     NO_FAILURES,
     Failures,
@@ -39,7 +39,7 @@ from kactors.controllers.job.tracking import (
     is_tracked,
     replaces_only_failed,
 )
-from kactors.controllers.pods import SECOND, is_active, is_ready, is_terminal, pods_to_delete
+from kactors.controllers.pods import SECOND, is_active, is_ready, is_terminal, progress_of
 
 PODS_MAX: Final = 500
 """Maximum pods created or deleted in one sync."""
@@ -92,6 +92,7 @@ def plan(
     complete: bool = True,
     failures: Failures = NO_FAILURES,
     acts: bool = True,
+    failed_to_act: bool = False,
     minor: int = MINOR,
 ) -> Plan:
     """Return the next actions.
@@ -103,11 +104,12 @@ def plan(
         complete: see `account`.
         failures: the failures in the last plan.
         acts: whether pods can be created and deleted now; the status assumes that they are.
+        failed_to_act: whether that was tried in vain; the Job is suspended or resumed all the same.
         minor: the second number of the release.
     """
     known = failures.with_pods(job, pods)
     step = _Step(job, pods, now_ns, complete=complete, failures=known, acts=acts, minor=minor)
-    return attrs.evolve(step.plan(), failures=known)
+    return attrs.evolve(step.plan(failed_to_act=failed_to_act), failures=known)
 
 
 class _Step:
@@ -175,12 +177,12 @@ class _Step:
         """True if the Job is suspended."""
         return bool(self.spec.get("suspend"))
 
-    def plan(self) -> Plan:
+    def plan(self, *, failed_to_act: bool) -> Plan:
         """Return the Job's new status, and the pods to create and to delete."""
         if is_finished(self.job):
             # What is left of it are pods that would wait for ever.
             release = tuple(pod for pod in self.pods if is_tracked(pod))
-            return Plan(self._status(0, ()), release)
+            return Plan(self.job["status"], release)
         if not self.suspended and self.start is None:
             self.start = format_time(self.now_ns)
         target = self._target() if self.acts else None
@@ -196,7 +198,7 @@ class _Step:
             message = "Reached expected number of succeeded pods"
             self._add_condition("SuccessCriteriaMet", "CompletionsReached", message)
             return self._wind_up("SuccessCriteriaMet")
-        if acts:
+        if acts or (failed_to_act and not self.ending):
             self._note_suspension_change()
         return attrs.evolve(
             plan,
@@ -221,7 +223,7 @@ class _Step:
     def _outcomes(self) -> Iterator[tuple[str, str, str]]:
         """Yield the condition, reason and message of each outcome that is reached, in order."""
         for pod in self.pods:
-            if is_tracked(pod) and is_failed(pod, self.job):
+            if is_failed(pod, self.job):  # even one that the Job itself has stopped
                 verdict = match_pod_failure_policy(self.job, pod)
                 if verdict.message:
                     yield "FailureTarget", "PodFailurePolicy", verdict.message
@@ -260,6 +262,9 @@ class _Step:
         status = self._status(0, delete)
         if over and target == "SuccessCriteriaMet":
             status["completionTime"] = format_time(self.now_ns)
+            if self.completions is not None and status["succeeded"] > self.completions:
+                message = "Too many succeeded pods running after completion count reached"
+                self.notes.append((WARNING, "TooManySucceededPods", message))
         return Plan(status, self.account.release, delete=delete, notes=tuple(self.notes))
 
     def _restarted_too_often(self, limit: int) -> bool:
@@ -325,22 +330,24 @@ class _Step:
         useless = self._useless()
         uids = {pod["metadata"]["uid"] for pod in useless}
         useful = [pod for pod in self.active if pod["metadata"]["uid"] not in uids]
-        surplus = pods_to_delete(useful, (), max(0, len(self.active) - len(useless) - wanted),
-                                 self.now_ns)  # fmt: skip
+        surplus = (
+            sorted(useful, key=progress_of)[: len(useful) - wanted] if len(useful) > wanted else []
+        )
         return tuple((useless + surplus)[:PODS_MAX])
 
     def _useless(self) -> list[Object]:
-        """Return active pods whose index is finished, out of range, or a duplicate."""
+        """Return the active pods without a valid index, and all but the best one of each index."""
         if not self.indexed:
             return []
-        taken = set(self.account.completed) | (self.failed_indexes or frozenset())
-        victims = []
+        by_index: dict[int | None, list[Object]] = {}
         for pod in self.active:
-            index = completion_index(pod)
-            if index is None or index >= (self.completions or 0) or index in taken:
-                victims.append(pod)
-            else:
-                taken.add(index)
+            by_index.setdefault(completion_index(pod), []).append(pod)
+        victims = []
+        for index, pods in by_index.items():
+            if index is None or index >= (self.completions or 0):
+                victims += pods
+            elif len(pods) > 1:
+                victims += sorted(pods, key=progress_of)[:-1]
         return victims
 
     def _parts(self, count: int) -> tuple[int, tuple[int, ...], float]:

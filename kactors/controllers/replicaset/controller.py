@@ -99,6 +99,8 @@ class ReplicaSetController(ObjectController):
         )  # fmt: skip
         now_ns = self.now_ns()
         status = calculate_status(replica_set, active, terminating, failure, now_ns)
+        if self.kind != "ReplicaSet":
+            del status["terminatingReplicas"]
         written = await self.write_status(self.resource, replica_set, status, over_changes=True)
         self.own_writes.note(key, written)
         if problem is not None:
@@ -116,9 +118,11 @@ class ReplicaSetController(ObjectController):
         controlled = self.pods.controlled_by(uid_of(replica_set))
         orphans = [pod for pod in self.pods.controlled_by("")
                    if namespace_of(pod) == namespace and is_active(pod)]  # fmt: skip
-        news = [*known.unknown(controlled), *orphans]
+        changed = known.unknown(controlled)
+        news = [*filter(is_active, changed), *orphans]  # other pods are never released
+        ending = [pod for pod in changed if not is_active(pod) and selector.matches(labels_of(pod))]
         owned = await self.claim(self.resource, "pods", replica_set, selector, news) if news else ()
-        return known.note(controlled, owned)
+        return known.note(controlled, [*owned, *ending])
 
     async def _manage(
         self, key: str, replica_set: Object, active: list[Object]
@@ -140,10 +144,12 @@ class ReplicaSetController(ObjectController):
     def _related(self, replica_set: Object) -> list[Object]:
         """Return the active pods of all ReplicaSets that have the same controller.
 
+        A ReplicaSet without a controller has none, so it does not thin out crowded nodes first.
+
         Source: ``getIndirectlyRelatedPods``.
         """
         owner = owner_of_controller(replica_set)
-        sets = [replica_set] if owner is None else self.sets.controlled_by(owner["uid"])
+        sets = () if owner is None else self.sets.controlled_by(owner["uid"])
         return [pod for replica_set in sets for pod in self.pods.controlled_by(uid_of(replica_set))
                 if is_active(pod)]  # fmt: skip
 

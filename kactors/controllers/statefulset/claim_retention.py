@@ -9,7 +9,6 @@ from collections.abc import Iterable
 from kactors.api.meta import (
     api_version_of,
     controller_ref,
-    is_being_deleted,
     kind_of,
     name_of,
     owners_of,
@@ -24,20 +23,13 @@ class ClaimLeaves(ClientError):
     """A claim is being deleted, so that no new pod can use it."""
 
 
-def check_usable(stateful_set: Object, pod: str, claim: Object) -> None:
-    """Raise `ClaimLeaves` if a claim will be deleted with an earlier pod of the same name.
+def is_stale(stateful_set: Object, pod: Object, claim: Object) -> bool:
+    """Return whether the claim of a new pod will be deleted with an earlier pod of that name.
 
-    Source: ``PodClaimIsStale``, ``createPersistentVolumeClaims``.
-
-    Raises:
-        ClaimLeaves: the claim is being deleted.
+    Source: ``PodClaimIsStale``.
     """
     _, scaled = _policy(stateful_set)
-    owned = any(
-        (owner.get("kind"), owner.get("name")) == ("Pod", pod) for owner in owners_of(claim)
-    )
-    if is_being_deleted(claim) or (scaled == "Delete" and owned):
-        raise ClaimLeaves(f"pvc {name_of(claim)} is being deleted")
+    return scaled == "Delete" and any(_names(owner, pod) for owner in owners_of(claim))
 
 
 def has_conflict(stateful_set: Object, pod: Object, claim: Object) -> bool:

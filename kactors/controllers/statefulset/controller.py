@@ -1,10 +1,12 @@
 """The StatefulSet controller, which creates and replaces pods in order."""
 
-from collections.abc import Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
+from operator import itemgetter
 from typing import ClassVar
 
-from kactors.api.errors import AlreadyExists, ApiError, NotFound
+from kactors.api.errors import AlreadyExists, ApiError, Forbidden, NotFound
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import (
     is_being_deleted,
@@ -28,14 +30,23 @@ from kactors.controllers.history import (
     sync_history,
 )
 from kactors.controllers.object_controller import ObjectController, OwnWrites, adopters, candidates
-from kactors.controllers.statefulset.claim_retention import check_usable, has_conflict, with_owner
+from kactors.controllers.pods import is_terminal
+from kactors.controllers.statefulset.claim_retention import (
+    ClaimLeaves,
+    has_conflict,
+    is_stale,
+    with_owner,
+)
 from kactors.controllers.statefulset.decisions import Plan, plan
 from kactors.controllers.statefulset.identity import (
     claims_of,
+    first_ordinal,
     is_pod_of,
     new_pod,
     ordinal_of,
     pod_name,
+    with_identity,
+    with_storage,
 )
 
 
@@ -110,29 +121,86 @@ class StatefulSetController(ObjectController):
     async def _execute_plan(
         self, key: str, stateful_set: Object, step: Plan
     ) -> ApiError | ClientError | None:
-        try:
-            for ordinal, revision in step.create:
-                created = await self._create(stateful_set, revision, ordinal)
-                self.own_writes.note(key, created)
-            for ordinal in step.claims:
-                await self._create_claims(stateful_set, ordinal)
-            for pod in step.repair:
-                with self._reports(stateful_set, "Update", pod):
-                    self.own_writes.note(key, await self.client.resource("pods").update(pod))
-            for pod in self.pods.controlled_by(uid_of(stateful_set)):
-                await self._keep_or_give_up_claims(stateful_set, pod)
-            for pod in step.delete:
-                await self._delete(key, stateful_set, pod)
-        except (ApiError, ClientError) as problem:
+        """Work on the replicas, then on surplus and outdated pods; return the first error."""
+        problem, failed_batch = None, 0
+        is_parallel = field(stateful_set, "spec", "podManagementPolicy") == "Parallel"
+        start = first_ordinal(stateful_set)
+        for ordinal, action in sorted(self._actions(key, stateful_set, step), key=itemgetter(0)):
+            # A parallel set works in batches of 1, 2, 4, ... ordinals, and finishes one that fails.
+            batch = (ordinal - start + 1).bit_length() if is_parallel else ordinal
+            if problem is not None and batch != failed_batch:
+                break
+            try:
+                await action()
+            except (ApiError, ClientError) as error:
+                problem, failed_batch = problem or error, batch
+        if problem is not None:
             return problem
+        try:
+            for pod in step.surplus:
+                if self._has_wrong_owners(stateful_set, pod):
+                    await self._keep_or_give_up_claims(stateful_set, pod)
+            for pod in step.delete:
+                if not is_terminal(pod) or pod in step.surplus:
+                    await self._delete(key, stateful_set, pod)
+        except (ApiError, ClientError) as error:
+            return error
         return None
+
+    def _actions(
+        self, key: str, stateful_set: Object, step: Plan
+    ) -> Iterator[tuple[int, Callable[[], Awaitable[None]]]]:
+        """Yield the work on replicas, with their ordinals; source: ``processReplica``."""
+        for ordinal, revision in step.create:
+            yield ordinal, partial(self._create, key, stateful_set, revision, ordinal)
+        ended = [pod for pod in step.delete if is_terminal(pod) and pod not in step.surplus]
+        for pods, action in (
+            (ended, partial(self._delete, key)),
+            (step.pending, self._restore_claims),
+            (step.verify, partial(self._repair, key)),
+        ):
+            for pod in pods:
+                yield ordinal_of(stateful_set, pod) or 0, partial(action, stateful_set, pod)
+
+    async def _restore_claims(self, stateful_set: Object, pod: Object) -> None:
+        await self._create_claims(stateful_set, ordinal_of(stateful_set, pod) or 0)
+        await self._keep_or_give_up_claims(stateful_set, pod)
+
+    async def _repair(self, key: str, stateful_set: Object, pod: Object) -> None:
+        """Correct a pod and the owners of its claims; source: ``UpdateStatefulPod``.
+
+        Volumes are immutable, so an adopted pod with other claims blocks the set until it is gone.
+        """
+        ordinal = ordinal_of(stateful_set, pod) or 0
+        labelled = with_identity(pod)
+        mounted = with_storage(stateful_set, labelled or pod, ordinal)
+        has_wrong_owners = self._has_wrong_owners(stateful_set, pod)
+        if not (labelled or mounted or has_wrong_owners):
+            return
+        with self._reports(stateful_set, "Update", pod):
+            if mounted:
+                await self._create_claims(stateful_set, ordinal)
+            if has_wrong_owners:
+                await self._keep_or_give_up_claims(stateful_set, pod)
+            if changed := mounted or labelled:
+                self.own_writes.note(key, await self.client.resource("pods").update(changed))
+
+    def _existing_claims(self, stateful_set: Object, pod: Object) -> Iterator[Object]:
+        for wanted in claims_of(stateful_set, ordinal_of(stateful_set, pod) or 0):
+            if claim := self.claims.get(name_of(wanted), namespace_of(wanted)):
+                yield claim
+
+    def _has_wrong_owners(self, stateful_set: Object, pod: Object) -> bool:
+        claims = self._existing_claims(stateful_set, pod)
+        return any(with_owner(stateful_set, pod, claim) for claim in claims)
 
     async def _create_claims(self, stateful_set: Object, ordinal: int) -> None:
         claims = self.client.resource("persistentvolumeclaims")
         for claim in claims_of(stateful_set, ordinal):
             existing = self.claims.get(name_of(claim), namespace_of(claim))
             if existing is not None:
-                check_usable(stateful_set, pod_name(stateful_set, ordinal), existing)
+                if is_being_deleted(existing):
+                    raise ClaimLeaves(f"pvc {name_of(claim)} is being deleted")
                 continue
             pod, name = pod_name(stateful_set, ordinal), name_of(stateful_set)
             try:
@@ -151,11 +219,7 @@ class StatefulSetController(ObjectController):
 
     async def _keep_or_give_up_claims(self, stateful_set: Object, pod: Object) -> None:
         """Set the owners of a pod's claims according to the retention policy."""
-        ordinal = ordinal_of(stateful_set, pod)
-        for template in claims_of(stateful_set, ordinal) if ordinal is not None else ():
-            claim = self.claims.get(name_of(template), namespace_of(template))
-            if claim is None:
-                continue
+        for claim in self._existing_claims(stateful_set, pod):
             if has_conflict(stateful_set, pod, claim):
                 message = (
                     f"PersistentVolumeClaim {name_of(claim)} has a conflicting OwnerReference that "
@@ -166,18 +230,25 @@ class StatefulSetController(ObjectController):
             if changed is not None:
                 await self.client.resource("persistentvolumeclaims").update(changed)
 
-    async def _create(self, stateful_set: Object, revision: Object, ordinal: int) -> Object:
+    async def _create(self, key: str, stateful_set: Object, revision: Object, ordinal: int) -> None:
         """Create the claims of a pod, then the pod."""
         pods, wanted = self.client.resource("pods"), new_pod(stateful_set, revision, ordinal)
+        for claim in self._existing_claims(stateful_set, wanted):
+            if is_stale(stateful_set, wanted, claim):
+                raise ClaimLeaves(f"pvc {name_of(claim)} belongs to an earlier pod")
         try:
             with self._reports(stateful_set, "Create", wanted):
                 await self._create_claims(stateful_set, ordinal)
-                return await pods.create(wanted)
+                try:
+                    self.own_writes.note(key, await pods.create(wanted))
+                except Forbidden:  # otherwise they get their owners while the pod is pending
+                    await self._keep_or_give_up_claims(stateful_set, wanted)
+                    raise
         except AlreadyExists:
             existing = await pods.get(name_of(wanted), namespace_of(wanted))
             if not is_controlled_by(existing, stateful_set):
                 raise
-            return existing
+            self.own_writes.note(key, existing)
 
     @contextmanager
     def _reports(self, stateful_set: Object, verb: str, pod: Object) -> Iterator[None]:

@@ -24,11 +24,11 @@ from collections.abc import Iterable, Sequence
 from kactors import classes
 from kactors.api.features import MINOR, enabled
 from kactors.api.meta import generation_of, is_being_deleted, name_of
-from kactors.api.objects import Object
+from kactors.api.objects import Object, field
 from kactors.controllers.fields import scaled_value
 from kactors.controllers.history import is_made_of
 from kactors.controllers.pods import available_at, is_available, is_ready, is_terminal, phase_of
-from kactors.controllers.statefulset.identity import first_ordinal, ordinal_of, with_identity
+from kactors.controllers.statefulset.identity import first_ordinal, ordinal_of
 
 
 @classes.frozen
@@ -37,8 +37,10 @@ class Plan:
 
     Attributes:
         create: the ordinal of each pod to be created, with its revision.
-        repair: pods as they should be, of those that have lost a label of their identity.
-        claims: ordinals of pending pods, whose missing claims are created again.
+        pending: the pods whose missing claims are created again.
+        verify: the pods whose labels, volumes and claims' owners are corrected. In an ordered set,
+            these are only the pods below the first unavailable one.
+        surplus: the pods beyond the replicas, whose claims get their owners before any is deleted.
         status: as it should be.
         check_in: seconds after which a pod becomes available by staying ready.
     """
@@ -46,8 +48,9 @@ class Plan:
     status: Object
     create: tuple[tuple[int, Object], ...] = ()
     delete: tuple[Object, ...] = ()
-    repair: tuple[Object, ...] = ()
-    claims: tuple[int, ...] = ()
+    pending: tuple[Object, ...] = ()
+    verify: tuple[Object, ...] = ()
+    surplus: tuple[Object, ...] = ()
     check_in: float | None = None
 
 
@@ -72,13 +75,13 @@ def plan(
     step = _Step(stateful_set, current, update, pods, now_ns, minor)
     if not is_being_deleted(stateful_set):
         step.run()
-    repair = tuple(fixed for pod in pods if (fixed := with_identity(pod)) is not None)
     return Plan(
         step.status(),
         tuple(step.create),
         tuple(step.delete),
-        repair,
-        tuple(step.claims),
+        tuple(step.pending),
+        tuple(step.verify),
+        tuple(step.surplus),
         step.check_in(),
     )
 
@@ -100,7 +103,10 @@ class _Step:
         self.by_ordinal = {key: pod for key, pod in by_ordinal.items() if key is not None}
         self.create: list[tuple[int, Object]] = []
         self.delete: list[Object] = []
-        self.claims: list[int] = []
+        self.pending: list[Object] = []
+        self.verify: list[Object] = []
+        self.surplus: list[Object] = []
+        self.replaced = 0
 
     # -- steps -----------------------------------------------------------------------------------
 
@@ -114,12 +120,14 @@ class _Step:
         for ordinal in range(self.start, self.end):
             pod = self.by_ordinal.get(ordinal)
             if pod is not None and phase_of(pod) == "Pending":
-                self.claims.append(ordinal)
+                self.pending.append(pod)
             if pod is None:
                 self.create.append((ordinal, self._revision_for(ordinal)))
-            elif is_terminal(pod) and not is_being_deleted(pod):
-                self.delete.append(pod)  # it will not run again under this name otherwise
+            elif is_terminal(pod):
+                if not is_being_deleted(pod):
+                    self.delete.append(pod)  # it will not run again under this name otherwise
             elif not self.in_order or self._is_healthy(pod):
+                self.verify.append(pod)
                 continue
             if self.in_order:
                 return False
@@ -129,6 +137,7 @@ class _Step:
         """Delete surplus pods, highest ordinal first; return whether to continue."""
         condemned = [self.by_ordinal[ordinal] for ordinal in sorted(self.by_ordinal, reverse=True)
                      if not self.start <= ordinal < self.end]  # fmt: skip
+        self.surplus = condemned
         unwell = [pod for pod in condemned if not self._is_healthy(pod)]
         first_unwell = unwell[-1] if unwell else None
         for pod in condemned:
@@ -176,7 +185,9 @@ class _Step:
 
     def _plan_replacement(self, pods: Iterable[Object]) -> None:
         leaving = {*map(name_of, self.delete)}  # those that have ended
-        self.delete += [pod for pod in pods if name_of(pod) not in leaving]
+        outdated = [pod for pod in pods if name_of(pod) not in leaving]
+        self.delete += outdated
+        self.replaced += len(outdated)
 
     # -- what pods are ---------------------------------------------------------------------------
 
@@ -190,7 +201,10 @@ class _Step:
         """Return the revision for a new pod; source: ``newVersionedStatefulSetPod``."""
         if not self._rolls:
             return self.update
-        partition = (self.strategy.get("rollingUpdate") or {}).get("partition") or 0
+        if (rolling := self.strategy.get("rollingUpdate")) is None:
+            partition = field(self.set, "status", "currentReplicas", default=0)
+        else:
+            partition = rolling.get("partition") or 0
         return self.current if ordinal < self.start + partition else self.update
 
     def _is_new(self, pod: Object) -> bool:
@@ -222,7 +236,8 @@ class _Step:
             "availableReplicas": sum(
                 is_available(pod, self.min_ready, self.now_ns) for pod in running
             ),
-            "currentReplicas": current,
+            # A replaced pod may be gone by the next step, when `_revision_for` needs this count.
+            "currentReplicas": max(0, current - self.replaced),
             "updatedReplicas": updated,
             "currentRevision": name_of(self.current),
             "updateRevision": name_of(self.update),

@@ -110,10 +110,25 @@ def new_pod(stateful_set: Object, revision: Object, ordinal: int) -> Object:
     spec["hostname"] = name
     if service := field(stateful_set, "spec", "serviceName"):
         spec["subdomain"] = service
-    own = {name_of(template): {"claimName": _claim_name(stateful_set, template, ordinal)}
-           for template in _claim_templates(stateful_set)}  # fmt: skip
-    if own:
-        others = [volume for volume in spec.get("volumes") or () if volume.get("name") not in own]
-        volumes = [{"name": key, "persistentVolumeClaim": claim} for key, claim in own.items()]
-        spec["volumes"] = [*others, *volumes]
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
+    return with_storage(stateful_set, pod, ordinal) or pod
+
+
+def with_storage(stateful_set: Object, pod: Object, ordinal: int) -> Object | None:
+    """Return a pod with the volumes of its claims; ``None`` if it has them.
+
+    Source: ``storageMatches``, ``updateStorage``.
+    """
+    claims = {
+        name_of(template): _claim_name(stateful_set, template, ordinal)
+        for template in _claim_templates(stateful_set)
+    }
+    volumes = field(pod, "spec", "volumes", default=())
+    used = {
+        volume["name"]: field(volume, "persistentVolumeClaim", "claimName") for volume in volumes
+    }
+    if claims.items() <= used.items():
+        return None
+    own = [{"name": name, "persistentVolumeClaim": {"claimName": claims[name]}} for name in claims]
+    others = [volume for volume in volumes if volume["name"] not in claims]
+    return replaced(pod, [*own, *others], "spec", "volumes")

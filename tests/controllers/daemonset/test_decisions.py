@@ -9,6 +9,8 @@ from hypothesis import strategies as st
 from kactors.api.meta import labels_of, name_of
 from kactors.api.objects import Object
 from kactors.controllers.daemonset.decisions import (
+    GENERATION,
+    GENERATION_LABEL,
     Fitness,
     Plan,
     calculate_status,
@@ -93,7 +95,7 @@ def test_what_keeps_a_daemon_from_a_node(
 
 
 def test_pods_are_tied_to_their_nodes() -> None:
-    """A pod that is not bound yet says which node it is for; other requirements stay."""
+    """A pod that is not bound yet says which node it is for; other requirements go."""
     required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [
         {"matchExpressions": [{"key": "disk", "operator": "Exists"}]}]}}  # fmt: skip
     made = pod_template_for(daemon_set(affinity={"nodeAffinity": required}), "n7", {"x": "y"})
@@ -101,7 +103,7 @@ def test_pods_are_tied_to_their_nodes() -> None:
     assert labels_of(made) == {"app": "web", "x": "y"}
     (term,) = made["spec"]["affinity"]["nodeAffinity"][
         "requiredDuringSchedulingIgnoredDuringExecution"]["nodeSelectorTerms"]  # fmt: skip
-    assert term["matchExpressions"] == [{"key": "disk", "operator": "Exists"}]
+    assert term == {"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["n7"]}]}
     assert target_node(pod()) == ""
 
 
@@ -249,3 +251,21 @@ def test_the_status() -> None:
         "numberUnavailable": 1,
         "updatedNumberScheduled": 1,
     }
+
+
+@pytest.mark.parametrize(("operator", "limits"), [("Exists", [None]), ("Equal", [30, None])])
+def test_a_toleration_of_an_unreachable_node_loses_its_limit(operator: str, limits: list) -> None:
+    key = "node.kubernetes.io/unreachable"
+    limited = {"key": key, "operator": operator, "effect": "NoExecute", "tolerationSeconds": 30}
+    made = pod_template_for(daemon_set(tolerations=[limited]), "n1", {})["spec"]["tolerations"]
+    assert [one.get("tolerationSeconds") for one in made if one["key"] == key] == limits
+
+
+@pytest.mark.parametrize(("generation", "updated"), [("1", 1), ("2", 0)])
+def test_a_pod_of_the_same_generation_counts_as_updated(generation: str, updated: int) -> None:
+    wanted, orphan = daemon_set(), daemon("a", "old")
+    wanted["metadata"]["annotations"] = {GENERATION: generation}
+    orphan["metadata"]["labels"][GENERATION_LABEL] = "1"
+    state = wanted, "new", {"a": FIT}, [orphan], T0
+    assert calculate_status(*state)["updatedNumberScheduled"] == updated
+    assert len(plan(*state).delete) == 1 - updated

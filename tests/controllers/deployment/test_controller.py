@@ -1,5 +1,6 @@
 """Tests of Deployments before an apiserver, with the controller of ReplicaSets beside."""
 
+from kactors.api.errors import Forbidden
 from kactors.api.meta import annotations_of, get_condition, is_being_deleted
 from kactors.api.objects import Object, replaced
 from kactors.controllers.deployment.controller import DeploymentController
@@ -81,3 +82,21 @@ def test_a_rollout_that_gets_nowhere_is_told() -> None:
         plane.settle(30.0)
         found = plane.objects("deployments")["default/web"]
         assert (get_condition(found, "Progressing") or {})["reason"] == "ProgressDeadlineExceeded"
+
+
+def test_a_refused_replica_set_is_reported() -> None:
+    with ControlPlane() as plane:
+        plane.run(DeploymentController)
+        plane.settle()
+        refusal = Forbidden("replicasets", "", "exceeded quota")
+        for server in plane.all:
+            server.before = lambda request: (
+                refusal if (request.verb, request.resource) == ("create", "replicasets") else None
+            )
+        plane.create("deployments", deployment("web"))
+        plane.settle()
+        (condition,) = plane.objects("deployments")["default/web"]["status"]["conditions"]
+        assert (condition["status"], condition["reason"]) == ("False", "ReplicaSetCreateError")
+        assert {event["reason"] for event in plane.objects("events").values()} == {
+            condition["reason"]
+        }

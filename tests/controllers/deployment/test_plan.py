@@ -282,3 +282,43 @@ def test_a_template_that_another_release_has_stored_is_the_same() -> None:
         cluster.sets[name] = old
     cluster.settle()
     assert list(cluster.sets) == [name]
+
+
+def test_a_rollout_stalls_if_it_is_scaled_to_the_size_of_its_only_active_set() -> None:
+    strategy = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}
+    cluster = Cluster(deployment(replicas=3, strategy=strategy))
+    cluster.settle()
+    cluster.set("template", template("web:2"))
+    cluster.step()
+    cluster.step()
+    for replicas, sizes in ((2, {"web:1": 2, "web:2": 0}), (3, {"web:1": 0, "web:2": 3})):
+        cluster.set("replicas", replicas)
+        cluster.settle()
+        assert cluster.sizes() == sizes
+
+
+def test_recreation_waits_for_the_status_of_the_old_set() -> None:
+    cluster = Cluster(deployment(replicas=1, strategy={"type": "Recreate"}))
+    cluster.settle()
+    cluster.set("template", template("web:2"))
+    cluster.step()
+    cluster.pods.clear()
+    assert not cluster.step()
+
+
+def test_a_rollback_restores_annotations_unless_it_is_paused_or_malformed() -> None:
+    def annotated(**annotations: str) -> Object:
+        return replaced(cluster.deployment, annotations, "metadata", "annotations")
+
+    cluster = Cluster(deployment(replicas=1))
+    cluster.deployment = annotated(cause="first")
+    cluster.settle()
+    cluster.set("template", template("web:2"))
+    sets, asking = list(cluster.sets.values()), annotated(other="x", **{ROLLBACK_TO: "1"})
+    assert annotations_of(rollback(asking, sets).deployment) == {"cause": "first"}
+    assert rollback(replaced(asking, True, "spec", "paused"), sets) is None
+    assert rollback(annotated(**{ROLLBACK_TO: "one"}), sets) is None
+
+
+def test_a_long_name_is_cut_to_leave_room_for_the_hash() -> None:
+    assert len(name_of(plan(deployment("w" * 253), [], {}, T0).create)) == 253

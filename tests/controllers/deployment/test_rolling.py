@@ -100,7 +100,10 @@ def test_shares_add_up(limits: Limits, sets: tuple[SetCount, ...], known: int) -
     assert all(size >= 0 for size in sizes.values())
     if sets:
         allowed = limits.most if limits.desired else 0
-        assert sum(sizes.values()) == allowed
+        # Only the largest ReplicaSet makes up for rounding, and it cannot shrink below zero.
+        most = max(replica_set.replicas for replica_set in sets)
+        is_emptied = any(sizes[one.name] == 0 for one in sets if one.replicas == most)
+        assert sum(sizes.values()) == allowed or (is_emptied and sum(sizes.values()) > allowed)
 
 
 def test_shares_are_in_proportion() -> None:
@@ -209,3 +212,8 @@ def test_limits_that_say_nothing() -> None:
     strategy = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": "many"}}
     with pytest.raises(MalformedPercentage, match="'many' was given as a number or a percentage"):
         limits_of(deployment(strategy=strategy))
+
+
+def test_only_the_largest_set_makes_up_for_rounding() -> None:
+    sets = [SetCount(f"s{number}", number, 1, 1, max_replicas=4) for number in range(4)]
+    assert proportional_replicas(Limits(2, 0, 1), sets, 4) == {"s0": 0, "s1": 1, "s2": 1, "s3": 1}

@@ -6,6 +6,7 @@ import attrs
 
 from kactors.actors import StreamWriter, streams
 from kactors.api.codec import decode_request
+from kactors.api.errors import Forbidden
 from kactors.api.meta import annotations_of, finalizers_of, get_condition, labels_of
 from kactors.api.objects import Object, replaced
 from kactors.api.requests import ApiRequest, ApiResponse, ApiWatch, WatchBatch
@@ -231,3 +232,22 @@ def test_a_pod_that_was_counted_before_a_restart_is_not_counted_again() -> None:
         plane.settle(10.0)
         assert status_of(plane)["succeeded"] == 2
         assert len(tracked(plane)) == 2
+
+
+def test_a_job_whose_pods_are_refused_is_resumed_and_meets_its_deadline() -> None:
+    with ControlPlane() as plane:
+        plane.run(JobController)
+        plane.create("jobs", job(suspend=True, activeDeadlineSeconds=40))
+        plane.settle()
+        refusal = Forbidden("pods", "", "exceeded quota")
+        for server in plane.all:
+            server.before = lambda request: (
+                refusal if (request.verb, request.resource) == ("create", "pods") else None
+            )
+        plane.set("jobs", "default/work", False, "spec", "suspend")
+        plane.settle(42)
+        conditions = plane.objects("jobs")["default/work"]["status"]["conditions"]
+        assert {condition["reason"] for condition in conditions} == {
+            "JobResumed",
+            "DeadlineExceeded",
+        }

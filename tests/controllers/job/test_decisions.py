@@ -265,3 +265,38 @@ def test_a_cache_that_may_be_behind_proves_nothing() -> None:
     old = replaced(job(completions=5), noted, "status")
     assert plan(old, [], T0, complete=False).status["succeeded"] == 1
     assert plan(old, [], T0, complete=True).status["succeeded"] == 2
+
+
+@pytest.mark.parametrize("spec", [{}, {"completionMode": "Indexed", "parallelism": 2}])
+def test_the_pod_that_became_ready_last_is_stopped_whatever_its_cost(spec: Object) -> None:
+    cost = "controller.kubernetes.io/pod-deletion-cost"
+    pods = [
+        pod(
+            f"p{second}",
+            ready=True,
+            ready_at=second,
+            annotations={COMPLETION_INDEX: "0", cost: str(second)},
+        )
+        for second in (2, 1)
+    ]
+    assert plan(job(completions=2, **spec), pods, at(1000)).delete == (pods[0],)
+
+
+def test_a_pod_may_go_on_although_its_index_has_succeeded() -> None:
+    wanted = job(completionMode="Indexed", completions=2) | {"status": {"completedIndexes": "0"}}
+    assert not plan(wanted, [pod(annotations={COMPLETION_INDEX: "0"})], T0).delete
+
+
+def test_a_pod_that_the_job_has_stopped_can_still_fail_it() -> None:
+    rule = {"action": "FailJob", "onPodConditions": [{"type": "Ready", "status": "False"}]}
+    wanted = job(suspend=True, podFailurePolicy={"rules": [rule]})
+    assert (
+        plan(wanted, [pod(phase="Failed")], T0).status["conditions"][0]["reason"]
+        == "PodFailurePolicy"
+    )
+
+
+def test_too_many_successes_are_reported_and_the_final_status_stays() -> None:
+    last = plan(job() | {"status": {"succeeded": 2}}, [], T0)
+    assert [reason for _, reason, _ in last.notes] == ["TooManySucceededPods"]
+    assert plan(job() | {"status": last.status}, [pod()], T0).status == last.status

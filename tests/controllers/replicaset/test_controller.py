@@ -123,3 +123,28 @@ def test_no_status_is_written_twice() -> None:
                    if request.subresource == "status"]  # fmt: skip
         assert written[-1]["availableReplicas"] == 20
         assert all(before != after for before, after in pairwise(written))
+
+
+def test_a_set_without_a_controller_ignores_crowded_nodes() -> None:
+    with ControlPlane() as plane:
+        for name, node in (("a", "n1"), ("b", "n1"), ("young", "n2")):
+            plane.settle(100)
+            plane.create("pods", pod(name, node=node, labels={"app": "web"}))
+            plane.kubelet()
+        plane.run(ReplicaSetController)
+        plane.create("replicasets", replica_set("web", replicas=2))
+        plane.settle()
+        plane.kubelet()
+        assert plane.names("pods") == ["a", "b"]
+
+
+def test_a_pod_that_has_ended_is_not_released() -> None:
+    with ControlPlane() as plane:
+        plane.run(ReplicaSetController)
+        plane.create("replicasets", replica_set("web", replicas=1))
+        plane.settle()
+        (key,) = plane.objects("pods")
+        plane.kubelet(phase="Failed")
+        plane.set("pods", key, {}, "metadata", "labels")
+        plane.settle()
+        assert owner_of_controller(plane.objects("pods")[key]) is not None

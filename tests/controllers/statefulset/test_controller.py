@@ -5,9 +5,10 @@ import pytest
 from kactors.api.errors import ApiError, Forbidden
 from kactors.api.objects import replaced
 from kactors.api.requests import ApiRequest
+from kactors.controllers.history import REVISIONS
 from kactors.controllers.statefulset.controller import StatefulSetController
 from tests.controllers.cluster import ControlPlane
-from tests.controllers.objects import template
+from tests.controllers.objects import pod, template
 from tests.controllers.statefulset.test_decisions import stateful_set
 
 
@@ -143,3 +144,67 @@ def test_what_cannot_be_created_is_reported(refused: str, messages: list[str]) -
                   if obj["reason"] == "FailedCreate"]  # fmt: skip
         assert all(any(text.startswith(start) for text in failed) for start in messages)
         assert len(failed) == len(messages)
+
+
+CLAIM = {"metadata": {"name": "data"}, "spec": {"accessModes": ["ReadWriteOnce"]}}
+POLICY = "persistentVolumeClaimRetentionPolicy"
+
+
+@pytest.mark.parametrize(
+    ("management", "phase", "ready", "owned", "reported"),
+    [
+        ("OrderedReady", "Running", False, True, False),
+        ("OrderedReady", "Running", True, False, True),
+        ("OrderedReady", "Pending", False, False, False),
+        ("Parallel", "Running", False, False, True),
+    ],
+)
+def test_a_new_retention_policy_waits_for_an_unready_pod(management, phase, ready, owned, reported):
+    spec = {"volumeClaimTemplates": [CLAIM], POLICY: {"whenDeleted": "Delete"}}
+    with ControlPlane() as plane:
+        plane.run(StatefulSetController)
+        plane.create(
+            "statefulsets", stateful_set(replicas=1, podManagementPolicy=management, **spec)
+        )
+        plane.settle()
+        plane.kubelet(phase=phase, ready=ready)
+        plane.set("statefulsets", "default/db", "Retain", "spec", POLICY, "whenDeleted")
+        plane.settle()
+        (claim,) = plane.objects("persistentvolumeclaims").values()
+        assert bool(claim["metadata"].get("ownerReferences")) == owned
+        reasons = [event["reason"] for event in plane.objects("events").values()]
+        assert ("SuccessfulUpdate" in reasons) == reported
+
+
+def test_an_adopted_pod_without_its_claims_blocks_the_later_batches() -> None:
+    def refuse(request: ApiRequest) -> ApiError | None:
+        is_update = (request.verb, request.resource) == ("update", "pods")
+        return Forbidden("pods", "db-1", "volumes are immutable") if is_update else None
+
+    with ControlPlane() as plane:
+        labels = {"app": "web", "statefulset.kubernetes.io/pod-name": "db-1"}
+        plane.create("pods", pod("db-1", labels=labels))
+        for server in plane.all:
+            server.before = refuse
+        plane.run(StatefulSetController)
+        wanted = stateful_set(
+            replicas=4, podManagementPolicy="Parallel", volumeClaimTemplates=[CLAIM]
+        )
+        plane.create("statefulsets", wanted)
+        plane.settle()
+        assert plane.names("pods") == ["db-0", "db-1", "db-2"]
+        assert "FailedUpdate" in [event["reason"] for event in plane.objects("events").values()]
+
+
+def test_a_deleted_revision_returns_with_its_name() -> None:
+    """Under another name, it would start an update."""
+    with ControlPlane() as plane:
+        plane.run(StatefulSetController)
+        plane.create("statefulsets", stateful_set(replicas=1))
+        plane.settle()
+        (name,) = plane.names("controllerrevisions")
+        plane.call(lambda client: client.resource(REVISIONS).delete(name, "default"))
+        plane.settle()
+        plane.kubelet()
+        plane.settle()
+        assert plane.names("controllerrevisions") == [name]

@@ -12,7 +12,7 @@ from kactors.api.objects import Object, replaced
 from kactors.api.times import format_time
 from kactors.controllers.history import HASH_LABEL, new_revision
 from kactors.controllers.statefulset.decisions import Plan, plan
-from kactors.controllers.statefulset.identity import claims_of, new_pod, ordinal_of
+from kactors.controllers.statefulset.identity import claims_of, new_pod, ordinal_of, with_identity
 from tests.controllers.objects import at, make, pod, template
 
 
@@ -250,10 +250,10 @@ def test_shares_of_unavailable_pods_are_rounded_down_to_one_at_least(
 def test_a_pod_that_has_lost_its_name_label_gets_it_back() -> None:
     """Services that select one pod go by it."""
     cluster = Cluster(stateful_set(replicas=1))
-    cluster.step()
+    cluster.settle()
     lost = replaced(cluster.pods["db-0"], {"app": "web"}, "metadata", "labels")
     cluster.pods["db-0"] = lost
-    (repaired,) = cluster.step().repair
+    (repaired,) = filter(None, map(with_identity, cluster.step().verify))
     assert labels_of(repaired) == {
         "app": "web",
         "apps.kubernetes.io/pod-index": "0",
@@ -270,3 +270,24 @@ def test_unready_old_pods_of_a_parallel_set_are_replaced_at_once(minor: int, del
     cluster.set = replaced(cluster.set, template("web:2"), "spec", "template")
     cluster.step()
     assert cluster.log[3:] == deleted
+
+
+@pytest.mark.parametrize(("more", "image"), [({}, "web:1"), ({"rollingUpdate": {}}, "web:2")])
+def test_without_rolling_update_a_lost_pod_keeps_its_revision(more: Object, image: str) -> None:
+    cluster = Cluster(stateful_set(updateStrategy={"type": "RollingUpdate", **more}))
+    cluster.settle()
+    cluster.set = replaced(cluster.set, template("web:2"), "spec", "template")
+    cluster.step()
+    for name in ("db-2", "db-0"):
+        del cluster.pods[name]
+        cluster.step()
+    assert cluster.images() == [image, "web:1", "web:2"]
+    cluster.settle()
+    assert cluster.images() == ["web:2"] * 3
+
+
+def test_the_volumes_of_claims_come_first() -> None:
+    wanted = stateful_set(volumeClaimTemplates=[{"metadata": {"name": "data"}}])
+    wanted = replaced(wanted, [{"name": "cache"}], "spec", "template", "spec", "volumes")
+    volumes = new_pod(wanted, new_revision(wanted, 1), 0)["spec"]["volumes"]
+    assert [volume["name"] for volume in volumes] == ["data", "cache"]

@@ -188,14 +188,17 @@ def test_a_pod_comes_back_in_the_revision_that_its_ordinal_has(
 @pytest.mark.parametrize(
     ("pods", "counts", "complete"),
     [
-        ("rrr", (3, 3, 3, 3, 0), False), ("RRR", (3, 3, 3, 3, 3), True),
-        ("rrR", (3, 3, 3, 2, 1), False), ("rrT", (3, 3, 3, 2, 0), False),
+        ("rrr", (3, 3, 3, 2, 0), False), ("RRR", (3, 3, 3, 3, 3), True),
+        ("rrR", (3, 3, 3, 1, 1), False), ("rrT", (3, 3, 3, 2, 0), False),
         ("RRU", (3, 2, 2, 0, 3), False), ("RRY", (3, 3, 2, 3, 3), True),
         ("RR-", (2, 2, 2, 0, 2), False), ("RRP", (3, 2, 2, 0, 3), False),
     ],
 )  # fmt: skip
 def test_the_status_counts_pods(pods: str, counts: tuple[int, ...], *, complete: bool) -> None:
-    """Total, ready, available, of the old revision, of the new; ready ones complete an update."""
+    """Total, ready, available, of the old revision, of the new; ready ones complete an update.
+
+    A pod that this step deletes for the update no longer counts as old.
+    """
     status = look(pods, replicas=3, minReadySeconds=5).status
     names = ("replicas", "readyReplicas", "availableReplicas", "currentReplicas", "updatedReplicas")
     assert tuple(status[name] for name in names) == counts
