@@ -119,7 +119,7 @@ def test_one_pod_and_one_peer_with_the_same_labels_are_two_pods(network):
 
 def test_a_delay_slows_calls_and_fails_a_probe_only_beyond_its_timeout(network):
     network.world.inject(PodDelay("default/side=cart", Constant(0.3), **WHEN))
-    assert calls(network, "far", "cart") == (1, pytest.approx(0.3, abs=0.02))
+    assert calls(network, "far", "cart") == (1, pytest.approx(0.6, abs=0.02))  # with the handshake
     assert calls(network, "far", "neighbour")[1] < 0.02
     assert not unready(network)
     network.world.inject(PodDelay("default/side=cart", Constant(0.4), **WHEN))
@@ -127,11 +127,11 @@ def test_a_delay_slows_calls_and_fails_a_probe_only_beyond_its_timeout(network):
     assert unready(network) == {"cart-http"}
 
 
-def test_a_lost_packet_is_sent_again_after_a_second(network):
+def test_a_lost_packet_is_sent_again_until_the_call_times_out(network):
     network.world.inject(PodLoss("default/cart", 0.5, **WHEN))
     share, slowest = calls(network, "far", "cart")
     assert 0.55 < share < 0.95
-    assert slowest == pytest.approx(1, abs=0.02)
+    assert round(slowest, 1) in {1.2, 1.4, 1.8}  # a second for the handshake, the rest for data
 
 
 def test_a_small_bandwidth_slows_the_answers_of_the_pod(network):

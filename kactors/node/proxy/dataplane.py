@@ -141,28 +141,6 @@ class Connect(Request[Connected]):
     started_ns: int = 0
 
 
-@message("node.health")
-class Health:
-    """The answer to a load balancer's health check.
-
-    Attributes:
-        serves: whether the node passes traffic for that port on.
-    """
-
-    serves: bool
-
-
-@message("node.check-health")
-class CheckHealth(Request[Health]):
-    """Asks whether traffic for a node port would find an endpoint from this node.
-
-    Source: kubernetes pkg/proxy/healthcheck/service_health.go, which answers that over HTTP.
-    """
-
-    node_port: int
-    protocol: str
-
-
 AnswerT = TypeVar("AnswerT")
 
 
@@ -353,6 +331,7 @@ class DataPlane:
         links = self._life.runtime.networks.faulty_links
         if end.outcome == "refused":
             attempt.addresses, attempt.destination, attempt.host = (), None, ""
+            attempt.problem = ""
             return False
         if end.outcome == "timed out":
             attempt.problem = f"{join_endpoint(ip, port)} does not answer on an open connection"
@@ -435,6 +414,8 @@ class DataPlane:
         try:
             return await self._requester.request(target, sent, timeout=sent.seconds)
         except ResetError:
+            if sent.protocol == "UDP":  # which has no connection to lose
+                return await self._send_to(host, sent, attempt)
             attempt.problem = CONNECTION_RESET
             return Connected("refused", host)
         except RequestError:

@@ -13,7 +13,7 @@ from kactors.api.objects import Object, field
 from kactors.cluster.simulated import ADMIN_HOST
 from kactors.cluster.traffic import Call, CallOutcome, service_named
 from kactors.faults.services import PacketFault
-from kactors.node.proxy.dataplane import POD_NETWORK_FAULT, Attempt
+from kactors.node.proxy.dataplane import CONNECTION_RESET, POD_NETWORK_FAULT, Attempt
 from kactors.node.proxy.routing import Destination, Verdict
 from kactors.scenario.why.nodes import host_down
 from kactors.scenario.why.objects import at_text, author_text, marks
@@ -50,6 +50,8 @@ def call_problem(records: Records, call: Call) -> str:
             )
         case CallOutcome.SERVED:
             return ""
+    if attempt.problem == CONNECTION_RESET:
+        return f"the fault Reset broke the connection to {attempt.host}"
     if not attempt.addresses and attempt.destination is not None:
         return f"the name {call.name} was not resolved: {way.problem(attempt, call.outcome)}"
     return _no_such_port(records, call, attempt) or way.problem(attempt, call.outcome)
@@ -183,7 +185,14 @@ class _CallRoute:
             return f"pod {name} on {host} was not reached: {attempt.problem}{after}"
         if "does not answer" not in attempt.problem and attempt.problem:
             return f"pod {name} on {host} was not reached: {attempt.problem}"
-        return f"pod {name} on {host} did not answer"
+        return f"pod {name} on {host} did not answer{self._slow_link(host)}"
+
+    def _slow_link(self, host: str) -> str:
+        """Return a clause about a fault that has hindered packets to a host; empty without one."""
+        for fault in self._records.faults_between(self._begin_s, self._end_s):
+            if fault.slows(host, (self._node,)):
+                return f" in time, while the fault {fault.text} lost or delayed packets"
+        return ""
 
     def _no_address(self, service: str) -> str:
         """Return why the proxy table had no endpoint for a Service."""

@@ -21,6 +21,7 @@ from kactors.faults.checks import as_call
 from kactors.faults.fault import Fault
 from kactors.faults.network_fault import NetworkFault
 from kactors.scenario.runner.ground_truth import Change
+from kactors.transport.link import LinkRule
 
 if TYPE_CHECKING:
     from kactors.scenario.runner.timeline import HostSpan, Overload
@@ -96,10 +97,17 @@ class FaultPeriod:
 
     def parts(self, host: str, others: Iterable[str]) -> bool:
         """Return whether the fault disconnects a host from some of the others."""
+        return self._has_rule(host, others, lambda rule: rule.cut or rule.clog or rule.loss >= 0.5)
+
+    def slows(self, host: str, others: Iterable[str]) -> bool:
+        """Return whether the fault loses or delays packets between a host and some others."""
+        return self._has_rule(host, others, lambda rule: not rule.duplicate)
+
+    def _has_rule(self, host: str, others: Iterable[str], fits: Callable[[LinkRule], bool]) -> bool:
         if not isinstance(self.fault, NetworkFault):
             return False
         return any(
-            (rule.cut or rule.clog or rule.loss >= 0.5)
+            fits(rule)
             and any(
                 (_host_matches(host, sources) and _host_matches(other, targets))
                 or (_host_matches(other, sources) and _host_matches(host, targets))

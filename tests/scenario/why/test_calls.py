@@ -15,12 +15,15 @@ from kactors.cluster.traffic import CallOutcome
 from kactors.scenario import (
     At,
     Calls,
+    Constant,
     Crash,
     Cut,
+    Delay,
     Delete,
     FaultPlan,
     For,
     Patch,
+    Reset,
     Scale,
     Scenario,
     SetImage,
@@ -229,6 +232,14 @@ def test_the_rule_for_a_terminating_pod_is_stale_once_the_pod_is_gone():
     )
 
     assert "a stale rule of the proxy of n2 (cut off by" in next(iter(problems))
+
+
+def test_a_slow_link_and_a_reset_are_named():
+    slow = Delay("n1", "n2", Constant(0.7), start=At(2), end=For(8))
+    problems, _ = _problems_of_db(faults=[slow, Reset("n1", "n2", start=At(6))])
+
+    assert "the fault Reset broke the connection to n1" in problems
+    assert any("did not answer in time, while the fault Delay(" in text for text in problems)
 
 
 def test_few_calls_are_explained_even_if_each_has_another_reason(monkeypatch):
