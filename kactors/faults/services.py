@@ -214,7 +214,7 @@ class KillContainers(ServiceFault):
 class KillProcess(ServiceFault):
     """A randomly chosen process in each of the selected containers gets a signal.
 
-    A container that is not a real program has a single process, which only signal 9 affects.
+    A simulated container has a single process, which only the signals 9 and 15 affect.
 
     Attributes:
         pods: a query, as for `DeletePods`.

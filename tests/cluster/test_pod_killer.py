@@ -88,3 +88,13 @@ def test_a_container_is_restarted_after_a_fault_of_its_process_or_memory(
     assert [(end["reason"], end["exitCode"]) for end in ends if end] == [("OOMKilled", 137)]
     counts = injector.counts()
     assert (counts["OutOfMemory"].felt, counts["KillProcess"].felt) == (1, 0)
+
+
+def test_sigterm_ends_a_simulated_container_in_order(cluster: SimulatedCluster) -> None:
+    fault = KillProcess("default/app=web?count=1", signal=15, start=At(0))
+    cluster.world.inject(FaultPlan((fault,)))
+    cluster.world.run_for(20)
+
+    pods = cluster.observer.objects("pods", "default")
+    ends = [pod["status"]["containerStatuses"][0]["lastState"].get("terminated") for pod in pods]
+    assert [end["exitCode"] for end in ends if end] == [0]

@@ -8,6 +8,7 @@ import pytest
 
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.evidence.digest import Digest
+from kactors.faults import SlowDisk
 from kactors.scenario import (
     Always,
     Apply,
@@ -226,6 +227,12 @@ def test_what_gave_up_is_started_again() -> None:
     assert 5 <= span.begin_s <= 8, "it is given a moment to end"
     assert span.end_s is not None
     assert 5 <= span.end_s - span.begin_s <= 7
+
+
+@pytest.mark.parametrize(("host", "warns"), [("n1", True), ("m1", False)])
+def test_a_run_says_that_kubelets_do_not_feel_a_slow_disk(host: str, *, warns: bool) -> None:
+    outcome = outcome_of(faults=FaultPlan((SlowDisk(host, start=At(1), end=For(3)),)))
+    assert ("SlowDisk on a worker node" in "".join(outcome.coverage.limits)) is warns
 
 
 def test_an_administrator_does_what_the_script_says() -> None:

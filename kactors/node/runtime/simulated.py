@@ -426,8 +426,9 @@ class SimulatedRuntime:
         self, container_id: str, pattern: str, number: int, on_signaled: Callable[[], None]
     ) -> None:
         """Send a signal to a process whose name matches; call back if there is one."""
-        if (pattern, number) == ("*", 9):  # a function of time has no name and no handlers
-            self.kill_container(container_id)
+        effect = {9: self.kill_container, 15: self.stop_container}.get(number)
+        if effect and pattern == "*":  # a function of time has no name
+            effect(container_id)
             on_signaled()
 
     def exit_container(self, container_id: str, exit_code: int) -> None:

@@ -23,6 +23,7 @@ from kactors.scenario.manifest_files import texts_in
 from kactors.scenario.runner.early_goals import early_goals
 from kactors.scenario.runner.goal_checker import GoalChecker
 from kactors.scenario.runner.known_objects import WORKLOADS, KnownObjects, did_you_mean
+from kactors.scenario.runner.lenient_faults import lenient_faults
 from kactors.scenario.runner.lenient_volumes import lenient_volumes
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import POD
@@ -279,6 +280,7 @@ def _limits_of_objects(environment: RunEnvironment) -> Iterator[str]:
     tcp: object = environment.world.network.tcp
     if tcp is not None:
         yield from _blind_autoscalers(environment)
+        yield from lenient_faults(environment)
         yield from lenient_volumes(environment)
         yield from _undeclared_probed_ports(environment)
         yield from _fields_of_later_releases(environment)
