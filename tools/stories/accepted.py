@@ -1,0 +1,34 @@
+"""The differences that do not count. Reports say in how many stories each has occurred."""
+
+import re
+from typing import Final
+
+#: For each reason, a pattern for the start of ``KEY PATH: REAL | KACTORS``.
+ACCEPTED: Final = {
+    "This generation counts how many writes a controller happened to need.": (
+        r"(replicasets|endpointslices)/\S+ metadata.generation: \d+ \| \d+"
+    ),
+    "The trigger time of endpoints is dropped if a controller happens to write twice.": (
+        r"endpoint\S+ metadata.annotations.\S+/last-change-trigger-time"
+    ),
+    "A node's TTL depends on how many nodes all stories have together.": (
+        r'nodes/\S+ metadata.annotations.node.alpha.kubernetes.io/ttl: "\d+" \| "0"'
+    ),
+    "New nodes are noticed every five seconds, which is longer than a step.": (
+        r"events/ Node.RegisteredNode"
+    ),
+    "From 1.35 on, pods get the zone of their node as a label.": (
+        r"pods/\S+ metadata.labels.topology.kubernetes.io/zone: null"
+    ),
+    "From 1.35 on, PreferClose is deprecated.": (
+        r"\S+:services/\d+ warnings.\d: null \| .*PreferClose.* is deprecated"
+    ),
+}
+_PATTERNS: Final = {reason: re.compile(pattern) for reason, pattern in ACCEPTED.items()}
+
+
+def reason_to_accept(difference: str) -> str | None:
+    """Return why a difference does not count; None if it does."""
+    return next(
+        (reason for reason, pattern in _PATTERNS.items() if pattern.match(difference)), None
+    )
