@@ -6,7 +6,7 @@ from kactors.api.requests import ApiWatch
 from kactors.client.errors import WriteOutcomeUnknown
 from kactors.cluster import SimulatedCluster, Topology
 from kactors.cluster.traffic import TrafficTarget
-from kactors.faults import At, Constant, Delay, For, Loss, PodDelay, Reset
+from kactors.faults import At, Constant, Cut, Delay, For, Loss, PodDelay, Reset
 from tests.node.test_program_routes import pod, web_service
 
 pytestmark = [pytest.mark.slow, pytest.mark.own_copy]
@@ -50,6 +50,13 @@ def test_packet_loss_fails_no_write_and_causes_no_election(cluster):
         create(cluster, f"map-{number}")
         assert cluster.world.time - began < 2
     assert cluster.observer.etcd_leader() == leader
+
+
+def test_a_leader_that_gets_no_acknowledgements_cannot_send_either(cluster):
+    leader = cluster.observer.etcd_leader()
+    cluster.world.inject(Cut("*", leader, one_way=True, **WHEN))
+    cluster.world.run_for(2.5)  # 0.4 s until TCP stalls, and an election timeout of up to 2 s
+    assert cluster.observer.etcd_leader() not in {None, leader}
 
 
 def create(cluster, name):

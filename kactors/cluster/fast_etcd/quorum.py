@@ -16,6 +16,7 @@ The timeouts run in true time, so the drift of a host's clock does not affect th
 """
 
 from collections.abc import Sequence
+from itertools import islice
 from typing import Final, Protocol
 
 from kactors.actors.world import World
@@ -25,12 +26,14 @@ from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.random import stream
 from kactors.runtime.sim.host import SimHost
 from kactors.transport.link import Link
-from kactors.transport.retransmission import delivery_ns
+from kactors.transport.retransmission import delivery_ns, pauses_ns
 
 #: Links key their random streams by the kind of a message; no envelope has this one.
 _PEER_KIND: Final = 100
 _HEARTBEAT_BYTES: Final = 50
 _PATIENCE_NS: Final = round(PEER_PATIENCE_SECONDS * NANOSECONDS)
+#: TCP sends without acknowledgements until its loss probe and its first timeout have passed.
+_UNACKNOWLEDGED_NS: Final = sum(islice(pauses_ns(), 2))
 
 
 class Seat:
@@ -101,6 +104,7 @@ class Quorum:
         self._kernel = world.simulation.kernel
         self._listener = listener
         self._watched: set[str] = set()
+        self._cut_at_ns: dict[Link, int] = {}
         rules = world.network.rules
         self._links = {
             (source, target): rules.link(source.host, target.host)
@@ -157,6 +161,10 @@ class Quorum:
 
     def _on_link_changed(self, link: Link) -> None:
         if link.source in self.seats and link.target in self.seats:
+            if link.is_cut:
+                self._cut_at_ns.setdefault(link, self._kernel.now_ns)
+            else:
+                self._cut_at_ns.pop(link, None)
             self.start_clock()
 
     # -- the time that messages would take ---------------------------------------------------
@@ -166,8 +174,10 @@ class Quorum:
         if not target.runs:
             return None
         link, now_ns = self._links[source, target], self._kernel.now_ns
-        if not self.steady and (back := self._links[target, source]).rules and back.is_cut:
-            link = back  # TCP sends nothing without acknowledgements
+        if self._cut_at_ns:
+            back = self._links[target, source]
+            if now_ns - self._cut_at_ns.get(back, now_ns) > _UNACKNOWLEDGED_NS:
+                link = back  # whose cut blocks this direction too
         if not link.rules:
             return link.draw(_PEER_KIND)
         if link.silent:
