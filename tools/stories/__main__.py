@@ -5,6 +5,7 @@ import os
 import signal
 import sys
 from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -162,7 +163,8 @@ def record(
 
     results: dict[str, Result] = {}
     while chosen:
-        sandboxes.play({name: recording.story for name, recording in due.items()}, keep)
+        chores = [partial(comparison.simulate_ahead, recording) for recording in due.values()]
+        sandboxes.play({name: recording.story for name, recording in due.items()}, keep, chores)
         results |= _compared(chosen, folder, simulations)
         differing = (Recording.read(folder, name) for name in chosen if results[name].differences)
         due.update({each.name: each for each in differing if len(each.traces) < runs})

@@ -17,11 +17,14 @@ ACCEPTED: Final = {
     "New nodes are noticed every five seconds, which is longer than a step.": (
         r"events/ Node.RegisteredNode"
     ),
+    "What built-in controllers create has no managed fields; see docs/apiserver.md.": (
+        r"pods/\S+-(\*|\d+)/\d+ metadata.managedFields.user:Update.*: {} \| null"
+    ),
     "From 1.35 on, pods get the zone of their node as a label.": (
         r"pods/\S+ metadata.labels.topology.kubernetes.io/zone: null"
     ),
-    "From 1.35 on, PreferClose is deprecated.": (
-        r"\S+:services/\d+ warnings.\d: null \| .*PreferClose.* is deprecated"
+    "From 1.35 on, PreferClose is deprecated, and from 1.36 on externalIPs.": (
+        r"\S+:services/\d+ warnings.\d: null \| .*(PreferClose|externalIPs).* is deprecated"
     ),
 }
 _PATTERNS: Final = {reason: re.compile(pattern) for reason, pattern in ACCEPTED.items()}

@@ -3,6 +3,7 @@
 import json
 import re
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from functools import lru_cache
 from typing import Any, Final
 
@@ -141,6 +142,12 @@ class Result:
 def _simulated(story: str, kubernetes: str, seed: int, steps: int) -> str:
     """Return a trace as JSON, which is needed again after each further real run."""
     return json.dumps(simulate(json.loads(story), kubernetes, seed, steps))
+
+
+def simulate_ahead(recording: Recording) -> None:
+    """Make the first simulation for `compare`, which also reports its failure."""
+    with suppress(Exception):
+        _simulated(json.dumps(recording.story), recording.kubernetes, 0, len(recording.story))
 
 
 def compare(recording: Recording, simulations: int = SIMULATIONS) -> Result:

@@ -28,6 +28,9 @@ _MASKS: Final = (
     (re.compile(r'odePort": [1-9]\d*'), 'odePort": "PORT"'),
     # The scheduler's message counts the nodes of all stories.
     (re.compile(r'0/\d+ nodes are available(\\.|[^"])*'), "no node fits"),
+    # Some refusals quote a whole object, with its version, or with a field of later releases.
+    (re.compile(r'(?<=Invalid value: )\\"{(\\.|[^"])*(?=: strict decoding)'), "OBJECT"),
+    (re.compile(r',(\\n +)?\\"SchedulingGroup\\": ?null'), ""),
 )
 #: A CronJob names its Jobs after the minutes since 1970, of which the time of day is kept.
 _SCHEDULED: Final = re.compile(r"(?<=cron-)\d{8}")
@@ -153,7 +156,11 @@ class View:
         def node_order(node: Object) -> tuple[Any, ...]:
             name = node["metadata"]["name"]
             pods = sorted(order(pod) for pod in self.objects["pods"] if _node_of(pod) == name)
-            return node["status"]["capacity"]["cpu"], order(node), pods, name
+            # The UID decides between equal nodes. Where upstream takes any node and kactors takes
+            # the first by name, simulations with other seeds then show the other outcomes.
+            uid = node["metadata"]["uid"]
+            history = sorted(path for path in self._leaves[uid] if "managedFields" in path)
+            return node["status"]["capacity"]["cpu"], order(node), pods, history, uid
 
         def object_order(obj: Object) -> tuple[Any, ...]:
             rank = self._ranks.get(_node_of(obj), -1)

@@ -31,6 +31,7 @@ _FLAGS: Final = {
     _ETCD: (),
     _API_SERVER: (
         _GATES,
+        "--feature-gates=SizeBasedListCostEstimate=false",  # only priority and fairness needs it
         "--enable-priority-and-fairness=false",
         "--enable-aggregator-routing=false",
     ),

@@ -8,7 +8,7 @@ import subprocess
 import tempfile
 import time
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
@@ -91,8 +91,18 @@ class Sandboxes:
                 replace_file(file, json.dumps(run.result()["definitions"]))
         return json.loads(file.read_bytes())
 
-    def play(self, stories: Mapping[str, Story], keep: Callable[[str, Trace], None]) -> None:
-        """Play stories, and pass on each name and trace as soon as its group has finished."""
+    def play(
+        self,
+        stories: Mapping[str, Story],
+        keep: Callable[[str, Trace], None],
+        chores: Iterable[Callable[[], object]] = (),
+    ) -> None:
+        """Play stories, and pass on each name and trace as soon as its group has finished.
+
+        Args:
+            chores: short functions to call instead of sleeping, as far as there is time.
+        """
+        undone = iter(chores)
         waiting = list(groups_of(stories, self.group_size))
         running: list[_Run] = []
         failure = None
@@ -101,7 +111,7 @@ class Sandboxes:
             while waiting or running:
                 while waiting and len(running) < self.jobs:
                     running.append(stack.enter_context(_Run(self.programs, waiting.pop(0))))
-                time.sleep(0.5)
+                next(undone, lambda: time.sleep(0.5))()
                 progress.advance(0, f"; groups are at the steps {[run.step for run in running]}")
                 for run in [run for run in running if run.process.poll() is not None]:
                     running.remove(run)

@@ -106,8 +106,13 @@ def cronjob(dice: Dice) -> Steps:
         "cronjobs", "cron", sub="status", status={"lastScheduleTime": "2024-01-01T00:00:00Z"}
     )
     for minute in count(1):
+        due = [
+            patch("cronjobs", "cron", spec={"schedule": f"{minute % 60} 12 29 2 *"}),
+            # After a change of the schedule alone, the controller sleeps until the next run.
+            patch("cronjobs", "cron", metadata={"annotations": {"run": str(minute)}}),
+        ]
         yield dice.weighted(
-            (7, patch("cronjobs", "cron", spec={"schedule": f"{minute % 60} 12 29 2 *"})),
+            (7, due),
             (6, kubelet(dice.one("exit 0", "exit 0", "exit 1"), dice.pick("live"))),
             (2, advance()),
             (2, patch("cronjobs", "cron", spec=options())),

@@ -76,7 +76,7 @@ def _definition(dice: Dice, subresources: Object) -> Action:
     status = {"type": "object", "properties": {"replicas": _NUMBER, "phase": _TEXT}}
     stored, versions = dice.one("v1", "v1", "v2"), []
     for name in ("v1", "v2"):
-        parts = {"spec": spec | {"properties": dice.some(0.95, **properties)}, "status": status}
+        parts = {"spec": spec | {"properties": dice.some(0.99, **properties)}, "status": status}
         version = {
             "name": name,
             "served": True,

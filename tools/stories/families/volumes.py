@@ -31,7 +31,7 @@ def _access(dice: Dice) -> Object:
 def _volume(dice: Dice, number: int) -> Action:
     zone = {"key": ZONE, "operator": "In", "values": [dice.one("$NS-a", "$NS-b")]}
     zonal = {"nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [zone]}]}}}
-    csi = {"csi": {"driver": "disk.example.com", "volumeHandle": f"$NS-{number}"}}
+    csi = {"csi": {"driver": "$NS.example.com", "volumeHandle": f"$NS-{number}"}}
     nfs = {"nfs": {"server": "nfs.example", "path": "/data"}}
     spec = {
         "capacity": {"storage": f"{dice.one(1100, 2100, 4100) + number}Mi"},  # no two are equal
@@ -70,7 +70,9 @@ def volumes(dice: Dice) -> Steps:
         volumeBindingMode=dice.one("Immediate", "WaitForFirstConsumer"),
         **dice.some(0.5, allowVolumeExpansion=True),
     )
-    yield [node(0, 2, 2), node(1, zone="b"), storage_class, _volume(dice, 0), _volume(dice, 1)]
+    driver = create("csidrivers", "$NS.example.com", spec={"attachRequired": False})
+    nodes = node(0, 2, 2), node(1, zone="b")
+    yield [*nodes, storage_class, driver, _volume(dice, 0), _volume(dice, 1)]
     for number in count():
         yield _claim(dice, number)
         yield _consumer(dice, f"p{number}", number)
