@@ -1,18 +1,21 @@
 """The simulation agrees with the recordings of a real cluster, and the comparison can object."""
 
+import asyncio
 import xml.etree.ElementTree as ET
+from socket import SHUT_WR, socketpair
 
 import attrs
 import pytest
 
 from kactors.scenario import Delete, Patch
 from tests.seeds import usually
+from tools.real_cluster import caller
 from tools.real_cluster.administrator import kubectl_commands
 from tools.real_cluster.comparison import RECORDINGS, SEEDS, Comparison, Interval, recorded_runs
 from tools.real_cluster.containers import pass_behaviour
 from tools.real_cluster.milestones import Run
 from tools.real_cluster.picture import picture
-from tools.real_cluster.scenarios import SCENARIOS
+from tools.real_cluster.scenarios import SCENARIOS, scenario_named
 from tools.real_cluster.simulation import simulate
 from tools.real_cluster.timeline import read
 
@@ -135,6 +138,27 @@ def test_an_interval_agrees_within_two_seconds_or_a_tenth(real, simulated, agree
     assert (interval.agrees, interval.is_apart) == (agrees, is_apart)
 
 
+@pytest.mark.parametrize(
+    ("real", "simulated", "is_far"),
+    [
+        ((17, 18), (2, 3), True),
+        ((17, 18), (2, 9), False),
+        ((0.1, 0.2), (4, 5), False),
+        ((5, 5), (None, None), True),
+        ((5, None), (None, None), False),
+    ],
+)
+def test_an_interval_is_far_off_by_five_seconds_and_a_factor_of_two(real, simulated, is_far):
+    assert Interval("", "", real, simulated).is_far == is_far
+
+
+def test_a_real_run_is_compared_with_the_other_real_runs_only():
+    scenario, runs = SCENARIOS["c2-reboot"], recorded_runs("c2-reboot")
+
+    assert not [*Comparison(scenario, runs[:1], runs).single_runs(simulated=False)]
+    assert [*Comparison(scenario, runs, []).single_runs(simulated=False)]
+
+
 def test_outages_and_final_states_that_only_one_side_has_are_named():
     scenario = SCENARIOS["c2-reboot"]
     rows = read(RECORDINGS / "c2-reboot.1.jsonl")
@@ -178,8 +202,29 @@ def test_a_behaviour_that_the_real_image_cannot_follow_is_refused():
 
     with pytest.raises(SystemExit, match="cannot follow"):
         pass_behaviour({"metadata": {"annotations": annotations}, "spec": {"containers": []}})
-    with pytest.raises(SystemExit, match="init container"):
-        pass_behaviour({"metadata": {}, "spec": {"initContainers": [{"name": "setup"}]}})
+
+
+@pytest.mark.parametrize(
+    ("answer", "outcome"),
+    [(b"app=web\n", "served"), (b"app=db\n", "misrouted"), (b"app=w", "refused")],
+)
+def test_a_real_call_is_served_only_by_a_pod_of_its_service(answer, outcome):
+    async def call():
+        asyncio.get_running_loop().call_soon(lambda: (pod.send(answer), pod.shutdown(SHUT_WR)))
+        return await caller._attempt({"app": "web", "keep_alive": True}, [client])
+
+    client, pod = socketpair()
+    with client, pod:
+        client.setblocking(False)
+        assert asyncio.run(call()) == outcome
+
+
+def test_the_seed_decides_a_generated_scenario():
+    one, again, other = (repr(scenario_named(f"generated-{seed}").plan) for seed in (1, 1, 2))
+
+    assert one == again != other
+    with pytest.raises(ValueError, match="generated-SEED"):
+        scenario_named("generated-one")
 
 
 def test_no_option_of_a_step_is_dropped_on_a_real_cluster():

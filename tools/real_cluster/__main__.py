@@ -25,6 +25,9 @@ _AGREEMENT: Final = 0.9
 _TOTALS: Final = """
 Intervals that agree: {agreeing} of {intervals}
   of those that last more than 2 s on either side: {long_agreeing} of {long}
+Intervals that are off by both 5 s and a factor of two in all runs: {far}
+Intervals of single runs that agree, real with simulated: {mixed_agreeing} of {mixed}
+  real with real: {real_agreeing} of {real}
 Final states that differ: {wrong_ends}, with {runs} real runs
 Outages that are missing or invented: {wrong_outages}, with {outages} real ones
 One run of each scenario: {real_s:.0f} s on real clusters, {simulated_s:.0f} CPU s simulated"""
@@ -89,7 +92,8 @@ def compare(names: tuple[str, ...], recordings: Path, detail: str, *, shows_all:
             totals[key] += count
     print(_TOTALS.format_map(totals))
     is_close = totals["agreeing"] >= _AGREEMENT * totals["intervals"] > 0
-    sys.exit(not is_close or any(totals[key] for key in ("wrong_ends", "wrong_outages", "missing")))
+    mistakes = ("far", "wrong_ends", "wrong_outages", "missing")
+    sys.exit(not is_close or any(totals[key] for key in mistakes))
 
 
 def _report(comparison: Comparison, *, shows_all: bool) -> dict[str, float]:
@@ -99,7 +103,9 @@ def _report(comparison: Comparison, *, shows_all: bool) -> dict[str, float]:
     ends, outages = list(comparison.wrong_final_states()), list(comparison.wrong_outages())
     print(f"{comparison.scenario.name}: {agreeing} of {len(intervals)} intervals agree")
     for interval in intervals:
-        if shows_all or not interval.agrees:
+        if interval.is_far:
+            print(f"  FAR     {interval}")
+        elif shows_all or not interval.agrees:
             word = "agrees" if interval.agrees else "APART" if interval.is_apart else "differs"
             print(f"  {word:7} {interval}")
     for sentence in (*ends, *outages):
@@ -108,7 +114,13 @@ def _report(comparison: Comparison, *, shows_all: bool) -> dict[str, float]:
         print(f"  Events of the real cluster alone: {', '.join(comparison.missing_events)}")
     sys.stdout.flush()
     long = [interval for interval in intervals if interval.is_long]
+    mixed, real = (list(comparison.single_runs(simulated=side)) for side in (True, False))
     return {
+        "mixed": len(mixed),
+        "mixed_agreeing": sum(interval.agrees for interval in mixed),
+        "real": len(real),
+        "real_agreeing": sum(interval.agrees for interval in real),
+        "far": sum(interval.is_far for interval in intervals),
         "intervals": len(intervals),
         "agreeing": agreeing,
         "long": len(long),

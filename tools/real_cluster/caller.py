@@ -73,7 +73,7 @@ async def _attempt(calls: dict[str, Any], idle: list[socket.socket]) -> str:
         answer += part
     # After a reboot, a stale endpoint can have the address of another application's pod.
     if app[1].decode() != calls["app"]:
-        return "wrong pod"
+        return "misrouted"
     if calls["keep_alive"]:
         idle.append(connection)
     return "served"

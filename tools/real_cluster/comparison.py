@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from itertools import chain
+from itertools import chain, product
 from pathlib import Path
 from statistics import median
 from typing import Final
@@ -17,6 +17,8 @@ RECORDINGS: Final = Path(__file__).with_name("recordings")
 SEEDS: Final = (0, 10, 20, 30, 40)
 _TOLERANCE_S: Final = 2.0
 _TOLERANCE_SHARE: Final = 0.1
+_FAR_S: Final = 5.0
+_FAR_FACTOR: Final = 2
 
 
 def recorded_runs(name: str, folder: Path = RECORDINGS) -> list[Run]:
@@ -58,6 +60,11 @@ class Interval:
         )
 
     @property
+    def is_far(self) -> bool:
+        """Whether each real run differs from each seed by both five seconds and a factor of two."""
+        return all(_are_far(*pair) for pair in product(self.real, self.simulated))
+
+    @property
     def is_long(self) -> bool:
         """Whether one side's median exceeds the tolerance; otherwise the sides cannot differ."""
         sides = map(_known, (self.real, self.simulated))
@@ -74,6 +81,13 @@ class Interval:
 
 def _tolerance(seconds: float) -> float:
     return max(_TOLERANCE_S, _TOLERANCE_SHARE * seconds)
+
+
+def _are_far(one: float | None, other: float | None) -> bool:
+    if one is None or other is None:
+        return one != other
+    low, high = sorted((one, other))
+    return high - low >= _FAR_S and high >= _FAR_FACTOR * low
 
 
 def _known(values: Iterable[float | None]) -> list[float]:
@@ -115,6 +129,15 @@ class Comparison:
             for index in sorted({0, min(map(len, series)) - 1})
         ]
         return intervals + [self._size(name) for name in dict.fromkeys(chain(*self.outages))]
+
+    def single_runs(self, *, simulated: bool) -> Iterator[Interval]:
+        """Yield the intervals of each real run beside each seed, or beside each other real run.
+
+        Medians agree more often than single runs, so only these two measures can be compared.
+        """
+        for real, other in product(self.real, self.simulated if simulated else self.real):
+            if other is not real:
+                yield from Comparison(self.scenario, [real], [other]).intervals
 
     def _size(self, service: str) -> Interval:
         """Return the seconds of a total outage that would lose as many calls as each run has."""
