@@ -112,6 +112,7 @@ class PodWorker:
             self._record_probe_error,
             quick=node.config.timing.quick,
             keeps_results=enabled("KeepProbeResults", node.config.minor),
+            relists=node.relists,
         )
         self._mounts = PodMounts(node)
         self._news = False
@@ -306,6 +307,7 @@ class PodWorker:
         pause = await self._mounts.mount(self.pod)
         if not self._mounts.ready:
             return pause
+        self._prober.begin()
         if attempt or replaces:
             message = "Pod sandbox changed, it will be killed and re-created."
             self._node.tell(self.pod, NORMAL, "SandboxChanged", message)

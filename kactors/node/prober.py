@@ -21,7 +21,7 @@ from kactors.node.pods.backoff import RESYNC_SECONDS, seconds_to_retry, seconds_
 from kactors.node.pods.containers import PodRuntime
 from kactors.node.pods.probes import PROBE_FIELDS, ProbeResult, ProbeTracker, is_started, probe_of
 from kactors.node.runtime.cri import ContainerRuntime, ContainerStatus, ProbeKind
-from kactors.node.timings import RELIST_SECONDS
+from kactors.node.timings import RELIST_SECONDS, Ticker
 from kactors.runtime import Host, current_time, sleep
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.interface import AsyncFunction
@@ -91,6 +91,7 @@ class Prober:
             then left alone for their first second.
         keeps_results: whether the results of an earlier kubelet last. Otherwise each probe falls
             back to its initial result when it is first due, which makes the pod unready.
+        relists: the times at which the kubelet lists its containers.
 
     Attributes:
         counts: the results so far, by the name of the container and the kind of the probe.
@@ -108,7 +109,9 @@ class Prober:
         *,
         quick: bool = False,
         keeps_results: bool = True,
+        relists: Ticker | None = None,
     ) -> None:
+        self._relists = relists
         self._quick = quick
         self._keeps_results = keeps_results
         self._runtime = runtime
@@ -139,7 +142,7 @@ class Prober:
             view: the pod's running containers.
             ready: returns whether a container was ready before; by default according to the status.
         """
-        if self._since is None:
+        if self._since is None and not self._only_readiness:
             self._since = current_time()
         running = {status.id: status for status in view.running}
         for key in [key for key in self._trackers if key[0] not in running]:
@@ -159,8 +162,20 @@ class Prober:
                     else ready(status.name)
                 )
                 is_started_already = known and kind is ProbeKind.STARTUP
-                if not self._only_readiness or kind is ProbeKind.READINESS or is_started_already:
+                if self._since is None:
+                    # The pod was terminating before this kubelet began, so it gets no probes. A
+                    # container without probes is ready, unless its earlier results are kept.
+                    tracker = self._trackers[key] = ProbeTracker(kind, spec)
+                    is_kept = self._keeps_results and self._is_adopted(status)
+                    if known or not (is_kept and kind is ProbeKind.READINESS):
+                        tracker.result = ProbeResult.SUCCESS
+                elif not self._only_readiness or kind is ProbeKind.READINESS or is_started_already:
                     self._start_probe(key, container, spec, status, known=known)
+
+    def begin(self) -> None:
+        """Count the intervals of the probes from now, when a new pod's volumes are mounted."""
+        if not self._latest:
+            self._since = current_time()
 
     def end(self) -> None:
         """Run only readiness probes from now on: the pod is being terminated.
@@ -215,6 +230,8 @@ class Prober:
             # Upstream has no limit, but a simulated kubelet is new even in a cluster that is not.
             due += min(period, RESYNC_SECONDS) * self._host.random("probe", status.id).random()
         seen = now + max(0.0, RELIST_SECONDS - age) if self._quick else now
+        if not self._quick:  # The delay counts from ``startedAt``, which has only whole seconds.
+            age += status.started_ns % NANOSECONDS / NANOSECONDS
         earliest = max(seen, now + tracker.initial_delay - age)
         if tracker.kind is ProbeKind.READINESS:
             due = max(due, seen)
@@ -277,6 +294,7 @@ class Prober:
         """Run one probe of a container periodically until its result is final."""
         container_id, kind = key
         await sleep(wait)
+        first = current_time()
         while self._trackers.get(key) is tracker:
             asked = current_time()
             if kind is ProbeKind.STARTUP or is_started(container, container_id, self.results):
@@ -295,6 +313,9 @@ class Prober:
                 if tracker.note(success=success):
                     self._changed()
                 if kind is ProbeKind.STARTUP and tracker.result is ProbeResult.SUCCESS:
+                    if asked == first and self._relists is not None:
+                        # The initial result has just caused a sync, and the next needs a relist.
+                        await sleep(self._relists.after(current_time()) - current_time())
                     self._ask_readiness(container, status)
                     return
                 if tracker.is_settled:
