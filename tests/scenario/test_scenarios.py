@@ -45,5 +45,7 @@ def test_a_cheap_scenario_holds(name: str) -> None:
     outcome, _ = run(load(FOLDER / f"{name}.py").scenario, 0)
 
     assert outcome.verdict == "held", outcome.violations
-    assert outcome.as_json()["warnings"] == []
+    # A pause of the leading controller manager meets a limit of the model.
+    about_leaders = ["two leaders" in warning for warning in outcome.as_json()["warnings"]]
+    assert about_leaders == ([True] if "Pause" in outcome.as_json()["faults"] else [])
     assert all(counts["felt"] for counts in outcome.as_json()["faults"].values())
