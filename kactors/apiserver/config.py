@@ -83,6 +83,8 @@ class ApiServerConfig:
             that request fails. Without it, the exception ends the replica, so that tests detect it.
         is_down: returns whether a host is off. A replica that knows this does not wait for a dead
             member of etcd, like one of kubeadm, which speaks only to the member on its own host.
+        grpc_backoff: whether each resource reconnects with gRPC's backoff after all members of
+            etcd were down; otherwise all reconnect at once.
 
     Raises:
         BadServerConfig: no etcd member is configured, or a range or an address is malformed.
@@ -117,6 +119,7 @@ class ApiServerConfig:
     audit_webhook: AuditWebhookConfig = attrs.Factory(AuditWebhookConfig)
     webhooks_fail_open: bool = False
     is_down: Callable[[str], bool] | None = None
+    grpc_backoff: bool = False
 
     @etcd.validator
     def _check_etcd(self, _: object, members: tuple[Address, ...]) -> None:

@@ -58,6 +58,7 @@ from kactors.apiserver.custom_resources import (
     CustomResources,
     SignallingFollower,
 )
+from kactors.apiserver.etcd_channels import EtcdChannels
 from kactors.apiserver.filters import filtered
 from kactors.apiserver.handlers.create_all import create_all
 from kactors.apiserver.handlers.watch import failure
@@ -123,7 +124,8 @@ class ApiServer(Actor):
         """Create the replica's components, and start to watch etcd."""
         config = self.config
         etcd = EtcdClient(self, config.etcd, is_down=config.is_down)
-        storage = Storage(etcd)
+        channels = EtcdChannels(len(config.etcd), self.random("etcd channels"))
+        storage = Storage(etcd, channels if config.grpc_backoff else None)
         registry = internal_registry(config.minor)
         caches = Caches(registry, current_time, config.ring)
         services = self._service_ranges(caches)

@@ -21,6 +21,7 @@ from kactors.api.errors import (
 )
 from kactors.api.resource import Resource
 from kactors.apiserver.errors import RevisionGone
+from kactors.apiserver.etcd_channels import EtcdChannels
 from kactors.etcd.client import EtcdClient
 from kactors.etcd.client_errors import ClusterUnavailable, OutcomeUnknown
 from kactors.etcd.errors import Compacted, EtcdError, RequestTooLarge
@@ -136,11 +137,14 @@ class Storage:
     `EtcdError` if etcd refuses it. Writes raise `OutcomeUnknown` if their result is unknown.
     """
 
-    def __init__(self, etcd: EtcdClient) -> None:
+    def __init__(self, etcd: EtcdClient, channels: EtcdChannels | None = None) -> None:
         self.etcd = etcd
+        self.channels = channels
 
     async def get(self, key: bytes) -> Stored | None:
         """Return the latest version of an object, read from a quorum; None if it does not exist."""
+        if self.channels and self.channels.may_back_off:
+            await self.channels.wait_for(key, self.etcd.session.timeout)
         answer = await self.etcd.range(Range(key))
         return stored(answer.kvs[0]) if answer.kvs else None
 
@@ -162,6 +166,8 @@ class Storage:
         Raises:
             RevisionGone: that revision was compacted.
         """
+        if self.channels and self.channels.may_back_off:
+            await self.channels.wait_for(prefix, self.etcd.session.timeout)
         request = Range(start or prefix, prefix_end(prefix), limit, revision)
         try:
             answer = await self.etcd.range(request)
@@ -193,6 +199,8 @@ class Storage:
             claims: changes of additional keys in the same transaction.
             dry_run: whether to check the conditions only. The result then has the store's revision.
         """
+        if self.channels and self.channels.may_back_off:
+            await self.channels.wait_for(key, self.etcd.session.timeout)
         compare: tuple[Compare, ...] = (_was_written_at(key, seen),)
         changes: tuple[Operation, ...] = (
             DeleteRange(key) if body is None else _put(key, body, lease, False, False, False),
@@ -232,6 +240,8 @@ class Storage:
             The revision of each object; 0 if its write has failed because of a conflict or was
             refused.
         """
+        if self.channels and self.channels.may_back_off and planned:
+            await self.channels.wait_for(planned[0].key, self.etcd.session.timeout)
         answers = await self.etcd.txns(
             [
                 _txn(

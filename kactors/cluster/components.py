@@ -204,6 +204,7 @@ def apiserver(blueprint: Blueprint, number: int) -> ActorPlan:
         proxy_certificate=blueprint.proxy_certificate,
         fault_log=blueprint.fault_log,
         is_down=blueprint.recovery.get("is_down"),
+        grpc_backoff=blueprint.has_upstream_delays,
         **({} if is_chosen else {"service_cidr": service_cidr(topology)}),
     )
     policy = process_policy(blueprint, APISERVER_START)

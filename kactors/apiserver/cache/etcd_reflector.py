@@ -202,6 +202,8 @@ class EtcdReflector:
             # at one revision, and the cache of a quiet resource never lags behind.
             request = Watch(key, range_end, self.revision + 1, fragment=True)
             self._watch = watch = self._storage.etcd.watch(request)
+            if self._storage.channels:
+                watch.on_attempt = self._storage.channels.note
             try:
                 with cancel_scope() as self._watching:
                     async with watch:

@@ -1,14 +1,16 @@
 """A watch that resumes at its revision when the member that serves it fails."""
 
+from collections.abc import Callable
 from contextlib import AsyncExitStack
 from typing import Self
 
-from kactors.actors.errors import RequestError
+from kactors.actors.errors import NoSuchActorError, NotRunningError, RequestError
 from kactors.actors.stream_reader import StreamReader
 from kactors.etcd.client.session import Session
 from kactors.etcd.errors import Compacted, NoLeader, Stopped, TooManyRequests, WatchCanceled
 from kactors.etcd.messages.watch import Event, Watch, WatchResponse
 from kactors.runtime import EndOfChannel, current_time, sleep
+from kactors.transport.envelope import Address
 from kactors.wire import evolve
 
 _PAUSE_SECONDS = 0.1
@@ -26,6 +28,8 @@ class ClientWatch:
         resumed: the number of times that the watch has changed to another stream.
         asked_at: when the present stream was requested, in seconds of the host's monotonic clock;
             before that, when the watch was created.
+        on_attempt: called with a member, and whether its process was down, when a stream opens
+            or breaks.
     """
 
     def __init__(self, session: Session, request: Watch) -> None:
@@ -33,6 +37,7 @@ class ClientWatch:
         self._request = request
         self.next_revision = request.start_revision
         self.resumed = 0
+        self.on_attempt: Callable[[Address, bool], None] = lambda _member, _has_refused: None
         self.asked_at = current_time()
         self._stack = AsyncExitStack()
         self._stream: StreamReader[WatchResponse] | None = None
@@ -107,8 +112,9 @@ class ClientWatch:
         if stream is None:
             stream = self._stream = await self._open()
         try:
-            return await stream.receive()
-        except (RequestError, EndOfChannel, NoLeader, Stopped, TooManyRequests):
+            response = await stream.receive()
+        except (RequestError, EndOfChannel, NoLeader, Stopped, TooManyRequests) as problem:
+            self.on_attempt(stream.target, isinstance(problem, NoSuchActorError | NotRunningError))
             self._session.turn_away(stream.target, silent=True)
             self._stream = None
             self._fragments = []
@@ -116,6 +122,9 @@ class ClientWatch:
             await self._stack.aclose()
             await sleep(_PAUSE_SECONDS)
             return None
+        if response.created or response.canceled:
+            self.on_attempt(stream.target, False)
+        return response
 
     async def _open(self) -> StreamReader[WatchResponse]:
         """Open the watch stream at the next revision."""
