@@ -12,6 +12,9 @@ so that a cut in one direction soon blocks both.
 
 Programs give a silent connection up, and what waited in it is lost. They then connect again and
 again by their own rules, so messages are lost until the cut ends, and pass at once after that.
+
+A host that is paused with its kernel loses packets, too. Its own programs cannot give up meanwhile,
+so their servers back off further, until the health check of the resumed client fails.
 """
 
 from __future__ import annotations
@@ -19,6 +22,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 from enum import Enum, auto
+from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kactors.runtime.clock import NANOSECONDS
@@ -41,6 +45,10 @@ _UPKEEP: Final = frozenset({
     Kind.STREAM_OPEN, Kind.STREAM_HEARTBEAT, Kind.STREAM_CREDIT, Kind.STREAM_RESEND,
     Kind.STREAM_LEAVE, Kind.STREAM_CONFIRM,
 })  # fmt: skip
+#: The messages of the end that has opened a connection, and that gives it up.
+_FROM_CLIENT: Final = frozenset({Kind.SEND, Kind.REQUEST, Kind.CANCEL})
+#: Source: apimachinery ``pkg/util/net/http.go``, `pingTimeoutSeconds`.
+_PING_TIMEOUT_NS: Final = 15 * NANOSECONDS
 
 
 class Carriage(Enum):
@@ -108,6 +116,8 @@ class MessageFlows:
             if envelope.kind in _UPKEEP:
                 return False
         if flow is None:
+            if envelope.kind in _UPKEEP and route.is_receiver_frozen:
+                return False
             flow = MessageFlow(self, key, route, carriage, patience_ns)
             route.link.flows += 1
             route.back.flows += 1
@@ -191,6 +201,11 @@ class MessageFlow:
         """False after the probe and the first timeout, when only one packet may be under way."""
         return self._failures <= 2
 
+    @property
+    def _is_unheard(self) -> bool:
+        """True while packets are lost because their receiver is frozen."""
+        return self._carriage is Carriage.SHARED and self.route.is_receiver_frozen
+
     def send(self, message: _Queued) -> None:
         """Send a message, after those that wait."""
         self._waiting.append(message)
@@ -217,6 +232,8 @@ class MessageFlow:
         while self._waiting:
             count, size = self._next_packet()
             delay_ns = transit_ns(route.link, now_ns, self._waiting[0].envelope.kind, size)
+            if self._is_unheard:
+                delay_ns = None
             self._lacks_only_ack = delay_ns is not None
             if delay_ns is None:
                 if (report_ns := self._report_of_gap_ns(len(self._waiting) - count)) is None:
@@ -244,6 +261,8 @@ class MessageFlow:
         return count, size
 
     def _round_trip_ns(self) -> int | None:
+        if self._is_unheard:
+            return None
         now_ns = self._scheduler.now_ns
         there_ns = transit_ns(self.route.link, now_ns, _CONTROL)
         back_ns = None if there_ns is None else transit_ns(self.route.back, now_ns, _CONTROL)
@@ -275,8 +294,17 @@ class MessageFlow:
             self._give_up_ns = (now_ns if cut_ns is None else cut_ns) + self._patience_ns
         self._failures += 1
         self._timer = object()
-        due_ns = max(now_ns, min(now_ns + next(self._pauses), self._give_up_ns))
+        due_ns, host = now_ns + next(self._pauses), self.route.port.host
+        is_server = self._waiting and self._waiting[0].envelope.kind not in _FROM_CLIENT
+        if is_server and host is not None and self._is_unheard:
+            self._give_up_ns = due_ns + self._patience_ns
+            host.when_resumed(partial(self._retry_after_ping, self._timer))
+        due_ns = max(now_ns, min(due_ns, self._give_up_ns))
         self._scheduler.call_at(due_ns, self._on_timeout, self._timer)
+
+    def _retry_after_ping(self, timer: object) -> None:
+        """End the backoff when a client that has just resumed would connect anew."""
+        self._scheduler.call_at(self._scheduler.now_ns + _PING_TIMEOUT_NS, self._on_timeout, timer)
 
     def _on_timeout(self, timer: object) -> None:
         if timer is not self._timer:

@@ -160,6 +160,12 @@ class Route:
         """True if the sending host is paused with its kernel."""
         return self._network.tcp.stack(self.link.source).paused
 
+    @property
+    def is_receiver_frozen(self) -> bool:
+        """True if the receiving host is paused with its kernel."""
+        host = self.port.host
+        return host is not None and host.paused and self._network.tcp.stack(host.name).paused
+
     def has_room(self, envelope: Envelope) -> bool:
         """Count a further message of the present turn; return whether a live queue takes it."""
         turn, count, size = self._burst
@@ -192,7 +198,7 @@ class Route:
         link, flows = self.link, self._network.flows
         if (
             flows is not None
-            and (link.rules or link.flows or self.back.rules)
+            and (link.rules or link.flows or self.back.rules or self.is_receiver_frozen)
             and self.port is not self._source
             and (through_clog or not link.clogged)
             and flows.take(self, envelope, flow)
@@ -462,7 +468,8 @@ class SimTransport:
         link = route.link
         network = self._network
         is_within_host = link.timing and route.port is self._port
-        is_troubled = link.rules or link.flows or route.back.rules
+        host = route.port.host
+        is_troubled = link.rules or link.flows or route.back.rules or (host and host.paused)
         if is_troubled or is_within_host or network.on_send or network.recorder is not None:
             route.send(envelope)
             return

@@ -5,7 +5,20 @@ from itertools import accumulate, islice
 import pytest
 
 from kactors.actors import World
-from kactors.faults import At, Clog, Constant, Cut, Delay, Duplicate, For, Loss, Reorder, Throttle
+from kactors.faults import (
+    At,
+    Clog,
+    Constant,
+    Cut,
+    Delay,
+    Duplicate,
+    For,
+    Loss,
+    Pause,
+    Reorder,
+    Stop,
+    Throttle,
+)
 from kactors.transport.envelope import Address, Envelope, Kind
 from kactors.transport.message_flows import Carriage, MessageFlows
 from kactors.transport.retransmission import pauses_ns
@@ -87,6 +100,9 @@ def test_only_datagrams_are_lost_repeated_or_overtaken(wire, fault, carriage):
         (Carriage.SHARED, Cut("a", "b", **during(2)), 3.2),
         (Carriage.SHARED, Cut("a", "b", **during(4)), None),
         (Carriage.SHARED, Clog("a", "b", **during(7)), 7),
+        (Carriage.SHARED, Stop("b", **during(2)), 2),
+        (Carriage.SHARED, Pause("b", **during(2)), 3.2),
+        (Carriage.SHARED, Pause("b", **during(30)), 45),
         (Carriage.FRESH, Cut("a", "b", **during(0.1)), 1),
         (Carriage.FRESH, Cut("b", "a", one_way=True, **during(2.5)), 3),
         (Carriage.FRESH, Delay("a", "b", Constant(0.1), **during(1)), 0.3),
@@ -96,8 +112,15 @@ def test_only_datagrams_are_lost_repeated_or_overtaken(wire, fault, carriage):
 def test_the_time_of_arrival(wire, carriage, fault, arrival):
     wire.carriage = carriage
     wire.strike(fault)
-    wire.send(1, then=10)
+    wire.send(1, then=50)
     assert wire.times.get(1) == arrival
+
+
+def test_a_client_gives_its_connection_to_a_paused_host_up(wire):
+    wire.strike(Pause("b", **during(7)))
+    wire.send(1, then=8, kind=Kind.SEND)
+    wire.send(2, then=30)
+    assert wire.times == {2: 8}
 
 
 def test_a_lost_message_blocks_only_its_own_connection(wire):
