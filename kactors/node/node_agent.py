@@ -28,6 +28,11 @@ _RENEWALS: Final = 4
 _JITTER: Final = 0.04
 _TRIES: Final = 5
 """Immediate attempts for a renewal, or a status report, that fails."""
+#: A kubelet that wakes this late may not have checked its runtime, as it does every 5 s, for 30 s.
+#: Source: ``maxWaitForContainerRuntime``, ``runtimeErrors``.
+_FROZEN_SECONDS: Final = 25.0
+#: The share of such freezes after which the status is computed before that check, as recorded.
+_STALE_SHARE: Final = 0.25
 
 
 class NodeAgent:
@@ -73,6 +78,7 @@ class NodeAgent:
         self._is_new = False  # this kubelet has created the Node
         self._has_reported = False
         self._unschedulable = False
+        self._is_runtime_stale = False
         self._registered: Object | None = None
         self._lease: Object | None = None
         self._reported_at = -1.0e9
@@ -127,9 +133,12 @@ class NodeAgent:
                     self._in_doubt = True
                 else:
                     break
-            with move_on_after(next(pauses)):
+            due = current_time() + (pause := next(pauses))
+            with move_on_after(pause):
                 await self._changed.wait()
             self._changed = Event()
+            if current_time() - due >= _FROZEN_SECONDS and not config.timing.quick:
+                self._is_runtime_stale = random.random() < _STALE_SHARE
 
     async def _report(self) -> None:
         """Report the node's status if it has changed, or if a report is due.
@@ -139,6 +148,8 @@ class NodeAgent:
         ready, the scheduler would assign pods to it, and deleted pods there would never terminate.
         """
         problem, pressure = self._look()  # first, because evictions need no API server
+        if self._is_runtime_stale:
+            problem, self._is_runtime_stale = "container runtime is down", False
         if self._in_doubt:
             self._registered = await self._statuses.get(self._config.node)
             self._in_doubt, self._reported_at = False, -1.0e9

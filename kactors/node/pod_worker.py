@@ -20,7 +20,7 @@ Source: kubernetes pkg/kubelet/pod_workers.go, kubelet.go (SyncPod, SyncTerminat
 SyncTerminatedPod).
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from math import inf
 from typing import Final
 
@@ -117,6 +117,7 @@ class PodWorker:
         self._mounts = PodMounts(node)
         self._news = False
         self._has_reported = False
+        self._is_killed_by_sync = False
         self._not_before = -inf
         self._resting: Waiter[None] | None = None
         self._busy: CancelScope | None = None
@@ -181,7 +182,7 @@ class PodWorker:
 
     def container_ended(self) -> None:
         """Process the exit of a container: at once if this worker waits for it."""
-        if not self._stopper.busy:
+        if not self._stopper.busy or self._is_killed_by_sync:
             self._await_relist()
         self.wake()
 
@@ -227,6 +228,10 @@ class PodWorker:
         # requested ones.
         pod = self.pod if self._resizer.pending is None else self.allocated
         actions = compute_pod_actions(pod, view, self._prober.results, self._redefined, ended)
+        if actions.kill_pod and view.running and self._node.relists and not is_terminal(status):
+            # The last sidecars are stopped by an ordinary sync, and only a later one sees the end.
+            self._is_killed_by_sync = True
+            return min(self._stop_all(view.running), self._deadline() - self._wall_seconds())
         if actions.kill_pod or is_terminal(status):
             self._mark_ended()
             self._await_relist()
@@ -416,6 +421,13 @@ class PodWorker:
                 await self._node.runtime.stop_sandbox(view.sandbox)
             self._finish(view)
             return 0.0
+        left = self._stop_all(running)
+        self._prober.follow(self.pod, view)
+        self._report_status(view)
+        return left
+
+    def _stop_all(self, running: Collection[ContainerStatus]) -> float:
+        """Go on stopping the pod's containers; return the seconds until the next signal."""
         for container in running:
             if container.id not in self._reported:
                 self._reported[container.id] = None
@@ -426,10 +438,7 @@ class PodWorker:
                     container, self._container_spec(container.name), self._grace(), after
                 )
         self._stopper.shorten(self._grace())
-        left = self._stopper.advance(running)
-        self._prober.follow(self.pod, view)
-        self._report_status(view)
-        return left
+        return self._stopper.advance(running)
 
     def _ends_before(self, name: str) -> list[str]:
         """Return the containers that must end before a sidecar: regular and later ones."""

@@ -1,7 +1,8 @@
 """The prober: executes the probes of one pod's containers.
 
 After a restart of the kubelet, running containers keep the readiness in their pod's status until a
-probe has another result. So a restart does not take pods out of service.
+probe has another result. So a restart does not take pods out of service. Up to 1.34 they are
+instead reported as ready until their probes begin, and then have the probes' initial results.
 
 Source: kubernetes pkg/kubelet/prober/prober_manager.go, worker.go.
 """
@@ -132,16 +133,15 @@ class Prober:
         """The results, by container id and kind."""
         return {key: tracker.result for key, tracker in self._trackers.items()}
 
-    def follow(
-        self, pod: Object, view: PodRuntime, ready: Callable[[str], bool] | None = None
-    ) -> None:
+    def follow(self, pod: Object, view: PodRuntime) -> None:
         """Start the probes of running containers, and stop all others.
 
         Args:
             pod: the pod, whose status contains the results of an earlier kubelet.
             view: the pod's running containers.
-            ready: returns whether a container was ready before; by default according to the status.
         """
+        # The first status is computed before the probes exist, as if the containers had none.
+        is_unprobed = self._since is None and not self._keeps_results
         if self._since is None and not self._only_readiness:
             self._since = current_time()
         running = {status.id: status for status in view.running}
@@ -156,18 +156,15 @@ class Prober:
                     continue
                 if (spec := probe_of(container, kind)) is None:
                     continue
-                known = (
+                known = is_unprobed or (
                     self._is_adopted(status) and _has_succeeded(pod, status.name, kind)
-                    if ready is None
-                    else ready(status.name)
                 )
                 is_started_already = known and kind is ProbeKind.STARTUP
                 if self._since is None:
                     # The pod was terminating before this kubelet began, so it gets no probes. A
                     # container without probes is ready, unless its earlier results are kept.
                     tracker = self._trackers[key] = ProbeTracker(kind, spec)
-                    is_kept = self._keeps_results and self._is_adopted(status)
-                    if known or not (is_kept and kind is ProbeKind.READINESS):
+                    if known or not (self._is_adopted(status) and kind is ProbeKind.READINESS):
                         tracker.result = ProbeResult.SUCCESS
                 elif not self._only_readiness or kind is ProbeKind.READINESS or is_started_already:
                     self._start_probe(key, container, spec, status, known=known)
@@ -294,7 +291,8 @@ class Prober:
         """Run one probe of a container periodically until its result is final."""
         container_id, kind = key
         await sleep(wait)
-        first = current_time()
+        # A turn that was skipped has set the initial result already.
+        initial_at = current_time() if wait < tracker.period else None
         while self._trackers.get(key) is tracker:
             asked = current_time()
             if kind is ProbeKind.STARTUP or is_started(container, container_id, self.results):
@@ -313,9 +311,12 @@ class Prober:
                 if tracker.note(success=success):
                     self._changed()
                 if kind is ProbeKind.STARTUP and tracker.result is ProbeResult.SUCCESS:
-                    if asked == first and self._relists is not None:
+                    if asked == initial_at and self._relists is not None:
                         # The initial result has just caused a sync, and the next needs a relist.
                         await sleep(self._relists.after(current_time()) - current_time())
+                        readiness = self.results.get((container_id, ProbeKind.READINESS))
+                        if readiness is ProbeResult.SUCCESS:
+                            return
                     self._ask_readiness(container, status)
                     return
                 if tracker.is_settled:

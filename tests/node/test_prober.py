@@ -9,6 +9,7 @@ from kactors.node.pods.probes import ProbeResult
 from kactors.node.prober import Prober
 from kactors.node.runtime.cri import ProbeKind
 from kactors.node.runtime.simulated import SimulatedRuntime
+from kactors.node.timings import Ticker
 from kactors.runtime import current_host, current_time, open_nursery, sleep
 from kactors.runtime.sim import run
 from tests.node.objects import container, pod
@@ -19,7 +20,7 @@ EVERY_FIVE = {"periodSeconds": 5, "failureThreshold": 2}
 class Story:
     """A pod with one container that runs, and its prober."""
 
-    def __init__(self, nursery: Any, **probes: Any) -> None:
+    def __init__(self, nursery: Any, relists: Ticker | None = None, **probes: Any) -> None:
         self._start_soon = nursery.start_soon
         self.runtime = SimulatedRuntime(current_host(), "1.2.3.4")
         self.runtime.set_pod_cidr("10.1.2.0/24")
@@ -30,7 +31,7 @@ class Story:
         self.prober = Prober(
             self.runtime, current_host(), nursery.start_soon,
             lambda: self.changes.append(current_time()),
-            lambda _, kind: self.unhealthy.append(kind),
+            lambda _, kind: self.unhealthy.append(kind), relists=relists,
         )  # fmt: skip
         self.id = ""
 
@@ -46,13 +47,15 @@ class Story:
         view = PodRuntime.of(self.runtime.sandboxes(), self.runtime.containers())
         self.prober.follow(self.pod, view)
 
-    def restart(self) -> None:
+    def restart(self, *, is_ending: bool = False, **options: Any) -> None:
         """Be the prober of a kubelet that has just started."""
         self.prober.stop()
         self.prober = Prober(
             self.runtime, current_host(), self._start_soon, lambda: None, lambda *_: None,
-            current_time(),
+            current_time(), **options,
         )  # fmt: skip
+        if is_ending:
+            self.prober.end()
         self.follow()
 
     def result(self, kind: ProbeKind) -> ProbeResult | None:
@@ -163,6 +166,61 @@ def test_an_initial_delay_counts_from_the_start_of_the_container() -> None:
             while not story.changes:
                 await sleep(0.5)
             assert 21 <= story.changes[0] - began < 21.1
+            story.prober.stop()
+
+    run(main)
+
+
+@pytest.mark.parametrize(
+    ("keeps_results", "is_ending", "first", "later"),
+    [
+        (False, False, ProbeResult.SUCCESS, ProbeResult.FAILURE),
+        (False, True, ProbeResult.SUCCESS, ProbeResult.SUCCESS),
+        (True, True, ProbeResult.FAILURE, ProbeResult.FAILURE),
+    ],
+)
+def test_an_unready_container_after_a_restart(keeps_results, is_ending, first, later):
+    """Up to 1.34 it is ready until it is probed, and a terminating pod is never probed."""
+
+    async def main() -> None:
+        async with open_nursery() as nursery:
+            story = Story(nursery, readinessProbe=EVERY_FIVE)
+            await story.begin()
+            await sleep(50)
+            story.restart(keeps_results=keeps_results, is_ending=is_ending)
+            assert story.result(ProbeKind.READINESS) is first
+            await sleep(20)
+            assert story.result(ProbeKind.READINESS) is later
+            assert bool(story.prober.counts) != is_ending
+            story.prober.stop()
+
+    run(main)
+
+
+@pytest.mark.parametrize(
+    ("startup", "started", "ready"),
+    [
+        ({"periodSeconds": 9}, 9, 9.5),
+        ({"periodSeconds": 3}, 9, 9),
+        ({"periodSeconds": 3, "initialDelaySeconds": 8}, 9, 9),
+        ({"periodSeconds": 3, "initialDelaySeconds": 9}, 9, 9),
+    ],
+)
+def test_startup_probes_count_from_the_mounted_volumes(startup, started, ready):
+    """A delay counts from a whole second, and a success at the first turn needs a relist."""
+
+    async def main() -> None:
+        async with open_nursery() as nursery:
+            await sleep(1.01 - current_host().clock.wall_ns() % 10**9 / 1e9)
+            mounted = current_time() + 2
+            probes = {"startupProbe": startup, "readinessProbe": {"periodSeconds": 60}}
+            story = Story(nursery, Ticker(1, mounted + 0.5), **probes)
+            story.follow()
+            await sleep(2)
+            story.prober.begin()
+            await story.begin()
+            await sleep(15)
+            assert [round(at - mounted, 1) for at in story.changes] == [started, ready]
             story.prober.stop()
 
     run(main)

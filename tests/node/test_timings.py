@@ -250,3 +250,31 @@ def test_nodes_that_boot_together_renew_their_leases_at_unrelated_times():
         leases = [cluster.get("Lease", name, "kube-node-lease") for name in names]
     times = [parse_time(lease["spec"]["renewTime"]) / 1e9 for lease in leases]
     assert max(times) - min(times) > 4
+
+
+def test_a_pod_ends_two_relists_after_its_last_sidecar():
+    with settled() as cluster:
+        sidecar = {**container(), "name": "side", "restartPolicy": "Always"}
+        does = INSTANT | {"run-seconds.main": "3", "stop-seconds.side": "2.2"}
+        cluster.run_pod(behaviour=does, restartPolicy="Never", initContainers=[sidecar])
+        cluster.until(lambda: "terminated" in main_status(cluster)["state"], 10)
+        assert 4.05 < cluster.until(lambda: cluster.phase() == "Succeeded", 9) < 4.9
+
+
+@pytest.mark.parametrize(("seconds", "is_ever_down"), [(24, False), (36, True)])
+def test_after_some_long_freezes_the_runtime_counts_as_down_once(seconds, is_ever_down):
+    def is_down():
+        conditions = cluster.get("Node", "n1")["status"]["conditions"]
+        return any("runtime is down" in condition["message"] for condition in conditions)
+
+    with settled() as cluster:
+        machine, found = cluster.world.hosts["n1"].machine, set()
+        for _ in range(12):
+            machine.stop()
+            cluster.world.run_for(seconds)
+            machine.resume()
+            cluster.world.run_for(9)
+            found.add(is_down())
+            cluster.world.run_for(6)
+            assert not is_down()
+    assert found == {False, is_ever_down}
