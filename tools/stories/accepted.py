@@ -20,6 +20,9 @@ ACCEPTED: Final = {
     "What built-in controllers create has no managed fields; see docs/apiserver.md.": (
         r"pods/\S+-(\*|\d+)/\d+ metadata.managedFields.user:Update.*: {} \| null"
     ),
+    "The real binder syncs ten times as often here, and uses up a claim's limit of Events.": (
+        r"events/ PersistentVolumeClaim.WaitForPodScheduled: null"
+    ),
     "From 1.35 on, pods get the zone of their node as a label.": (
         r"pods/\S+ metadata.labels.topology.kubernetes.io/zone: null"
     ),

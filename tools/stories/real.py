@@ -32,6 +32,7 @@ _FLAGS: Final = {
     _API_SERVER: (
         _GATES,
         "--feature-gates=SizeBasedListCostEstimate=false",  # only priority and fairness needs it
+        "--allow-privileged=true",  # as with kubeadm
         "--enable-priority-and-fairness=false",
         "--enable-aggregator-routing=false",
     ),

@@ -1,0 +1,170 @@
+"""Generated stories, and their comparison with the recordings of a real control plane."""
+
+import json
+import subprocess
+import sys
+from copy import deepcopy
+
+import pytest
+from click.testing import CliRunner
+
+from tools.stories import actions
+from tools.stories.__main__ import main
+from tools.stories.comparison import compare
+from tools.stories.dice import Dice, Sources
+from tools.stories.families import FAMILIES, family_of, generate
+from tools.stories.families.objects import read_manifests
+from tools.stories.options import with_option
+from tools.stories.recordings import RECORDINGS, Recording, recorded_names
+from tools.stories.sandbox import groups_of
+from tools.stories.shrinking import shrink
+from tools.stories.simulated import simulate
+
+STORY = [
+    [actions.node(0)],
+    [actions.apply("deployments", spec=actions.workload_spec(actions.pod_spec(), replicas=2))],
+    actions.advance(),
+]
+
+
+@pytest.fixture(scope="module")
+def trace():
+    return simulate(STORY, "1.34.3", 99, len(STORY))
+
+
+def planted(trace, resource="deployments", part="status", **fields):
+    """Return a trace in which one object of the second step has other fields."""
+    trace = deepcopy(trace)
+    changes = trace[1]["changes"]
+    next(obj for key, obj in changes.items() if key.startswith(resource))[part].update(fields)
+    return trace
+
+
+def run(folder, *arguments):
+    return CliRunner().invoke(main, [*arguments, "--recordings", str(folder)])
+
+
+@pytest.mark.parametrize("name", recorded_names(RECORDINGS))
+def test_a_recorded_story_agrees_in_all_its_steps(name):
+    result = compare(Recording.read(RECORDINGS, name), simulations=8)
+    assert result.agrees, result.error or "\n".join(map(str, result.differences))
+    assert result.compared == result.steps
+
+
+def test_every_family_has_a_recording():
+    assert set(map(family_of, recorded_names(RECORDINGS))) >= set(FAMILIES)
+
+
+@pytest.mark.parametrize(
+    ("counts", "verdict"),
+    [
+        ([2], "same"),
+        ([7], "unconfirmed"),
+        ([7, 8], "unconfirmed"),
+        ([7, 7], "differs"),
+        ([7, 2], "chance"),
+    ],
+)
+def test_a_planted_difference_counts_if_the_real_runs_agree_on_it(trace, counts, verdict):
+    traces = [planted(trace, updatedReplicas=count) for count in counts]
+    result = compare(Recording("web", STORY, traces), simulations=1)
+    assert result.verdict == verdict
+    expected = [] if 2 in counts else ["deployments/web/1 status.updatedReplicas: 7 | 2"]
+    assert list(map(str, result.differences)) == expected
+
+
+def test_a_difference_between_simulations_is_by_chance():
+    story = [
+        [actions.node(0), actions.node(1, zone="b")],
+        [actions.create("pods", "web", spec=actions.pod_spec(is_bound=False))],
+    ]
+    recordings = (
+        Recording("tie", story, [simulate(story, "1.34.3", seed, 2)]) for seed in range(1, 12)
+    )
+    verdicts = (compare(recording, simulations=12).verdict for recording in recordings)
+    assert next(verdict for verdict in verdicts if verdict != "same") == "chance"
+
+
+def test_the_report_groups_differences_and_counts_what_was_not_compared(trace, tmp_path):
+    parting = planted(trace, "replicasets", "spec", replicas=5)
+    Recording("deployment0", STORY, [parting, parting]).write(tmp_path)
+    Recording("statefulset1", STORY, [parting]).write(tmp_path)
+    Recording("daemonset2", STORY, [trace[:2]]).write(tmp_path)
+    text = run(tmp_path, "compare")
+    assert text.exit_code == 1
+    assert "replicasets spec.replicas: deployment0@1 statefulset1@1?" in text.stdout
+    summary = json.loads(run(tmp_path, "compare", "--seeds", "0", "4", "--json").stdout)
+    assert summary["steps"] == {"compared": 6, "after_parting": 2, "not_at_rest": 1}
+    assert summary["not_recorded"] == ["job3"]
+    assert run(tmp_path, "compare", "daemonset").exit_code == 0
+    assert "!     spec.replicas: 5 | 2" in run(tmp_path, "show", "deployment0").stdout
+
+
+def test_a_story_that_cannot_be_simulated_has_failed(trace):
+    result = compare(Recording("web", [[actions.delete("gadgets")]], [trace[:1]]))
+    assert not result.agrees
+    assert "gadgets" in result.error
+
+
+def test_a_damaged_recording_is_named(tmp_path):
+    (tmp_path / "job3.json.gz").write_text("half")
+    result = run(tmp_path, "compare")
+    assert result.exit_code == 2
+    assert "job3.json.gz" in result.output
+
+
+def test_shrinking_keeps_what_is_needed_and_one_of_two_alternatives():
+    def step(name, **data):
+        return [actions.create("configmaps", name, data=data)]
+
+    def check(stories):
+        return ["cause" in text and "trigger" in text for text in map(str, stories)]
+
+    story = [
+        [actions.node(0)],
+        step("a", x="1"),
+        step("b", cause="1", x="1"),
+        step("c", trigger="1"),
+        step("d", trigger="1"),
+    ]
+    assert shrink(story, check, with_fields=True) == [story[0], step("b", cause="1"), story[3]]
+
+
+@pytest.mark.parametrize("family", FAMILIES)
+def test_a_seed_decides_its_story(family):
+    first, other, again = (generate(f"{family}{seed}", Sources({})) for seed in (1, 2, 1))
+    assert first == again != other
+
+
+def test_only_stories_with_the_same_outages_share_a_control_plane():
+    names = "job1", "outage1", "job2", "outage2", "job3"
+    groups = groups_of({name: generate(name, Sources({})) for name in names}, 2)
+    assert list(map(list, groups)) == [["outage1", "outage2"], ["job1", "job3"], ["job2"]]
+
+
+def test_an_option_comes_with_the_required_fields_and_is_never_gated():
+    properties = {
+        "policy": {"type": "string", "enum": ["Never"]},
+        "waitSeconds": {"type": "integer"},
+        "new": {"type": "boolean", "description": "This is an alpha field."},
+    }
+    dice = Dice("any", Sources({"Spec": {"properties": properties, "required": ["policy"]}}))
+    drawn = {json.dumps(with_option(dice, "Spec", {})) for _ in range(30)}
+    assert drawn == {'{"policy": "Never"}', '{"policy": "Never", "waitSeconds": 9000}'}
+
+
+def test_stories_draw_from_the_manifests_of_served_kinds(tmp_path, capsys):
+    for kind in ("Secret", "Shirt"):
+        (tmp_path / f"{kind}.yaml").write_text(
+            f"apiVersion: v1\nkind: {kind}\nmetadata: {{name: a}}"
+        )
+    served = [{"group": "", "version": "v1", "kind": "Secret"}]
+    manifests = read_manifests(tmp_path, {"Secret": {"x-kubernetes-group-version-kind": served}})
+    assert "1 objects without a name or a served kind" in capsys.readouterr().err
+    assert generate("manifest1", Sources({}, manifests))[1][0]["on"] == "secrets"
+
+
+def test_a_real_control_plane_refuses_to_start_without_namespaces(tmp_path):
+    command = [sys.executable, "-m", "tools.stories.sandbox", "net:[0]", tmp_path, tmp_path]
+    ended = subprocess.run(command, cwd=RECORDINGS.parents[2], capture_output=True, check=False)
+    assert b"must have namespaces of its own" in ended.stderr
