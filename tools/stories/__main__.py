@@ -266,7 +266,10 @@ def shrink(
         sandboxes.play(
             twice, lambda number, trace: candidates[int(number) // 2].traces.append(trace)
         )
-        results = map(comparison.compare, candidates)
+        results, progress = [], Progress("Compared", len(candidates))
+        for candidate in candidates:
+            results.append(comparison.compare(candidate, simulations=2))
+            progress.advance()
         passed = [
             any(each.signature == target.signature for each in result.confirmed)
             for result in results

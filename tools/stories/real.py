@@ -22,8 +22,10 @@ from tools.stories.player import Request, Response, request_for
 from tools.stories.story import WATCHED, namespace_of
 
 _ETCD, _API_SERVER, _MANAGER, _SCHEDULER = CONTROL_PLANE
-#: kactors has this feature of later releases in all of them.
-_GATES: Final = "--feature-gates=DeploymentReplicaSetTerminatingReplicas=true"
+#: kactors has these features of later releases in all of them.
+_GATES: Final = (
+    "--feature-gates=DeploymentReplicaSetTerminatingReplicas=true,ContainerRestartRules=true"
+)
 _CLIENT: Final = ("--leader-elect=false", "--kube-api-qps=5000", "--kube-api-burst=5000")
 #: Stories must not slow each other down, their nodes send no heartbeats, and periodic work has to
 #: happen within a step.
