@@ -25,6 +25,7 @@ class EtcdChannels:
 
     Attributes:
         may_back_off: False if every resource is known to be connected.
+        refused_at: the latest time at which all members refused.
     """
 
     def __init__(self, members: int, random: Random) -> None:
@@ -32,7 +33,7 @@ class EtcdChannels:
         self._members = members
         self._random = random
         self._refusing: set[Address] = set()
-        self._down_at = self._up_at = -inf
+        self.refused_at = self._down_at = self._up_at = -inf
         self._attempts: dict[bytes, tuple[float, float]] = {}  # the next, and the pause before it
 
     def note(self, member: Address, has_refused: bool) -> None:
@@ -40,9 +41,11 @@ class EtcdChannels:
         if not has_refused:
             self._refusing.clear()  # the others are not asked again, and may be back as well
             self._up_at = min(self._up_at, current_time())
-        elif member not in self._refusing:
-            self._refusing.add(member)
-            if len(self._refusing) == self._members:
+            return
+        self._refusing.add(member)
+        if len(self._refusing) == self._members:
+            self.refused_at = current_time()
+            if self._up_at < inf:
                 self.may_back_off, self._down_at, self._up_at = True, current_time(), inf
                 self._attempts.clear()
 

@@ -5,8 +5,8 @@ import pytest
 from kactors.actors import Address
 from kactors.apiserver.etcd_channels import EtcdChannels
 from kactors.etcd.client_errors import ClusterUnavailable
-from kactors.faults import At, For, StopActor
-from kactors.runtime import Random, current_time, open_nursery, sleep
+from kactors.faults import At, Cut, For, StopActor
+from kactors.runtime import Random, current_time, move_on_after, open_nursery, sleep
 from kactors.runtime.sim import run
 from tests.apiserver.cluster import Cluster
 
@@ -71,3 +71,25 @@ def test_an_api_server_reads_late_after_etcd_was_stopped(grpc_backoff):
         cluster.world.inject(StopActor("m1/etcd", start=At(0), end=For(11)))
         cluster.world.run_for(13.5)
         assert (cluster.run(read) > 0.1) == grpc_backoff
+
+
+@pytest.mark.usefixtures("without_default_roles")
+@pytest.mark.parametrize(
+    ("fault", "is_kept"),
+    [
+        (StopActor("m1/etcd", start=At(1), end=For(25)), True),
+        (Cut("m1", "a1", start=At(1), end=For(30)), False),
+    ],
+)
+def test_watches_outlast_an_etcd_that_is_down_but_not_a_silent_one(fault, is_kept):
+    async def watch(api):
+        with move_on_after(40) as scope:
+            async with api.watch("ConfigMap") as events:
+                async for _ in events:
+                    pass
+        return scope.cancelled_caught
+
+    with Cluster(grpc_backoff=True) as cluster:
+        cluster.run(lambda _: sleep(1))
+        cluster.world.inject(fault)
+        assert cluster.run(watch) == is_kept

@@ -94,7 +94,7 @@ class EtcdReflector:
         self.revision = 0
         self.lists = 0
         self._whole = False
-        self._lost = False
+        self._lost = self._has_ended_watches = False
         self._in_touch_at = 0.0
         self._storage = storage
         self._caches = caches
@@ -273,11 +273,16 @@ class EtcdReflector:
             if self._whole and not self._lost and now - self._in_touch_at >= _LOST_SECONDS:
                 self._lost = True
                 self._log(f"no member of etcd has served a watch for {_LOST_SECONDS:g} s")
-                self._on_lost()
+            if self._lost and not self._has_ended_watches:
+                # While all members are down, upstream's client retries, and no watch notices.
+                channels = self._storage.channels
+                if channels is None or now - channels.refused_at >= _LOST_SECONDS:
+                    self._has_ended_watches = True
+                    self._on_lost()
 
     def _record_contact(self) -> None:
         self._in_touch_at = current_time()
         if self._lost:
-            self._lost = False
+            self._lost = self._has_ended_watches = False
             self._log("the watch cache goes on where it was")
             self._advance(self.revision)
