@@ -242,8 +242,8 @@ class Observer:
     def is_behind(self, connection: Connection) -> bool:
         """Return whether the pod that has answered is selected by the Service, as stored now.
 
-        Without a Service the endpoint must exist. If the stored objects are unknown, the result is
-        true.
+        Without a Service the endpoint must exist. If the stored objects are unknown, the pod
+        must be the one that the node's table names.
         """
         end = connection.end
         try:
@@ -252,12 +252,14 @@ class Observer:
             namespace, _, name = connection.service.rpartition("/")
             service = self._shared_object("services", name, namespace) if name else None
         except NotReady:
-            return True
+            return not connection.misrouted
         if pod is None or uid_of(pod) != end.pod_uid:
             return False
         if service is None:
-            return not name
+            return not (name or connection.misrouted)
         selector = field(service, "spec", "selector", default={})
+        if connection.misrouted and (not selector or end.namespace != namespace):
+            return False
         labels = labels_of(pod)
         return all(labels.get(key) == value for key, value in selector.items())
 

@@ -396,7 +396,7 @@ class TrafficClient(Actor):
             return CallOutcome.TIMED_OUT, None
         if target.host:
             return await self._fetch(connection, target)
-        astray = not kept and (connection.misrouted or not self._traffic.behind(connection))
+        astray = not kept and not self._traffic.behind(connection)
         if target.page and not astray:
             dialer.attempt.problem = await self._get(connection, target)
             if dialer.attempt.problem:

@@ -13,6 +13,7 @@ from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import Topology
 from kactors.etcd.server.member import EtcdMember
 from kactors.faults import At, Bounce, FaultPlan, For, Isolate, LoseDisk
+from kactors.node.proxy.dataplane import Connected, Connection
 from tests.cluster.manifests import deployment, service
 
 pytestmark = [pytest.mark.slow, pytest.mark.own_copy]
@@ -27,6 +28,15 @@ def cluster() -> Iterator[SimulatedCluster]:
         made.apply(deployment("web", 6), service("web", "10.96.0.20"))
         made.world.run_for(15)
         yield made
+
+
+@pytest.mark.parametrize(("called", "is_behind"), [("web", True), ("kubernetes", False)])
+def test_a_pod_at_a_reused_address_serves_only_its_own_service(cluster, called, is_behind):
+    pod = cluster.observer.objects("pods", "default")[0]
+    end = Connected("connected", "n1", "default", name_of(pod), uid_of(pod))
+    connection = Connection("10.1.0.2", 80, f"default/{called}", end, misrouted=True)
+
+    assert cluster.observer.is_behind(connection) == is_behind
 
 
 def test_leaders_are_masters(cluster: SimulatedCluster) -> None:
