@@ -191,6 +191,17 @@ def test_an_extra_pod_and_a_smaller_outage_do_not_agree():
     ]
 
 
+@pytest.mark.parametrize(("relists", "counts"), [(1, False), (2, False), (3, True)])
+@pytest.mark.parametrize("error_s", [-0.2, 0.2])
+def test_readiness_counts_from_three_relists_on(relists, error_s, counts):
+    pod = {"kind": "pod", "name": "web-1", "app": "web"}
+    ready = pod | {"t": 0, "ready": "True", "new": True}
+    run = Run([{"kind": "run"}, ready, pod | {"t": relists + error_s, "ready": "False"}])
+
+    for change in ("is ready", "is not ready"):
+        assert (f"a pod of web {change}" in run.milestones) == counts
+
+
 def test_every_recording_belongs_to_a_scenario_of_its_length():
     for file in RECORDINGS.glob("*.jsonl"):
         header = read(file)[0]

@@ -19,8 +19,9 @@ from tools.real_cluster.timeline import Row
 OUTAGE_CALLS: Final = 3
 #: From this many restarts on, the state of a pod depends on the moment at which one looks.
 _LOOPING_RESTARTS: Final = 3
-#: A pod that is ready for less than this has only shown a race between two writers of its status.
-_FLICKER_S: Final = 1.0
+#: Shorter readiness shows only a race, between two writers of the status or with the relists.
+#: Statuses follow those, a second apart, so with a whole number milliseconds would decide.
+_FLICKER_S: Final = 2.5
 _RENEWAL: Final = "its last lease renewal"
 _FINAL_FIELDS: Final = {
     "node": ("ready", "taints"),
