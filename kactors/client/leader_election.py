@@ -156,11 +156,15 @@ class LeaderElector:
     @property
     def leading(self) -> bool:
         """Return whether this candidate may act now. Ask again after each ``await``."""
-        return self.leads_at(current_time())
+        return self._leading and current_time() < self._until
 
-    def leads_at(self, time: float) -> bool:
-        """Return `leading` for code outside of the host, given the host's monotonic time."""
-        return self._leading and time < self._until
+    def awaits_renewal(self, now: float) -> bool:
+        """Return whether writes are refused although no renewal has failed, as after a pause.
+
+        Args:
+            now: the host's monotonic time.
+        """
+        return self._leading and now >= self._until
 
     def remaining(self) -> float:
         """Return the seconds for which this candidate may act without another renewal.
@@ -220,7 +224,6 @@ class LeaderElector:
         while await self._renew():
             await sleep(self.config.retry_period)
         sometimes(_LOST)
-        self._leading = False
         term.cancel("the lease was not renewed")
 
     async def _renew(self) -> bool:
@@ -231,11 +234,13 @@ class LeaderElector:
                 if self.leader not in {"", self.identity}:
                     if isinstance(host := current_host(), SimHost):
                         host.report_limit(_FORMER_LEADER)
-                    return False
+                    break
                 # A ticker keeps one tick, so a slow attempt is repeated at once.
                 tick += period * max(1.0, (current_time() - tick) // period)
                 await sleep(max(0.0, tick - current_time()))
-            return True
+            else:
+                return True
+        self._leading = False
         return False
 
     async def _end_term(self) -> None:

@@ -303,9 +303,9 @@ class ControllerManager(Actor):
         self.start_soon(self._run, name="manager")
 
     @property
-    def may_write(self) -> bool:
-        """False while its Lease has expired, as between a pause and the next renewal."""
-        return self._elector.leads_at(self.life.system.now())
+    def awaits_renewal(self) -> bool:
+        """See `LeaderElector.awaits_renewal`."""
+        return self._elector.awaits_renewal(self.life.system.now())
 
     def _on_new_leader(self, leader: str) -> None:
         self._led_by_another |= leader not in {"", self._elector.identity}

@@ -10,7 +10,7 @@ from kactors.api.meta import annotations_of, get_condition, key_of, resource_ver
 from kactors.api.objects import Object, field, replaced
 from kactors.api.times import format_time
 from kactors.api.volume_binding import SELECTED_NODE, is_fully_bound
-from kactors.client.errors import ClientError, NotLeading, ShutDown, WriteOutcomeUnknown
+from kactors.client.errors import ClientError, ShutDown, WriteOutcomeUnknown
 from kactors.client.events import EventRecorder
 from kactors.client.indexer import Lister
 from kactors.client.rest import Client
@@ -237,8 +237,8 @@ class EffectRunner:
                 if bound:
                     sometimes(_FOUND_OUT)
                     return
-            except (NotFound, NotLeading, ShutDown):
-                raise  # the pod is gone, or there is no right to bind it
+            except (NotFound, ShutDown):
+                raise  # not for NotLeading: after a pause, the term may go on
             except (ApiError, ClientError) as problem:
                 if not unknown:
                     # Upstream also retries 503 and refused connections, as our client does itself.

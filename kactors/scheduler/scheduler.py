@@ -269,9 +269,9 @@ class Scheduler(Actor):
         return self._state == "working"
 
     @property
-    def may_write(self) -> bool:
-        """False while its Lease has expired, as between a pause and the next renewal."""
-        return self._elector is None or self._elector.leads_at(self.life.system.now())
+    def awaits_renewal(self) -> bool:
+        """See `LeaderElector.awaits_renewal`."""
+        return self._elector is not None and self._elector.awaits_renewal(self.life.system.now())
 
     # -- what is known ---------------------------------------------------------------------
 

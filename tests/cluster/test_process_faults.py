@@ -1,9 +1,12 @@
 """Faults of processes and disks do to a cluster what they do on Linux."""
 
 from collections.abc import Iterator
+from types import SimpleNamespace
+from typing import cast
 
 import pytest
 
+from kactors.client import LeaderElector
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import Topology
 from kactors.faults import (
@@ -19,7 +22,8 @@ from kactors.faults import (
     Reboot,
     Stop,
 )
-from kactors.scenario import deployment
+from kactors.runtime import sleep
+from kactors.scenario import NoTwoLead, View, deployment
 
 pytestmark = pytest.mark.slow
 
@@ -104,3 +108,28 @@ def test_a_full_disk_evicts_pods_and_taints_its_node(cluster: SimulatedCluster) 
     assert states() == ["Evicted"] * 2 + ["Pending"] * 2
     cluster.world.run_for(45.0)
     assert (taints(), states()) == ([], ["Evicted"] * 2 + ["Running"] * 2)
+
+
+@pytest.mark.parametrize("is_stubborn", [False, True])
+def test_a_leader_that_was_paused_is_excused_only_until_its_next_renewal(
+    monkeypatch: pytest.MonkeyPatch, *, is_stubborn: bool
+) -> None:
+    async def never_give_up(elector: LeaderElector, _term: object) -> None:
+        while True:
+            await elector._renew()
+            await sleep(2)
+
+    if is_stubborn:
+        monkeypatch.setattr(LeaderElector, "_keep_lease", never_give_up)
+    topology = Topology.of(masters=3, nodes=1, dns_replicas=0, detail="fast")
+    with SimulatedCluster(topology, seed=1) as cluster:
+        cluster.wait_until_ready()
+        leader = cluster.observer.controller_manager_leader()
+        assert leader is not None
+        strike(cluster, Stop(leader, start=At(0), end=For(40)), 40.0)
+        view, objections = cast("View", SimpleNamespace(cluster=cluster)), []
+        for _ in range(130):
+            cluster.world.run_for(0.1)
+            objections.append(NoTwoLead().missing(view))
+
+    assert any(objections) is is_stubborn

@@ -71,7 +71,6 @@ PLANTED: Final = (
                 "while await self._renew():",
                 "while await self._renew() or True:",
             ),
-            Edit(ELECTION, "LeaderElector.leads_at", " and time < self._until", ""),
         ),
     ),
 )

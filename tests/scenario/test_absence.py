@@ -57,6 +57,7 @@ class _World:
 @attrs.frozen
 class _Leading:
     leading: bool
+    awaits_renewal: bool = False
 
 
 @attrs.frozen

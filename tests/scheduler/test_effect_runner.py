@@ -129,7 +129,10 @@ def test_a_binding_is_written_until_its_outcome_is_known() -> None:
         len(run(FakePods(UNKNOWN, refused, Unavailable("down"), None), bind, binding=True).calls)
         == 4
     )
-    for end in (NotFound("pods", "p"), NotLeading("m2 does"), ShutDown("over")):
+    assert len(run(FakePods(UNKNOWN, NotLeading("paused"), None), bind, binding=True).calls) == 3
+    with pytest.raises(NotLeading):
+        run(FakePods(NotLeading("m2 does")), bind, binding=True)
+    for end in (NotFound("pods", "p"), ShutDown("over")):
         with pytest.raises(type(end)):
             run(FakePods(UNKNOWN, end), bind, binding=True)
     with pytest.raises(TooManyRequests):

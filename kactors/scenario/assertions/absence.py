@@ -65,7 +65,7 @@ class NoTwoLead(Predicate):
     """No two schedulers, and no two controller managers, act as leaders at the same time.
 
     A paused component does not count, because it cannot know that its Lease has expired. Nor does
-    it count afterwards while its writes are refused for that reason.
+    it count afterwards until its next renewal has succeeded or failed.
     """
 
     def missing(self, view: View) -> str:
@@ -76,12 +76,12 @@ class NoTwoLead(Predicate):
             "schedulers": [
                 host
                 for host, scheduler in observer.of_kind(Scheduler)
-                if scheduler.leading and scheduler.may_write
+                if scheduler.leading and not scheduler.awaits_renewal
             ],
             "controller managers": [
                 host
                 for host, manager in observer.of_kind(ControllerManager)
-                if manager.leading and manager.may_write
+                if manager.leading and not manager.awaits_renewal
             ],
         }
         for part, leading in led.items():
