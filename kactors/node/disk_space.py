@@ -34,6 +34,13 @@ class DiskSpace:
             self._limit, self._filler_bytes = limit, max(0, capacity - free - used)
         return used + self._filler_bytes
 
+    def has_room(self, capacity: int, size: int) -> bool:
+        """Return False if the fault leaves less than ``size`` bytes of a disk free."""
+        if self.is_filled and self.used(capacity) + size > capacity:
+            self.note_shortage()
+            return False
+        return True
+
     def note_shortage(self) -> None:
         """Count a shortage as an effect of the fault, if there is one."""
         if self._disk is not None and self._filler_bytes:

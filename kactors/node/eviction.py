@@ -81,6 +81,7 @@ class EvictionManager:
             huge_page_bytes(config) if enabled("HugepageAwareEviction", config.minor) else 0
         )
         self._used_disk = partial(life.disk.used, self._capacity[DISK])
+        runtime.limit_pulls(partial(life.disk.has_room, self._capacity[DISK]))
         self.images = ImageGarbageCollector(
             runtime, self._capacity[DISK], self._used_disk, self._warn
         )

@@ -412,3 +412,15 @@ def test_a_pod_that_fills_a_volume_above_its_limit_is_evicted() -> None:
         status = cluster.status()
         assert status["reason"] == "Evicted"
         assert status["message"] == 'Usage of EmptyDir volume "cache" exceeds the limit "1Ki". '
+
+
+@pytest.mark.parametrize(("free_gib", "fails"), [(0, True), (50, False)])
+def test_a_pull_fails_if_the_disk_is_filled_meanwhile(free_gib: int, *, fails: bool) -> None:
+    with NodeCluster() as cluster:
+        cluster.run_pod("a", behaviour=QUICK | {"pull-seconds": "30"}, priority=2_000_000_000)
+        cluster.world.run_for(15)
+        cluster.world.hosts["n1"].machine.disk.faults.capacity_bytes = free_gib * GIB
+        cluster.world.run_for(25)
+
+        assert cluster.phase("a") == ("Pending" if fails else "Running")
+        assert ("no space left on device" in str(cluster.status("a"))) is fails

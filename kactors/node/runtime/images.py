@@ -38,11 +38,13 @@ class ImageStore:
     Attributes:
         images: their bytes, by name.
         known_size: returns the bytes of an image that really exists; None for any other.
+        has_room: returns whether the disk takes this many further bytes.
     """
 
     def __init__(self, random: Callable[..., Random], note_bytes: Callable[[int], None]) -> None:
         self.images: dict[str, int] = {}
         self.known_size: Callable[[str], int | None] = lambda _: None
+        self.has_room: Callable[[int], bool] = lambda _: True
         self.pulls = 0
         self._random = random
         self._note_bytes = note_bytes
@@ -109,5 +111,9 @@ class ImageStore:
         if fails:
             raise ImagePullError(f'failed to pull and unpack image "{image}"')
         if image not in self.images:
+            if not self.has_room(size):
+                raise ImagePullError(
+                    f'failed to pull and unpack image "{image}": no space left on device'
+                )
             self._note_bytes(size)
         self.images[image] = size

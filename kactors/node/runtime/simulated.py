@@ -283,6 +283,10 @@ class SimulatedRuntime:
         """Use this dictionary to store the images, by name with their sizes, from now on."""
         self._images.keep(images)
 
+    def limit_pulls(self, has_room: Callable[[int], bool]) -> None:
+        """Let a pull fail unless ``has_room`` accepts the size of its image."""
+        self._images.has_room = has_room
+
     def remove_unused_images(self, in_use: Iterable[str] = ()) -> None:
         """Remove images without running containers, except for ``in_use``.
 
