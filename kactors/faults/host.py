@@ -173,6 +173,13 @@ class Bounce(HostFault):
 class _ProcessesKilled(_ShutDown):
     """Stops a host without a loss of power, and without a warning to its processes."""
 
+    def begin(self) -> bool:
+        """Kill the processes; the kernel runs on, and refuses requests to them."""
+        was_up = super().begin()
+        if was_up and (refuse := getattr(self._target, "refuse_requests", None)):
+            refuse(self._fault.host)
+        return was_up
+
     def _end_processes(self) -> bool:
         if isinstance(self._fault.start, Point):  # the operation that follows must not happen
             return False

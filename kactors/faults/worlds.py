@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
+from kactors.actors.errors import NotRunningError
 from kactors.actors.world import World
 from kactors.actors.world_host import WorldHost
 from kactors.faults.errors import UnsupportedFaultError
@@ -18,9 +19,10 @@ from kactors.runtime.clock import NANOSECONDS, Clock
 from kactors.runtime.probes import Probes
 from kactors.storage.sim_disk import SimDisk
 from kactors.storage.unreliable_disk import UnreliableDisk
-from kactors.transport.envelope import Address
+from kactors.transport.envelope import Address, Envelope, Kind
 from kactors.transport.hooks import MessageHooks
 from kactors.transport.link import LinkRules
+from kactors.wire import encode
 
 if TYPE_CHECKING:
     from kactors.actors.cell import Cell
@@ -31,6 +33,10 @@ if TYPE_CHECKING:
 _DRAIN_SECONDS: Final = 1.0
 #: From the kill of a host's processes until the host counts as down.
 _CLOSE_NS: Final = 1_000
+_REFUSALS: Final[dict[int, Kind]] = {
+    Kind.REQUEST: Kind.FAILURE,
+    Kind.STREAM_OPEN: Kind.STREAM_BREAK,
+}
 
 
 class WorldTarget(ABC):
@@ -285,6 +291,7 @@ class SimTarget(WorldTarget):
         def go_down(_: object) -> None:
             if self.up(host) and self.incarnation(host) == life:
                 self.crash(host, power=False)
+                self.refuse_requests(host)
                 is_down()
 
         for cell in cells:
@@ -293,6 +300,23 @@ class SimTarget(WorldTarget):
         if cells:
             self.call_at(self.now_ns() + _CLOSE_NS, go_down, None)
         return bool(cells)
+
+    def refuse_requests(self, host: str) -> None:
+        """Answer for the killed processes of a host, as a kernel does at closed ports."""
+        if self.up(host) or not self._hosts[host].system.processes:
+            return
+        network, life = self._world.network, self.incarnation(host)
+        transport = network.transport(self._world.simulation.hosts[host])
+
+        def refuse(request: Envelope) -> None:
+            kind, asker, its_life, target, _, number, *_ = request
+            if answer := _REFUSALS.get(kind):
+                error = encode(NotRunningError(str(target), "killed"))
+                transport.send(
+                    Envelope(answer, target, life, asker, its_life, number, 0, -1, error)
+                )
+
+        network.port(host).refuse = refuse
 
     def _processes(self, host: str) -> list[Cell]:
         """Return the actors of `WorldHost.deploy_process`, unless the host is down or paused."""

@@ -83,14 +83,16 @@ class Port:
         host: the host; None if it does not exist yet.
         deliver: takes messages while the host listens.
         received: the number of messages that it took.
+        refuse: takes the messages that are lost because the host does not listen.
     """
 
-    __slots__ = ("_held_arrivals", "deliver", "host", "name", "received")
+    __slots__ = ("_held_arrivals", "deliver", "host", "name", "received", "refuse")
 
     def __init__(self, name: str) -> None:
         self.name = name
         self.host: NetworkHost | None = None
         self.deliver: Deliver | None = None
+        self.refuse: Deliver | None = None
         self.received = 0
         self._held_arrivals: list[Callable[[], None]] = []
 
@@ -112,7 +114,7 @@ class Port:
     def forget(self) -> None:
         """Discard the postponed arrivals and stop listening, because the host has crashed."""
         self._held_arrivals.clear()
-        self.deliver = None
+        self.deliver = self.refuse = None
 
     def _deliver_held(self) -> None:
         arrivals, self._held_arrivals = self._held_arrivals, []
@@ -312,6 +314,8 @@ class Route:
         port = self.port
         if port.deliver is None:
             self._drop_envelope(port.absence, envelope, flow)
+            if port.refuse is not None:
+                port.refuse(envelope)
             return True
         if port.host is not None and port.host.paused:
             port.keep(port.host, partial(again, envelope, flow))

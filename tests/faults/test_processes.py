@@ -1,12 +1,16 @@
 """Which cleanup of an actor reaches others, if it stands for a process and if it does not."""
 
+import asyncio
 from functools import partial
 
 import pytest
 
-from kactors.actors import Actor, Request, World, handles, serves
-from kactors.faults import At, Fault, FaultPlan, For, Kill, KillActor, Reboot, StopActor
-from kactors.runtime import cancel_scope, sleep_forever
+from kactors.actors import Actor, LiveWorld, Request, World, handles, serves
+from kactors.actors.errors import RequestError
+from kactors.actors.system_messages import Inspect
+from kactors.faults import At, Bounce, Fault, FaultPlan, For, Kill, KillActor, Reboot, StopActor
+from kactors.runtime import cancel_scope, fail_after, sleep, sleep_forever
+from kactors.transport.memory import MemoryHub
 from kactors.wire import message
 
 
@@ -88,3 +92,64 @@ def test_a_killed_process_runs_no_cleanup(
 
         assert heard == expected
         assert host.system.cells["top/child"].state.value == "running"
+
+
+@pytest.mark.parametrize(
+    ("kind", "is_process", "is_refused"),
+    [(Kill, True, True), (Kill, False, False), (Reboot, True, False), (Bounce, True, False)],
+)
+@pytest.mark.parametrize("is_paused", [False, True])
+def test_a_kernel_refuses_requests_to_its_killed_processes(
+    kind: type[Kill | Reboot | Bounce], *, is_process: bool, is_refused: bool, is_paused: bool
+) -> None:
+    refusals = []
+
+    class Asker(Actor):
+        async def on_start(self) -> None:
+            for _ in range(2):
+                await sleep(3)
+                try:
+                    await self.request("b/listener", Release(""), timeout=0.1)
+                except RequestError as error:
+                    refusals.append("killed" in str(error))
+
+    with World(1) as world:
+        world.add_host("a").deploy(Asker, "asker")
+        host = world.add_host("b")
+        (host.deploy_process if is_process else host.deploy)(partial(Listener, set()), "listener")
+        world.inject(kind("b", start=At(1), end=For(3)))
+        world.run_for(0.5)
+        if is_paused:
+            host.machine.pause()
+        world.run_for(4.5)
+        world.crash("b")
+        world.run_for(2.0)
+
+    assert refusals == [is_refused, False]
+
+
+@pytest.mark.live
+def test_a_live_process_cleans_up_when_it_is_stopped_but_not_when_it_is_killed() -> None:
+    heard: set[str] = set()
+
+    async def main() -> None:
+        async with LiveWorld() as world:
+            host = world.add_host("b", lambda _: MemoryHub().transport("b"))
+            host.deploy(partial(Listener, heard), "listener")
+            host.deploy_process(Tidy, "top")
+
+            async def wait_for_life(number: int) -> None:
+                while getattr(host.system.cells.get("top/child"), "lives", 0) < number:
+                    await sleep(0.01)
+                await host.system.ref("b/system").request(Inspect())
+
+            with fail_after(30):
+                await wait_for_life(1)
+                assert host.system.kill("top", "a test")
+                await wait_for_life(2)
+                assert not heard
+                host.undeploy("top")
+                while heard != ALL:
+                    await sleep(0.01)
+
+    asyncio.run(main())
