@@ -212,6 +212,7 @@ class Traffic:
         self.slowest = 0.0
         self.stopped = False
         self._keep = keep
+        self._joint: Traffic | None = None
         self._begun: dict[int, float] = {}
         self._tickets = count()
         # Between two calls of a client there is at most one and a half of the period.
@@ -249,6 +250,8 @@ class Traffic:
 
     def record(self, call: Call) -> None:
         """Record a finished call."""
+        if self._joint is not None:
+            self._joint.record(call)
         self.counts[call.outcome] += 1
         self.seconds += call.seconds
         self.latest.append(call)
@@ -288,6 +291,35 @@ class Traffic:
             return self.windows[0]
         self.windows.append(Window(start))
         return self.windows[-1]
+
+
+class JointTraffic(Traffic):
+    """The common record of several groups of clients that call one Service in different ways."""
+
+    def __init__(self, *parts: Traffic) -> None:
+        slowest = max(parts, key=lambda part: part.target.timeout_seconds)
+        super().__init__(slowest.target, slowest.now, slowest.behind)
+        self._parts = parts
+        for part in parts:
+            part._joint = self
+
+    def stop(self) -> None:
+        """See `Traffic.stop`."""
+        super().stop()
+        for part in self._parts:
+            part.stop()
+
+    @property
+    def decided_s(self) -> float:
+        """See `Traffic.decided_s`."""
+        return min(part.decided_s for part in self._parts)
+
+    def gaps(self) -> GapMeter:
+        """See `Traffic.gaps`; an answer to one group does not end the gap of another."""
+        joint = super().gaps()
+        gaps = (part.gaps().longest for part in self._parts)
+        joint.longest = max(gaps, key=lambda gap: gap.seconds)
+        return joint
 
 
 class TrafficClient(Actor):

@@ -43,6 +43,8 @@ def _name_tuple(names: Iterable[str]) -> tuple[str, ...]:
 class Calls:
     """Programs that call a Service by its name, each at a steady rate.
 
+    Several `Calls` of one name, such as one for each port, are counted and judged together.
+
     Attributes:
         service: the name of the Service as programs use it, such as ``web`` or ``web.default``.
         hosts: the nodes on which the clients run; by default there is one on each node. The

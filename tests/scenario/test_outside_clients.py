@@ -3,6 +3,7 @@
 import pytest
 
 from kactors.cluster.topology import CloudOptions
+from kactors.faults import Kill
 from kactors.scenario import (
     Always,
     At,
@@ -21,6 +22,7 @@ from kactors.scenario import (
     service,
 )
 from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.live.forms import live_scenario
 from kactors.scenario.runner.run import run
 from tests.scenario.shared_starts import branched
 from tests.scenario.tiny import quick
@@ -105,16 +107,23 @@ def test_an_open_connection_needs_the_node_at_which_it_has_entered(seed):
     assert any("an open connection led to n1, which did not answer" in text for text in problems)
 
 
-@pytest.mark.parametrize(
-    ("calls", "advice"),
-    [
-        ((Calls("web"),), "bypass the load balancer: give the calls `hosts: [admin]`"),
-        ((*outside(), Calls("web")), "of several Calls of `web`, only the last was judged"),
-    ],
-)
-def test_a_run_says_that_it_has_not_judged_the_load_balancer(calls, advice):
-    (warning,) = branched(balanced(calls=calls)).coverage.warnings
-    assert advice in warning
+def test_a_run_says_that_it_has_not_judged_the_load_balancer():
+    (warning,) = branched(balanced(calls=(Calls("web"),))).coverage.warnings
+    assert "bypass the load balancer: give the calls `hosts: [admin]`" in warning
+
+
+@pytest.mark.parametrize("order", [1, -1])
+def test_all_calls_of_one_name_are_judged(order):
+    calls = (*outside(port=81, timeout_s=4), Calls("web"))[::order]
+    (violation,) = branched(balanced(calls=calls)).violations
+    assert "from admin: Service web has no port 81" in violation.text
+
+
+def test_a_port_that_answers_does_not_hide_the_outage_of_another():
+    outcome = branched(balanced(calls=(*outside(port=81), *outside()), goals=()))
+    (row,) = outcome.timeline.availability
+    assert 0 < row.served < row.calls
+    assert row.longest_gap_s > 15
 
 
 def test_a_service_without_a_load_balancer_is_refused_with_advice():
@@ -126,3 +135,13 @@ def test_a_node_fails_its_health_checks_while_kube_proxy_is_down():
     stops = [StopActor(f"{node}/kube-proxy", start=At(1), end=For(19)) for node in ("n1", "n2")]
     (violation,) = branched(balanced("Cluster", faults=FaultPlan(tuple(stops)))).violations
     assert "no node had passed the health checks" in violation.text
+
+
+def test_a_run_says_that_a_killed_node_forwards_no_calls():
+    outcome = branched(balanced(faults=FaultPlan((Kill("n1", start=At(2), end=For(3)),)), goals=()))
+    assert "After Kill, calls to a worker node time out" in "".join(outcome.coverage.limits)
+
+
+def test_a_live_run_says_that_it_has_no_load_balancer():
+    _, left_out = live_scenario(balanced(), containers=True)
+    assert "calls through a load balancer: live clients call the cluster IP" in left_out

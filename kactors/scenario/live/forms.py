@@ -6,6 +6,7 @@ from typing import Any
 import attrs
 
 from kactors.cluster.live.machines.link_faults import has_live_form
+from kactors.cluster.simulated import ADMIN_HOST
 from kactors.cluster.topology import Machine
 from kactors.faults import disk, host
 from kactors.faults.fault import Fault
@@ -98,6 +99,8 @@ def _unsupported_parts(scenario: Scenario) -> Iterator[str]:
             yield f"{name}: they run on simulated hosts"
     if any(calls.keep_alive for calls in scenario.calls):
         yield "keep_alive: live clients open a new connection for each call"
+    if any(ADMIN_HOST in calls.hosts for calls in scenario.calls):
+        yield "calls through a load balancer: live clients call the cluster IP"
     for name, line in scenario.topology.replaced.items():
         yield f"{line!r} as {name}: it runs on simulated hosts; the built-in one runs"
     if scenario.topology.master_machine != Machine() or scenario.topology.stands_for:

@@ -223,18 +223,11 @@ def _untested_clients(environment: RunEnvironment) -> Untested:
 
 
 def _untested_routes(environment: RunEnvironment) -> Untested:
-    """Yield the calls that no goal can see, and the traffic policies that all clients bypass."""
+    """Yield the traffic policies that all clients bypass."""
     scenario = environment.scenario
-    judged = {calls.service: calls for calls in scenario.calls}
     outside = {calls.service_key for calls in scenario.calls if ADMIN_HOST in calls.hosts}
     for calls in scenario.calls:
         name = calls.service
-        if calls != judged[name]:
-            text = (
-                f"of several Calls of `{name}`, only the last was judged: list all hosts in one, "
-                "or spell the name differently in each, with and without its namespace"
-            )
-            yield f"several calls {name}", text
         spec = field(
             environment.truth.get("services", *calls.service_key) or {}, "spec", default={}
         )

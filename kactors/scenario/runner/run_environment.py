@@ -27,7 +27,7 @@ from kactors.api.objects import Object
 from kactors.api.volume_binding import default_storage_class as default_class_of
 from kactors.cluster.manifests import DEFAULT_STORAGE_CLASS, default_storage_class
 from kactors.cluster.simulated import SimulatedCluster
-from kactors.cluster.traffic import Traffic
+from kactors.cluster.traffic import JointTraffic, Traffic
 from kactors.evidence.digest import Digest
 from kactors.faults.fault import FaultTarget
 from kactors.faults.injector import Injector
@@ -249,7 +249,9 @@ class RunEnvironment:
             if isinstance(self.cluster, SimulatedCluster):  # live clients call the cluster IP
                 calls.check_reachable(service, has_cloud=self.cluster.cloud is not None)
             target = calls.fitted_to(service).target
-            self.traffic[calls.service] = self.cluster.add_traffic(target, calls.hosts or None)
+            traffic = self.cluster.add_traffic(target, calls.hosts or None)
+            earlier = self.traffic.get(calls.service)
+            self.traffic[calls.service] = JointTraffic(earlier, traffic) if earlier else traffic
 
     def start_load(self) -> None:
         """Start the scenario's load; call this at time 0."""
@@ -339,7 +341,7 @@ class RunEnvironment:
         """Apply the workload when all nodes are ready, so that pods are distributed."""
         scenario = self.scenario
         held, waiting, setup, begins_s = 0, list[Awaited](), scenario.setup, 0.0
-        for _ in range(round(scenario.come_up_s + scenario.setup_s * bool(setup))):
+        for left_s in reversed(range(round(scenario.come_up_s + scenario.setup_s * bool(setup)))):
             view = self.second()
             if scenario.topology.replaced:
                 self.cluster.check_programs()
@@ -361,12 +363,13 @@ class RunEnvironment:
             ]
             waiting += [Awaited("programs", text) for text in self.programs.waiting]
             held = held + 1 if not waiting and not self.admin.pending else 0
+            checks_s = self._health_check_s() if left_s else 0.0
             # The setup comes before time 0, so that runs which continue from one cluster do not
             # each repeat it.
             if held >= _UP_HELD_S and setup:
                 self.admin.start([Apply(setup, at_s=0.0)])
                 held, setup, begins_s = 0, (), self.world.time + scenario.setup_s
-            elif held >= _UP_HELD_S + self._health_check_s() and self.world.time >= begins_s:
+            elif held >= _UP_HELD_S + checks_s and self.world.time >= begins_s:
                 self._begin_scenario_time()
                 return
         self.object_to_waiting("never came up", waiting)
@@ -374,7 +377,7 @@ class RunEnvironment:
     def _health_check_s(self) -> float:
         """Return the time that load balancers need to find the pods of a settled workload."""
         cloud = getattr(self.cluster, "cloud", None)  # which a live cluster lacks
-        if cloud is None or not cloud.load_balancers:
+        if cloud is None or not any(cloud.unhealthy.values()):
             return 0.0
         from kactors.cluster.cloud import PERIOD_SECONDS
 
