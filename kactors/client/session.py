@@ -330,6 +330,7 @@ class Session:
             attempt.answered()
             return response
         error = from_status(decode(response.body))
+        error.warnings = response.warnings
         faulty = error.code == 503 or error.code in UNKNOWN_CODES or (reads and error.code == 500)
         if faulty:  # also if a write may not be repeated: those that follow fare better elsewhere
             attempt.failed()
