@@ -14,6 +14,9 @@ ACCEPTED: Final = {
     "A node's TTL depends on how many nodes all stories have together.": (
         r'nodes/\S+ metadata.annotations.node.alpha.kubernetes.io/ttl: "\d+" \| "0"'
     ),
+    "A budget may happen to look between the end of its last pod and the start of the next.": (
+        r"events/ PodDisruptionBudget.NoPods"
+    ),
     "New nodes are noticed every five seconds, which is longer than a step.": (
         r"events/ Node.RegisteredNode"
     ),

@@ -138,11 +138,12 @@ def pod_event(dice: Dice, *, may_relabel: bool = True) -> Any:
     )
 
 
-def budget(dice: Dice) -> Action:
+def budget(dice: Dice, *, may_be_relative: bool = True) -> Action:
     """Apply a PodDisruptionBudget."""
+    rule = {dice.one("minAvailable", "maxUnavailable"): dice.one(0, 1, 1, 2, "30%", "50%", "100%")}
     spec = {
         "selector": {"matchLabels": APP},
-        dice.one("minAvailable", "maxUnavailable"): dice.one(0, 1, 1, 2, "30%", "50%", "100%"),
+        **(rule if may_be_relative else {"minAvailable": dice.one(0, 1, 2)}),
         **dice.some(unhealthyPodEvictionPolicy="AlwaysAllow"),
     }
     return apply("poddisruptionbudgets", spec=spec)

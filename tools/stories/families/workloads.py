@@ -94,10 +94,13 @@ def _workload(
     has_fixed_names = resource == "statefulsets"
     service = [apply("services", spec=service_spec(dice))] if dice.chance(0.3) else []
     yield [apply(resource, spec=spec | options()), *service]
-    yield advance() + dice.one([], [budget(dice)])
+    # DaemonSets have no scale, so a relative budget keeps whichever counts it last happened to see.
+    yield advance() + dice.one([], [budget(dice, may_be_relative=resource != "daemonsets")])
     for number in count():
         if dice.chance(0.03):
-            yield cascade(dice, resource)
+            # In the foreground, a StatefulSet and the garbage collector race for its revision.
+            removal = delete(resource, propagationPolicy=dice.one("Orphan", "Background"))
+            yield removal if has_fixed_names else cascade(dice, resource)
             yield advance() if has_fixed_names else dice.one(advance(), pod_event(dice))
             yield apply(resource, spec=spec | options())
         image = f"web:{dice.one(1, 2, 3, 4)}"
