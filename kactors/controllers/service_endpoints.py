@@ -190,7 +190,8 @@ def endpoint_of(pod: Object, node: Object | None, service: Object, address: str)
         body["zone"] = zone
     if hostname := hostname_of(pod, service):
         body["hostname"] = hostname
-    if hints := _hints(field(service, "spec", "trafficDistribution"), name, zone):
+    hints = _hints(field(service, "spec", "trafficDistribution"), name, zone)
+    if hints and body["conditions"]["ready"]:
         body["hints"] = hints
     return Endpoint(uid_of(pod), body)
 

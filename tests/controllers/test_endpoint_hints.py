@@ -30,8 +30,10 @@ def test_hints_follow_the_traffic_distribution(
     """Source: TestReconcileHints in kubernetes staging/src/k8s.io/endpointslice/trafficdist."""
     service = make("v1", "Service", "web", spec={"trafficDistribution": distribution})
     there = node("n1", labels={"topology.kubernetes.io/zone": "a"})
-    found = endpoint_of(pod("a", node="n1"), there, service, "10.0.0.1")
+    found = endpoint_of(pod("a", node="n1", ready=True), there, service, "10.0.0.1")
     assert found.body.get("hints") == hints
+    unready = endpoint_of(pod("a", node="n1", ready=False), there, service, "10.0.0.1")
+    assert "hints" not in unready.body
 
 
 def test_the_first_change_since_the_last_look_counts() -> None:
