@@ -198,7 +198,7 @@ def _unknown_operation(operation: str, path: str) -> FieldError:
 
 def immutable(new: Any, old: Any, path: str) -> list[FieldError]:
     """Return an error if a field has changed that is immutable."""
-    if (new or None) == (old or None):
+    if new == old or not (new or old or 0 in (new, old)):  # a pointer to 0 is not empty
         return []
     return [invalid(path, new, "field is immutable")]
 

@@ -50,6 +50,7 @@ REFUSED = [
                     ("spec.template.metadata.labels", {"x": "y"})], [],
      "spec.selector: Invalid value: {\"matchLabels\":{\"x\":\"y\"}}: field is immutable"),
     ("StatefulSet", [("spec.serviceName", "other")], [], "field is immutable"),
+    ("Job", [("spec.completions", 0)], [("spec.completions", ...)], "0: field is immutable"),
     ("Job", [("spec.completions", 5)], [], "spec.completions: Invalid value: 5: field is immut"),
     ("Job", [("spec.template.spec.containers.0.image", "x")], [], "spec.template: Invalid value"),
     ("Job", [("spec.template.spec.containers.0.image", "x")], [("spec.suspend", True)],
