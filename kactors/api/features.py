@@ -57,6 +57,7 @@ SINCE: Final = {
     "PodStatusValidation": 37,
     "PreemptionMessage": 37,
     "PullSecretEventOnFailure": 37,
+    "RuleErrorsShowValues": 35,
     "SandboxConditionReason": 37,
     "SchedulerDeviceMessages": 37,
     "TimelyStatefulSetAvailability": 35,

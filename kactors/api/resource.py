@@ -87,8 +87,6 @@ class Conversion:
         labels: the fields that selectors name otherwise in the served form, with their names in the
             stored one.
         webhook: the ``WebhookClientConfig`` of a webhook that converts objects before them.
-        merged: like ``stored``, with the checks that what is applied needs; None if those are the
-            same.
     """
 
     stored: "Resource"
@@ -96,7 +94,6 @@ class Conversion:
     from_stored: Callable[[Object], Object]
     labels: Mapping[str, str] = attrs.field(factory=dict)
     webhook: Object | None = None
-    merged: "Resource | None" = None
 
 
 class Structure(Protocol):
@@ -110,8 +107,8 @@ class Structure(Protocol):
         """Return the fields of an object that another version of the kind does not have."""
         ...
 
-    def completed(self, obj: Object) -> Object:
-        """Return a stored object with the defaults that were added to the schema later."""
+    def decoded(self, obj: Object) -> Object:
+        """Return a stored object, pruned and defaulted by today's schema of its own version."""
         ...
 
     def broken_rules(self, obj: Object) -> "list[FieldError]":

@@ -20,7 +20,6 @@ from kactors.api.errors import (
     NotFound,
 )
 from kactors.api.names import is_path_segment_name
-from kactors.api.patch.apply import APPLY
 from kactors.api.requests import (
     DISCARD,
     WRITE_SECONDS_MAX,
@@ -185,20 +184,27 @@ class Api:
             return answer
         if notes is not None and resource.deprecated:
             notes.add(_DEPRECATED, "true")
+        try:
+            return answer_in(resource, await self._in_version(user, resource, request, notes))
+        except ApiError as refusal:
+            if resource.deprecated:
+                refusal.warnings = (resource.deprecated, *refusal.warnings)
+            raise
+
+    async def _in_version(
+        self, user: User, resource: Resource, request: ApiRequest, notes: Notes | None
+    ) -> ApiResponse:
         lacks = request.subresource and resource.subresource(request.subresource) is None
         if resource.structure is not None and lacks:
-            refusal = NotFound(resource.plural, request.name, group=resource.group)
-            return answer_in(resource, ApiResponse(refusal.code, encode(refusal.status())))
+            raise NotFound(resource.plural, request.name, group=resource.group)
         if resource.conversion is None:
-            return answer_in(resource, await self._dispatch(user, resource, request, notes=notes))
-        stored = resource.conversion.stored
-        if request.content_type == APPLY and request.verb == "patch":
-            stored = resource.conversion.merged or stored
-        dispatch = partial(self._dispatch, user, stored, requested=resource, notes=notes)
-        converter = self._new_converter(resource, resource.conversion)
-        from kactors.apiserver.handlers.versions import answer_converted
+            return await self._dispatch(user, resource, request, notes=notes)
+        from kactors.apiserver.handlers.versions import answer_converted, is_handled_unconverted
 
-        return answer_in(resource, await answer_converted(converter, request, dispatch))
+        form = resource if is_handled_unconverted(resource, request) else resource.conversion.stored
+        dispatch = partial(self._dispatch, user, form, requested=resource, notes=notes)
+        converter = self._new_converter(resource, resource.conversion)
+        return await answer_converted(converter, request, dispatch)
 
     async def plan(self, requests: Sequence[ApiRequest]) -> list[Planned | None]:
         """Prepare several create requests of one kind and namespace, to be written together.

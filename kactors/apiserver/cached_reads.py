@@ -13,6 +13,7 @@ from kactors.apiserver.authentication.user import User
 from kactors.apiserver.authorization.attributes import Attributes
 from kactors.apiserver.filters import Handlers
 from kactors.apiserver.flow_control.flow_control import RequestAttributes
+from kactors.apiserver.handlers.served_fields import hides_fields
 from kactors.apiserver.messages import CachedRead
 
 #: The response to a read that needs a full `ApiRequest`.
@@ -65,7 +66,8 @@ class CachedReads:
         entry = backend.cache_of(resource).get(asked.namespace, asked.name)
         if entry is None or not api.authorizer.allows(right):
             return NOT_AT_ONCE
-        return ApiResponse(200, entry.body, entry.revision)
+        response = ApiResponse(200, entry.body, entry.revision)
+        return NOT_AT_ONCE if hides_fields(resource, response) else response
 
 
 def _audited_request(user: User, asked: CachedRead) -> AuditedRequest:

@@ -50,6 +50,8 @@ class Converter:
         Raises:
             InternalError: the conversion webhook failed.
         """
+        if (structure := self.resource.structure) is not None:
+            objects = [structure.decoded(obj) for obj in objects]
         converted = await self.reviewed(objects, self.resource.api_version)
         return [self.conversion.from_stored(obj) for obj in converted]
 

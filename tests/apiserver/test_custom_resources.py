@@ -328,6 +328,72 @@ def test_versions_show_the_same_objects() -> None:
     run(story)
 
 
+def stored_as_beta() -> Object:
+    """Return a definition whose rules and defaults are not those of the stored version."""
+    made = definition()
+    for version in made["spec"]["versions"]:
+        version["storage"] = not version["storage"]
+    return made
+
+
+@pytest.mark.parametrize("made", [definition(), stored_as_beta()], ids=["stored", "converted"])
+def test_every_write_is_judged_in_the_version_of_its_request(made: Object) -> None:
+    async def story(api: Api) -> None:
+        await define(api, made)
+        boxes = Boxes(api)
+        await boxes.create(box())
+        scaled = await refusal(boxes.patch({"spec": {"replicas": 4}}, subresource="scale"))
+        assert "more replicas than the size" in str(scaled)
+        assert (await boxes.patch({"spec": {"replicas": 0}}, subresource="scale"))["spec"] == {}
+        labelled = await boxes.patch({"metadata": {"labels": {"a": "b"}}}, subresource="status")
+        assert "labels" not in labelled["metadata"]
+        apply = {"content_type": "application/apply-patch+yaml", "query": {"fieldManager": "m"}}
+        applied = await refusal(boxes.ask("patch", "b", box(fixed=None), **apply))
+        assert 'spec.fixed in body must be of type string: "null"' in str(applied)
+
+    run(story)
+
+
+def test_a_read_sets_only_the_defaults_of_the_stored_version() -> None:
+    async def story(api: Api) -> None:
+        await define(api, stored_as_beta())
+        await Boxes(api, "v1beta1").create(box(version="v1beta1"))
+        assert (await Boxes(api).get())["spec"] == {"size": 3}
+        problem = await refusal(Boxes(api).get(subresource="scale"))
+        assert 'the spec replicas field ".spec.replicas" does not exist' in str(problem)
+
+    run(story)
+
+
+def test_a_new_schema_changes_objects_but_not_their_generation() -> None:
+    async def story(api: Api) -> None:
+        await define(api)
+        await Boxes(api).create(box())
+        later = definition()
+        only_new = {"type": "object", "properties": {"new": {"type": "integer", "default": 2}}}
+        later["spec"]["versions"][0] |= {"schema": schema(spec=only_new), "selectableFields": []}
+        await api.patch("customresourcedefinitions", "", "boxes.example.com", later)
+        await sleep(1)
+        assert (await Boxes(api).get())["spec"] == {"new": 2}
+        labelled = await Boxes(api).patch({"metadata": {"labels": {"a": "b"}}})
+        assert labelled["metadata"]["generation"] == 1
+
+    run(story)
+
+
+def test_refusals_warn_of_a_deprecated_version_first() -> None:
+    async def story(api: Api) -> None:
+        await define(api)
+        await Boxes(api).create(box())
+        problem = await refusal(Boxes(api, "v1beta1").create(box(version="v1beta1") | {"odd": 1}))
+        assert problem.warnings == (
+            "example.com/v1beta1 Box is deprecated; use example.com/v1 Box",
+            'unknown field "odd"',
+        )
+
+    run(story)
+
+
 def test_objects_go_before_their_definition() -> None:
     """A deleted definition takes its objects with it, and the path with them."""
 

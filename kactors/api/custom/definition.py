@@ -3,11 +3,14 @@
 Source: ``pkg/apiserver/customresource_handler.go`` of k8s.io/apiextensions-apiserver.
 """
 
+from collections.abc import Callable
+
 from kactors.api.custom.columns import columns_of, label_of
 from kactors.api.custom.schema import CustomStructure
 from kactors.api.custom.strategy import CustomStrategy
 from kactors.api.features import MINOR
 from kactors.api.objects import Object, field
+from kactors.api.registry import version_rank
 from kactors.api.resource import SCALE, Conversion, Resource, Subresource
 
 
@@ -39,25 +42,20 @@ def _version_conversion(spec: Object, version: Object, storage: Object) -> Resou
         webhook = field(spec, "conversion", "webhook", "clientConfig")
     if version is storage and webhook is None:
         return _resource_of_version(spec, version)
-    shown, stored = _structure_of_version(spec, version), _structure_of_version(spec, storage)
-    # Requests are judged by their own version's schema, before objects are converted.
-    twin = _resource_of_version(spec, storage, checked=CustomStructure({}))
-    merged = twin if webhook else _resource_of_version(spec, storage, checked=shown)
-    group = spec["group"]
-
-    def to_stored(obj: Object) -> Object:
-        return stored.conform({**obj, "apiVersion": f"{group}/{storage['name']}"}).obj
-
-    def from_stored(obj: Object) -> Object:
-        converted = shown.conform({**obj, "apiVersion": f"{group}/{version['name']}"}).obj
-        shown.default(converted)
-        return converted
-
-    return _resource_of_version(
-        spec,
-        version,
-        conversion=Conversion(twin, to_stored, from_stored, webhook=webhook, merged=merged),
+    conversion = Conversion(
+        _resource_of_version(spec, storage),
+        _pruning_to(spec, storage),
+        _pruning_to(spec, version),
+        webhook=webhook,
     )
+    return _resource_of_version(spec, version, conversion=conversion)
+
+
+def _pruning_to(spec: Object, version: Object) -> Callable[[Object], Object]:
+    """Return the last step of a conversion, which does not set the new version's defaults."""
+    structure = _structure_of_version(spec, version)
+    label = {"apiVersion": f"{spec['group']}/{version['name']}"}
+    return lambda obj: structure.conform(obj | label).obj
 
 
 def _structure_of_version(spec: Object, version: Object) -> CustomStructure:
@@ -76,7 +74,6 @@ def _resource_of_version(
     spec: Object,
     version: Object,
     *,
-    checked: CustomStructure | None = None,
     conversion: Conversion | None = None,
 ) -> Resource:
     names, parts = spec["names"], version.get("subresources") or {}
@@ -95,7 +92,6 @@ def _resource_of_version(
             structure,
             namespaced=spec.get("scope") == "Namespaced",
             has_status=has_status,
-            checked=checked,
             scale_paths=_scale_paths(parts.get("scale")),
         ),
         short_names=tuple(names.get("shortNames") or ()),
@@ -123,9 +119,13 @@ def _deprecation(spec: Object, version: Object) -> str:
         return str(warning)
     kind, group = spec["names"]["kind"], spec["group"]
     text = f"{group}/{version['name']} {kind} is deprecated"
-    newer = [version["name"] for version in spec["versions"] if not version.get("deprecated")]
-    newer = [name for name in newer if len(name) <= len(version["name"])]
-    return f"{text}; use {group}/{newer[0]} {kind}" if newer else text
+    current = [
+        other["name"]
+        for other in spec["versions"]
+        if other.get("served") and not other.get("deprecated")
+    ]
+    newest = min([version["name"], *current], key=version_rank)
+    return text if newest == version["name"] else f"{text}; use {group}/{newest} {kind}"
 
 
 def _scale_paths(scale: Object | None) -> tuple[str, ...]:

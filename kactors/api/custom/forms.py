@@ -125,29 +125,6 @@ class Form:
     def _is_missing(self, value: Any) -> bool:
         return value is None and not self._nullable
 
-    def is_complete(self, value: Any) -> bool:
-        """Return whether a value has all defaults."""
-        if not self.has_defaults or not isinstance(value, dict | list):
-            return True
-        if isinstance(value, list):
-            return self._items is None or all(map(self._items.is_complete, value))
-        for name, inner in self._properties.items():
-            if name not in value:
-                if inner._has_default:
-                    return False
-            elif inner.has_defaults and not inner.is_complete(value[name]):
-                return False
-        others = self._others
-        return (
-            others is None
-            or not others.has_defaults
-            or all(
-                others.is_complete(item)
-                for name, item in value.items()
-                if name not in self._properties
-            )
-        )
-
 
 def _emptied(value: Any, path: str, unknown: list[str]) -> Any:
     """Return a value without its fields, because the schema specifies none."""

@@ -23,6 +23,7 @@ from kactors.api.expressions.values import (
     SetList,
     Timestamp,
 )
+from kactors.api.features import validated_with
 from kactors.api.field_errors import OMITTED, FieldError, FieldErrorType, invalid
 from kactors.api.formats import parse_openapi_duration
 from kactors.api.objects import Object, same
@@ -356,6 +357,8 @@ class RuleCheck:
             message or (source.get("message") or "").strip() or f"failed rule: {_rule_text(source)}"
         )
         shown = OMITTED if isinstance(value, dict | list) else value
+        if not validated_with("RuleErrorsShowValues"):
+            shown = self._schema.get("type", "")
         error_path = path
         if field_path := source.get("fieldPath"):
             field = find_field(field_path, self._schema)

@@ -113,12 +113,25 @@ class CustomStructure:
         self._pruning_form.default(obj)
 
     def completed(self, obj: Object) -> Object:
-        """Return a stored object with the defaults that were added to the schema later."""
-        if self._pruning_form.is_complete(obj):
-            return obj
+        """Return a copy of an object with the defaults of the schema."""
         defaulted: Object = deep_copy(obj)
         self._pruning_form.default(defaulted)
         return defaulted
+
+    def decoded(self, obj: Object) -> Object:
+        """Return a stored object, pruned and defaulted by today's schema of its own version."""
+        version = obj["apiVersion"].rpartition("/")[2]
+        form = self._versions.get(version, self)._pruning_form
+        head = {key: item for key, item in obj.items() if key in OF_EVERY_OBJECT}
+        rest = form.prune({key: item for key, item in obj.items() if key not in head}, "", [])
+        form.default(rest)
+        return {**head, **rest}
+
+    @cached_property
+    def _versions(self) -> Mapping[str, "CustomStructure"]:
+        return {
+            name: CustomStructure(root, prunes=self._prunes) for name, root in self.versions.items()
+        }
 
     def broken_rules(self, obj: Object) -> list[FieldError]:
         """Return the validation rules that an object violates, whose defaults are not set yet.

@@ -13,7 +13,7 @@ from kactors.api.custom.validation import BLOCKING, validate_replicas
 from kactors.api.field_errors import NULL, FieldError, invalid
 from kactors.api.meta import finalizers_of
 from kactors.api.names import is_qualified_name
-from kactors.api.objects import Object
+from kactors.api.objects import Object, take_field
 from kactors.api.strategy import Strategy
 
 _NO_SPEC: Final = ("apiVersion", "kind", "metadata", "status")
@@ -31,7 +31,6 @@ class CustomStrategy(Strategy):
 
     Args:
         has_status: whether the status has a subresource.
-        checked: the structure for validation, if it is not that of the stored version.
         scale_paths: the paths of the replicas and the selector, see `Resource.scale_paths`.
     """
 
@@ -44,11 +43,9 @@ class CustomStrategy(Strategy):
         *,
         namespaced: bool,
         has_status: bool,
-        checked: CustomStructure | None = None,
         scale_paths: Sequence[str] = (),
     ) -> None:
         self._structure = structure
-        self._checked = checked or structure
         self._scale_paths = scale_paths
         self.namespaced = namespaced  # type: ignore[misc] # of a class for kinds that are built in
         self.has_status = has_status  # type: ignore[misc]
@@ -62,6 +59,12 @@ class CustomStrategy(Strategy):
         super().prepare_for_create(obj)
         self.default(obj)
 
+    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+        """Restore everything but the status and the managed fields."""
+        super().prepare_for_status_update(new, old)
+        sent, new["metadata"] = new["metadata"], dict(old["metadata"])
+        take_field(new["metadata"], sent, "managedFields")
+
     def count_generation(self, new: Object, old: Object) -> None:
         """Increment the generation, unless only metadata or a status subresource has changed."""
         apart = _NO_SPEC if self.has_status else _NO_SPEC[:-1]
@@ -73,48 +76,55 @@ class CustomStrategy(Strategy):
 
     def warnings(self, obj: Object) -> list[str]:
         """Return warnings about the names of finalizers."""
-        return [text for name in finalizers_of(obj) for text in _finalizer_warnings(name)]
+        return self.update_warnings(obj, {})
+
+    def update_warnings(self, new: Object, old: Object) -> list[str]:
+        """Return warnings about the names of added finalizers."""
+        added = sorted({*finalizers_of(new)} - {*finalizers_of(old)})
+        return [text for name in added for text in _finalizer_warnings(name)]
 
     def validate_object(self, obj: Object) -> list[FieldError]:
         """Return the errors in a new object."""
-        checked = self._checked
-        errors = checked.validator.errors(obj)
+        structure = self._structure
+        errors = structure.validator.errors(obj)
         errors += validate_replicas(obj, self._scale_paths)
-        errors += checked.embedded.errors(obj)
-        errors += checked.lists.errors(obj)
+        errors += structure.embedded.errors(obj)
+        errors += structure.lists.errors(obj)
         return self._with_rules(errors, obj, None)
 
     def validate_object_update(self, new: Object, old: Object) -> list[FieldError]:
         """Return the errors in an updated object."""
-        checked = self._checked
-        before = OldValue(checked.root, new, old)
-        errors = checked.validator.errors(new, before)
+        structure = self._structure
+        before = OldValue(structure.root, new, old)
+        errors = structure.validator.errors(new, before)
         errors += validate_replicas(new, self._scale_paths)
-        errors += checked.embedded.errors(new)
+        errors += structure.embedded.errors(new)
         errors += self._lists(new, old)
         return self._with_rules(errors, new, before)
 
     def validate_status(self, new: Object, old: Object) -> list[FieldError]:
         """Return the errors in an updated status."""
-        checked = self._checked
-        before = OldValue(checked.root, new, old)
+        structure = self._structure
+        before = OldValue(structure.root, new, old)
         errors: list[FieldError] = []
         if "status" in new:
-            errors += checked.status_validator.errors(new["status"], before.of("status"), "status")
+            errors += structure.status_validator.errors(
+                new["status"], before.of("status"), "status"
+            )
         errors += validate_replicas(new, ("", *self._scale_paths[1:]))
         errors += self._lists(new, old)
         return self._with_rules(errors, new, before)
 
     def _lists(self, new: Object, old: Object) -> list[FieldError]:
         """Return duplicate list items, unless the old object has some as well."""
-        errors = list(self._checked.lists.errors(new))
-        return [] if errors and any(self._checked.lists.errors(old)) else errors
+        errors = list(self._structure.lists.errors(new))
+        return [] if errors and any(self._structure.lists.errors(old)) else errors
 
     def _with_rules(
         self, errors: list[FieldError], new: Object, old: OldValue | None
     ) -> list[FieldError]:
         """Add the violated rules, if the other errors allow rules to be evaluated."""
-        rules = self._checked.rules
+        rules = self._structure.rules
         if rules is None:
             return errors
         if any(error.type in BLOCKING for error in (*errors, *self._common_meta(new))):

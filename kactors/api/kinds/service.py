@@ -83,6 +83,8 @@ class ServiceStrategy(Strategy):
         _agree(after, before)
         _default_policy(after)
         _drop_other_types(after, before)
+        if after.get("type") != "LoadBalancer" and field(new, "status", "loadBalancer"):
+            new["status"] = {**new["status"], "loadBalancer": {}}
         if needs_health_check(old):
             if not needs_health_check(new):
                 _drop_unchanged(after, before, "healthCheckNodePort")
@@ -125,8 +127,6 @@ def _drop_other_types(after: Object, before: Object) -> None:
         _drop_unchanged(after, before, *ONLY_OF_LOAD_BALANCERS)
     if kind not in _REACHED_FROM_OUTSIDE and not after.get("externalIPs"):
         _drop_unchanged(after, before, "externalTrafficPolicy")
-    if kind == "ExternalName":
-        _drop_unchanged(after, before, "internalTrafficPolicy")
 
 
 def _keep_node_ports(after: Object, before: Object) -> None:

@@ -13,7 +13,7 @@ from kactors.api.errors import ExpressionError
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import labels_of
 from kactors.api.objects import Object
-from kactors.api.resource import Resource
+from kactors.api.resource import Conversion, Resource
 from kactors.apiserver.admission.plugin import AdmissionRequest, Plugin
 from kactors.apiserver.backend import Backend
 
@@ -279,9 +279,19 @@ async def taken_over(
 
 
 def _converter(backend: Backend, request: AdmissionRequest, form: Resource) -> "Converter | None":
-    """Return the converter between the stored version and ``form``; None if they are the same."""
+    """Return the converter from the objects' version to ``form``; None if they are the same."""
     from kactors.apiserver.converter import Converter
 
-    if form.conversion is None or form.api_version == request.resource.api_version:
+    own, conversion = request.resource, form.conversion
+    if form.api_version == own.api_version:
         return None
-    return Converter(form, form.conversion, backend.uid, backend.resolve_service)
+    if form.structure is not None:  # neither version need be the stored one
+        conversion = Conversion(
+            own,
+            lambda obj: obj | {"apiVersion": own.api_version},
+            lambda obj: obj | {"apiVersion": form.api_version},
+            webhook=conversion.webhook if conversion else None,
+        )
+    if conversion is None:
+        return None
+    return Converter(form, conversion, backend.uid, backend.resolve_service)

@@ -91,6 +91,8 @@ class ApplyPatch:
             )
         except BadRequest as problem:
             raise ApiError(f"failed to create typed patch object: {problem}") from problem
+        if resource.structure is not None:  # it is not decoded again, so validation sees its nulls
+            return {**deep_copy(applied), "metadata": checked["metadata"]}
         if resource is write.resource:
             return checked
         resource.strategy.default(checked)

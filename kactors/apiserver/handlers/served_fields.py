@@ -8,13 +8,14 @@ k8s.io/apiextensions-apiserver.
 """
 
 from collections.abc import Sequence
+from functools import lru_cache
 from typing import TYPE_CHECKING, Final
 
 from kactors import classes
 from kactors.api.codec import decode, encode
 from kactors.api.errors import ApiError, MalformedSelector
 from kactors.api.fields import FieldSelector
-from kactors.api.objects import Object, deep_copy
+from kactors.api.objects import Object, without
 from kactors.api.requests import ApiResponse, StoredObject, WatchBatch, WatchEvent
 from kactors.api.resource import Resource
 from kactors.apiserver.backend import Backend
@@ -23,6 +24,7 @@ from kactors.apiserver.cache.watch_cache import check_fields
 from kactors.apiserver.handlers.get import read_page
 from kactors.apiserver.handlers.watch import Sink
 from kactors.apiserver.options import EXACT, ListOptions, Query
+from kactors.apiserver.registry.served_versions import to_served
 from kactors.wire import evolve
 
 if TYPE_CHECKING:
@@ -137,32 +139,37 @@ class SelectedEvents:
         return None if before is None else evolve(event, type=DELETED, body=before)
 
 
-def to_served(resource: Resource, obj: Object) -> Object:
-    """Return a stored custom object in the version of a resource."""
-    if resource.structure is None:
-        return obj
-    if obj.get("apiVersion") == resource.api_version:
-        return resource.structure.completed(obj)
-    served = resource.structure.conform({**deep_copy(obj), "apiVersion": resource.api_version}).obj
-    resource.strategy.default(served)
-    return served
-
-
+@lru_cache(maxsize=256)  # the writer and all watchers receive the same object
 def _served_body(resource: Resource, body: bytes, revision: int) -> bytes:
     obj = decode(body, revision)
     if obj.get("kind") != resource.kind:  # a Status or a Scale
         return body
     served = to_served(resource, obj)
-    return body if served is obj else encode(served)
+    if resource.structure is None and obj["spec"]["type"] == "ExternalName":
+        served = without(obj, "spec", "internalTrafficPolicy")
+    return body if served == obj else encode(served)
+
+
+def hides_fields(resource: Resource, response: ApiResponse) -> bool:
+    """Return whether a response may have an ExternalName Service.
+
+    Its internal traffic policy is stored, and watchers see it, but responses leave it out. Source:
+    kubernetes pkg/registry/core/service/storage/storage.go (defaultOnReadInternalTrafficPolicy).
+    """
+    return resource.schema == "core.v1.Service" and any(
+        b"ExternalName" in body for body in (response.body, *(item.body for item in response.items))
+    )
 
 
 def answer_in(resource: Resource, response: ApiResponse) -> ApiResponse:
     """Return a response converted to the version of a resource, with a warning if deprecated."""
     warnings = response.warnings
     if resource.deprecated:
-        warnings = (*warnings, resource.deprecated)
+        warnings = (resource.deprecated, *warnings)
     body, items = response.body, response.items
-    if resource.structure is not None and resource.conversion is None:
+    if (resource.structure is not None and resource.conversion is None) or hides_fields(
+        resource, response
+    ):
         body = _served_body(resource, body, response.revision) if body else b""
         items = tuple(
             StoredObject(_served_body(resource, item.body, item.revision), item.revision)

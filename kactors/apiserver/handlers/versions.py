@@ -1,7 +1,8 @@
 """Requests in an API version other than the stored one.
 
 Such a request is converted to the stored version, and its answer back. Rules, admission and storage
-handle one version only.
+handle one version only. Custom objects are the exception: each version has its own rules and
+defaults, so they are written in that of the request.
 
 Source: ``staging/src/k8s.io/apiserver/pkg/endpoints/handlers`` of Kubernetes, which converts to an
 internal version.
@@ -14,9 +15,9 @@ from typing import Final
 import attrs
 
 from kactors.api.codec import decode, encode, encode_value
-from kactors.api.errors import BadRequest, Conflict, Invalid, NotFound
-from kactors.api.meta import name_of, resource_version_of
-from kactors.api.objects import Object, deep_copy
+from kactors.api.errors import BadRequest, Conflict, NotFound
+from kactors.api.meta import resource_version_of
+from kactors.api.objects import Object
 from kactors.api.patch.apply import APPLY
 from kactors.api.requests import ApiRequest, ApiResponse, StoredObject, WatchBatch
 from kactors.api.resource import Conversion, Resource
@@ -36,6 +37,13 @@ _ATTEMPTS: Final = 5
 _OF_DELETIONS: Final = ("dryRun", "gracePeriodSeconds", "orphanDependents", "propagationPolicy")
 
 
+def is_handled_unconverted(resource: Resource, request: ApiRequest) -> bool:
+    """Return whether a request stays in its version, and only the store converts its object."""
+    return resource.structure is not None and (
+        request.verb in {"create", "update", "patch"} or request.subresource == "scale"
+    )
+
+
 async def answer_converted(
     converter: Converter, request: ApiRequest, answer: Answer
 ) -> ApiResponse:
@@ -49,6 +57,8 @@ async def answer_converted(
         ApiError: the request is refused.
     """
     resource, conversion = converter.resource, converter.conversion
+    if is_handled_unconverted(resource, request):
+        return await _answered(converter, await answer(request))
     stored = conversion.stored
     fields, query = split_selector(resource, request.query)
     moved = evolve(
@@ -65,10 +75,6 @@ async def answer_converted(
         obj = object_in(
             request.body, resource, validation=options.field_validation, warnings=warnings
         )
-        if resource.structure is not None:
-            old = await _present(converter, moved, answer) if request.verb == "update" else None
-            if old is not None or not request.subresource:  # otherwise the answer is NotFound
-                obj = _checked(resource, obj, old, request.subresource)
         body = _with_version(await converter.to_stored(obj), resource_version_of(obj))
         response = await answer(evolve(moved, body=body))
         return await _answered(converter, response, tuple(warnings))
@@ -84,48 +90,6 @@ async def answer_converted(
     if request.verb == "deletecollection":
         return await _delete_selected(converter, fields, moved, answer)
     return _selected(fields, await _answered(converter, await answer(moved)))
-
-
-async def _present(converter: Converter, moved: ApiRequest, answer: Answer) -> Object | None:
-    """Return the object of a request in the requested version, or None if it does not exist."""
-    try:
-        current = await answer(evolve(moved, verb="get", subresource="", query={}, body=b""))
-    except NotFound:
-        return None
-    (shown,) = await converter.from_stored([decode(current.body, current.revision)])
-    return shown
-
-
-def _checked(resource: Resource, obj: Object, old: Object | None, subresource: str) -> Object:
-    """Return a custom object with the defaults of a version, after validation.
-
-    Args:
-        resource: the resource in the version of the request.
-        obj: the new state of the object.
-        old: the present state; None for a new object.
-        subresource: the subresource that is written; empty for the object itself.
-
-    Raises:
-        Invalid: the object violates the version's schema.
-    """
-    strategy = resource.strategy
-    body, status = (obj, old or {}) if subresource != "status" else (old or {}, obj)
-    if not strategy.has_status:
-        body = status = obj
-    updated: Object = deep_copy({**body, "metadata": obj["metadata"]})
-    updated.pop("status", None)
-    if "status" in status:
-        updated["status"] = deep_copy(status["status"])
-    strategy.default(updated)
-    if old is None:
-        errors = strategy.validate_object(updated)
-    elif subresource == "status":
-        errors = strategy.validate_status(updated, old)
-    else:
-        errors = strategy.validate_object_update(updated, old)
-    if errors:
-        raise Invalid(resource.kind, name_of(obj), errors, group=resource.group)
-    return updated
 
 
 def _selected(fields: ServedFields, response: ApiResponse) -> ApiResponse:
@@ -167,7 +131,7 @@ async def _patch(
         read_patch(request.body, request.content_type),
         resource.kind,
         resource.api_version,
-        resource.structure or resource.schema,
+        resource.schema,
         options.field_validation,
         warnings,
         resource.minor,
@@ -178,8 +142,6 @@ async def _patch(
         old = decode(current.body, current.revision)
         (shown,) = await converter.from_stored([old])
         new = patch.apply(shown)
-        if resource.structure is not None:
-            new = _checked(resource, new, shown, request.subresource)
         body = _with_version(await converter.to_stored(new), resource_version_of(new))
         update = evolve(moved, verb="update", body=body, content_type="")
         try:

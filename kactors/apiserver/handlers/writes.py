@@ -20,7 +20,6 @@ from kactors.apiserver.errors import UnknownPath
 from kactors.apiserver.handlers.bodies import object_in, read_body, sent_object
 from kactors.apiserver.handlers.get import get, read
 from kactors.apiserver.handlers.patch import Patch, read_patch
-from kactors.apiserver.handlers.served_fields import to_served
 from kactors.apiserver.options import WriteOptions, revision_in
 from kactors.apiserver.registry.guaranteed_update import Written
 from kactors.apiserver.registry.object_store import Change, ObjectStore
@@ -114,11 +113,7 @@ class Writes:
             return _write_response(write, written)
         form = resource.structure or resource.schema
         patched = self._patch_function(write, request, resource.kind, resource.api_version, form)
-
-        def patch_object(old: Object | None) -> Object:
-            return patched(None if old is None else to_served(resource, old))
-
-        return _write_response(write, await self.store.update(write, patch_object))
+        return _write_response(write, await self.store.update(write, patched))
 
     def _patch_function(
         self,
@@ -182,7 +177,8 @@ class Writes:
         if verb == "get":
             revision = revision_in(request.query)
             entry = await read(backend, resource, write.namespace, write.name, revision)
-            return ApiResponse(200, read_scale(entry, write.scale_paths), entry.revision)
+            obj = await self.store.from_storage(write, entry.object)
+            return ApiResponse(200, read_scale(obj, resource.scale_paths), entry.revision)
         kind, api_version, schema = _KINDS["scale"]
         if verb == "patch" and request.content_type == APPLY:
             options = WriteOptions.parse(request.query, "PatchOptions", apply=True)

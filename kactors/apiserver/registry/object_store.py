@@ -5,7 +5,7 @@ Source: ``staging/src/k8s.io/apiserver/pkg/registry/generic/registry/store.go`` 
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import Final, TypeVar
+from typing import TYPE_CHECKING, Final, TypeVar
 
 import attrs
 
@@ -19,6 +19,7 @@ from kactors.api.meta import is_being_deleted, name_of, resource_version_of
 from kactors.api.names import generate_name
 from kactors.api.objects import Object, deep_copy, field, take_field
 from kactors.api.patch.apply.managers import Managers
+from kactors.api.resource import Conversion, Resource
 from kactors.api.rest import (
     before_create,
     before_update,
@@ -46,9 +47,12 @@ from kactors.apiserver.registry.preconditions import (
     revision_of,
 )
 from kactors.apiserver.registry.quotas import LimitedResource, QuotaChange, Quotas
-from kactors.apiserver.registry.served_versions import NotConverted, ServedVersions
+from kactors.apiserver.registry.served_versions import NotConverted, ServedVersions, to_served
 from kactors.apiserver.registry.write import KindHooks, Write
 from kactors.apiserver.storage import NO_CLAIMS, Claims, Planned, Stored
+
+if TYPE_CHECKING:
+    from kactors.apiserver.converter import Converter
 
 #: Tries to find a free name; upstream's ``maxNameGenerationCreateAttempts``.
 _NAME_ATTEMPTS: Final = 8
@@ -113,6 +117,18 @@ class ObjectStore:
             ),
         )
 
+    def _converter(self, form: Resource, conversion: Conversion) -> "Converter":
+        from kactors.apiserver.converter import Converter
+
+        return Converter(form, conversion, self.backend.uid, self.backend.resolve_service)
+
+    async def from_storage(self, write: Write, obj: Object) -> Object:
+        """Return a stored object as a write sees it, which differs only for custom objects."""
+        form = write.resource
+        if form.conversion is None:
+            return to_served(form, obj)
+        return (await self._converter(form, form.conversion).from_stored([obj]))[0]
+
     async def _converting(self, write: Write, work: Callable[[], T]) -> T:
         """Call ``work``, and repeat it after converting the objects that it requires by webhooks.
 
@@ -123,12 +139,7 @@ class ObjectStore:
             try:
                 return work()
             except NotConverted as missing:
-                from kactors.apiserver.converter import Converter
-
-                conversion, backend = missing.conversion, self.backend
-                converter = Converter(
-                    missing.form, conversion, backend.uid, backend.resolve_service
-                )
+                converter = self._converter(missing.form, missing.conversion)
                 (converted,) = await converter.reviewed([missing.obj], missing.version)
                 write.converted[Memo.key_of(missing.obj), missing.version] = converted
 
@@ -264,14 +275,17 @@ class ObjectStore:
         return request, generated
 
     async def _complete(self, write: Write, request: AdmissionRequest, new: Object) -> Object:
-        """Validate and admit a prepared object, and allocate what it needs, such as addresses."""
+        """Admit a prepared object, allocate what it needs, and return it as it is stored."""
         hooks = self._hooks_of(write)
         if hooks.has_claims and not write.subresource:
             new = deep_copy(new)  # what it is given now may have to be something else next time
             hooks.complete(write, new, request.old)
         request.object = new
         await self.admission.validate(request)
-        return new
+        form = write.resource
+        if form.conversion is None or (request.old and may_go(new, request.old)):
+            return new
+        return await self._converter(form, form.conversion).to_stored(new)
 
     def _hooks_of(self, write: Write) -> KindHooks:
         """Return the additional behaviour of the object's kind."""
@@ -333,9 +347,12 @@ class ObjectStore:
                 request, _ = await self._prepare_new(write, new)
                 body = _encode(write, await self._complete(write, request, new))
                 return WriteDecision(body, lease=await self._lease(write))
-            old = decode(current.body, current.revision)
+            old = stored = decode(current.body, current.revision)
+            if write.resource.structure is not None:
+                old = await self.from_storage(write, stored)
             new = await self._converting(write, partial(change, old))
-            return await self._decide_update(write, new, old, current.lease)
+            new = await self._prepare_update(write, new, old)
+            return await self.outcome(write, new, stored, current.lease)
 
         return await self.guaranteed(write, attempt)
 
@@ -373,9 +390,7 @@ class ObjectStore:
             dry_run=write.dry_run,
         )
 
-    async def _decide_update(
-        self, write: Write, new: Object, old: Object, lease: int
-    ) -> WriteDecision:
+    async def _prepare_update(self, write: Write, new: Object, old: Object) -> Object:
         self._check_identity(write, new)
         check_uid(write, new, old)
         if revision_of(new) > revision_of(old):
@@ -396,7 +411,7 @@ class ObjectStore:
         await self._hooks_of(write).check(write, new, old)
         warnings = before_update(write.resource, new, old, status=status, subresource=part, now=now)
         write.warnings += [warning for warning in warnings if warning not in write.warnings]
-        return await self.outcome(write, await self._complete(write, request, new), old, lease)
+        return await self._complete(write, request, new)
 
     async def outcome(
         self, write: Write, new: Object, old: Object, lease: int = 0

@@ -39,6 +39,16 @@ def shape_in(resource: Resource) -> Shape:
     return shape_of(resource.schema) if resource.structure is None else resource.structure.shape
 
 
+def to_served(resource: Resource, obj: Object) -> Object:
+    """Return a stored object in the version of a resource that has no `Conversion`."""
+    if resource.structure is None:
+        return obj
+    obj = resource.structure.decoded(obj)
+    if obj["apiVersion"] == resource.api_version:
+        return obj
+    return resource.structure.conform({**obj, "apiVersion": resource.api_version}).obj
+
+
 def alone(resource: Resource) -> "ServedVersions":
     """Return the `ServedVersions` of a resource with a single version."""
     return ServedVersions(resource, {resource.api_version: resource}.get)
@@ -49,7 +59,7 @@ class ServedVersions:
     """The versions of one resource; see `Versions`.
 
     Attributes:
-        stored: the resource in the stored version.
+        stored: the resource in the stored version; for a custom kind, in that of the request.
         find: returns the resource in another version; None if it is not served.
         converted: a cache of objects converted by webhooks, which the caller fills.
     """
@@ -89,17 +99,16 @@ class ServedVersions:
         return relabelled
 
     def to_stored(self, obj: Object, form: Resource) -> Object:
-        """Convert an object to the stored version. Raises `NotConverted` as `convert`."""
-        if (conversion := form.conversion) is None:
+        """Convert an object to the stored version."""
+        if (conversion := form.conversion) is None or form is self.stored:
             return obj
-        version = self.stored.api_version
-        return conversion.to_stored(self._reviewed(obj, form, conversion, version))
+        return conversion.to_stored(obj)
 
     def from_stored(self, obj: Object, form: Resource) -> Object:
-        """Convert an object from the stored version. Raises `NotConverted` as `convert`."""
-        if (conversion := form.conversion) is None:
+        """Convert an object from the stored version."""
+        if (conversion := form.conversion) is None or form is self.stored:
             return obj
-        return conversion.from_stored(self._reviewed(obj, form, conversion, form.api_version))
+        return conversion.from_stored(obj)
 
     def _reviewed(
         self, obj: Object, form: Resource, conversion: Conversion, version: str

@@ -73,13 +73,6 @@ class Write:
         """The key of the object."""
         return key_of(prefix_of(self.resource), self.namespace, self.name)
 
-    @property
-    def scale_paths(self) -> tuple[str, ...]:
-        """The paths of the replica fields, see `Resource.scale_paths`."""
-        asked = self.requested
-        converted = asked is None or (asked.conversion is not None and asked.conversion.webhook)
-        return (self.resource if asked is None or converted else asked).scale_paths
-
     def admission(
         self, operation: Operation, new: Object | None, old: Object | None
     ) -> AdmissionRequest:

@@ -9,13 +9,12 @@ from typing import Any, Final
 import attrs
 
 from kactors.api.codec import decode, encode
-from kactors.api.errors import ApiError, Invalid, MalformedSelector
+from kactors.api.errors import ApiError, InternalError, Invalid, MalformedSelector
 from kactors.api.meta import name_of, resource_version_of, uid_of
-from kactors.api.objects import Object, deep_copy
+from kactors.api.objects import Object, deep_copy, field
 from kactors.api.patch.apply.managers import Managers, Owned, Path
 from kactors.api.patch.apply.merge import described
 from kactors.api.resource import Resource, scale_of, set_scale, validate_scale
-from kactors.apiserver.cache.entry import Entry
 from kactors.apiserver.registry.field_manager import FieldManager
 from kactors.apiserver.registry.guaranteed_update import Written
 from kactors.apiserver.registry.object_store import Change, ObjectStore
@@ -23,9 +22,24 @@ from kactors.apiserver.registry.served_versions import alone
 from kactors.apiserver.registry.write import Write
 
 
-def read_scale(entry: Entry, paths: Sequence[str] = ()) -> bytes:
-    """Return the encoded ``Scale`` of a cached object."""
-    return encode(present_scale(entry.object, paths))
+def read_scale(obj: Object, paths: Sequence[str] = ()) -> bytes:
+    """Return the encoded ``Scale`` of an object, in which zero replicas are left out.
+
+    Raises:
+        InternalError: a custom object has no replicas.
+    """
+    if _lacks_replicas(obj, paths):
+        raise InternalError(f'the spec replicas field "{paths[0]}" does not exist')
+    return _encoded_scale(obj, paths)
+
+
+def _lacks_replicas(obj: Object, paths: Sequence[str]) -> bool:
+    return bool(paths) and field(obj, *paths[0].split(".")[1:]) is None
+
+
+def _encoded_scale(obj: Object, paths: Sequence[str]) -> bytes:
+    scale = present_scale(obj, paths)
+    return encode(scale if scale["spec"]["replicas"] else scale | {"spec": {}})
 
 
 def present_scale(obj: Object, paths: Sequence[str]) -> Object:
@@ -88,7 +102,7 @@ async def _write_scale(
     store: ObjectStore, write: Write, change: Callable[[Object, FieldManager], Object]
 ) -> Written:
     """Update an object from its changed ``Scale``, including the managed fields."""
-    resource, paths = write.requested or write.resource, write.scale_paths
+    resource, paths = write.requested or write.resource, write.resource.scale_paths
 
     def place(version: str) -> Path | None:
         """Return the location of the replica count in an API version."""
@@ -119,8 +133,8 @@ async def _write_scale(
         return new
 
     written = await store.update(write, scale_object)
-    body = encode(present_scale(decode(written.body, written.revision), paths))
-    return Written(body, written.revision)
+    obj = await store.from_storage(write, decode(written.body, written.revision))
+    return Written(_encoded_scale(obj, paths), written.revision)
 
 
 def _place(resource: Resource) -> Path:

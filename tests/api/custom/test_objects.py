@@ -41,10 +41,10 @@ def test_newer_defaults() -> None:
         {"type": "object", "properties": {"a": {"type": "integer", "default": 3}}}
     )
     stored: Object = {"apiVersion": "e.com/v1", "kind": "A", "metadata": {"name": "a"}}
-    assert structure.completed(stored) == {**stored, "a": 3}
+    assert structure.decoded(stored) == {**stored, "a": 3}
     assert "a" not in stored
     whole = {**stored, "a": 1}
-    assert structure.completed(whole) is whole
+    assert structure.decoded({**whole, "removed": 1}) == whole
 
 
 @pytest.mark.parametrize(

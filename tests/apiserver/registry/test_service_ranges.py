@@ -54,6 +54,21 @@ async def change(api: Api, name: str, **spec: Any) -> Object:
     return await api.patch("services", "default", name, {"spec": spec})
 
 
+def test_an_external_name_hides_the_traffic_policy_and_ends_the_balancer(cluster: Cluster) -> None:
+    async def story(api: Api) -> None:
+        await api.create(service(type="LoadBalancer", internalTrafficPolicy="Local"))
+        status = {"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}}
+        await api.patch("services", "default", "web", {"status": status}, "status")
+        named = await change(api, "web", type="ExternalName", externalName="db.example")
+        assert "internalTrafficPolicy" not in named["spec"]
+        assert named["status"] == {"loadBalancer": {}}
+        assert named in await api.list("services", "default")
+        back = await change(api, "web", type="ClusterIP")
+        assert back["spec"]["internalTrafficPolicy"] == "Local"
+
+    cluster.run(story)
+
+
 def test_a_service_has_an_address_as_long_as_it_lives(cluster: Cluster) -> None:
     async def story(api: Api) -> None:
         made = await api.create(service())
