@@ -32,10 +32,10 @@ def trace():
     return simulate(STORY, "1.34.3", 99, len(STORY))
 
 
-def planted(trace, resource="deployments", part="status", **fields):
-    """Return a trace in which one object of the second step has other fields."""
+def planted(trace, resource="deployments", part="status", step=1, **fields):
+    """Return a trace in which one object of a step has other fields."""
     trace = deepcopy(trace)
-    changes = trace[1]["changes"]
+    changes = trace[step]["changes"]
     next(obj for key, obj in changes.items() if key.startswith(resource))[part].update(fields)
     return trace
 
@@ -73,6 +73,29 @@ def test_a_planted_difference_counts_if_the_real_runs_agree_on_it(trace, counts,
     assert list(map(str, result.differences)) == expected
 
 
+def test_a_difference_by_chance_does_not_hide_a_later_one_in_the_same_field(trace):
+    late = planted(trace, step=2, updatedReplicas=7)
+    result = compare(Recording("web", STORY, [planted(late, updatedReplicas=7), late]), 1)
+    assert [each.step for each in result.confirmed] == [2]
+
+
+def test_a_lasting_difference_is_reported_once(trace):
+    lasting = planted(planted(trace, updatedReplicas=7), step=2, updatedReplicas=7)
+    result = compare(Recording("web", STORY, [lasting]), 1)
+    assert [each.step for each in result.differences] == [1]
+
+
+def test_runs_that_part_in_different_ways_do_not_excuse_each_other(trace):
+    traces = [planted(trace, kind, "spec", replicas=5) for kind in ("deployments", "replicasets")]
+    assert compare(Recording("web", STORY, traces), 1).verdict == "unconfirmed"
+
+
+@pytest.mark.parametrize("steps", [0, 2])
+def test_a_story_does_not_agree_if_only_the_simulation_comes_to_rest(trace, steps):
+    result = compare(Recording("web", STORY, [trace[:steps]]), 1)
+    assert (result.verdict, result.agrees) == ("incomplete", False)
+
+
 def test_a_difference_between_simulations_is_by_chance():
     story = [
         [actions.node(0), actions.node(1, zone="b")],
@@ -96,7 +119,8 @@ def test_the_report_groups_differences_and_counts_what_was_not_compared(trace, t
     summary = json.loads(run(tmp_path, "compare", "--seeds", "0", "4", "--json").stdout)
     assert summary["steps"] == {"compared": 6, "after_parting": 2, "not_at_rest": 1}
     assert summary["not_recorded"] == ["job3"]
-    assert run(tmp_path, "compare", "daemonset").exit_code == 0
+    Recording("job3", STORY, [trace]).write(tmp_path)
+    assert run(tmp_path, "compare", "job").exit_code == 0
     assert "!     spec.replicas: 5 | 2" in run(tmp_path, "show", "deployment0").stdout
 
 

@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import lru_cache
 from typing import Any, Final
@@ -19,6 +19,7 @@ VERDICTS: Final = {
     "chance": "each difference is absent from some pair of runs",
     "unconfirmed": "all runs differ, but no second real run has confirmed the first",
     "differs": "all runs differ, and two real runs agree",
+    "incomplete": "the sides agree until a step in which the real one did not come to rest",
     "failed": "the simulation has raised an exception",
 }
 SIMULATIONS: Final = 4
@@ -74,30 +75,39 @@ class _Pair:
     """The comparison of two runs.
 
     Attributes:
-        found: the differences by step and signature, each in the step in which it appears.
+        found: the differences by step and signature.
         steps: how many steps could be compared.
+        sound_steps: the same, without the step in which the sides have parted.
     """
 
     def __init__(self, one: Sequence[Picture], other: Sequence[Picture]) -> None:
         self.found: dict[tuple[int, str], Difference] = {}
         self.accepted: set[str] = set()
-        self.steps = 0
-        known: set[str] = set()
+        self.steps = self.sound_steps = 0
         for step, pictures in enumerate(zip(one, other, strict=False)):
             self.steps += 1
             for difference in differences_at(step, *pictures):
                 if reason := reason_to_accept(str(difference)):
                     self.accepted.add(reason)
-                elif difference.signature not in known:
+                else:
                     self.found.setdefault((step, difference.signature), difference)
-                    if not difference.key.startswith(("answer:", "dry-run:")):
-                        known.add(difference.signature)
             if any(difference.is_parting for difference in self.found.values()):
                 break
+            self.sound_steps += 1
 
     def agrees_on(self, difference: Difference) -> bool:
+        # The step in which the sides part shows no agreement: the object itself may be missing.
         step = difference.step
-        return step < self.steps and (step, difference.signature) not in self.found
+        return step < self.sound_steps and (step, difference.signature) not in self.found
+
+
+def _without_repeats(differences: Iterable[Difference]) -> list[Difference]:
+    """Return each difference of stored objects only in the step in which it appears."""
+    firsts: dict[tuple[str, int | None], Difference] = {}
+    for each in differences:
+        is_answer = each.key.startswith(("answer:", "dry-run:"))
+        firsts.setdefault((each.signature, each.step if is_answer else None), each)
+    return list(firsts.values())
 
 
 @attrs.frozen
@@ -171,7 +181,7 @@ def compare(recording: Recording, simulations: int = SIMULATIONS) -> Result:
                 add_pairs(seed, lengths[1])
         except Exception as problem:  # noqa: BLE001 - a finding, which must not end a batch
             return Result(recording.name, "failed", *lengths, seed=seed, error=repr(problem))
-        runs, best = max(pairs.items(), key=lambda item: (item[1].steps, -len(item[1].found)))
+        runs, best = max(pairs.items(), key=lambda item: (item[1].sound_steps, -len(item[1].found)))
         stable = [
             each
             for each in best.found.values()
@@ -179,16 +189,22 @@ def compare(recording: Recording, simulations: int = SIMULATIONS) -> Result:
         ]
         if not stable:
             break
+    stable = _without_repeats(stable)
     reruns = [_Pair(real[runs[0]], other) for run, other in enumerate(real) if run != runs[0]]
     confirmed = [each for each in stable if any(pair.agrees_on(each) for pair in reruns)]
     unconfirmed = [each for each in stable if each not in confirmed]
-    by_chance = [
+    by_chance = _without_repeats(
         each
         for each in pairs[0, 0].found.values()
         if any(pair.agrees_on(each) for pair in pairs.values())
-    ]
-    found = {"differs": confirmed, "unconfirmed": unconfirmed, "chance": by_chance}
-    verdict = next((word for word, differences in found.items() if differences), "same")
+    )
+    found = {
+        "differs": confirmed,
+        "unconfirmed": unconfirmed,
+        "incomplete": best.steps < len(recording.story),
+        "chance": by_chance,
+    }
+    verdict = next((word for word, applies in found.items() if applies), "same")
     return Result(
         recording.name, verdict, *lengths, best.steps, *runs,
         confirmed, unconfirmed, by_chance, sorted(best.accepted),
