@@ -97,7 +97,7 @@ class EventCorrelator:
         subject = _subject(event)
         event, key = self._aggregate(event, subject)
         result = self._observe(event, key)
-        return result if self._spam_limiter(subject).try_accept() else None
+        return result if self._spam_limiter((*subject, event["type"])).try_accept() else None
 
     def _aggregate(self, event: Object, subject: tuple[Any, ...]) -> tuple[Object, tuple[Any, ...]]:
         """Return the event, or one that summarises many similar ones, with its key."""
@@ -147,7 +147,7 @@ class EventCorrelator:
 
 
 def _subject(event: Object) -> tuple[Any, ...]:
-    """Return the source and the object of an event, for which together events are limited."""
+    """Return the source and the object of an event, whose events of each type are limited."""
     source: Object = event["source"]
     about: Object = event["involvedObject"]
     return (

@@ -3,7 +3,7 @@
 Source: kubernetes pkg/controller/disruption/disruption.go.
 """
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from typing import ClassVar, Final
 
 from kactors import classes
@@ -24,6 +24,7 @@ from kactors.api.meta import (
 from kactors.api.objects import Object, field, replaced
 from kactors.api.times import format_time, parse_time
 from kactors.client.events import NORMAL, WARNING
+from kactors.client.informer import ResourceEventHandlerFuncs
 from kactors.controllers.fields import scaled_value, selector_text
 from kactors.controllers.kinds import DEFINITIONS, Kinds
 from kactors.controllers.object_controller import ObjectController
@@ -216,9 +217,14 @@ class DisruptionController(ObjectController):
     def setup(self) -> None:
         """Watch budgets, pods, and the objects with the expected number of pods."""
         self.budgets = self.reconciles("poddisruptionbudgets").lister
-        self.pods = self.observes("pods", self._covering).lister
+        # As upstream, a budget does not notice that an owner is scaled, or that a pod loses its
+        # labels, until one of its pods changes.
+        handler = ResourceEventHandlerFuncs(
+            add=self._on_pod, delete=self._on_pod, update=lambda _, new: self._on_pod(new)
+        )
+        self.pods = self.follows("pods", handler).lister
         self.owners = {
-            names: self.observes(resource, self._all_in_namespace).lister
+            names: self.observes(resource, lambda _: ()).lister
             for names, resource in (
                 (("v1", "ReplicationController"), "replicationcontrollers"),
                 (("apps/v1", "ReplicaSet"), "replicasets"),
@@ -228,18 +234,13 @@ class DisruptionController(ObjectController):
         }
         self.kinds = Kinds(self.observes(DEFINITIONS, lambda _: ()))
 
-    def _covering(self, pod: Object) -> list[str]:
-        """Return the budgets that select a pod, and the pod if it has ``DisruptionTarget``."""
-        keys = [key_of(pdb) for pdb in self.budgets.list(namespace_of(pod))
-                 if _selector_of(pdb).matches(labels_of(pod))]  # fmt: skip
-        return keys if stale_in(pod, self.now_ns()) is None else [*keys, _POD + key_of(pod)]
-
-    def _all_in_namespace(self, owner: Object) -> Iterable[str]:
-        if not self.budgets.list(namespace_of(owner)):
-            return ()
-        labels = labels_of(field(owner, "spec", "template", default={}))
-        return [key_of(pdb) for pdb in self.budgets.list(namespace_of(owner))
-                if _selector_of(pdb).matches(labels)]  # fmt: skip
+    def _on_pod(self, pod: Object) -> None:
+        """Queue the budgets that select a pod, and the pod if it has ``DisruptionTarget``."""
+        for pdb in self.budgets.list(namespace_of(pod)):
+            if _selector_of(pdb).matches(labels_of(pod)):
+                self.queue.add(key_of(pdb))
+        if stale_in(pod, self.now_ns()) is not None:
+            self.queue.add(_POD + key_of(pod))
 
     async def reconcile(self, key: str) -> float | None:
         """Update the status of a budget."""

@@ -181,7 +181,6 @@ def progress_of(pod: Object) -> Any:
         -(ready_since(pod) or inf),
         tuple(-count for count in restart_counts(pod)),
         -creation_time_of(pod),
-        uid_of(pod),
     )
 
 

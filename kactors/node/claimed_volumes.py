@@ -209,7 +209,6 @@ class ClaimedVolumes:
             raise VolumeNotReady(f"error processing PVC {key}: PV {volume_name} is not its own")
         one_pod = _ONE_POD in (field(volume, "spec", "accessModes", default=()) or ())
         attached = attached_volume_name(volume) if self._attach else ""
-        wanted = _Mounted(key, volume_name, attached, one_pod)
         pod_mounts = self._mounted.setdefault(uid, {})
         if key not in pod_mounts:
             if one_pod and self._is_used_by_another(uid, volume_name):
@@ -217,11 +216,13 @@ class ClaimedVolumes:
                     "volume uses the ReadWriteOncePod access mode and is already in use by "
                     "another pod"
                 )
-            if attached:
-                await self._check_attached(volume)
+            if attached and not await self._is_attached(volume):
+                if await self._requires_attachment(volume):
+                    raise VolumeNotAttached(f"{volume_name} is not attached to {self._node} yet")
+                attached = ""
             if self._store.is_lost(key):
                 raise VolumeNotReady(f"volume {volume_name}: input/output error")
-            pod_mounts[key] = wanted
+            pod_mounts[key] = _Mounted(key, volume_name, attached, one_pod)
         await self._expand(claim, volume)
         directory = self._store.directory(volume_name, key)
         directory.source = volume
@@ -235,16 +236,22 @@ class ClaimedVolumes:
             for mount in mounted.values()
         )
 
-    async def _check_attached(self, volume: Object) -> None:
-        """Raise `VolumeNotReady` unless a volume is attached to this node."""
+    async def _is_attached(self, volume: Object) -> bool:
         source = volume["spec"]["csi"]
         name = attachment_name(source["volumeHandle"], source["driver"], self._node)
         try:
             attachment = await self._client.resource("volumeattachments").get(name)
         except (NotFound, Forbidden):  # a node may read only the attachments that exist for it
-            attachment = {}
-        if not field(attachment, "status", "attached", default=False):
-            raise VolumeNotAttached(f"{name_of(volume)} is not attached to {self._node} yet")
+            return False
+        return bool(field(attachment, "status", "attached"))
+
+    async def _requires_attachment(self, volume: Object) -> bool:
+        """Return whether the driver of a volume attaches it; source: ``skipAttach``."""
+        try:
+            driver = await self._client.resource("csidrivers").get(volume["spec"]["csi"]["driver"])
+        except NotFound:
+            return True
+        return field(driver, "spec", "attachRequired") is not False
 
     async def _expand(self, claim: Object, volume: Object) -> None:
         """Expand the file system after its volume has grown, and update the claim's capacity."""

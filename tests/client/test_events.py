@@ -109,7 +109,7 @@ def test_many_similar_events_are_combined() -> None:
 
 
 def test_a_flood_is_cut_off() -> None:
-    """Twenty-five events about one object, then one in five minutes; others may be told of."""
+    """Each object gets twenty-five events of each type, and then one in five minutes."""
 
     async def work(recorder: EventRecorder) -> None:
         for number in range(60):
@@ -117,6 +117,7 @@ def test_a_flood_is_cut_off() -> None:
         await sleep(10.0)
         assert len(stored(cluster)) == 25
         recorder.event(pod("b"), NORMAL, "Other", "something")
+        recorder.event(ABOUT, WARNING, "Warned", "something")
         await sleep(301.0)
         recorder.event(ABOUT, NORMAL, "Late", "something")
 
@@ -124,8 +125,8 @@ def test_a_flood_is_cut_off() -> None:
         run(cluster, work)
         told = [event["reason"] for event in stored(cluster)]
 
-    assert len(told) == 27
-    assert {"Other", "Late"} <= {*told}
+    assert len(told) == 28
+    assert {"Other", "Warned", "Late"} <= {*told}
 
 
 @pytest.mark.parametrize(("writers", "written"), [(1, 5), (64, 20)])

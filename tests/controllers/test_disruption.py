@@ -227,3 +227,24 @@ def test_before_an_apiserver() -> None:
         plane.settle()
         status = plane.objects("poddisruptionbudgets")["default/web"]["status"]
         assert (status["currentHealthy"], status["disruptionsAllowed"]) == (3, 1)
+
+
+def test_a_budget_notices_scaling_and_lost_labels_only_when_one_of_its_pods_changes() -> None:
+    def counts() -> tuple[int, int]:
+        plane.settle()
+        status = plane.objects("poddisruptionbudgets")["default/web"]["status"]
+        return status["expectedPods"], status["currentHealthy"]
+
+    with ControlPlane() as plane:
+        plane.run(DisruptionController)
+        owner = plane.create("replicasets", replica_set("web", replicas=2))
+        plane.create("poddisruptionbudgets", pdb(maxUnavailable=1))
+        for name in "ab":
+            plane.create("pods", pod(name, owner=owner, labels={"app": "web"}))
+        plane.kubelet()
+        assert counts() == (2, 2)
+        plane.set("replicasets", "default/web", 5, "spec", "replicas")
+        plane.set("pods", "default/a", "debug", "metadata", "labels", "app")
+        assert counts() == (2, 2)
+        plane.set("pods", "default/b", "a", "metadata", "labels", "tier")
+        assert counts() == (5, 1)

@@ -25,13 +25,15 @@ RESOURCES = {
     "Namespace": "namespaces", "Pod": "pods", "Node": "nodes", "Secret": "secrets",
     "ConfigMap": "configmaps", "Service": "services", "EndpointSlice": "endpointslices",
     "Lease": "leases", "NetworkPolicy": "networkpolicies", "VolumeAttachment": "volumeattachments",
+    "CSIDriver": "csidrivers",
     "PersistentVolume": "persistentvolumes", "PersistentVolumeClaim": "persistentvolumeclaims",
 }  # fmt: skip
 GROUPS = {
     "endpointslices": "discovery.k8s.io", "leases": "coordination.k8s.io",
     "volumeattachments": "storage.k8s.io", "networkpolicies": "networking.k8s.io",
+    "csidrivers": "storage.k8s.io",
 }  # fmt: skip
-CLUSTER_WIDE = {"Node", "Namespace", "PersistentVolume", "VolumeAttachment"}
+CLUSTER_WIDE = {"Node", "Namespace", "PersistentVolume", "VolumeAttachment", "CSIDriver"}
 
 
 class PatchingApiServer(FakeApiServer):

@@ -167,3 +167,13 @@ def test_a_stuck_volume_holds_up_its_pod() -> None:
         cluster.world.inject(FaultPlan((VolumeStuck("default/data", start=At(0), end=For(60)),)))
         cluster.delete_pod("web")
         assert 58 < cluster.until(lambda: cluster.get("Pod", "web") is None, 90) < 65
+
+
+def test_a_pod_does_not_wait_if_the_driver_requires_no_attachment() -> None:
+    with StorageCluster(controller_attach_detach=True) as cluster:
+        driver = {"metadata": {"name": "csi.example.org"}, "spec": {"attachRequired": False}}
+        cluster.put({"apiVersion": "storage.k8s.io/v1", "kind": "CSIDriver", **driver})
+        cluster.run("web")
+        cluster.world.run_for(20)
+        assert cluster.phase() == "Running"
+        assert not (cluster.get("Node", "n1") or {})["status"].get("volumesInUse")

@@ -172,10 +172,8 @@ def observe(cron_job: Object, jobs: Sequence[Object]) -> Plan:
     such as those that ``kubectl create job --from`` creates, are ignored.
     """
     delete = _jobs_beyond_history_limits(cron_job, jobs)
-    # Upstream deletes first, and then finds that the Job is gone.
-    gone = {uid_of(job) for job in delete}
-    left = [job for job in jobs if uid_of(job) not in gone]
-    return Plan(_compute_status(cron_job, jobs), delete=delete, notes=tuple(_seen(cron_job, left)))
+    notes = tuple(_seen(cron_job, jobs, deleted={uid_of(job) for job in delete}))
+    return Plan(_compute_status(cron_job, jobs), delete=delete, notes=notes)
 
 
 def next_run_in(cron_job: Object, schedule: "CronSchedule", now_ns: int) -> float | None:
@@ -250,11 +248,12 @@ def is_unexpected(cron_job: Object, job: Object) -> bool:
     return uid_of(job) not in listed and not is_finished(job)
 
 
-def _seen(cron_job: Object, jobs: Sequence[Object]) -> Iterator[Note]:
+def _seen(cron_job: Object, jobs: Sequence[Object], deleted: set[str]) -> Iterator[Note]:
     """Yield events about Jobs that have finished, disappeared, or are not in the status."""
     listed = {
         reference["uid"]: reference["name"]
         for reference in field(cron_job, "status", "active", default=())
+        if reference["uid"] not in deleted  # upstream takes these off the list before it looks
     }
     for job in jobs:
         known = uid_of(job) in listed

@@ -23,7 +23,7 @@ from kactors.client.control import (
 )
 from kactors.client.errors import ClientError
 from kactors.client.events import NORMAL, WARNING
-from kactors.client.indexer import BY_CONTROLLER, BY_NODE, index_by_controller, index_by_node
+from kactors.client.indexer import BY_NODE, index_by_node
 from kactors.client.informer import ResourceEventHandlerFuncs
 from kactors.client.rate_limiter import ItemExponentialFailureRateLimiter
 from kactors.controllers.daemonset.decisions import (
@@ -74,9 +74,7 @@ class DaemonSetController(ObjectController):
             "pods", lambda pod: adopters(self.sets, pod), indexes={BY_NODE: index_by_node}
         )
         self.pods = pods.lister
-        self.revisions = self.observes(
-            REVISIONS, lambda _: (), indexes={BY_CONTROLLER: index_by_controller}
-        ).lister
+        self.revisions = self.owns(REVISIONS, "DaemonSet").lister
         nodes = self.observes("nodes", lambda _: ())
         self.nodes = nodes.lister
         # No handler for deleted nodes, as upstream: the deletion of their pods updates the counts.

@@ -251,8 +251,9 @@ class _Step:
         self.now_ns = now_ns
         self.min_ready: int = field(daemon_set, "spec", "minReadySeconds", default=0)
         self.on_node = _by_node(pods)
-        rolling = field(daemon_set, "spec", "updateStrategy", "rollingUpdate", default={})
-        self.may_surge = rolling.get("maxSurge", 0) not in {0, "0%"}
+        strategy = field(daemon_set, "spec", "updateStrategy", default={})
+        surge = field(strategy, "rollingUpdate", "maxSurge", default=0)
+        self.may_surge = strategy.get("type") != "OnDelete" and surge not in {0, "0%"}
         self.create: list[str] = []
         self.delete: list[Object] = []
         self.ended: list[Object] = []

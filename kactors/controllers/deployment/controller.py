@@ -7,6 +7,7 @@ from kactors.api.labels import LabelSelector
 from kactors.api.meta import (
     is_being_deleted,
     is_controlled_by,
+    labels_of,
     name_of,
     namespace_of,
     owner_of_controller,
@@ -91,8 +92,9 @@ class DeploymentController(ObjectController):
                 self.recorder.event(deployment, kind, wish.reason, wish.message)
                 return None
         pods = {
-            uid_of(replica_set): self.pods.controlled_by(uid_of(replica_set))
-            for replica_set in sets
+            uid: [pod for pod in self.pods.controlled_by(uid) if selector.matches(labels_of(pod))]
+            for uid in map(uid_of, sets)
+            if field(deployment, "spec", "strategy", "type") == "Recreate"
         }
         step = plan(deployment, sets, pods, self.now_ns())
         await self._execute_plan(key, deployment, step)

@@ -255,7 +255,7 @@ class _Step:
             update=tuple(self.updates.values()),
             delete=tuple(self._forgotten()) if cleans else (),
             deployment=wanted,
-            check_in=status.progress_check_in(deployment, new_status, now_ns),
+            check_in=status.progress_check_in(deployment, new_status, now_ns) if rollout else None,
         )
 
     def _forgotten(self) -> list[Object]:

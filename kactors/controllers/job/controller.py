@@ -9,6 +9,7 @@ from kactors.api.labels import LabelSelector
 from kactors.api.meta import (
     annotations_of,
     finalizers_of,
+    is_being_deleted,
     key_of,
     labels_of,
     name_of,
@@ -273,8 +274,14 @@ class JobController(ObjectController):
     async def _free_orphan(self, key: str) -> None:
         """Remove the finalizer of a pod without a Job; source: ``syncOrphanPod``."""
         pod = self.pods.get_by_key(key)
-        if pod is not None and _orphan(pod) and not adopters(self.jobs, pod):
-            await self._release(pod)
+        if pod is None or not _orphan(pod) or adopters(self.jobs, pod):
+            return
+        if owner := owner_of_controller(pod):
+            # If no Job has taken the name of its owner, `_free_orphans` releases it.
+            job = self.jobs.get(owner["name"], namespace_of(pod))
+            if owner["kind"] != "Job" or job is None or uid_of(job) == owner["uid"]:
+                return
+        await self._release(pod)
 
     # -- pods --------------------------------------------------------------------------------------
 
@@ -312,8 +319,8 @@ def _untracked(pod: Object) -> Object:
 
 
 def _orphan(pod: Object) -> tuple[str, ...]:
-    """Return the queue key of a pod without a controller that still has the finalizer."""
-    waits = is_tracked(pod) and owner_of_controller(pod) is None
+    """Return the queue key of a pod with the finalizer that may have lost its Job."""
+    waits = is_tracked(pod) and (is_being_deleted(pod) or owner_of_controller(pod) is None)
     return (_ORPHANS + key_of(pod),) if waits else ()
 
 

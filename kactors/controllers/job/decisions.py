@@ -4,7 +4,7 @@ Source: kubernetes pkg/controller/job/job_controller.go (syncJob, manageJob).
 """
 
 from collections.abc import Iterator, Sequence
-from typing import Final
+from typing import Any, Final
 
 import attrs
 
@@ -110,6 +110,11 @@ def plan(
     known = failures.with_pods(job, pods)
     step = _Step(job, pods, now_ns, complete=complete, failures=known, acts=acts, minor=minor)
     return attrs.evolve(step.plan(failed_to_act=failed_to_act), failures=known)
+
+
+def _order(pod: Object) -> tuple[Any, ...]:
+    """Return the key by which pods are stopped. Upstream has sorted them by their index before."""
+    return progress_of(pod), completion_index(pod) or 0, uid_of(pod)
 
 
 class _Step:
@@ -330,9 +335,7 @@ class _Step:
         useless = self._useless()
         uids = {pod["metadata"]["uid"] for pod in useless}
         useful = [pod for pod in self.active if pod["metadata"]["uid"] not in uids]
-        surplus = (
-            sorted(useful, key=progress_of)[: len(useful) - wanted] if len(useful) > wanted else []
-        )
+        surplus = sorted(useful, key=_order)[: len(useful) - wanted] if len(useful) > wanted else []
         return tuple((useless + surplus)[:PODS_MAX])
 
     def _useless(self) -> list[Object]:
@@ -347,7 +350,7 @@ class _Step:
             if index is None or index >= (self.completions or 0):
                 victims += pods
             elif len(pods) > 1:
-                victims += sorted(pods, key=progress_of)[:-1]
+                victims += sorted(pods, key=_order)[:-1]
         return victims
 
     def _parts(self, count: int) -> tuple[int, tuple[int, ...], float]:

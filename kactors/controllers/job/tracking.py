@@ -158,7 +158,7 @@ def account(
             release.append(pod)
         elif is_failed(pod, job) or ending == "FailureTarget":
             counts = valid and match_pod_failure_policy(job, pod).counts
-            if uid in held:
+            if uid in held and not ending:
                 waiting += counts
                 continue
             if counts:

@@ -125,7 +125,7 @@ class AttachDetachController(ObjectController):
     component: ClassVar[str] = "attachdetach-controller"
 
     def setup(self) -> None:
-        """Watch pods with claims, volumes, VolumeAttachments and nodes."""
+        """Watch pods with claims, volumes, VolumeAttachments, nodes and CSIDrivers."""
         self.claims = self.observes("persistentvolumeclaims", self._volume_keys_of_claim).lister
         self.volumes = self.observes("persistentvolumes", lambda obj: (name_of(obj),)).lister
         self.pods = self.observes(
@@ -134,9 +134,17 @@ class AttachDetachController(ObjectController):
         attachments = self.observes(ATTACHMENTS, _volume_of, indexes={_BY_VOLUME: _volume_of})
         self.attachments = attachments.indexer
         self.nodes = self.observes("nodes", lambda _: ()).lister
+        self.drivers = self.observes("csidrivers", self._volume_keys_of_driver).lister
         self._attached: dict[str, Object] = {}  # volumes with attachments, by name
         self._unused_since: dict[str, float] = {}
         self._refused: dict[str, set[str]] = {}  # nodes by the volume that they cannot have
+
+    def _volume_keys_of_driver(self, driver: Object) -> list[str]:
+        return [
+            name_of(volume)
+            for volume in self.volumes.list()
+            if field(volume, "spec", "csi", "driver") == name_of(driver)
+        ]
 
     def _volume_keys_of_claim(self, claim: Object) -> tuple[str, ...]:
         name = field(claim, "spec", "volumeName")
@@ -205,8 +213,10 @@ class AttachDetachController(ObjectController):
         return attachments
 
     def _pods_using(self, volume: Object | None) -> list[Object]:
-        reference = None if volume is None else field(volume, "spec", "claimRef")
-        if reference is None:
+        """Return the pods that need a volume attached; source: ``skipAttach``."""
+        reference = field(volume or {}, "spec", "claimRef")
+        driver = self.drivers.get(field(volume or {}, "spec", "csi", "driver", default=""))
+        if reference is None or field(driver or {}, "spec", "attachRequired") is False:
             return []
         key = f"{reference['namespace']}/{reference['name']}"
         return sorted(self.pods.by_index(_BY_CLAIM, key), key=key_of)

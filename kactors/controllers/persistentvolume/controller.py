@@ -316,7 +316,7 @@ class PersistentVolumeBinder(ObjectController):
             return
         message = (
             f'error getting deleter volume plugin for volume "{name_of(volume)}": '
-            "no deletable volume plugin matched"
+            f"no {'' if 'local' in source else 'deletable '}volume plugin matched"
         )
         if path is not None:
             message = f"host_path deleter only supports /tmp/.+ but received provided {path}"

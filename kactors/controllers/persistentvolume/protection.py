@@ -10,6 +10,7 @@ from typing import ClassVar, Final
 from kactors.api.meta import (
     finalizers_of,
     is_being_deleted,
+    is_controlled_by,
     key_of,
     name_of,
     namespace_of,
@@ -50,7 +51,12 @@ def _claim_keys(pod: Object) -> list[str]:
 def _uses(pod: Object, claim: Object) -> bool:
     """Return whether a pod uses a claim; source: ``podUsesPVC``."""
     # A pod that has ended counts, too, as upstream: it holds its claims until it is deleted.
-    return bool(node_of(pod)) and name_of(claim) in claims_of_pod(pod)
+    if not node_of(pod) or name_of(claim) not in claims_of_pod(pod):
+        return False
+    named = (field(each, "persistentVolumeClaim", "claimName") for each in pod["spec"]["volumes"])
+    # A pod that is deleted in the foreground waits for its ephemeral claims, so they must go first.
+    is_shut_down = field(pod, "metadata", "deletionGracePeriodSeconds") == 0
+    return name_of(claim) in named or (is_controlled_by(claim, pod) and not is_shut_down)
 
 
 class _ProtectionController(ObjectController):

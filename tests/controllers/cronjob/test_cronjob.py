@@ -201,3 +201,10 @@ def test_before_an_apiserver() -> None:
         assert len(times) == len(set(times)) == 12
         reasons = {obj["reason"] for obj in plane.objects("events").values()}
         assert "UnparseableSchedule" in reasons
+
+
+def test_a_job_that_is_deleted_as_soon_as_it_ends_is_not_reported_as_missing() -> None:
+    done = ended(1)
+    made = step(cron_job(active=[done], successfulJobsHistoryLimit=0), 60, done)
+    assert (made.delete, made.notes) == ((done,), ())
+    assert step(cron_job(active=[done]), 60).reason == "MissingJob"

@@ -154,3 +154,14 @@ def test_failed_pods_are_replaced_less_and_less_often() -> None:
         assert len(seconds) == 2
         events = plane.objects("events").values()
         assert "FailedDaemonPod" in {event["reason"] for event in events}
+
+
+def test_a_deleted_revision_is_stored_again() -> None:
+    with ControlPlane() as plane:
+        plane.run(DaemonSetController)
+        plane.create("daemonsets", daemon_set())
+        plane.settle()
+        (key,) = plane.objects("controllerrevisions")
+        plane.delete("controllerrevisions", key)
+        plane.settle()
+        assert list(plane.objects("controllerrevisions")) == [key]

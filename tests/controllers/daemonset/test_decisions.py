@@ -269,3 +269,10 @@ def test_a_pod_of_the_same_generation_counts_as_updated(generation: str, updated
     state = wanted, "new", {"a": FIT}, [orphan], T0
     assert calculate_status(*state)["updatedNumberScheduled"] == updated
     assert len(plan(*state).delete) == 1 - updated
+
+
+def test_a_change_to_on_delete_ends_a_surge() -> None:
+    wanted, pods = daemon_set(surge=1), [daemon("a", "old"), daemon("a", "young", ready=False)]
+    assert not plan(wanted, "young", {"a": FIT}, pods, T0).delete
+    wanted["spec"]["updateStrategy"]["type"] = "OnDelete"
+    assert plan(wanted, "young", {"a": FIT}, pods, T0).delete == (pods[1],)

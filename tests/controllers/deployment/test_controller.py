@@ -100,3 +100,16 @@ def test_a_refused_replica_set_is_reported() -> None:
         assert {event["reason"] for event in plane.objects("events").values()} == {
             condition["reason"]
         }
+
+
+def test_a_recreation_does_not_wait_for_a_pod_that_has_lost_its_labels() -> None:
+    with ControlPlane() as plane:
+        plane.run(DeploymentController, ReplicaSetController)
+        plane.create("deployments", deployment("web", replicas=1, strategy={"type": "Recreate"}))
+        roll(plane, rounds=2)
+        plane.update("deployments", "default/web", with_image("web:2"))
+        plane.settle()
+        (leaving,) = plane.objects("pods")
+        plane.set("pods", leaving, "debug", "metadata", "labels", "app")
+        plane.settle()
+        assert len(plane.objects("pods")) == 2

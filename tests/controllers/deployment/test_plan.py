@@ -295,6 +295,7 @@ def test_a_rollout_stalls_if_it_is_scaled_to_the_size_of_its_only_active_set() -
         cluster.set("replicas", replicas)
         cluster.settle()
         assert cluster.sizes() == sizes
+        assert plan(cluster.deployment, [*cluster.sets.values()], {}, T0).check_in is None
 
 
 def test_recreation_waits_for_the_status_of_the_old_set() -> None:

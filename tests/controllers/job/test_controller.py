@@ -251,3 +251,15 @@ def test_a_job_whose_pods_are_refused_is_resumed_and_meets_its_deadline() -> Non
             "JobResumed",
             "DeadlineExceeded",
         }
+
+
+def test_a_deleted_pod_of_an_earlier_job_with_the_same_name_is_released() -> None:
+    with ControlPlane() as plane:
+        earlier = replaced(plane.create("jobs", job(suspend=True)), "earlier", "metadata", "uid")
+        left = replaced(pod("left", owner=earlier), [TRACKING_FINALIZER], "metadata", "finalizers")
+        plane.create("pods", left)
+        plane.delete("pods", "default/left", gracePeriodSeconds=0)
+        assert tracked(plane)
+        plane.run(JobController)
+        plane.settle(10.0)
+        assert not tracked(plane)

@@ -300,3 +300,17 @@ def test_too_many_successes_are_reported_and_the_final_status_stays() -> None:
     last = plan(job() | {"status": {"succeeded": 2}}, [], T0)
     assert [reason for _, reason, _ in last.notes] == ["TooManySucceededPods"]
     assert plan(job() | {"status": last.status}, [pod()], T0).status == last.status
+
+
+def test_of_equal_pods_those_with_the_lowest_indexes_are_stopped() -> None:
+    pods = [pod(f"p{2 - index}", annotations={COMPLETION_INDEX: str(index)}) for index in (2, 1, 0)]
+    assert plan(job(completionMode="Indexed", completions=3), pods, T0).delete == (pods[2], pods[1])
+
+
+def test_a_deleted_job_releases_a_failed_pod_that_waits_for_its_replacement() -> None:
+    wanted = job(completionMode="Indexed", backoffLimitPerIndex=1)
+    failed = pod(phase="Failed", annotations={COMPLETION_INDEX: "0"})
+    failed["metadata"]["finalizers"] = [TRACKING_FINALIZER]
+    assert not plan(wanted, [failed], T0).release
+    wanted["metadata"]["deletionTimestamp"] = format_time(T0)
+    assert plan(wanted, [failed], T0).release == (failed,)

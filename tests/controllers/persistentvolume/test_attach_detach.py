@@ -267,3 +267,19 @@ def test_a_pod_gets_the_claims_that_it_describes() -> None:
         assert (owner["kind"], owner["name"], owner["controller"]) == ("Pod", "a", True)
         assert claims["default/a-tmp"]["metadata"]["labels"] == {"a": "b"}
         assert "ownerReferences" not in claims["default/b-tmp"]["metadata"]
+
+
+def test_nothing_is_attached_while_the_driver_does_not_require_it() -> None:
+    spec = {"attachRequired": False}
+    driver = make("storage.k8s.io/v1", "CSIDriver", "disks", namespace=None, spec=spec)
+    with ControlPlane() as plane:
+        plane.run(AttachDetachController)
+        plane.create("csidrivers", driver)
+        plane.create("persistentvolumes", volume())
+        plane.create("persistentvolumeclaims", claim())
+        plane.create("pods", user("a", "n1"))
+        plane.settle()
+        assert not attached(plane)
+        plane.delete("csidrivers", "disks")
+        plane.settle()
+        assert list(attached(plane)) == ["n1"]

@@ -63,3 +63,19 @@ def test_a_claim_stays_as_long_as_a_pod_on_a_node_has_it(
         plane.settle()
         if controller is ClaimProtectionController:
             assert plane.names("persistentvolumeclaims") == []
+
+
+def test_an_ephemeral_claim_goes_when_its_pod_has_shut_down_and_waits_for_it() -> None:
+    user = pod("user", spec={"nodeName": "n1", "volumes": [{"name": "v", "ephemeral": {}}]})
+    user["metadata"]["finalizers"] = ["foregroundDeletion"]
+    with ControlPlane() as plane:
+        claim = make("v1", "PersistentVolumeClaim", "user-v", owner=plane.create("pods", user))
+        claim["metadata"]["finalizers"] = [CLAIM_FINALIZER]
+        plane.create("persistentvolumeclaims", claim)
+        plane.run(ClaimProtectionController)
+        plane.delete("persistentvolumeclaims", "default/user-v")
+        plane.settle()
+        assert plane.names("persistentvolumeclaims") == ["user-v"]
+        plane.delete("pods", "default/user", gracePeriodSeconds=0)
+        plane.settle()
+        assert (plane.names("pods"), plane.names("persistentvolumeclaims")) == (["user"], [])

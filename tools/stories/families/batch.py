@@ -65,6 +65,10 @@ def job(dice: Dice) -> Steps:
         pod, size = dice.pick("live"), dice.one(*range(5))
         failure = dice.one("exit 1", "exit 42") if restart_policy == "Never" else "restart"
         removal = dice.one(delete("pods", pod), action("evict", "pods", pod))
+        resized = {"parallelism": size, **dice.some(completions=size)}
+        if "completionMode" in spec and "completions" not in resized:
+            # Which indexes are surplus would depend on the second in which each pod was created.
+            resized["parallelism"] = dice.one(0, 5)
         yield dice.weighted(
             (4, advance()),
             (1, kubelet("ready", dice.pick("unready"))),
@@ -75,7 +79,7 @@ def job(dice: Dice) -> Steps:
             (0.5, delete("pods", dice.pick("ended"))),
             (2, patch("jobs", spec={"suspend": dice.chance(0.35)})),
             (0.4, patch("jobs", spec={"activeDeadlineSeconds": 1})),
-            (1.5, patch("jobs", spec={"parallelism": size, **dice.some(completions=size)})),
+            (1.5, patch("jobs", spec=resized)),
             (0.7, patch("jobs", spec={dice.one("backoffLimit", "completions"): size})),
             (0.4, budget(dice)),
             (0.2, forbid_pods()),
