@@ -191,15 +191,29 @@ def test_an_extra_pod_and_a_smaller_outage_do_not_agree():
     ]
 
 
-@pytest.mark.parametrize(("relists", "counts"), [(1, False), (2, False), (3, True)])
+@pytest.mark.parametrize(
+    ("created_s", "relists", "counts"),
+    [(-1, 1, False), (-1, 2, False), (-1, 3, True), (0, 1, True)],
+)
 @pytest.mark.parametrize("error_s", [-0.2, 0.2])
-def test_readiness_counts_from_three_relists_on(relists, error_s, counts):
+def test_readiness_counts_from_three_relists_on_or_in_a_new_pod(
+    created_s, relists, error_s, counts
+):
     pod = {"kind": "pod", "name": "web-1", "app": "web"}
-    ready = pod | {"t": 0, "ready": "True", "new": True}
-    run = Run([{"kind": "run"}, ready, pod | {"t": relists + error_s, "ready": "False"}])
+    created, ready = pod | {"t": created_s, "new": True}, pod | {"t": 0, "ready": "True"}
+    run = Run([{"kind": "run"}, created, ready, pod | {"t": relists + error_s, "ready": "False"}])
 
     for change in ("is ready", "is not ready"):
         assert (f"a pod of web {change}" in run.milestones) == counts
+
+
+def test_each_restart_of_an_init_container_is_a_milestone():
+    pod = {"kind": "pod", "name": "web-1", "app": "web"}
+    states = "running/0", "running/1", "terminated:Error:1/1", "running/2"
+    rows = [pod | {"t": at, "new": not at, "init": [state]} for at, state in enumerate(states)]
+    found = Run([{"kind": "run"}, *rows]).milestones
+
+    assert [each.at for each in found["a pod of web has its init container restarted"]] == [1, 3]
 
 
 def test_every_recording_belongs_to_a_scenario_of_its_length():

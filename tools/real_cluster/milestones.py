@@ -19,8 +19,8 @@ from tools.real_cluster.timeline import Row
 OUTAGE_CALLS: Final = 3
 #: From this many restarts on, the state of a pod depends on the moment at which one looks.
 _LOOPING_RESTARTS: Final = 3
-#: Shorter readiness shows only a race, between two writers of the status or with the relists.
-#: Statuses follow those, a second apart, so with a whole number milliseconds would decide.
+#: Shorter readiness counts only if it is a new pod's first: later ones may be races between two
+#: writers of the status. Relists are a second apart, so with a whole number milliseconds decide.
 _FLICKER_S: Final = 2.5
 _RENEWAL: Final = "its last lease renewal"
 _FINAL_FIELDS: Final = {
@@ -55,11 +55,18 @@ def actions_of(scenario: Scenario) -> dict[str, float]:
     return actions
 
 
+def _init_restarts(state: Row) -> int:
+    """Return the first init container's count; upstream resets the others' in a new sandbox."""
+    return int(state["init"][0].rpartition("/")[2]) if state.get("init") else 0
+
+
 def _changes_of_pod(row: Row, before: Row) -> Iterator[str]:
     if row.get("new"):
         yield "is created"
     if row.get("restarts"):
         yield "is restarted"
+    if _init_restarts(row) > _init_restarts(before):
+        yield "has its init container restarted"
     if row.get("container") == "waiting:CrashLoopBackOff":
         yield "shows CrashLoopBackOff"
     if row.get("ready") == "True":
@@ -150,21 +157,23 @@ class Run:
         self._states[key] = state = {**before, **row}
         if row.get("renewed"):
             self._renewals[row["name"]] = row.get("at", row["t"])
-        ready_at = self._earlier[key].get("it is ready", -inf)
-        if row.get("ready") == "False" and row["t"] - ready_at < _FLICKER_S:
+        earlier = self._earlier[key]
+        ready_at = earlier.get("it is ready", -inf)
+        is_first = earlier.get("it is created", -inf) > earlier.get("it is not ready", -inf)
+        if row.get("ready") == "False" and not is_first and row["t"] - ready_at < _FLICKER_S:
             series = self.milestones[change := f"{_subject(state)} is ready"]
             series.remove(next(milestone for milestone in series if milestone.at == ready_at))
             if not series:
                 del self.milestones[change]
-            del self._earlier[key]["it is ready"]
+            del earlier["it is ready"]
             before = {**before, "ready": "False"}
         if row["t"] >= 0:
-            milestone = Milestone(row["t"], dict(self._earlier[key]))
+            milestone = Milestone(row["t"], dict(earlier))
             if row.get("ready") == "Unknown":  # the fault meets the renewals in a random phase
                 milestone = Milestone(row["t"], {_RENEWAL: self._renewals[row["name"]]}, _RENEWAL)
             for change in _changes(row, before):
                 self.milestones[f"{_subject(state)} {change}"].append(milestone)
-                self._earlier[key][f"it {change}"] = row["t"]
+                earlier[f"it {change}"] = row["t"]
 
     @property
     def outages(self) -> list[str]:
