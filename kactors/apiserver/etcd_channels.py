@@ -58,7 +58,8 @@ class EtcdChannels:
         parts, end = key.split(b"/")[2:4], current_time() + seconds
         if not any(parts):  # the list of all keys, which upstream does not have
             return
-        resource = b"/".join(parts) if b"." in parts[0] else parts[0]
+        is_nested = b"." in parts[0] or parts[0] == b"services"  # which also holds the Endpoints
+        resource = b"/".join(parts) if is_nested else parts[0]
         while (due := self._next_attempt(resource)) > (now := current_time()):
             await sleep(min(due, end) - now + 1e-6)  # clocks count nanoseconds, and sums do not
             if current_time() > end:

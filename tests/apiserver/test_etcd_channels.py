@@ -48,6 +48,7 @@ def test_objects_share_the_channel_of_their_resource():
     pod, pods, secret, everything = delays(keys, 60)
     assert pod == pods != secret
     assert everything == 0
+    assert len({*delays([b"/registry/services/specs/", b"/registry/services/endpoints/"], 60)}) == 2
 
 
 def test_nothing_backs_off_while_another_member_accepts():
