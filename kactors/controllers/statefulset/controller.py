@@ -235,7 +235,7 @@ class StatefulSetController(ObjectController):
         pods, wanted = self.client.resource("pods"), new_pod(stateful_set, revision, ordinal)
         for claim in self._existing_claims(stateful_set, wanted):
             if is_stale(stateful_set, wanted, claim):
-                raise ClaimLeaves(f"pvc {name_of(claim)} belongs to an earlier pod")
+                return  # upstream neither retries nor watches claims, so the pod may stay missing
         try:
             with self._reports(stateful_set, "Create", wanted):
                 await self._create_claims(stateful_set, ordinal)

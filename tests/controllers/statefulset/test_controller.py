@@ -89,6 +89,9 @@ def test_a_new_pod_waits_for_a_claim_that_goes_with_the_old_one() -> None:
         assert plane.names("pods") == []
         plane.delete("persistentvolumeclaims", "default/data-db-0")  # by the garbage collector
         plane.settle(30.0)
+        assert plane.names("pods") == [], "as upstream, nothing wakes the controller"
+        plane.set("statefulsets", "default/db", {"a": "b"}, "metadata", "annotations")
+        plane.settle()
         assert plane.names("pods") == ["db-0"]
         (claim,) = plane.objects("persistentvolumeclaims").values()
         assert "ownerReferences" not in claim["metadata"]
