@@ -137,21 +137,27 @@ class MessageFlows:
         for program in flow.key[:2]:
             del self._by_host[program.host][flow.key]
 
-    def close(self, host: str, is_chosen: Callable[[Address], bool] = lambda _: True) -> bool:
-        """Discard what waits in a host's flows with a chosen end; return whether there were any."""
+    def reset(self, host: str, is_parted: Callable[[str], bool]) -> bool:
+        """Close a host's connections with some others; return whether there were any."""
         flows = self._by_host.get(host, {}).values()
-        chosen = [flow for flow in flows if any(map(is_chosen, flow.key[:2]))]
+        chosen = [flow for flow in flows if any(is_parted(end.host) for end in flow.key[:2])]
         for flow in chosen:
             flow.close()
         return bool(chosen)
 
-    def reset(self, host: str, is_parted: Callable[[str], bool]) -> bool:
-        """Close a host's connections with some others; return whether there were any."""
-        return self.close(host, lambda program: is_parted(program.host))
+    def close(self, host: str) -> None:
+        """Close all connections of a host."""
+        self.reset(host, lambda _: True)
 
-    def close_program(self, actor: Address) -> None:
-        """Close the connections of an actor that has ended, unless they are its parent's."""
-        self.close(actor.host, lambda program: program == actor)
+    def on_died(self, actor: Address) -> None:
+        """Spare the successor of a program the backoff of its connections.
+
+        Nothing is discarded: the kernel still repeats what a program has sent before its end, and
+        refuses what arrives for it.
+        """
+        for flow in self._by_host.get(actor.host, {}).values():
+            if actor in flow.key[:2]:
+                flow.restart_backoff()
 
     def cut_since_ns(self, route: Route) -> int | None:
         """Return since when either direction of a route has been cut; None if neither is."""
@@ -220,6 +226,12 @@ class MessageFlow:
             envelope, trace_id, _ = self._waiting.popleft()
             self.route.trace_loss("lost", envelope, trace_id)
         self._settle()
+
+    def restart_backoff(self) -> None:
+        """Go on with the shortest pause, as a new connection would."""
+        if self._timer is not None:
+            self._timer, self._failures = None, 0
+            self._back_off()
 
     def _transmit(self, lead_ns: int = 0) -> None:
         """Send the waiting messages after ``lead_ns``, until one has to wait for a timeout."""

@@ -1,10 +1,12 @@
 """Messages that travel as over TCP are late instead of lost, and keep their order."""
 
+from functools import partial
 from itertools import accumulate, islice
 
 import pytest
 
 from kactors.actors import World
+from kactors.cluster.connections import carriage_of
 from kactors.faults import (
     At,
     Clog,
@@ -31,13 +33,16 @@ def during(seconds):
 class Wire:
     """The hosts a and b, which give a silent connection up after 5 s."""
 
-    def __init__(self, world):
+    def __init__(self, world, carriages=None):
         self.world, self.carriage, self.arrived, self.times = world, Carriage.SHARED, [], {}
-        world.network.flows = MessageFlows(world.network, lambda _: (self.carriage, 5))
+        world.network.flows = MessageFlows(world.network, carriages or self._carriage_of)
         for name in "ab":
             world.add_host(name)
         world.run_for(1)
         world.network.on_delivered.append(self._note)
+
+    def _carriage_of(self, _):
+        return self.carriage, 5
 
     def _note(self, envelope):
         if envelope.payload:
@@ -172,3 +177,22 @@ def test_a_host_that_has_crashed_repeats_nothing(wire):
     wire.world.hosts["a"].machine.crash()
     wire.world.run_for(5)
     assert not wire.arrived
+
+
+@pytest.mark.parametrize("host", ["a", "b"])
+def test_the_end_of_a_program_ends_the_backoff_and_loses_nothing(wire, host):
+    wire.strike(Cut("a", "b", **during(1.9)))
+    wire.send(1, then=2)
+    wire.world.network.flows.on_died(Address(host, "x"))
+    wire.world.run_for(5)
+    assert wire.times == {1: 2.2}
+
+
+@pytest.mark.parametrize(("actor", "order"), [("counter", [0, 1]), ("kube-apiserver", [1, 0])])
+def test_an_administrator_has_separate_connections_only_to_components(actor, order):
+    with World(1) as world:
+        wire = Wire(world, partial(carriage_of, "a"))
+        wire.strike(Cut("a", "b", **during(0.05)))
+        wire.send(0, then=0.1, actor=actor, kind=Kind.SEND)
+        wire.send(1, then=1, actor=actor, kind=Kind.REQUEST)
+        assert list(wire.times) == order

@@ -8,7 +8,7 @@ import attrs
 from kactors.cluster.live.machines.link_faults import has_live_form
 from kactors.cluster.simulated import ADMIN_HOST
 from kactors.cluster.topology import Machine
-from kactors.faults import disk, host
+from kactors.faults import disk, host, network
 from kactors.faults.fault import Fault
 from kactors.faults.network_fault import NetworkFault
 from kactors.faults.plan import FaultPlan
@@ -38,8 +38,14 @@ def _why_no_fault(fault: Fault, shared: Collection[str]) -> str:
     return "" if fault.live else "the machine cannot do that"
 
 
-def _what_is_missing(fault: Fault) -> str:
-    """Return the effects of a fault that real containers do not feel; empty if there are none."""
+def _what_is_missing(fault: Fault, *, containers: bool) -> str:
+    """Return the effects of a fault that a live cluster lacks; empty if there are none."""
+    if not containers:
+        if isinstance(fault, network.Loss) and fault.probability < 1:
+            return "whole messages are lost; TCP repeats them only with --runtime containerd"
+        if isinstance(fault, network.Duplicate | network.Reorder):
+            return "it affects whole messages, while TCP would deliver them once and in order"
+        return ""
     if isinstance(fault, host.ClockJump | host.ClockDrift):
         return "the host's containers have the machine's clock"
     if isinstance(fault, NetworkFault) and not all(
@@ -62,7 +68,7 @@ def live_scenario(scenario: Scenario, *, containers: bool) -> tuple[Scenario, li
         why = _why_no_fault(fault, () if containers else scenario.topology.node_names)
         if not why:
             faults.append(fault)
-            why = _what_is_missing(fault) if containers else ""
+            why = _what_is_missing(fault, containers=containers)
         if why:
             left_out.append(f"{fault!r}: {why}")
     goals = []

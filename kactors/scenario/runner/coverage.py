@@ -23,7 +23,7 @@ from kactors.scenario.manifest_files import texts_in
 from kactors.scenario.runner.early_goals import early_goals
 from kactors.scenario.runner.goal_checker import GoalChecker
 from kactors.scenario.runner.known_objects import WORKLOADS, KnownObjects, did_you_mean
-from kactors.scenario.runner.lenient_faults import lenient_faults
+from kactors.scenario.runner.lenient_faults import lenient_faults, lenient_loss
 from kactors.scenario.runner.lenient_volumes import lenient_volumes
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import POD
@@ -84,6 +84,7 @@ def coverage_of(
         }
         if hosts and len(silent) == len(hosts):
             idle = "the program under test never did anything"
+    of_loss = () if random_faults else lenient_loss(environment)
     return Coverage(
         faults_listed=max(listed, int(random_faults)),
         faults_started=started,
@@ -92,7 +93,7 @@ def coverage_of(
         goals_judged=sum(goal.judged for goal in outcomes),
         idle=idle,
         untested=untested | unused,
-        limits=(*environment.limits_met, *_limits_of_objects(environment)),
+        limits=(*environment.limits_met, *_limits_of_objects(environment), *of_loss),
         ended_early=early,
     )
 

@@ -3,9 +3,12 @@
 from collections.abc import Iterator
 from typing import Final
 
+from kactors.faults.network import Loss
 from kactors.scenario.runner.run_environment import RunEnvironment
 
 _OF_DISKS: Final = ("DiskReadError", "DiskSyncError", "DiskWriteError", "SlowDisk", "StalledDisk")
+#: At this loss, one in a hundred requests with an answer of 4 kB took over 5 s on Linux.
+_HEAVY_LOSS: Final = 0.2
 
 
 def lenient_faults(environment: RunEnvironment) -> Iterator[str]:
@@ -31,4 +34,18 @@ def lenient_faults(environment: RunEnvironment) -> Iterator[str]:
         yield (
             "Reboot killed the containers of a node without SIGTERM, so their shutdown was not "
             "tested. Use DeletePods or Drain for that"
+        )
+
+
+def lenient_loss(environment: RunEnvironment) -> Iterator[str]:
+    """Yield a warning if so many packets were lost that Linux would lengthen its timeouts."""
+    tcp: object = environment.world.network.tcp  # which a live cluster lacks
+    if tcp is not None and any(
+        isinstance(fired.fault, Loss) and _HEAVY_LOSS <= fired.fault.probability < 1
+        for injector in environment.injectors
+        for fired in injector.spans()
+    ):
+        yield (
+            f"With a Loss of {_HEAVY_LOSS:.0%} or more, real connections stall for ten seconds "
+            "far more often than simulated ones. To test such a stall, use Clog"
         )
