@@ -25,7 +25,7 @@ def lenient_faults(environment: RunEnvironment) -> Iterator[str]:
             f"{kind} on a worker node reaches only containers of real images, while a real kubelet "
             "would suffer too. To test a node that fails in this way, add StopActor of its kubelet"
         )
-    if "Kill" in kinds and environment.traffic:
+    if "Kill" in kinds and environment.traffic and not environment.scenario.is_drawn:
         yield (
             "After Kill, calls to a worker node time out, while a real kernel would refuse or "
             "forward them. To test that, use KillContainers with StopActor of its kubelet"
