@@ -10,6 +10,7 @@ from kactors.api.errors import ApiError
 from kactors.api.meta import is_true
 from kactors.cluster import SimulatedCluster, Topology
 from kactors.cluster.traffic import CallOutcome, TrafficTarget
+from kactors.faults import At, For, Loss
 from kactors.forks.forked_process import in_copy
 from kactors.images import Image
 from kactors.operators.scripted import prepared
@@ -220,6 +221,11 @@ def test_a_webhook_in_a_pod_is_called_at_its_target_port_with_its_certificate(ow
     limits = {"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "a"}, "spec": {}}
     with pytest.raises(ApiError, match="denied the request: not today"):
         cluster.apply(limits)
+    loss = cluster.world.inject(Loss("m1", ("n1", "n2"), 0.1, start=At(0), end=For(60)))
+    for _ in range(10):
+        with pytest.raises(ApiError, match="denied the request: not today"):
+            cluster.apply(limits)
+    assert loss.counts()["Loss"].felt
 
 
 @pytest.mark.slow
