@@ -79,6 +79,8 @@ class ResourceQuotaController(ObjectController):
         """Watch ResourceQuotas, and all resources that they can limit."""
         self._informers: dict[GroupResource, SharedInformer] = {}
         self._doubts: dict[str, int] = {}
+        #: The revision of each quota after its last count, which includes all charges until then.
+        self._counted: dict[str, int] = {}
         quotas = self.follows(
             "resourcequotas", ResourceEventHandlerFuncs(add=self._enqueue, update=self._changed)
         )
@@ -150,6 +152,7 @@ class ResourceQuotaController(ObjectController):
         quota = self.quotas.get_by_key(key)
         if quota is None:
             self._doubts.pop(key, None)
+            self._counted.pop(key, None)
             return None
         hard: Mapping[str, str] = field(quota, "spec", "hard", default={})
         counted = {
@@ -163,7 +166,8 @@ class ResourceQuotaController(ObjectController):
         used, lower = _merged(quota, calculate_usage(quota, objects, self.now_ns()))
         if self._is_behind(key, quota, lower, ready):
             return BEHIND_SECONDS
-        await self.write_status("resourcequotas", quota, {"hard": dict(hard), "used": used})
+        status = {"hard": dict(hard), "used": used}
+        self._counted[key] = revision_of(await self.write_status("resourcequotas", quota, status))
         if len(ready) < len(counted):
             raise StaleCache("objects of some kinds that the quota counts are not listed yet")
         waits = [self._seconds_of(pod) for pod in objects.get(_PODS, ()) if is_being_deleted(pod)]
@@ -178,7 +182,7 @@ class ResourceQuotaController(ObjectController):
     ) -> bool:
         """Return whether a cache may lack objects that the quota was recently charged for."""
         revision = revision_of(quota)
-        doubtful = any(
+        doubtful = revision != self._counted.get(key) and any(
             informer.revision < revision and counted_names(*kind, lower)
             for kind, informer in informers.items()
         )

@@ -5,9 +5,10 @@ from typing import Any
 import pytest
 
 from kactors.api.objects import Object, replaced
+from kactors.api.requests import ApiRequest, ApiResponse
 from kactors.api.times import format_time
 from kactors.controllers.resourcequota import ResourceQuotaController, calculate_usage
-from tests.controllers.cluster import ControlPlane
+from tests.controllers.cluster import ControlPlane, LifecycleApiServer
 from tests.controllers.objects import at, make
 
 
@@ -61,6 +62,24 @@ def test_what_ends_or_goes_is_given_back(phase: str) -> None:
         plane.delete("pods", "default/b", gracePeriodSeconds=0)
         plane.settle()
         assert used(plane) == {"count/pods": "1", "cpu": "0", "pods": "0"}
+
+
+def test_the_controllers_own_write_does_not_delay_the_next_count() -> None:
+    class DeletesEndedPodFirst(LifecycleApiServer):
+        def update(self, request: ApiRequest, obj: Object) -> ApiResponse:
+            if obj["status"].get("used") == {"count/pods": "1", "pods": "0"}:
+                self.delete(("", "pods", "default", "a"), {"gracePeriodSeconds": 0})
+            return super().update(request, obj)
+
+    with ControlPlane(server=DeletesEndedPodFirst) as plane:
+        plane.run(ResourceQuotaController)
+        plane.create("pods", asking("a", "1"))
+        plane.create("resourcequotas", quota(**{"pods": "5", "count/pods": "9"}))
+        plane.settle()
+        plane.update("pods", "default/a", lambda pod: replaced(pod, "Failed", "status", "phase"),
+                     status=True)  # fmt: skip
+        plane.settle(0.5)
+        assert used(plane) == {"count/pods": "0", "pods": "0"}
 
 
 def test_a_pod_that_cannot_end_counts_until_its_grace_period_is_over() -> None:
