@@ -29,7 +29,8 @@ from kactors.api.formats import parse_openapi_duration
 from kactors.api.objects import Object, same
 from kactors.api.times import parse_time
 
-# Values as rules see them: times are times, and bytes are bytes, where the schema says so.
+# Values as rules see them: times are times, and bytes are bytes, where the schema says so. A
+# malformed text, which may be older than its format, stays a text and fails only where it is used.
 #
 # Source: kubernetes staging/src/k8s.io/apiserver/pkg/cel/common/valuesunstructured.go.
 
@@ -68,7 +69,7 @@ def _to_bytes(value: Any) -> Any:
         # Since Python 3.15, `urlsafe_b64decode` needs no padding, and warns of `+` and `/`.
         return base64.b64decode(value.replace("-", "+").replace("_", "/"))
     except (ValueError, TypeError, AttributeError):
-        raise ExpressionError(f"Invalid byte formatted string {value}") from None
+        return value
 
 
 def _date_to_timestamp(value: Any) -> Any:
@@ -78,15 +79,15 @@ def _date_to_timestamp(value: Any) -> Any:
 def _to_timestamp(value: Any) -> Any:
     try:
         return Timestamp(parse_time(value))
-    except (MalformedTime, TypeError) as problem:
-        raise ExpressionError(f"Invalid date-time formatted string {value}: {problem}") from None
+    except (MalformedTime, TypeError):
+        return value
 
 
 def _to_duration(value: Any) -> Any:
     try:
         return Duration(parse_openapi_duration(value))
-    except (MalformedDuration, TypeError) as problem:
-        raise ExpressionError(f"Invalid duration {value}: {problem}") from None
+    except (MalformedDuration, TypeError):
+        return value
 
 
 _TEXTS: dict[str, Convert] = {

@@ -18,6 +18,15 @@ CASES = [
 ]
 
 
+@pytest.mark.parametrize("form", ["byte", "date", "date-time", "duration"])
+def test_a_malformed_text_does_not_disturb_rules_about_other_fields(form: str) -> None:
+    properties = {"since": {"type": "string", "format": form}, "size": {"type": "integer"}}
+    rules = [{"rule": "self.size > 0"}]
+    check = compile_rules({"type": "object", "properties": properties, RULES: rules})
+    assert check is not None
+    assert check.errors({"since": "today", "size": 1}) == []
+
+
 @pytest.mark.parametrize("case", CASES, ids=range(len(CASES)))
 def test_rules(case: Object) -> None:
     """A rule holds, or its message is upstream's."""
