@@ -48,6 +48,7 @@ SINCE: Final = {
     "ImageVolumesInTemplates": 37,
     "InternalStructs": 37,
     "JobLabelUpdates": 37,
+    "KeepManagersOnFailure": 37,
     "KeepProbeResults": 35,  # the opposite of the gate ChangeContainerStatusOnKubeletRestart
     "ListEquality": 37,
     "ObjectMetricMessage": 37,

@@ -354,6 +354,19 @@ def test_every_write_is_judged_in_the_version_of_its_request(made: Object) -> No
     run(story)
 
 
+def test_an_apply_that_empties_a_shared_map_leaves_a_null() -> None:
+    async def story(api: Api) -> None:
+        await define(api)
+        boxes, form = Boxes(api), "application/apply-patch+yaml"
+        one, other = ({"content_type": form, "query": {"fieldManager": name}} for name in "mn")
+        await boxes.ask("patch", "b", box(free={"a": 1}), **one)
+        await boxes.ask("patch", "b", box(free={}), **other)
+        problem = await refusal(boxes.ask("patch", "b", box(), **one))
+        assert 'spec.free in body must be of type object: "null"' in str(problem)
+
+    run(story)
+
+
 def test_a_read_sets_only_the_defaults_of_the_stored_version() -> None:
     async def story(api: Api) -> None:
         await define(api, stored_as_beta())

@@ -221,6 +221,10 @@ class ReplicationControllerStrategy(Strategy):
     has_generation = True
     garbage_collection = GarbageCollection.ORPHAN
 
+    def update_warnings(self, new: Object, old: Object) -> list[str]:
+        """Return warnings about the old template, because upstream swaps the two."""
+        return super().update_warnings(old, new)
+
     def default(self, obj: Object) -> None:
         """Set one replica, and the selector and labels of the template."""
         spec = part(obj, "spec")

@@ -249,6 +249,7 @@ _FIELDS: Final = {
     "apps.v1.StatefulSetStatus": "availableReplicas",
     "authentication.v1.TokenReviewStatus": "user",
     "autoscaling.v2.HorizontalPodAutoscalerStatus": "currentMetrics",
+    "core.v1.AzureFilePersistentVolumeSource": "secretNamespace",
     "core.v1.ContainerStatus": "state lastState",
     "core.v1.Event": (
         "source firstTimestamp lastTimestamp eventTime reportingComponent reportingInstance"
@@ -333,7 +334,10 @@ def _filler(name: str, minor: int) -> Filler | None:
         return None
     structure = definition(name, minor)
     written = tuple(
-        (key, None if key == "apiGroup" else _empty(structure.fields[key].type))
+        (
+            key,
+            None if key in {"apiGroup", "secretNamespace"} else _empty(structure.fields[key].type),
+        )
         for key in _always(structure)
     )
     parts = []
@@ -347,7 +351,7 @@ def _filler(name: str, minor: int) -> Filler | None:
 
     def fill_in(obj: Object) -> None:
         for key, empty in written:
-            if not obj.get(key):
+            if not obj.get(key) and obj.get(key) != "":
                 obj[key] = deep_copy(empty)
         for key, shape, fill in inside:
             value = obj.get(key)

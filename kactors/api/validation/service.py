@@ -220,6 +220,8 @@ def validate_service_update(new: Object, old: Object) -> list[FieldError]:
     before: Object = old.get("spec") or {}
     errors: list[FieldError] = []
     if "ExternalName" not in {after.get("type"), before.get("type")}:
+        if early := _families(after, "spec", before):
+            return early  # upstream's allocator looks at these fields before all others
         errors += validate_families_update(after, before)
     name = "loadBalancerClass"
     both = after.get("type") == before.get("type") == "LoadBalancer"

@@ -205,6 +205,9 @@ class FieldManager:
             self.subresource,
             self.now,
             resets=reset_fields(self.resource, self.subresource),
+            resets_other_versions=self.resource.structure is None or self.subresource == "status",
+            # Only 1.36 has structured-merge-diff 6.3.2, whose change was reverted.
+            leaves_nulls=self.resource.minor != 36,
         )
 
 

@@ -15,6 +15,7 @@ from kactors.api.errors import (
     ApiError,
     RequestEntityTooLarge,
 )
+from kactors.api.features import enabled
 from kactors.api.meta import is_being_deleted, name_of, resource_version_of
 from kactors.api.names import generate_name
 from kactors.api.objects import Object, deep_copy, field, take_field
@@ -156,7 +157,9 @@ class ObjectStore:
             try:
                 await self._converting(write, partial(manager.update, new, old))
             except ApiError:  # as upstream: the write is more important than its managers
-                take_field(new["metadata"], (old or {}).get("metadata") or {}, "managedFields")
+                keeps = enabled("KeepManagersOnFailure", write.resource.minor)
+                before = old["metadata"] if old and keeps else {}
+                take_field(new["metadata"], before, "managedFields")
 
     async def _admit(self, write: Write, request: AdmissionRequest) -> None:
         """Call the mutating admission plugins, and discard invalid changes of managed fields.
@@ -270,7 +273,7 @@ class ObjectStore:
             obj, {"username": user.name, "uid": user.uid, "groups": list(user.groups)}
         )
         await self._hooks_of(write).check(write, obj, None)
-        write.warnings += before_create(resource, obj, is_valid=is_valid)
+        write.warnings += dict.fromkeys(before_create(resource, obj, is_valid=is_valid))
         request.name = name_of(obj)
         return request, generated
 
@@ -410,7 +413,7 @@ class ObjectStore:
         now = self.backend.now()
         await self._hooks_of(write).check(write, new, old)
         warnings = before_update(write.resource, new, old, status=status, subresource=part, now=now)
-        write.warnings += [warning for warning in warnings if warning not in write.warnings]
+        write.warnings[:] = dict.fromkeys((*write.warnings, *warnings))
         return await self._complete(write, request, new)
 
     async def outcome(

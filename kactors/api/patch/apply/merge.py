@@ -66,19 +66,21 @@ def _merged_items(shape: Shape, live: list[Any], config: list[Any]) -> Iterator[
             del shared[0]
 
 
-def without_fields(shape: Shape, obj: Object, fields: Iterable[Path]) -> Object:
-    """Return an object without some fields; maps and lists that become empty remain."""
+def without_fields(
+    shape: Shape, obj: Object, fields: Iterable[Path], *, nulls: bool = False
+) -> Object:
+    """Return an object without some fields; with ``nulls``, emptied maps and lists become null."""
     root: dict[str, Any] = {}
     for path in fields:
         node = root
         for element in path:
             node = node.setdefault(element, {})
         node["."] = None
-    remaining: Object = _without_fields(shape, obj, root)
+    remaining: Object = _without_fields(shape, obj, root, nulls)
     return remaining
 
 
-def _without_fields(shape: Shape, value: Any, gone: Mapping[str, Any]) -> Any:
+def _without_fields(shape: Shape, value: Any, gone: Mapping[str, Any], nulls: bool) -> Any:
     if shape.atomic:
         return value
     if isinstance(value, dict):
@@ -88,7 +90,8 @@ def _without_fields(shape: Shape, value: Any, gone: Mapping[str, Any]) -> Any:
             if below is None:
                 remaining[name] = item
             elif "." not in below:
-                remaining[name] = _without_fields(shape.child(name) or ATOMIC, item, below)
+                left = _without_fields(shape.child(name) or ATOMIC, item, below, nulls)
+                remaining[name] = None if nulls and left in ({}, []) else left
         return remaining
     if isinstance(value, list) and shape.keys:
         items = []
@@ -97,7 +100,7 @@ def _without_fields(shape: Shape, value: Any, gone: Mapping[str, Any]) -> Any:
             if below is None:
                 items.append(item)
             elif "." not in below:
-                items.append(_without_fields(shape.item, item, below))
+                items.append(_without_fields(shape.item, item, below, nulls))
         return items
     return value
 

@@ -75,6 +75,11 @@ class ApplyConflict(ApiError):
         super().__init__(_conflict_message(conflicts), StatusDetails(causes=causes))
 
 
+def _identifier_order(manager: Manager) -> tuple[str, ...]:
+    """Sort like upstream's JSON identifiers, where a subresource precedes the closing brace."""
+    return manager.name, manager.operation, manager.api_version, manager.subresource or "}"
+
+
 def _conflict_message(conflicts: Sequence[tuple[Manager, Path]]) -> str:
     if len(conflicts) == 1:
         ((manager, path),) = conflicts
@@ -82,9 +87,7 @@ def _conflict_message(conflicts: Sequence[tuple[Manager, Path]]) -> str:
     lines: dict[str, list[str]] = {}
     for manager, path in conflicts:
         lines.setdefault(str(manager), []).append(f"- {print_path(path)}")
-    sentences = [
-        line for name in sorted(lines) for line in (f"conflicts with {name}:", *lines[name])
-    ]
+    sentences = [line for name in lines for line in (f"conflicts with {name}:", *lines[name])]
     text = "\n".join(sentences)
     return f"Apply failed with {len(conflicts)} conflicts: {text}"
 
@@ -99,6 +102,8 @@ class Writer:
         parts: the top-level fields that the write can change, regardless of ``resets``; None for no
             such limit.
         resets: the fields that it cannot change, including nested ones.
+        resets_other_versions: whether managers of other versions keep these fields, too.
+        leaves_nulls: whether the maps and lists that an apply empties become null.
     """
 
     name: str
@@ -107,6 +112,8 @@ class Writer:
     time: str
     parts: tuple[str, ...] | None = None
     resets: tuple[Path, ...] = attrs.field(default=(("f:status",),), kw_only=True)
+    resets_other_versions: bool = attrs.field(default=True, kw_only=True)
+    leaves_nulls: bool = attrs.field(default=False, kw_only=True)
 
     def owns(self, path: Path) -> bool:
         """Return whether this write gives the field an owner."""
@@ -184,7 +191,10 @@ class _Changes:
                 with _failing("failed to convert new object"):
                     new = self._versions.convert(new, now, version)
             comparison = compare(self._versions.shape(version), old, new)
-            comparison.keep(attrs.evolve(self._writer, api_version=version).owns)
+            writer = attrs.evolve(self._writer, api_version=version)
+            if version != now and not writer.resets_other_versions:
+                writer = attrs.evolve(writer, resets=())
+            comparison.keep(writer.owns)
             self._comparisons[version] = comparison
         return self._comparisons[version]
 
@@ -263,7 +273,8 @@ def applied(
     everything = frozenset(filter(writer.reaches, fields_in(shape, config)))
     managers[me] = Owned(everything, writer.api_version, writer.time)
     if before is not None and before.fields:
-        merged = pruned(versions, merged, before, managers, writer.api_version)
+        with _failing("failed to prune fields"):
+            merged = pruned(versions, merged, before, managers, writer)
     applied_fields = frozenset(filter(writer.owns, everything))
     changes = _Changes(versions, live, merged, writer)
     conflicts = [
@@ -272,7 +283,7 @@ def applied(
         for path in sorted(shared - allowed, key=order_of)
     ]
     if conflicts and not force:
-        raise ApplyConflict(sorted(conflicts, key=lambda conflict: str(conflict[0])))
+        raise ApplyConflict(sorted(conflicts, key=lambda conflict: _identifier_order(conflict[0])))
     changes.take_from(managers, me)
     if not applied_fields:
         del managers[me]
@@ -299,7 +310,7 @@ def first_apply(
 
 
 def pruned(
-    versions: Versions, merged: Object, last: Owned, managers: Managers, version: str
+    versions: Versions, merged: Object, last: Owned, managers: Managers, writer: Writer
 ) -> Object:
     """Return an object without fields that the manager no longer applies and nobody owns.
 
@@ -313,20 +324,31 @@ def pruned(
         last: the fields that the manager owned before.
         managers: the managers with what it owns by the new configuration.
     """
-    then = last.api_version
+    version, then, nulls = writer.api_version, last.api_version, writer.leaves_nulls
     try:
-        merged = versions.convert(merged, version, then)
+        with _failing("failed to convert merged object to last applied version"):
+            merged = versions.convert(merged, version, then)
     except MissingVersion:
         return merged
     shape = versions.shape(then)
     applied = with_named(last.fields, shape)
-    left = _with_owned(versions, merged, without_fields(shape, merged, applied), managers, then)
+    with _failing("failed add back owned items"):
+        left = without_fields(shape, merged, applied, nulls=nulls)
+        left = _with_owned(versions, merged, left, managers, then, nulls=nulls)
     gone = _structure(shape, merged) - _structure(shape, left)
-    return versions.convert(without_fields(shape, merged, gone & applied), then, version)
+    return versions.convert(
+        without_fields(shape, merged, gone & applied, nulls=nulls), then, version
+    )
 
 
 def _with_owned(
-    versions: Versions, merged: Object, left: Object, managers: Managers, version: str
+    versions: Versions,
+    merged: Object,
+    left: Object,
+    managers: Managers,
+    version: str,
+    *,
+    nulls: bool,
 ) -> Object:
     """Return an object after pruning, with the fields restored that other managers own.
 
@@ -339,15 +361,14 @@ def _with_owned(
     now = version
     for other, fields in owned.items():
         try:
-            merged, left = (
-                versions.convert(merged, now, other),
-                versions.convert(left, now, other),
-            )
+            with _failing(f"failed to convert merged object at version {other}"):
+                merged = versions.convert(merged, now, other)
+            left = versions.convert(left, now, other)
         except MissingVersion:
             continue
         now, shape = other, versions.shape(other)
         unowned = _structure(shape, merged) - _structure(shape, left) - with_named(fields, shape)
-        left = without_fields(shape, merged, unowned)
+        left = without_fields(shape, merged, unowned, nulls=nulls)
     return versions.convert(left, now, version)
 
 
