@@ -91,7 +91,7 @@ PLANTED: Final = (
         id="k8s#49956",
         mechanism="A watch that resumes at a revision begins at the latest one, and misses the "
         "events in between.",
-        breaks="informers: an informer differs for good",
+        breaks="liveness: did not settle, ",
         scenario=BUSY_WEEK,
         apply=edited(
             Edit(
