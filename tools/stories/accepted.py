@@ -23,11 +23,22 @@ ACCEPTED: Final = {
     "What built-in controllers create has no managed fields; see docs/apiserver.md.": (
         r"pods/\S+-(\*|\d+)/\d+ metadata.managedFields.user:Update.*: {} \| null"
     ),
-    "The real binder syncs ten times as often here, and uses up a claim's limit of Events.": (
-        r"events/ PersistentVolumeClaim.WaitForPodScheduled: null"
+    "The real binder syncs ten times as often here, so it sees other moments of a claim.": (
+        r"events/ PersistentVolumeClaim.WaitForPodScheduled"
     ),
     "From 1.35 on, pods get the zone of their node as a label.": (
-        r"pods/\S+ metadata.labels.topology.kubernetes.io/zone: null"
+        r"(dry-run:)?pods/\S+ (body.)?metadata.labels.topology.kubernetes.io/zone: null"
+    ),
+    "An apply is checked in the order of a Go map, up to its first undeclared field.": (
+        r'answer:widgets/\d+ refusal.message: (?=.*errors:)("failed to create typed patch)'
+        r'.*not declared in schema" \| \1.*not declared in schema"'
+    ),
+    "In 1.36, zero as an autoscaler's maximum counts as missing.": (
+        r"\S+autoscalers/\d+ refusal.* \| .*(set and greater than 0|FieldValueRequired)"
+    ),
+    "1.34 validates updates of these kinds twice, and repeats the causes but not the message.": (
+        r"\S+:(replicationcontrollers|networkpolicies|persistentvolumeclaims)/\d+ "
+        r"refusal.details.causes.[1-9]"
     ),
     "From 1.35 on, PreferClose is deprecated, and from 1.36 on externalIPs.": (
         r"\S+:services/\d+ warnings.\d: null \| .*(PreferClose|externalIPs).* is deprecated"

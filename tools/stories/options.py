@@ -14,6 +14,8 @@ _GATED: Final = re.compile(r"(?i)\balpha\b(?!-?numeric)|feature.?(gate|flag)")
 _LEFT_OUT: Final = re.compile(
     r"apiVersion|kind|metadata|status|clusterIPs?|.*[nN]odePort|ephemeralContainers"
 )
+#: The types of such fields whose descriptions do not mention their gates.
+_GATED_TYPES: Final = re.compile(r"ImageVolumeSource|ContainerRestartRule|PodCertificateProjection")
 #: Values that fit a type or a format, and then those for a type and the end of a field's name.
 _VALUES: Final[Mapping[str, tuple[Any, ...]]] = {
     "boolean .*": (True, True, False),
@@ -84,6 +86,7 @@ def _with_field(dice: Dice, schema: Object, fields: Object) -> Object:
         for name, entry in properties.items()
         if not _LEFT_OUT.fullmatch(name)
         and not _GATED.search(entry.get("description", ""))
+        and not _GATED_TYPES.search(entry.get("items", entry).get("$ref", ""))
         and not (name == "name" and name in fields)
     ]
     names = [name for name in schema.get("required", ()) if name not in fields]

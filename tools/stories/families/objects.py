@@ -1,5 +1,7 @@
 """Stories about objects of many kinds: owners, field managers, the schema and manifests."""
 
+import json
+import re
 from collections.abc import Mapping
 from itertools import count
 from pathlib import Path
@@ -37,6 +39,10 @@ from tools.stories.options import definition_of, with_option
 from tools.stories.story import Action, Step
 
 _HOLD: Final = "example.com/hold"
+#: What the real release drops or refuses, unlike the later one whose validation kactors has.
+_OF_LATER_RELEASES: Final = re.compile(
+    r'"(image|fileKeyRef|podCertificate)": {|"RestartAllContainers"|"[GL]t", "value"'
+)
 _RUNNING_KINDS: Final = (
     "Pod",
     "Deployment",
@@ -211,6 +217,7 @@ def read_manifests(folder: Path, definitions: Mapping[str, Object]) -> list[Obje
         if "name" in obj["metadata"]
         and definition_of(obj, definitions)
         and REGISTRY.find_kind(obj["apiVersion"], obj["kind"])
+        and not _OF_LATER_RELEASES.search(json.dumps(obj))
     ]
     if not usable:
         raise click.UsageError(f"{folder} has no manifest of a built-in kind: check --manifests")
@@ -218,7 +225,8 @@ def read_manifests(folder: Path, definitions: Mapping[str, Object]) -> list[Obje
         obj["metadata"].pop("namespace", None)
     click.echo(
         f"Drawing from {len(usable)} objects. Left out: {malformed} files that are no manifests, "
-        f"and {len(found) - len(usable)} objects without a name or a served kind.",
+        f"and {len(found) - len(usable)} objects without a name or a served kind, "
+        "or with features of later releases.",
         err=True,
     )
     return usable
