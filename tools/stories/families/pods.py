@@ -77,10 +77,13 @@ def _demanding_pod(dice: Dice, name: str) -> Action:
 def scheduling(dice: Dice) -> Steps:
     """Pods with constraints and priorities fill three nodes, whose sizes differ to avoid ties."""
     yield [node(0, 2, 5), node(1, 3, 4, dice.one("a", "b")), node(2, 4, 9, dice.one("b", "c"))]
+    # A pod that goes wakes the pending ones. On the real side, those of other stories do that too.
+    passing = create("pods", "passing", spec=pod_spec(tolerations=[{"operator": "Exists"}]))
+    wake = passing, delete("pods", "passing", gracePeriodSeconds=0)
     for number in count():
         yield dice.weighted(
             (14, [kubelet("ready", every("unready")), _demanding_pod(dice, f"p{number}")]),
-            (3, node_change(dice)),
+            (3, [node_change(dice), *wake]),
             (3 * (number > 4), kubelet("gone", dice.pick("leaving"))),
             (2, pod_event(dice)),
             (1, budget(dice)),
