@@ -35,6 +35,7 @@ from kactors.controllers.service_endpoints import (
     TriggerTimes,
     addresses_of,
     endpoint_ports,
+    have_same_labels,
     hostname_of,
     is_headless,
     pod_reference,
@@ -217,7 +218,7 @@ def _changed(known: Object, wanted: Object) -> Object | None:
                    if key != OVER_CAPACITY} | annotations_of(wanted)  # fmt: skip
     same = (
         (known.get("subsets") or []) == wanted["subsets"]
-        and labels_of(known) == labels_of(wanted)
+        and have_same_labels(known, wanted)
         and annotations_of(known) == annotations
     )
     if same:

@@ -87,6 +87,11 @@ def is_headless(service: Object) -> bool:
     return bool(field(service, "spec", "clusterIP") == "None")
 
 
+def have_same_labels(one: Object, other: Object) -> bool:
+    """Compare the labels of endpoints; as upstream, the headless label alone causes no update."""
+    return {**labels_of(one), HEADLESS: ""} == {**labels_of(other), HEADLESS: ""}
+
+
 def services_of_pod(pod: Object, services: Iterable[Object]) -> list[Object]:
     """Return the Services of the pod's namespace that select it."""
     labels = labels_of(pod)

@@ -217,6 +217,20 @@ def test_endpoints_without_a_service_go_when_the_controller_begins() -> None:
         assert plane.names("endpoints") == ["early", "leader"]
 
 
+def test_the_headless_label_goes_only_with_another_change() -> None:
+    headless = "service.kubernetes.io/headless"
+    with ControlPlane() as plane:
+        plane.run(EndpointsController)
+        plane.create("services", service(clusterIP="None"))
+        plane.settle()
+        plane.set("services", "default/web", "10.96.0.9", "spec", "clusterIP")
+        plane.settle()
+        assert headless in labels_of(plane.objects("endpoints")["default/web"])
+        plane.create("pods", backend(1, labels={"app": "web"}))
+        plane.settle()
+        assert headless not in labels_of(plane.objects("endpoints")["default/web"])
+
+
 def test_endpoints_are_written_when_their_service_or_a_pod_changes() -> None:
     """What a user changes in them stays until then; what a user deletes comes back at once."""
     with ControlPlane() as plane:

@@ -39,6 +39,7 @@ from kactors.controllers.service_endpoints import (
     addresses_of,
     endpoint_of,
     endpoint_ports,
+    have_same_labels,
     is_headless,
     uses_pod,
 )
@@ -307,7 +308,7 @@ def _changed(old: Object, piece: Object) -> Object | None:
     same = (
         (old.get("endpoints") or []) == piece["endpoints"]
         and _family_and_ports(old) == _family_and_ports(piece)
-        and labels_of(old) == labels_of(piece)
+        and have_same_labels(old, piece)
         and annotations == annotations_of(old)
     )
     if same:

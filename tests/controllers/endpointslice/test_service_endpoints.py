@@ -86,7 +86,7 @@ def test_a_service_cannot_take_the_labels_of_slices(
     old = replaced(created, {**own, **before}, "metadata", "labels")
     changes = plan(service, {}, [replaced(old, "web-1", "metadata", "name")])
     assert (changes.create, changes.delete) == ((), ())
-    if before == more:
+    if before | {HEADLESS: ""} == more | {HEADLESS: ""}:  # that label alone causes no update
         assert changes.update == ()
     else:
         assert [labels_of(endpoint_slice) for endpoint_slice in changes.update] == [{**more, **own}]
