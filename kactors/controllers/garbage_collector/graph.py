@@ -131,8 +131,8 @@ class Graph:
         moved = before is None or before.owners != node.owners
         affected = self._own(before, node) if moved else {}
         if node.waiting and (before is None or not before.waiting):
-            affected |= self._dependents.get(node.uid, {})
-        if node.waiting or node.orphaning:
+            affected |= {**self._dependents.get(node.uid, {}), node.uid: None}
+        if node.orphaning:
             affected[node.uid] = None
         return list(affected)
 
@@ -141,7 +141,8 @@ class Graph:
         affected: dict[str, None] = {}
         known: set[str] = set()
         if before is not None:
-            affected = self._waiting_owners(before)
+            waiting = self._waiting_owners(before)
+            affected = {uid: None for uid in waiting if before.blocks(uid) and not node.blocks(uid)}
             known = {owner["uid"] for owner in before.owners}
             self._remove_from_owners(before)
         for reference in node.owners:
@@ -152,8 +153,8 @@ class Graph:
         if before is None:
             for dependent in self.dependents(node.uid):
                 self._check_namespace(node, dependent)
-        affected |= self._waiting_owners(node)
-        if self.in_question(node):
+        # As upstream, a new dependent of a waiting owner stays until that owner is processed again.
+        if not all(self._is_known(node, owner) for owner in node.owners):
             affected[node.uid] = None
         return affected
 
@@ -171,8 +172,8 @@ class Graph:
         owner once (``addDependentToOwners``); here there is no request if the owner has arrived by
         the time the object is processed.
         """
-        waits = node.waiting or node.orphaning
-        return waits or not all(self._is_solid(node, owner) for owner in node.owners)
+        waits = node.waiting or node.orphaning or bool(self._waiting_owners(node))
+        return waits or not all(self._is_known(node, owner) for owner in node.owners)
 
     def remove(self, uid: str) -> list[str]:
         """Remove an object; return the uids of the objects to process."""
@@ -186,10 +187,10 @@ class Graph:
         """Return the dependents that block the foreground deletion of an owner."""
         return [dependent for dependent in self.dependents(uid) if dependent.blocks(uid)]
 
-    def _is_solid(self, node: Node, reference: Object) -> bool:
-        """Return whether an owner exists as referenced, without waiting for its dependents."""
+    def _is_known(self, node: Node, reference: Object) -> bool:
+        """Return whether an owner exists as referenced."""
         owner = self._nodes.get(reference["uid"])
-        if owner is None or owner.waiting:
+        if owner is None:
             return False
         identity = owner.identity
         reachable = identity.namespace in {"", node.identity.namespace}

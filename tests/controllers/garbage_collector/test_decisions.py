@@ -56,6 +56,15 @@ def test_without_owners_an_object_goes() -> None:
     assert decide(obj, waiting, dependents=True, circle=True) == Delete("Foreground", unblock=True)
 
 
+def test_a_late_dependent_of_a_waiting_owner_stays_until_another_one_goes() -> None:
+    graph, owner = Graph(), owned("a")
+    owner["metadata"] |= {"deletionTimestamp": "2024-01-01T00:00:00Z", "finalizers": [FOREGROUND]}
+    graph.put(owned("early", "a"))
+    assert graph.put(owner) == ["early", "a"]
+    assert graph.put(owned("late", "a")) == graph.put(owner) == []
+    assert graph.remove("early") == ["a"]
+
+
 def test_patches_are_for_one_version() -> None:
     """A patch names uid and version, and empties lists with null."""
     obj = owned("x", "a", "b")
