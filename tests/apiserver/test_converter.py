@@ -18,7 +18,7 @@ from kactors.runtime import open_nursery, sleep
 from kactors.transport.http.messages import Response
 from kactors.transport.http.server import Exchange, HttpConnection, HttpLimits
 from kactors.transport.streams import listen
-from tests.apiserver.admission.test_webhooks import CA, SERVER
+from tests.apiserver.admission.test_webhooks import CA, RULE, SERVER, configuration, webhook
 from tests.apiserver.cluster import Api, Cluster, refusal
 from tests.apiserver.test_custom_resources import Boxes, definition
 
@@ -108,6 +108,27 @@ async def events(api: Api, version: str) -> list[Object]:
     async with target.open_stream(request) as stream:
         batch = await stream.receive()
     return [decode(event.body) for event in batch.events]
+
+
+@pytest.mark.parametrize(("sent", "judged"), [("v1", "v1beta1"), ("v1beta1", "v1")])
+def test_admission_sees_a_custom_object_in_its_own_version(sent: str, judged: str) -> None:
+    rule = RULE | {"apiGroups": ["example.com"], "apiVersions": [judged], "resources": ["boxes"]}
+
+    def judge(request: Object) -> Object:
+        patch = [{"op": "add", "path": "/spec/fixed", "value": request["object"]["apiVersion"]}]
+        encoded = base64.b64encode(json.dumps(patch).encode()).decode()
+        return {"allowed": True, "patch": encoded, "patchType": "JSONPatch"}
+
+    async def story(api: Api) -> None:
+        await api.create(definition())
+        await api.create(configuration("MutatingWebhookConfiguration", rules=[rule]))
+        await sleep(1)
+        async with webhook(judge):
+            made = await Boxes(api, sent).create(box(sent, size=3))
+        assert made["spec"]["fixed"] == f"example.com/{judged}"
+
+    with Cluster() as cluster:
+        cluster.run(story)
 
 
 def test_a_webhook_converts_between_versions() -> None:
