@@ -28,6 +28,7 @@ SINCE: Final = {
     "PersistentVolumeClaimUnusedSinceTime": 37,
     "PodCertificateRequest": 37,
     "PodLevelResourcesFixDefaulting": 37,
+    "PodTopologyLabelsAdmission": 35,
     "SELinuxMount": 37,
     "StaleControllerConsistency": 36,  # a gate each for Job, ReplicaSet and StatefulSet
     "StorageCapacityScoring": 37,
@@ -61,6 +62,7 @@ SINCE: Final = {
     "RuleErrorsShowValues": 35,
     "SandboxConditionReason": 37,
     "SchedulerDeviceMessages": 37,
+    "TerminatingVictimsKeepNominations": 35,
     "TimelyStatefulSetAvailability": 35,
 }
 """The release from which a feature gate of upstream is on by default."""

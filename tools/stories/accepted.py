@@ -17,6 +17,13 @@ ACCEPTED: Final = {
     "A budget may happen to look between the end of its last pod and the start of the next.": (
         r"events/ PodDisruptionBudget.NoPods"
     ),
+    "The real binder and autoscaler sync ten times as often, and use up their limits of Events.": (
+        r"events/ (PersistentVolumeClaim.(FailedBinding|VolumeMismatch)"
+        r"|HorizontalPodAutoscaler.Failed\w+Metric\w*): null"
+    ),
+    "A CronJob may see that a Job has gone before it sees that it has deleted the Job itself.": (
+        r'events/ CronJob.MissingJob: "Normal"'
+    ),
     "New nodes are noticed every five seconds, which is longer than a step.": (
         r"events/ Node.RegisteredNode"
     ),
@@ -26,15 +33,16 @@ ACCEPTED: Final = {
     "The real binder syncs ten times as often here, so it sees other moments of a claim.": (
         r"events/ PersistentVolumeClaim.WaitForPodScheduled"
     ),
-    "From 1.35 on, pods get the zone of their node as a label.": (
-        r"(dry-run:)?pods/\S+ (body.)?metadata.labels.topology.kubernetes.io/zone: null"
-    ),
     "An apply is checked in the order of a Go map, up to its first undeclared field.": (
         r'answer:widgets/\d+ refusal.message: (?=.*errors:)("failed to create typed patch)'
         r'.*not declared in schema" \| \1.*not declared in schema"'
     ),
+    "From 1.35 on, a quota whose requests exceed its limits gets a warning.": (
+        r"\S+:resourcequotas/\d+ warnings.\d: null \| .* should be less than limits"
+    ),
     "In 1.36, zero as an autoscaler's maximum counts as missing.": (
-        r"\S+autoscalers/\d+ refusal.* \| .*(set and greater than 0|FieldValueRequired)"
+        r"\S+autoscalers/\d+ refusal.*"
+        r'(0: must be greater than 0" \||\| .*set and greater than 0|\| "FieldValueRequired)'
     ),
     "1.34 validates updates of these kinds twice, and repeats the causes but not the message.": (
         r"\S+:(replicationcontrollers|networkpolicies|persistentvolumeclaims)/\d+ "

@@ -5,6 +5,7 @@ from typing import ClassVar, Final
 import attrs
 
 from kactors.api.errors import Cause, Forbidden
+from kactors.api.features import enabled
 from kactors.api.meta import generation_of, labels_of, name_of
 from kactors.api.objects import Object, field
 from kactors.api.pods import amounts_of, total_requests
@@ -73,6 +74,8 @@ class PodTopologyLabels(Plugin):
 
     async def admit(self, request: AdmissionRequest) -> None:
         """Add the labels to a binding, or to a new pod that has a node already."""
+        if not enabled("PodTopologyLabelsAdmission", request.resource.minor):
+            return
         if request.subresource:
             if field(request.new, "target", "kind") == "Node":
                 await self._copy_node_labels(request.new, field(request.new, "target", "name"))
