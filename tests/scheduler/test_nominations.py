@@ -105,10 +105,15 @@ def test_no_preemption_if_no_candidates_are_wanted(vector: bool) -> None:
     assert status.message.endswith("available: 1 Preemption is not helpful for scheduling.")
 
 
-@pytest.mark.parametrize("terminating", [False, True])
-def test_lower_nominations_end_before_the_evictions(terminating: bool) -> None:
-    """They stay if there is nothing to evict, because all victims are terminating."""
-    scheduler = core(node("n", cpu="1"))
+@pytest.mark.parametrize(
+    ("terminating", "minor", "stay"), [(False, 37, False), (True, 37, True), (True, 34, False)]
+)
+def test_lower_nominations_end_before_the_evictions(
+    terminating: bool, minor: int, stay: bool
+) -> None:
+    """After 1.34 they stay if there is nothing to evict, because all victims are terminating."""
+    scheduler = SchedulerCore(SchedulerConfig(minor=minor))
+    scheduler.node_changed(None, node("n", cpu="1"), 0)
     metadata = {"deletionTimestamp": "2026-01-01T00:00:00Z"} if terminating else {}
     scheduler.pod_changed(None, pod("low", cpu="1", node_name="n", metadata=metadata), 0)
     scheduler.pod_changed(None, pod("middle", priority=1, status=NOMINATED), 0)
@@ -116,8 +121,8 @@ def test_lower_nominations_end_before_the_evictions(terminating: bool) -> None:
 
     first = attempted(scheduler).effects[0]
 
-    assert isinstance(first, EvictPod if terminating else PatchPodStatus)
-    assert first.pod.name == ("low" if terminating else "middle")
+    assert isinstance(first, EvictPod if stay else PatchPodStatus)
+    assert first.pod.name == ("low" if stay else "middle")
 
 
 def test_a_victim_that_waits_for_permission_is_not_deleted() -> None:

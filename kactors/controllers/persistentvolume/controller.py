@@ -32,6 +32,7 @@ from kactors.api.volume_binding import (
     names_storage_class,
 )
 from kactors.client.events import NORMAL, WARNING
+from kactors.client.informer import ResourceEventHandlerFuncs
 from kactors.controllers.object_controller import ObjectController, OwnWrites
 from kactors.controllers.persistentvolume.protection import claims_of_pod
 from kactors.controllers.pods import is_terminal, node_of
@@ -63,7 +64,10 @@ class PersistentVolumeBinder(ObjectController):
     def setup(self) -> None:
         """Watch claims, volumes, StorageClasses, and the pods that use claims."""
         self.claims = self.observes("persistentvolumeclaims", self._keys_of_claim).lister
-        volumes = self.observes("persistentvolumes", self._of_volume)
+        handler = ResourceEventHandlerFuncs(
+            add=self._on_volume, delete=self._on_volume, update=self._on_changed_volume
+        )
+        volumes = self.follows("persistentvolumes", handler)
         self.volumes, self.volume_writes = volumes.lister, OwnWrites(volumes)
         self.classes = self.observes("storageclasses", lambda _: ()).lister
         self.pods = self.observes("pods", lambda _: ()).lister
@@ -81,12 +85,17 @@ class PersistentVolumeBinder(ObjectController):
         volume = field(claim, "spec", "volumeName")
         return [key_of(claim), *([volume] if volume else [])]
 
-    def _of_volume(self, volume: Object) -> list[str]:
-        """Return the keys of a volume and of its claim."""
-        reference = field(volume, "spec", "claimRef")
-        if reference is None:
-            return [name_of(volume)]
-        return [name_of(volume), f"{reference['namespace']}/{reference['name']}"]
+    def _on_volume(self, volume: Object, delay: float = 0.0) -> None:
+        """Queue a volume, and its claim after a delay."""
+        self.queue.add(name_of(volume))
+        if reference := field(volume, "spec", "claimRef"):
+            self.queue.add_after(f"{reference['namespace']}/{reference['name']}", delay)
+
+    def _on_changed_volume(self, old: Object, new: Object) -> None:
+        self._on_volume(new)
+        if field(old, "spec", "claimRef") != field(new, "spec", "claimRef"):
+            # Upstream finds the earlier claim only in a resync, so another can take its volume.
+            self._on_volume(old, self.resync_seconds)
 
     async def reconcile(self, key: str) -> float | None:
         """Execute the next step for a claim or a volume."""

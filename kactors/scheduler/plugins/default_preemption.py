@@ -268,13 +268,15 @@ class DefaultPreemption(PreEnqueuePlugin, PostFilterPlugin):
 
     def _effects(self, pod: PodInfo, best: Candidate) -> list[Effect]:
         """Return the effects: remove less important pods' nominations, and evict the victims."""
+        is_idle = enabled("TerminatingVictimsKeepNominations", self._handle.minor) and all(
+            victim.terminating for victim in best.victims.pods
+        )
         effects: list[Effect] = [
             PatchPodStatus(
                 PodName(other.namespace, other.name, other.uid), "", "", nominated_node=""
             )
             for other in self._handle.nominator.pods_of(best.node)
-            if other.priority < pod.priority
-            and not all(victim.terminating for victim in best.victims.pods)
+            if other.priority < pod.priority and not is_idle
         ]
         message = f"Preempted by pod {pod.uid} on node {best.node}"
         for victim in best.victims.pods:

@@ -98,10 +98,7 @@ def _workload(
     yield advance() + dice.one([], [budget(dice, may_be_relative=resource != "daemonsets")])
     for number in count():
         if dice.chance(0.03):
-            # In a foreground deletion, a StatefulSet stores its revision again. Upstream's garbage
-            # collector usually notices that only when the next pod has gone.
-            removal = delete(resource, propagationPolicy=dice.one("Orphan", "Background"))
-            yield removal if has_fixed_names else cascade(dice, resource)
+            yield cascade(dice, resource)
             yield advance() if has_fixed_names else dice.one(advance(), pod_event(dice))
             yield apply(resource, spec=spec | options())
         image = f"web:{dice.one(1, 2, 3, 4)}"
