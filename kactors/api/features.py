@@ -46,6 +46,7 @@ SINCE: Final = {
     "DefinitionColumns": 37,
     "EffectiveDefaultClass": 37,
     "EvictionCauses": 37,
+    "EvictionQuotesCondition": 35,
     "ImageVolumesInTemplates": 37,
     "InternalStructs": 37,
     "JobLabelUpdates": 37,

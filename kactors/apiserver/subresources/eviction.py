@@ -236,17 +236,18 @@ def _disruptions_left(budget: Object, minor: int) -> int:
         why = f"DisruptedPods map too big - too many evictions {_UNCONFIRMED}"
         raise _broken_budget(name, why, f"too many pending evictions {_UNCONFIRMED}", minor)
     if not allowed:
-        raise _eviction_refusal(f"The disruption budget {name} {_refusal_cause(status)}")
+        raise _eviction_refusal(f"The disruption budget {name} {_refusal_cause(status, minor)}")
     return allowed - 1
 
 
-def _refusal_cause(status: Object) -> str:
+def _refusal_cause(status: Object, minor: int) -> str:
     desired, healthy = status.get("desiredHealthy") or 0, status.get("currentHealthy") or 0
     condition = get_condition({"status": status}, "DisruptionAllowed") or {}
     message = condition.get("message") if condition.get("status") == "False" else ""
-    if message and condition.get("reason") == "SyncFailed":
+    quotes = enabled("EvictionQuotesCondition", minor)
+    if quotes and message and condition.get("reason") == "SyncFailed":
         return f"{_REFUSES} because it failed sync: {message}"  # then the numbers mean nothing
-    if healthy <= desired:
+    if healthy <= desired or not quotes:
         return f"needs {desired} healthy pods and has {healthy} currently"
     return f"{_REFUSES} ({condition['reason']}): {message}" if message else _REFUSES
 

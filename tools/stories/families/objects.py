@@ -161,9 +161,9 @@ def schema(dice: Dice) -> Steps:
         yield [_dry_run(new), _dry_run(_varied(dice, stored), "patch")]
 
 
-def _confined(obj: Object) -> Object:
+def _confined(workload: Object) -> Object:
     """Return a workload with few pods, which stay on the story's nodes and start no timers."""
-    obj = deep_copy(obj)
+    obj: Object = deep_copy(workload)
     spec = obj["spec"]
     pod = field(spec, "template", "spec") or spec
     pod |= {"nodeSelector": {"story": "$NS"}, "terminationGracePeriodSeconds": 3600}
